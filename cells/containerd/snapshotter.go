@@ -6,8 +6,10 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"syscall"
 
 	"github.com/containerd/containerd/v2/core/mount"
+	"github.com/containerd/containerd/v2/plugins/snapshots/overlay/overlayutils"
 )
 
 // Names of containerd's snapshotters.
@@ -16,8 +18,8 @@ const (
 	native    = "native" // copies files; works everywhere
 )
 
-// pickSnapshotter returns overlayfs if it supports id-mapped mounts, otherwise
-// native.
+// pickSnapshotter returns overlayfs if it works in our folder, with id-mapped
+// mounts, otherwise native.
 func (r *Runtime) pickSnapshotter(ctx context.Context) (string, error) {
 	caps, err := r.client.GetSnapshotterCapabilities(ctx, overlayfs)
 	if err == nil && !slices.Contains(caps, "remap-ids") {
@@ -27,9 +29,10 @@ func (r *Runtime) pickSnapshotter(ctx context.Context) (string, error) {
 		err = errors.New("overlayfs does not support this file system")
 	}
 	if err == nil && r.server != nil {
-		err = testIDMap(r.cfg.Root) // containerd only tested another folder
+		// containerd only tested another folder.
+		err = errors.Join(overlayutils.Supported(r.cfg.Root), testIDMap(r.cfg.Root))
 	}
-	if err == nil {
+	if err == nil || errors.Is(err, syscall.ENOSPC) { // a full disk says nothing about it
 		return overlayfs, nil
 	}
 	r.cfg.Log.Warn("can't use overlayfs, so images are copied for each container", "err", err)
