@@ -53,8 +53,9 @@ type Config struct {
 // Runtime implements cells.Runtime with containerd.
 type Runtime struct {
 	cfg         Config
-	id          string  // names the parent cgroup, unique on the host
-	server      *server // nil if Config.Address is set
+	id          string    // names the parent cgroup, unique on the host
+	server      *server   // nil if Config.Address is set
+	shims       *shimPool // the same; an external containerd starts a shim for each container
 	client      *client.Client
 	snapshotter string
 	logger      *log.Entry // receives containerd's log messages
@@ -121,7 +122,7 @@ func Open(ctx context.Context, cfg Config) (_ *Runtime, err error) {
 func (r *Runtime) Close() error {
 	err := errors.Join(r.client.Close(), r.closeRegistrySockets())
 	if r.server != nil {
-		err = errors.Join(err, r.server.close(r.cfg.Log))
+		err = errors.Join(err, r.shims.log.Close(), r.server.close(r.cfg.Log))
 	}
 	if err != nil {
 		return fmt.Errorf("close container runtime: %w", err)
@@ -146,7 +147,10 @@ func (r *Runtime) connect(ctx context.Context) (err error) {
 	if r.server, err = startServer(ctx, r.cfg.Root, r.cfg.State, r.cfg.Log); err != nil {
 		return err
 	}
-	if r.client, err = r.server.client(opts...); err != nil {
+	if r.client, err = r.server.client(opts...); err == nil {
+		r.shims, err = openShimPool(r.server, filepath.Join(r.cfg.Bin, shimName), filepath.Join(r.cfg.State, "shims"))
+	}
+	if err != nil {
 		return errors.Join(err, r.server.close(r.cfg.Log))
 	}
 	return nil

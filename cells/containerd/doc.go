@@ -14,6 +14,7 @@
 //	Root/mounts               images that are mounted for a moment to read files
 //	State/io.containerd.*     bundles of running containers
 //	State/s                   sockets of the shims
+//	State/shims               their working directory
 //	State/ttrpc.sock          receives events from the shims
 //	LogRoot/GUID              output of a container, written by lattice-logger
 //	cgroup /lattice/ID/GUID   ID is the last part of State

@@ -56,16 +56,23 @@ func (r *Runtime) missedExits(ctx context.Context) (map[string]cells.Exit, error
 	return exits, nil
 }
 
-func queryShim(ctx context.Context, bundle, guid string) (*taskapi.StateResponse, error) {
+// shimAddressOf returns the address of a bundle's shim, as unix://PATH.
+func shimAddressOf(bundle string) (string, error) {
 	b, err := os.ReadFile(filepath.Join(bundle, "bootstrap.json"))
+	if err != nil {
+		return "", err
+	}
+	var boot struct{ Address string }
+	err = json.Unmarshal(b, &boot)
+	return boot.Address, err
+}
+
+func queryShim(ctx context.Context, bundle, guid string) (*taskapi.StateResponse, error) {
+	address, err := shimAddressOf(bundle)
 	if err != nil {
 		return nil, err
 	}
-	var boot struct{ Address string }
-	if err := json.Unmarshal(b, &boot); err != nil {
-		return nil, err
-	}
-	conn, err := net.DialTimeout("unix", strings.TrimPrefix(boot.Address, "unix://"), shimTimeout)
+	conn, err := net.DialTimeout("unix", strings.TrimPrefix(address, "unix://"), shimTimeout)
 	if err != nil {
 		return nil, err
 	}

@@ -4,47 +4,54 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
-	tasksapi "github.com/containerd/containerd/api/services/tasks/v1"
 	"github.com/containerd/containerd/v2/core/mount"
-	"github.com/containerd/errdefs/pkg/errgrpc"
 	"golang.org/x/sys/unix"
 )
 
-// killOrphanShims ends the shims of this installation that containerd doesn't
-// know: an earlier process died while starting them, before it had saved their
-// addresses. It also removes mounts that they left behind.
+// killOrphanShims ends the shims of this installation that have no task: an
+// earlier process died while it started their first one. It also removes the
+// sockets and mounts that killed shims left behind.
 func (r *Runtime) killOrphanShims(ctx context.Context) error {
 	if r.server == nil {
 		return nil // an external containerd takes care of its own shims
 	}
-	tasks, err := r.client.TaskService().List(ctx, &tasksapi.ListTasksRequest{})
-	if err != nil {
-		return fmt.Errorf("list containers: %w", errgrpc.ToNative(err))
+	bundles, err := os.ReadDir(r.bundleDir())
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("list containers: %w", err)
 	}
-	known := map[string]bool{}
-	for _, t := range tasks.Tasks {
-		known[t.ID] = true
+	used := map[string]bool{} // by address
+	for _, b := range bundles {
+		if address, err := shimAddressOf(filepath.Join(r.bundleDir(), b.Name())); err == nil {
+			used[address] = true
+		}
 	}
 	var errs []error
-	for pid, guid := range r.runningShims() {
-		if known[guid] {
-			continue
+	for pid, id := range r.runningShims() {
+		address, err := r.server.shimAddress(ctx, id)
+		if err == nil && !used[address] {
+			r.cfg.Log.Info("ending a shim whose start was interrupted", "shim", id)
+			err = r.killOrphanShim(pid, id)
 		}
-		r.cfg.Log.Info("ending a container whose start was interrupted", "instance", guid)
-		errs = append(errs, r.killOrphanShim(ctx, pid, guid))
+		errs = append(errs, err)
+	}
+	sockets, _ := os.ReadDir(r.server.shimSockets) // missing until the first shim starts
+	for _, s := range sockets {
+		if path := filepath.Join(r.server.shimSockets, s.Name()); !used["unix://"+path] {
+			errs = append(errs, os.RemoveAll(path))
+		}
 	}
 	return errors.Join(append(errs, r.unmountOrphanMounts())...)
 }
 
-// runningShims returns the container GUIDs of this installation's shims by PID.
+// runningShims returns the IDs of this installation's shims by PID.
 func (r *Runtime) runningShims() map[int]string {
 	found := map[int]string{}
 	files, _ := filepath.Glob("/proc/[0-9]*/cmdline") // the pattern is valid
@@ -72,22 +79,15 @@ func flagValue(args []string, flag string) string {
 	return ""
 }
 
-// killOrphanShim kills a shim and the container that it may have created.
-func (r *Runtime) killOrphanShim(ctx context.Context, pid int, guid string) error {
+// killOrphanShim kills a shim and waits until it has ended.
+func (r *Runtime) killOrphanShim(pid int, id string) error {
 	if err := unix.Kill(pid, unix.SIGKILL); err != nil && !errors.Is(err, unix.ESRCH) {
-		return fmt.Errorf("kill the shim of container %s: %w", guid, err)
+		return fmt.Errorf("kill shim %s: %w", id, err)
 	}
-	for deadline := time.Now().Add(shimCleanupTimeout); unix.Kill(pid, 0) == nil && r.runningShims()[pid] == guid && time.Now().Before(deadline); {
+	for deadline := time.Now().Add(shimCleanupTimeout); unix.Kill(pid, 0) == nil && r.runningShims()[pid] == id && time.Now().Before(deadline); {
 		time.Sleep(5 * time.Millisecond)
 	}
-	state := filepath.Join(r.cfg.State, "runc", namespace)
-	if _, err := os.Stat(filepath.Join(state, guid)); err == nil {
-		out, err := exec.CommandContext(ctx, filepath.Join(r.cfg.Bin, runcName), "--root", state, "delete", "--force", guid).CombinedOutput()
-		if err != nil {
-			return fmt.Errorf("delete container %s: %w: %s", guid, err, shortenRuncError(string(out)))
-		}
-	}
-	return r.cleanUpTask(ctx, guid)
+	return nil
 }
 
 // unmountOrphanMounts removes temporary id-mapped mounts of this installation's

@@ -49,6 +49,11 @@ func (r *Runtime) Remove(ctx context.Context, guid string) error {
 // deleteTask ends the container's process, if there is one, and deletes its
 // task.
 func (r *Runtime) deleteTask(ctx context.Context, guid string) error {
+	if r.shims != nil {
+		if err := r.shims.releaseTask(ctx, guid); err != nil {
+			return err
+		}
+	}
 	_, err := r.client.TaskService().Get(ctx, &tasksapi.GetRequest{ContainerID: guid})
 	if err = errgrpc.ToNative(err); errdefs.IsNotFound(err) {
 		return r.cleanUpTask(ctx, guid)

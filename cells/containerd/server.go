@@ -18,8 +18,11 @@ import (
 	"github.com/containerd/containerd/v2/core/content"
 	"github.com/containerd/containerd/v2/core/introspection"
 	"github.com/containerd/containerd/v2/core/leases"
+	"github.com/containerd/containerd/v2/core/metadata"
 	v2 "github.com/containerd/containerd/v2/core/runtime/v2"
+	"github.com/containerd/containerd/v2/core/sandbox"
 	"github.com/containerd/containerd/v2/core/snapshots"
+	"github.com/containerd/containerd/v2/pkg/shim"
 	"github.com/containerd/containerd/v2/pkg/timeout"
 	"github.com/containerd/containerd/v2/plugins"
 	"github.com/containerd/containerd/v2/plugins/services"
@@ -47,6 +50,7 @@ const sharedState = "/run/lattice"
 // register global metrics and continue when a plugin fails.
 type server struct {
 	address     string // the names of the shims' sockets are derived from it; nothing listens there
+	events      string // the socket that receives events from the shims
 	shimSockets string
 	plugins     *plugin.Set
 	stop        context.CancelFunc // stops the background work of the plugins
@@ -66,6 +70,7 @@ func startServer(ctx context.Context, root, state string, log *slog.Logger) (_ *
 	ctx, stop := context.WithCancel(context.WithoutCancel(ctx))
 	s := &server{
 		address:     filepath.Join(state, "grpc.sock"),
+		events:      filepath.Join(state, "ttrpc.sock"),
 		shimSockets: filepath.Join(state, "s"),
 		plugins:     plugin.NewPluginSet(),
 		stop:        stop,
@@ -82,13 +87,34 @@ func startServer(ctx context.Context, root, state string, log *slog.Logger) (_ *
 	// forever.
 	timeout.Set("io.containerd.timeout.bolt.open", 2*time.Second)
 
-	shims := &v2.ShimConfig{SocketDir: s.shimSockets, Env: []string{"GOGC=50"}}
+	shims := &v2.ShimConfig{SocketDir: s.shimSockets}
 	for _, reg := range registry.Graph(func(*plugin.Registration) bool { return false }) {
 		if err := s.init(ctx, reg, root, state, shims); err != nil {
 			return nil, err
 		}
 	}
-	return s, s.listen(ctx, filepath.Join(state, "ttrpc.sock"))
+	if err := s.createSandbox(ctx); err != nil {
+		return nil, fmt.Errorf("record containerd's sandbox: %w", err)
+	}
+	return s, s.listen(ctx, s.events)
+}
+
+// createSandbox creates the record of sandboxID if it isn't there.
+func (s *server) createSandbox(ctx context.Context) error {
+	db, err := s.plugins.Get(plugins.MetadataPlugin, "bolt").Instance()
+	if err != nil {
+		return err
+	}
+	_, err = metadata.NewSandboxStore(db.(*metadata.DB)).Create(ctx, sandbox.Sandbox{ID: sandboxID})
+	if errdefs.IsAlreadyExists(err) {
+		return nil
+	}
+	return err
+}
+
+// shimAddress returns the address of the shim with this ID, as unix://PATH.
+func (s *server) shimAddress(ctx context.Context, id string) (string, error) {
+	return shim.CreateSocketAddress(ctx, s.shimSockets, s.address, id, false)
 }
 
 // openToUsers creates the folder state, and lets all users traverse it: the users
@@ -132,7 +158,7 @@ func (s *server) init(ctx context.Context, reg plugin.Registration, root, state 
 		plugins.PropertyRootDir:      filepath.Join(root, uri),
 		plugins.PropertyStateDir:     filepath.Join(state, uri),
 		plugins.PropertyGRPCAddress:  s.address,
-		plugins.PropertyTTRPCAddress: filepath.Join(state, "ttrpc.sock"),
+		plugins.PropertyTTRPCAddress: s.events,
 	})
 	ic.RegisterReadiness = func() func() { return func() {} }
 	ic.Config = reg.Config

@@ -39,8 +39,10 @@ const (
 	labelBuild   = "lattice/build"   // cells.BuildKind
 )
 
-// cleanupTimeout limits the cleanup after a failed start.
-const cleanupTimeout = 30 * time.Second
+const (
+	createTimeout  = 2 * time.Minute  // for runc to create a container
+	cleanupTimeout = 30 * time.Second // for the cleanup after a failed start
+)
 
 // Start creates the container and returns once its process is running.
 func (r *Runtime) Start(ctx context.Context, s cells.Spec) (err error) {
@@ -61,6 +63,9 @@ func (r *Runtime) Start(ctx context.Context, s cells.Spec) (err error) {
 			err = errors.Join(err, r.Remove(ctx, s.GUID))
 		}
 	}()
+	if r.shims != nil {
+		defer r.shims.prewarm(ctx, s.App)()
+	}
 	u, err := r.resolveUser(ctx, s.GUID, img, s.User, s.GroupAdd...)
 	if err != nil {
 		return err
@@ -168,6 +173,9 @@ func (r *Runtime) createContainer(ctx context.Context, s cells.Spec, img *image,
 		return cmp.Compare(strings.Count(a.Destination, "/"), strings.Count(b.Destination, "/"))
 	})
 	record, err := r.containerRecord(s, spec, ids)
+	if r.shims != nil {
+		record.SandboxID = sandboxID
+	}
 	if len(devices) > 0 {
 		record.Labels[labelDevices] = strings.Join(devices, " ")
 	}
@@ -239,9 +247,8 @@ func (r *Runtime) createSnapshot(ctx context.Context, guid string, img *image, b
 	return errors.Join(err, done(context.WithoutCancel(ctx)))
 }
 
-// createTask starts the shim and the logger, and lets runc create the
-// namespaces.
-func (r *Runtime) createTask(ctx context.Context, c client.Container, s cells.Spec) (client.Task, error) {
+// createTask lets the shim start the logger, and runc create the namespaces.
+func (r *Runtime) createTask(ctx context.Context, c client.Container, s cells.Spec) (task client.Task, err error) {
 	dir := filepath.Join(r.cfg.LogRoot, s.GUID)
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("create log folder: %w", err)
@@ -252,7 +259,17 @@ func (r *Runtime) createTask(ctx context.Context, c client.Container, s cells.Sp
 		"-index": {strconv.Itoa(s.Index)},
 		"-guid":  {s.GUID},
 	}.Encode()}
-	task, err := c.NewTask(ctx, cio.LogURI(uri))
+	if r.shims == nil {
+		task, err = c.NewTask(ctx, cio.LogURI(uri))
+	} else {
+		err = r.shims.createTask(ctx, s.App, s.GUID, func(address string) (err error) {
+			// The shim would go on after a cancellation, and keep a task that we don't know.
+			ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), createTimeout)
+			defer cancel()
+			task, err = c.NewTask(ctx, cio.LogURI(uri), client.WithTaskAPIEndpoint(address, taskAPIVersion))
+			return err
+		})
+	}
 	if err != nil {
 		return nil, newStartError(s, err)
 	}

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/containerd/containerd/v2/core/mount"
-	"github.com/containerd/containerd/v2/pkg/shim"
 )
 
 // shimCleanupTimeout is how long containerd gets to clean up after a dead shim
@@ -21,21 +20,15 @@ const shimCleanupTimeout = 5 * time.Second
 // cleanUpTask returns once nothing is left of a task whose shim is gone.
 // Normally containerd cleans up by itself some time after the shim died.
 func (r *Runtime) cleanUpTask(ctx context.Context, guid string) error {
-	bundle := filepath.Join(r.bundleDir(), guid)
-	if r.server != nil {
-		socket, err := shim.CreateSocketAddress(ctx, r.server.shimSockets, r.server.address, guid, false)
-		if err == nil {
-			err = shim.RemoveSocket(socket) // a killed shim leaves its socket behind
-		}
-		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return fmt.Errorf("clean up after container %s: %w", guid, err)
-		}
-	}
+	bundle, state := filepath.Join(r.bundleDir(), guid), filepath.Join(r.cfg.State, "runc", namespace)
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
 	for deadline := time.Now().Add(shimCleanupTimeout); ; {
 		if _, err := os.Stat(bundle); errors.Is(err, fs.ErrNotExist) {
-			return nil
+			if _, err := os.Stat(filepath.Join(state, guid)); errors.Is(err, fs.ErrNotExist) {
+				return nil
+			}
+			break // runc was still creating it when containerd cleaned up
 		}
 		if r.server == nil || time.Now().After(deadline) {
 			break
@@ -47,7 +40,7 @@ func (r *Runtime) cleanUpTask(ctx context.Context, guid string) error {
 		}
 	}
 	runc := filepath.Join(r.cfg.Bin, runcName)
-	out, err := exec.CommandContext(ctx, runc, "--root", filepath.Join(r.cfg.State, "runc", namespace), "delete", "--force", guid).CombinedOutput()
+	out, err := exec.CommandContext(ctx, runc, "--root", state, "delete", "--force", guid).CombinedOutput()
 	if err != nil {
 		return fmt.Errorf("clean up after container %s: %w: %s", guid, err, shortenRuncError(string(out)))
 	}

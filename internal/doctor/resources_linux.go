@@ -100,13 +100,13 @@ func checkLeftovers(cfg HostConfig) app.Finding {
 	if err != nil {
 		return unknown("leftovers", "mounts can't be listed: %v", err)
 	}
-	shims := countShims(cfg.StateDir)
+	containers := countContainers(cfg.StateDir)
 	if cfg.PID != 0 {
-		return ok("leftovers", "%d containers are supervised, %d mounts are in use", shims, mounts)
+		return ok("leftovers", "%d containers are supervised, %d mounts are in use", containers, mounts)
 	}
-	if mounts+shims > 0 {
+	if mounts+containers > 0 {
 		return warning("leftovers", "'lattice up' or 'lattice cell' takes them over, 'lattice down' stops and removes them",
-			"%d containers are running and %d mounts are left, but lattice is not running", shims, mounts)
+			"%d containers are running and %d mounts are left, but lattice is not running", containers, mounts)
 	}
 	return ok("leftovers", "none")
 }
@@ -131,16 +131,13 @@ func countMounts(dirs ...string) (n int, err error) {
 	return n, lines.Err()
 }
 
-// countShims counts the containerd shims of a state folder, one for each container.
-func countShims(stateDir string) (n int) {
-	files, _ := filepath.Glob("/proc/[0-9]*/cmdline")
-	for _, f := range files {
-		data, _ := os.ReadFile(f) // the process may be gone by now
-		if args := string(data); stateDir != "" && strings.Contains(args, "containerd-shim") && strings.Contains(args, stateDir) {
-			n++
-		}
+// countContainers counts the containers that runc keeps in a state folder.
+func countContainers(stateDir string) int {
+	if stateDir == "" {
+		return 0
 	}
-	return n
+	all, _ := os.ReadDir(filepath.Join(stateDir, "runc", "lattice")) // missing until the first one starts
+	return len(all)
 }
 
 // DiskFull returns a function that reports whether at least this percentage of

@@ -1,0 +1,242 @@
+package containerd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"sync"
+	"syscall"
+
+	"github.com/containerd/containerd/v2/pkg/shim"
+	"golang.org/x/sys/unix"
+
+	"lattice/app"
+	"lattice/internal/notify"
+)
+
+const (
+	// sandboxID names the sandbox of all containers. It is only a record: for
+	// containers that have one, containerd uses the shim that it is given instead
+	// of starting one.
+	sandboxID = "lattice"
+
+	taskAPIVersion = 3 // that the shims speak
+
+	// maxShimTasks limits the containers of a shim, and so those that end if it dies.
+	// Shims are made for a pod's few containers; more would save little memory.
+	maxShimTasks = 8
+)
+
+// A shimPool lets the containers of an app share shims, which saves memory and
+// the time to start a shim. Apps never share one, because a shim that dies takes
+// its containers with it. Shims of an earlier process get no new containers.
+//
+// A shim ends when a task was deleted or could not be created, and it has no
+// other. It doesn't count the tasks that it is still creating. So the pool
+// creates a shim's first task alone, and deletes its last one alone.
+type shimPool struct {
+	server  *server
+	program string
+	dir     string   // working directory of the shims
+	log     *os.File // a FIFO with their messages
+
+	mu      sync.Mutex             // guards the maps, and tasks and creating of the shims
+	byApp   map[string]*sharedShim // the one for its next container
+	byTask  map[string]*sharedShim // by GUID
+	created notify.Broadcast       // an attempt to create a task has ended
+}
+
+// A sharedShim is a shim of an app.
+type sharedShim struct {
+	app     string
+	address string // unix://PATH
+	process *os.Process
+	ended   chan struct{} // closed when the process and its socket are gone
+
+	tasks    int // created, and not being deleted
+	creating int
+}
+
+// openShimPool prepares dir for the shims, which look there for a FIFO to log to,
+// and for a link to the folder of their sockets.
+func openShimPool(s *server, program, dir string) (*shimPool, error) {
+	fifo := filepath.Join(dir, "log")
+	for _, err := range []error{os.Mkdir(dir, 0o700), os.Symlink(s.shimSockets, filepath.Join(dir, "s")), unix.Mkfifo(fifo, 0o600)} {
+		if err != nil && !errors.Is(err, fs.ErrExist) {
+			return nil, fmt.Errorf("prepare %s for the shims: %w", dir, err)
+		}
+	}
+	log, err := os.OpenFile(fifo, os.O_RDWR, 0)
+	if err != nil {
+		return nil, fmt.Errorf("open the log of the shims: %w", err)
+	}
+	go io.Copy(os.Stderr, log) // until it is closed
+	return &shimPool{server: s, program: program, dir: dir, log: log, byApp: map[string]*sharedShim{}, byTask: map[string]*sharedShim{}}, nil
+}
+
+// prewarm starts the app's shim if it has none, so that it is ready by the time
+// of createTask. release stops it if it wasn't needed after all.
+func (p *shimPool) prewarm(ctx context.Context, name string) (release func()) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	s, err := p.shimOf(ctx, name)
+	if err != nil {
+		return func() {} // createTask tries again
+	}
+	return func() {
+		p.mu.Lock()
+		unused := p.byApp[name] == s && p.retireIfUnused(s)
+		p.mu.Unlock()
+		if unused {
+			s.kill()
+		}
+	}
+}
+
+// createTask calls create with the address of the app's shim.
+func (p *shimPool) createTask(ctx context.Context, name, guid string, create func(address string) error) error {
+	err := p.lockWhen(ctx, func() bool {
+		s := p.byApp[name]
+		return s == nil || s.tasks > 0 || s.creating == 0
+	})
+	if err != nil {
+		return err
+	}
+	s, err := p.shimOf(ctx, name)
+	if err != nil {
+		p.mu.Unlock()
+		return err
+	}
+	if s.creating++; s.tasks+s.creating == maxShimTasks {
+		p.retire(s)
+	}
+	p.mu.Unlock()
+
+	err = create("ttrpc+" + s.address)
+
+	p.mu.Lock()
+	if s.creating--; err == nil {
+		s.tasks++
+		p.byTask[guid] = s
+	}
+	unused := p.retireIfUnused(s)
+	p.mu.Unlock()
+	p.created.Notify()
+	if unused {
+		s.kill()
+	}
+	return err
+}
+
+// releaseTask must be called before a task is deleted.
+func (p *shimPool) releaseTask(ctx context.Context, guid string) error {
+	err := p.lockWhen(ctx, func() bool {
+		s := p.byTask[guid]
+		return s == nil || s.tasks > 1 || s.creating == 0
+	})
+	if err != nil {
+		return err
+	}
+	defer p.mu.Unlock()
+	if s := p.byTask[guid]; s != nil {
+		delete(p.byTask, guid)
+		s.tasks--
+		p.retireIfUnused(s) // it ends by itself
+	}
+	return nil
+}
+
+// lockWhen locks p.mu once ready returns true. After an error it isn't locked.
+func (p *shimPool) lockWhen(ctx context.Context, ready func() bool) error {
+	for {
+		created := p.created.Changed()
+		p.mu.Lock()
+		if ready() {
+			return nil
+		}
+		p.mu.Unlock()
+		select {
+		case <-created:
+		case <-ctx.Done():
+			return fmt.Errorf("wait for another container of the app to start: %w", ctx.Err())
+		}
+	}
+}
+
+// retireIfUnused retires s if it has no tasks, and reports whether it did. The
+// caller holds p.mu.
+func (p *shimPool) retireIfUnused(s *sharedShim) bool {
+	if s.tasks+s.creating > 0 {
+		return false
+	}
+	p.retire(s)
+	return true
+}
+
+// retire makes sure that s gets no new tasks. The caller holds p.mu.
+func (p *shimPool) retire(s *sharedShim) {
+	if p.byApp[s.app] == s {
+		delete(p.byApp, s.app)
+	}
+}
+
+// shimOf returns the shim of an app, and starts it if necessary. The caller holds
+// p.mu.
+func (p *shimPool) shimOf(ctx context.Context, name string) (*sharedShim, error) {
+	if p.byApp[name] == nil {
+		s, err := p.startShim(ctx, name)
+		if err != nil {
+			return nil, fmt.Errorf("start the shim: %w", err)
+		}
+		p.byApp[name] = s
+	}
+	return p.byApp[name], nil
+}
+
+// startShim doesn't wait until the shim is ready: its socket is open already.
+func (p *shimPool) startShim(ctx context.Context, name string) (*sharedShim, error) {
+	id := app.NewGUID()
+	address, err := p.server.shimAddress(ctx, id)
+	if err != nil {
+		return nil, err
+	}
+	listener, err := shim.NewSocket(address)
+	if err != nil {
+		return nil, err
+	}
+	defer listener.Close()
+	socket, err := listener.File()
+	if err != nil {
+		return nil, err
+	}
+	defer socket.Close()
+	cmd := exec.Command(p.program, "-namespace", namespace, "-id", id, "-address", p.server.address)
+	cmd.Dir, cmd.ExtraFiles = p.dir, []*os.File{socket}
+	cmd.Env = append(os.Environ(), "TTRPC_ADDRESS="+p.server.events, "GOMAXPROCS=2")
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // Ctrl-C only ends lattice
+	if err := cmd.Start(); err != nil {
+		return nil, err
+	}
+	listener.SetUnlinkOnClose(false)
+	s := &sharedShim{app: name, address: address, process: cmd.Process, ended: make(chan struct{})}
+	go func() {
+		defer close(s.ended)
+		_ = cmd.Wait()                 // containerd notices if it has died
+		_ = shim.RemoveSocket(address) // it's only there if the shim was killed
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		p.retire(s)
+	}()
+	return s, nil
+}
+
+// kill ends a shim that has no tasks.
+func (s *sharedShim) kill() {
+	_ = s.process.Kill() // it may have ended
+	<-s.ended
+}

@@ -1,0 +1,89 @@
+package containerd_test
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+
+	"lattice/cells"
+	"lattice/cells/containerd"
+)
+
+// shimOf returns the PID of the parent of a container's process.
+func shimOf(t *testing.T, cfg containerd.Config, guid string) int {
+	t.Helper()
+	pid, err := os.ReadFile(filepath.Join(cfg.State, "io.containerd.runtime.v2.task/lattice", guid, "init.pid"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	stat, err := os.ReadFile("/proc/" + string(pid) + "/stat")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, rest, _ := strings.Cut(string(stat), ") ")
+	parent, err := strconv.Atoi(strings.Fields(rest)[1])
+	if err != nil {
+		t.Fatal(err)
+	}
+	return parent
+}
+
+// Eight containers of an app share a shim. If it dies, all others go on.
+func TestSharedShims(t *testing.T) {
+	cfg := config(t)
+	r := open(t, cfg)
+	start(t, r, "other", func(s *cells.Spec) { s.App = "db" }, "run")
+	for i := range 9 {
+		start(t, r, fmt.Sprint("web-", i), nil, "run")
+	}
+	if err := syscall.Kill(shimOf(t, cfg, "web-0"), syscall.SIGKILL); err != nil {
+		t.Fatal(err)
+	}
+	for i := range 8 {
+		guid := fmt.Sprint("web-", i)
+		if e := wait(t, r, guid); e.Code == 0 {
+			t.Errorf("%s: got %+v, want that it failed", guid, e)
+		}
+		eventually(t, func() bool { return r.Remove(t.Context(), guid) == nil })
+	}
+	start(t, r, "new", nil, "run")
+	if shimOf(t, cfg, "new") != shimOf(t, cfg, "web-8") {
+		t.Error("a new container doesn't use the shim that has room")
+	}
+	all, err := r.List(t.Context())
+	if err != nil || len(all) != 3 || !all[0].Running || !all[1].Running || !all[2].Running {
+		t.Errorf("got %+v, %v, want three that run", all, err)
+	}
+}
+
+// Neither a start that fails nor the removal of a shim's last container disturbs another start.
+func TestStartsBesideFailures(t *testing.T) {
+	cfg := config(t)
+	r := open(t, cfg)
+	var wg sync.WaitGroup
+	for i := range 3 {
+		wg.Go(func() {
+			for j := range 6 {
+				guid, broken := fmt.Sprintf("web-%d-%d", i, j), i == 0
+				err := tryStart(t, r, guid, func(s *cells.Spec) {
+					if broken {
+						s.Dir = "/bin/app" // runc refuses it, for it is a file
+					}
+				}, "run")
+				if (err != nil) != broken {
+					t.Errorf("%s: %v", guid, err)
+				}
+				if err := r.Remove(t.Context(), guid); err != nil {
+					t.Error(err)
+				}
+			}
+		})
+	}
+	wg.Wait()
+	eventually(t, func() bool { return len(leftovers(t, cfg)) == 0 })
+}
