@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"net/netip"
 	"os"
-	"runtime"
 	"time"
 
 	"github.com/vishvananda/netlink"
@@ -17,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lattice/cells"
+	"lattice/internal/sockets"
 )
 
 // Attach implements cells.Network. It creates eth0 in the namespace with the
@@ -192,7 +192,7 @@ const loIndex = 1 // index of lo in every network namespace
 // netlinkIn returns a netlink handle for the namespace, and disables IPv6 on
 // new interfaces there.
 func netlinkIn(ns *os.File) (h *netlink.Handle, err error) {
-	err = withNetNS(ns, func() error {
+	err = sockets.InNamespace(ns, func() error {
 		if err := disableIPv6("default"); err != nil {
 			return err
 		}
@@ -203,32 +203,4 @@ func netlinkIn(ns *os.File) (h *netlink.Handle, err error) {
 		return nil, fmt.Errorf("enter network namespace of the container: %w", err)
 	}
 	return h, nil
-}
-
-// withNetNS calls do on a thread in the namespace. If the thread can't be moved
-// back, it ends with its goroutine, so that no other code ever runs in the
-// namespace.
-func withNetNS(ns *os.File, do func() error) error {
-	done := make(chan error, 1)
-	go func() {
-		runtime.LockOSThread()
-		home, err := os.Open("/proc/thread-self/ns/net")
-		if err != nil {
-			runtime.UnlockOSThread()
-			done <- err
-			return
-		}
-		defer home.Close()
-		if err := unix.Setns(int(ns.Fd()), unix.CLONE_NEWNET); err != nil {
-			runtime.UnlockOSThread()
-			done <- err
-			return
-		}
-		err = do()
-		if unix.Setns(int(home.Fd()), unix.CLONE_NEWNET) == nil {
-			runtime.UnlockOSThread()
-		}
-		done <- err
-	}()
-	return <-done
 }

@@ -1,0 +1,131 @@
+package sockets
+
+import (
+	"encoding/binary"
+	"errors"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"runtime"
+	"strconv"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+)
+
+// diagRequest is struct inet_diag_req_v2 of sock_diag(7), after its netlink header.
+type diagRequest struct {
+	Header                 unix.NlMsghdr
+	Family, Protocol, _, _ uint8
+	States                 uint32
+	_                      [48]byte
+}
+
+// diagMessage is struct inet_diag_msg.
+type diagMessage struct {
+	Family, _, _, _ uint8
+	Port, _         [2]byte
+	Address         [16]byte
+	_               [44]byte
+	Inode           uint32
+}
+
+// queryListeners asks the kernel for the listening TCP sockets. To print its table of them, it goes
+// through the connections of all namespaces, which takes milliseconds even if there are none.
+func queryListeners(dir string) ([]Socket, error) {
+	fd, err := openDiag(dir)
+	if err != nil {
+		return nil, err
+	}
+	defer unix.Close(fd)
+	v4, err := dumpListeners(fd, unix.AF_INET)
+	if err != nil {
+		return nil, err
+	}
+	v6, err := dumpListeners(fd, unix.AF_INET6)
+	return append(v4, v6...), err
+}
+
+// openDiag opens a sock_diag socket in the namespace whose tables are in dir.
+func openDiag(dir string) (fd int, err error) {
+	open := func() (err error) {
+		fd, err = unix.Socket(unix.AF_NETLINK, unix.SOCK_RAW|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, unix.NETLINK_SOCK_DIAG)
+		return err
+	}
+	if dir == Host {
+		err = open()
+		return fd, err
+	}
+	ns, err := os.Open(filepath.Join(dir, "../ns/net"))
+	if err != nil {
+		return 0, err
+	}
+	defer ns.Close()
+	err = InNamespace(ns, open)
+	return fd, err
+}
+
+func dumpListeners(fd int, family uint8) (all []Socket, err error) {
+	req := diagRequest{Family: family, Protocol: unix.IPPROTO_TCP, States: 1 << unix.BPF_TCP_LISTEN}
+	req.Header = unix.NlMsghdr{Len: uint32(binary.Size(req)), Type: unix.SOCK_DIAG_BY_FAMILY, Flags: unix.NLM_F_REQUEST | unix.NLM_F_DUMP}
+	buf := make([]byte, 8<<10)                           // the kernel sends no more at once
+	n, _ := binary.Encode(buf, binary.NativeEndian, req) // it fits
+	if _, err := unix.Write(fd, buf[:n]); err != nil {
+		return nil, err
+	}
+	for {
+		if n, err = unix.Read(fd, buf); err != nil {
+			return nil, err
+		}
+		messages, err := syscall.ParseNetlinkMessage(buf[:n])
+		if err != nil {
+			return nil, err
+		}
+		for _, m := range messages {
+			if m.Header.Type == unix.NLMSG_DONE && string(m.Data) == "\x00\x00\x00\x00" { // without an error code
+				return all, nil
+			}
+			var s diagMessage
+			if _, err := binary.Decode(m.Data, binary.NativeEndian, &s); err != nil || m.Header.Type != unix.SOCK_DIAG_BY_FAMILY {
+				return nil, errors.ErrUnsupported
+			}
+			all = append(all, s.socket())
+		}
+	}
+}
+
+func (m diagMessage) socket() Socket {
+	ip := netip.AddrFrom16(m.Address).Unmap()
+	if m.Family == unix.AF_INET {
+		ip = netip.AddrFrom4([4]byte(m.Address[:4]))
+	}
+	return Socket{Network: TCP, Address: netip.AddrPortFrom(ip, binary.BigEndian.Uint16(m.Port[:])), Inode: strconv.FormatUint(uint64(m.Inode), 10)}
+}
+
+// InNamespace calls do on a thread in a network namespace. If the thread can't be
+// moved back, it ends with its goroutine, so that no other code ever runs in the
+// namespace.
+func InNamespace(ns *os.File, do func() error) error {
+	done := make(chan error, 1)
+	go func() {
+		runtime.LockOSThread()
+		home, err := os.Open("/proc/thread-self/ns/net")
+		if err != nil {
+			runtime.UnlockOSThread()
+			done <- err
+			return
+		}
+		defer home.Close()
+		if err := unix.Setns(int(ns.Fd()), unix.CLONE_NEWNET); err != nil {
+			runtime.UnlockOSThread()
+			done <- err
+			return
+		}
+		err = do()
+		if unix.Setns(int(home.Fd()), unix.CLONE_NEWNET) == nil {
+			runtime.UnlockOSThread()
+		}
+		done <- err
+	}()
+	return <-done
+}
