@@ -10,7 +10,7 @@ import (
 
 // When instances are probed.
 const (
-	firstProbeDelay = 5 * time.Millisecond // after the process started; the delay then doubles
+	firstProbeDelay = 2 * time.Millisecond // after the process started; the delay then doubles
 	maxProbes       = 64                   // that start at the same time on one cell
 	maxExecProbes   = 8                    // the same for checks of type command, which start a process each
 	slowProbeTime   = time.Second          // a probe that takes longer releases its slot, since it only waits
