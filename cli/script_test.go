@@ -39,6 +39,7 @@ func TestScripts(t *testing.T) {
 					return err
 				}
 			}
+			env.Setenv("GORACE", "atexit_sleep_ms=0") // else each command takes a second
 			env.Setenv("URL", url)
 			env.Setenv("TOKEN", testToken)
 			env.Setenv("LATTICE_CLI_HOME", env.WorkDir)
