@@ -1,7 +1,7 @@
 // Command router compares our router with nginx, HAProxy, Caddy and a plain
 // httputil.ReverseProxy: wrk against each, all to the same backend, in turns on
 // the same machine over loopback. The last line it prints is one JSON object
-// with the figures for 32 connections, small responses and one route.
+// with the figures for 32 connections, small responses, and one route or 100,000.
 //
 // Each proxy adds X-Forwarded-For and keeps its connections to the backend;
 // each may use all cores; none writes an access log. The peers are configured
@@ -53,19 +53,22 @@ type settings struct {
 
 // result is the last line of the output. Ratios are Lattice's figure divided by the peer's.
 type result struct {
-	HAProxy       float64 `json:"haproxy_ratio"`
-	Caddy         float64 `json:"caddy_ratio"`
-	Stdlib        float64 `json:"stdlib_ratio"`
-	Nginx         float64 `json:"nginx_ratio"`
-	PostHAProxy   float64 `json:"post_haproxy_ratio"`
-	PostStdlib    float64 `json:"post_stdlib_ratio"`
-	OptionsStdlib float64 `json:"options_stdlib_ratio"`
-	P99           float64 `json:"p99_haproxy_ratio"`
-	CPU           float64 `json:"cpu_us_per_request"`
-	BytesPerRoute float64 `json:"bytes_per_route"`
-	Base          float64 `json:"base_ratio,omitempty"`
-	P99Base       float64 `json:"p99_base_ratio,omitempty"`
-	PostBase      float64 `json:"post_base_ratio,omitempty"`
+	HAProxy         float64 `json:"haproxy_ratio"`
+	Caddy           float64 `json:"caddy_ratio"`
+	Stdlib          float64 `json:"stdlib_ratio"`
+	Nginx           float64 `json:"nginx_ratio"`
+	PostHAProxy     float64 `json:"post_haproxy_ratio"`
+	PostStdlib      float64 `json:"post_stdlib_ratio"`
+	OptionsStdlib   float64 `json:"options_stdlib_ratio"`
+	ManyHAProxy     float64 `json:"many_routes_haproxy_ratio"`
+	ManyHAProxyApps float64 `json:"many_routes_haproxy_apps_ratio"`
+	P99             float64 `json:"p99_haproxy_ratio"`
+	CPU             float64 `json:"cpu_us_per_request"`
+	BytesPerRoute   float64 `json:"bytes_per_route"`
+	Base            float64 `json:"base_ratio,omitempty"`
+	P99Base         float64 `json:"p99_base_ratio,omitempty"`
+	ManyBase        float64 `json:"many_routes_base_ratio,omitempty"`
+	PostBase        float64 `json:"post_base_ratio,omitempty"`
 }
 
 func bench(o settings) error {
@@ -83,15 +86,12 @@ func bench(o settings) error {
 	all := contenders(o.only, o.base)
 	results := make(map[scenario]samples)
 	for _, routes := range []int{1, 100_000} {
-		if o.quick && routes > 1 {
-			break
-		}
 		if err := h.start(all, backend, routes); err != nil {
 			return err
 		}
 		for _, s := range scenarios(routes, o.quick) {
 			rounds := 1
-			if s == plain || s == post || s == options {
+			if s == plain || s == post || s == options || s == many {
 				rounds = o.rounds
 			}
 			participants := s.participants(all)
@@ -133,6 +133,7 @@ func summary(results map[scenario]samples) result {
 	return result{
 		HAProxy: got.ratio("haproxy", rate), Caddy: got.ratio("caddy", rate), Stdlib: got.ratio("stdlib", rate), Nginx: got.ratio("nginx", rate),
 		PostHAProxy: results[post].ratio("haproxy", rate), PostStdlib: results[post].ratio("stdlib", rate),
+		ManyHAProxy: results[many].ratio("haproxy", rate), ManyHAProxyApps: results[many].ratio(haproxyApps, rate), ManyBase: results[many].ratio("base", rate),
 		OptionsStdlib: results[options].ratio("stdlib", rate),
 		P99:           got.ratio("haproxy", p99), CPU: round(median(cpu)), BytesPerRoute: round(bytesPerRoute(100_000)),
 		Base: got.ratio("base", rate), P99Base: got.ratio("base", p99), PostBase: results[post].ratio("base", rate),
@@ -151,11 +152,11 @@ func median(all []float64) float64 {
 // table prints, for each proxy, the run with the median request rate.
 func table(all []*contender, s scenario, got samples) {
 	fmt.Printf("\n%v\n", s)
-	fmt.Printf("%-10s %10s %10s %10s %12s\n", "", "req/s", "p50", "p99", "CPU µs/req")
+	fmt.Printf("%-12s %10s %10s %10s %12s\n", "", "req/s", "p50", "p99", "CPU µs/req")
 	for _, c := range all {
 		runs := slices.SortedFunc(slices.Values(got[c.name]), func(a, b sample) int { return cmp.Compare(a.rate, b.rate) })
 		g := runs[len(runs)/2]
-		fmt.Printf("%-10s %10.0f %10v %10v %12.1f\n", c.name, g.rate, g.p50, g.p99, g.cpu)
+		fmt.Printf("%-12s %10.0f %10v %10v %12.1f\n", c.name, g.rate, g.p50, g.p99, g.cpu)
 	}
 }
 

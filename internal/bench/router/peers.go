@@ -25,7 +25,8 @@ func contenders(only, base string) []*contender {
 	all := []*contender{
 		{name: "lattice", conf: none, args: goProxy("/proc/self/exe", "lattice")},
 		{name: "nginx", conf: nginx, args: func(file, _, _ string, _ int) []string { return []string{"nginx", "-c", file} }},
-		{name: "haproxy", conf: haproxy, args: func(file, _, _ string, _ int) []string { return []string{"haproxy", "-db", "-f", file} }},
+		{name: "haproxy", conf: haproxy(1), args: haproxyArgs},
+		{name: haproxyApps, conf: haproxy(1000), args: haproxyArgs},
 		{name: "caddy", conf: caddy, args: func(file, _, _ string, _ int) []string {
 			return []string{"caddy", "run", "--config", file, "--adapter", ""}
 		}},
@@ -97,12 +98,28 @@ func nginx(dir, addr, backend string, routes int) (string, error) {
 	return fmt.Sprintf(nginxFrame, filepath.Join(dir, "nginx.pid"), http), nil
 }
 
-func haproxy(dir, addr, backend string, routes int) (string, error) {
-	var table strings.Builder
-	for i := range routes {
-		fmt.Fprintf(&table, "%s app\n", hostName(i))
+// haproxyApps is HAProxy with a backend for each of the 1,000 hosts that wrk asks for. Like
+// Lattice, it can't use the connections to one app for another.
+const haproxyApps = "haproxy-apps"
+
+func haproxyArgs(file, _, _ string, _ int) []string { return []string{"haproxy", "-db", "-f", file} }
+
+// haproxy spreads the hosts over a number of backends.
+func haproxy(apps int) func(dir, addr, backend string, routes int) (string, error) {
+	return func(dir, addr, backend string, routes int) (string, error) {
+		return haproxyConf(dir, addr, backend, routes, apps)
 	}
-	file := filepath.Join(dir, "hosts.map")
+}
+
+func haproxyConf(dir, addr, backend string, routes, apps int) (string, error) {
+	var table, backends strings.Builder
+	for i := range routes {
+		fmt.Fprintf(&table, "%s app%d\n", hostName(i), i%apps)
+	}
+	for i := range apps {
+		fmt.Fprintf(&backends, "backend app%d\n    server one %s\n", i, backend)
+	}
+	file := filepath.Join(dir, fmt.Sprintf("hosts-%d.map", apps))
 	if err := os.WriteFile(file, []byte(table.String()), 0o644); err != nil {
 		return "", err
 	}
@@ -120,14 +137,13 @@ frontend in
     option forwardfor
     use_backend post if METH_POST { req.hdr(host),lower,map(%[2]s) -m found }
     use_backend %%[req.hdr(host),lower,map(%[2]s,nobody)]
-backend app
-    server one %[3]s
+%[4]s
 backend post
     http-reuse never
     server one %[3]s
 backend nobody
     http-request return status 404
-`, addr, file, backend), nil
+`, addr, file, backend, &backends), nil
 }
 
 func caddy(_, addr, backend string, routes int) (string, error) {

@@ -27,6 +27,7 @@ type scenario struct {
 var (
 	plain   = scenario{conns: 32, path: "/small", routes: 1}
 	post    = scenario{conns: 32, path: "/small", routes: 1, post: true, peers: "lattice haproxy stdlib base"}
+	many    = scenario{conns: 32, path: "/small", routes: 100_000}
 	options = scenario{conns: 32, path: "/small", routes: 1, host: optionsHost, peers: "lattice stdlib"}
 )
 
@@ -44,12 +45,12 @@ func (s scenario) String() string {
 // participants returns those of all that take part.
 func (s scenario) participants(all []*contender) []*contender {
 	return slices.DeleteFunc(slices.Clone(all), func(c *contender) bool {
-		return s.peers != "" && !slices.Contains(strings.Fields(s.peers), c.name)
+		return c.name == haproxyApps && s != many || s.peers != "" && !slices.Contains(strings.Fields(s.peers), c.name)
 	})
 }
 
 func scenarios(routes int, quick bool) []scenario {
-	var all []scenario
+	all := []scenario{many}
 	if routes == 1 {
 		all = []scenario{plain, post, options}
 	}
@@ -58,7 +59,7 @@ func scenarios(routes int, quick bool) []scenario {
 	}
 	for _, path := range []string{"/small", "/large"} {
 		for _, conns := range []int{1, 32, 256} {
-			if s := (scenario{conns: conns, path: path, routes: routes}); s != plain {
+			if s := (scenario{conns: conns, path: path, routes: routes}); s != plain && s != many {
 				all = append(all, s)
 			}
 		}

@@ -8,13 +8,16 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
 	"flag"
 	"fmt"
+	"io"
 	"log"
 	"os"
+	"os/exec"
 	"os/signal"
 	"slices"
 	"syscall"
@@ -36,6 +39,7 @@ func main() {
 	flag.DurationVar(&b.limit, "limit", 5*time.Minute, "no further step is begun that would end after this time")
 	flag.DurationVar(&b.window, "window", 20*time.Second, "how long idleness and churn are measured")
 	flag.BoolVar(&b.keep, "keep", false, "keep the brain's folder and its log")
+	flag.StringVar(&b.base, "base", "", "this benchmark built from an older revision, to compare with; empty: none")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
@@ -48,6 +52,7 @@ type bench struct {
 	cells, first, most int
 	limit, window      time.Duration
 	keep               bool
+	base               string
 
 	began  time.Time
 	brain  *brain
@@ -73,9 +78,20 @@ type result struct {
 	MostIdle   float64 `json:"most_idle_cpu_percent"`
 	MostChurn  float64 `json:"most_churn_cpu_percent"`
 	MostP99    float64 `json:"most_churn_api_p99_ms"`
+
+	// Our figures divided by those of the older build.
+	BaseRSS     float64 `json:"rss_base_ratio,omitempty"`
+	BaseIdleCPU float64 `json:"idle_cpu_base_ratio,omitempty"`
+	BasePlace   float64 `json:"place_and_report_base_ratio,omitempty"`
 }
 
 func (b *bench) run(ctx context.Context) (err error) {
+	var older result
+	if b.base != "" {
+		if older, err = b.runBase(); err != nil {
+			return fmt.Errorf("the older build: %w", err)
+		}
+	}
 	b.began = time.Now()
 	dir, err := os.MkdirTemp("", "lattice-scale-")
 	if err != nil {
@@ -100,7 +116,25 @@ func (b *bench) run(ctx context.Context) (err error) {
 	if err := b.steps(ctx); err != nil {
 		return err
 	}
+	if r := &b.result; b.base != "" {
+		r.BaseRSS, r.BaseIdleCPU, r.BasePlace = r.RSSMB/older.RSSMB, r.IdleCPU/older.IdleCPU, r.PlaceS/older.PlaceS
+	}
 	return json.NewEncoder(os.Stdout).Encode(b.result)
+}
+
+// runBase lets the older build make the first step.
+func (b *bench) runBase() (r result, err error) {
+	fmt.Println("older build:")
+	var out bytes.Buffer
+	cmd := exec.Command(b.base, fmt.Sprint("-cells=", b.cells), fmt.Sprint("-instances=", b.first), fmt.Sprint("-most=", b.first), fmt.Sprint("-window=", b.window))
+	cmd.Stdout, cmd.Stderr = io.MultiWriter(os.Stdout, &out), os.Stderr
+	if err := cmd.Run(); err != nil {
+		return r, err
+	}
+	fmt.Println("\nthis build:")
+	text := bytes.TrimSpace(out.Bytes())
+	err = json.Unmarshal(text[bytes.LastIndexByte(text, '\n')+1:], &r)
+	return r, err
 }
 
 func (b *bench) join(ctx context.Context) error {

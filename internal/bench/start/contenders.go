@@ -121,36 +121,51 @@ func (l *lattice) idle() (float64, error) {
 // pid is the process itself: nsenter has become it.
 func (l *lattice) pid() int { return l.proc.Process.Pid }
 
-// perContainer returns what each of n instances adds: the proportional set
-// size of its shim and logger, and the growth of our own resident set.
-func (l *lattice) perContainer(n int) (float64, error) {
-	before, err := memory(l.pid(), "Rss:")
+// crowdFigures are measured with many containers.
+type crowdFigures struct {
+	scale      time.Duration // from 1 instance to 100 healthy ones
+	oneAppMB   float64       // per container, with 100 instances of one app
+	manyAppsMB float64       // the same with 20 apps of one instance
+}
+
+func (l *lattice) crowd() (f crowdFigures, err error) {
+	f.manyAppsMB, err = l.perContainer(20, 1, func(string) error { return nil })
+	if err != nil {
+		return f, err
+	}
+	f.oneAppMB, err = l.perContainer(1, 100, func(name string) error {
+		began := time.Now()
+		err := l.run(l.binary, "scale", name, "100")
+		f.scale = time.Since(began)
+		return err
+	})
+	return f, err
+}
+
+// perContainer creates apps, lets scale give each its instances, and returns what
+// a container adds in MB: the proportional set size of shims and loggers, and the
+// growth of our own resident set.
+func (l *lattice) perContainer(apps, instances int, scale func(name string) error) (mb float64, err error) {
+	before, err := l.idle()
 	if err != nil {
 		return 0, err
 	}
-	ctx := context.Background()
-	if _, err := l.client.CreateApp(ctx, app.App{Name: "many", Spec: app.Spec{Image: "lattice/hello", MemoryMB: 64}, Scale: app.Scale{Instances: n}}); err != nil {
-		return 0, err
-	}
-	for running := 0; running < n; time.Sleep(50 * time.Millisecond) {
-		st, err := l.client.App(ctx, "many")
-		if err != nil {
+	for i := range apps {
+		name := fmt.Sprint("many", i)
+		if err := l.run(l.binary, "create", name, "lattice/hello", "-m", "64M"); err != nil {
 			return 0, err
 		}
-		running = 0
-		for _, in := range st.Instances {
-			if in.State == app.Running {
-				running++
-			}
+		defer func() { err = errors.Join(err, l.remove(name)) }()
+		if err := scale(name); err != nil {
+			return 0, err
 		}
 	}
-	time.Sleep(settled)
-	after, err := memory(l.pid(), "Rss:")
+	after, err := l.idle()
 	if err != nil {
 		return 0, err
 	}
 	helpers, err := l.helpers()
-	return (max(0, after-before) + helpers) / float64(n), errors.Join(err, l.remove("many"))
+	return (max(0, after-before) + helpers) / float64(apps*instances), err
 }
 
 // helpers adds up the shims and loggers of this installation.
@@ -158,7 +173,7 @@ func (l *lattice) helpers() (sum float64, err error) {
 	files, err := filepath.Glob("/proc/[0-9]*/cmdline")
 	for _, f := range files {
 		b, _ := os.ReadFile(f)
-		if s := string(b); strings.Contains(s, l.dir) && (strings.Contains(s, "shim-runc-v2") || strings.Contains(s, "lattice-logger")) {
+		if s := string(b); strings.Contains(s, filepath.Join(l.dir, "data")) && (strings.Contains(s, "shim-runc-v2") || strings.Contains(s, "lattice-logger")) {
 			pid, _ := strconv.Atoi(filepath.Base(filepath.Dir(f)))
 			mb, err := memory(pid, "Pss:")
 			if err != nil {
@@ -222,13 +237,13 @@ func (c *ctr) socket() string         { return filepath.Join(c.dir, "containerd.
 
 func (c *ctr) up() (err error) {
 	// go install builds them with containerd's own go.mod, not with ours.
-	install := exec.Command("go", "install", "github.com/containerd/containerd/v2/cmd/containerd@"+containerdVersion, "github.com/containerd/containerd/v2/cmd/ctr@"+containerdVersion)
+	install := exec.Command("go", "install", "-trimpath", "github.com/containerd/containerd/v2/cmd/containerd@"+containerdVersion, "github.com/containerd/containerd/v2/cmd/ctr@"+containerdVersion)
 	install.Env = append(os.Environ(), "CGO_ENABLED=0", "GOBIN="+filepath.Join(c.dir, "bin"))
 	if out, err := install.CombinedOutput(); err != nil {
 		return fmt.Errorf("build containerd and ctr: %w: %s", err, out)
 	}
 	archive := filepath.Join(c.dir, "hello.tar")
-	if err := command("go", "run", "./examples/hello/image", "-o", archive); err != nil {
+	if err := command("go", "run", "-trimpath", "./examples/hello/image", "-o", archive); err != nil {
 		return err
 	}
 	helpers, err := filepath.Glob(filepath.Join(c.dir, "data", "cell", "bin", "*", "runc"))

@@ -1,7 +1,8 @@
 // Command start measures how long an app takes from `create` to its first
 // answer through the router, beside `ctr run` of the same image to its first
-// answer, in turns on the same machine; and what lattice takes when idle and
-// for each container. The last line it prints is one JSON object.
+// answer, in turns on the same machine; how long scaling to 100 instances takes;
+// and how much memory lattice takes when idle and for each container.
+// The last line it prints is one JSON object.
 //
 // Both run in a network namespace of their own, with folders of their own. ctr
 // and its containerd are built from the versions that go.mod pins, and use the
@@ -40,10 +41,16 @@ type result struct {
 	CtrP95      float64 `json:"ctr_p95_ms"`
 	Ratio       float64 `json:"ratio"` // of the p50s
 	IdleMB      float64 `json:"idle_rss_mb"`
-	ContainerMB float64 `json:"per_container_mb"` // proportional set size of shim and logger, and our own growth
+	ScaleS      float64 `json:"scale_to_100_s"`
+	OneAppMB    float64 `json:"per_container_one_app_mb"`
+	ContainerMB float64 `json:"per_container_mb"` // each of another app
 
-	BaseP50   float64 `json:"base_p50_ms,omitempty"`
-	BaseRatio float64 `json:"base_ratio,omitempty"` // our median divided by that of the older build
+	// Ratios are our figure divided by that of the older build.
+	BaseP50       float64 `json:"base_p50_ms,omitempty"`
+	BaseRatio     float64 `json:"base_ratio,omitempty"`
+	BaseScale     float64 `json:"scale_base_ratio,omitempty"`
+	BaseOneApp    float64 `json:"per_container_one_app_base_ratio,omitempty"`
+	BaseContainer float64 `json:"per_container_base_ratio,omitempty"`
 }
 
 func bench(runs int, base string) (err error) {
@@ -60,13 +67,13 @@ func bench(runs int, base string) (err error) {
 	fmt.Println("building ctr, containerd and the image")
 	ours, peer := &lattice{host: h, binary: "bin/lattice"}, &ctr{host: h}
 	contenders := []contender{ours, peer}
+	older := &lattice{binary: base}
 	if base != "" {
-		old, err := newHost(filepath.Join(dir, "base"), "b")
-		if err != nil {
+		if older.host, err = newHost(filepath.Join(dir, "base"), "b"); err != nil {
 			return err
 		}
-		defer old.close()
-		contenders = append(contenders, &lattice{host: old, binary: base})
+		defer older.close()
+		contenders = append(contenders, older)
 	}
 	for _, c := range contenders {
 		if err := c.up(); err != nil {
@@ -82,9 +89,6 @@ func bench(runs int, base string) (err error) {
 	if err != nil {
 		return err
 	}
-	if r.ContainerMB, err = ours.perContainer(10); err != nil {
-		return err
-	}
 	r.P50, r.P95 = at(times[0], 50), at(times[0], 95)
 	r.CtrP50, r.CtrP95 = at(times[1], 50), at(times[1], 95)
 	r.Ratio = r.P50 / r.CtrP50
@@ -96,8 +100,26 @@ func bench(runs int, base string) (err error) {
 		r.BaseRatio = r.P50 / r.BaseP50
 		fmt.Printf("%-34s %8.0f %8.0f\n", "older build: create to 200", r.BaseP50, at(times[2], 95))
 	}
-	fmt.Printf("\nidle: %.0f MB resident; each container: %.1f MB\n\n", r.IdleMB, r.ContainerMB)
+	fmt.Printf("\nidle: %.0f MB resident\n", r.IdleMB)
+	now, err := ours.crowd()
+	if err != nil {
+		return err
+	}
+	now.print("lattice")
+	r.ScaleS, r.OneAppMB, r.ContainerMB = now.scale.Seconds(), now.oneAppMB, now.manyAppsMB
+	if base != "" {
+		then, err := older.crowd()
+		if err != nil {
+			return err
+		}
+		then.print("older build")
+		r.BaseScale, r.BaseOneApp, r.BaseContainer = r.ScaleS/then.scale.Seconds(), r.OneAppMB/then.oneAppMB, r.ContainerMB/then.manyAppsMB
+	}
 	return json.NewEncoder(os.Stdout).Encode(r)
+}
+
+func (f crowdFigures) print(name string) {
+	fmt.Printf("%s: from 1 to 100 instances in %.1f s, with %.1f MB each; 20 apps with %.1f MB each\n", name, f.scale.Seconds(), f.oneAppMB, f.manyAppsMB)
 }
 
 // A contender starts apps.
