@@ -2,6 +2,7 @@
 # they install what is missing; git, make and root are enough.
 
 GO      ?= $(CURDIR)/tool/go
+BUILD    = tool/build $(GO)
 VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo unknown)
 PREFIX  ?= /usr/local
 LDFLAGS := -s -w -X lattice/cli/cmdutil.version=$(VERSION)
@@ -31,12 +32,12 @@ HELLO := internal/cell/bundle/hello.tar
 $(HELLO): go.sum $(wildcard examples/hello/*.go examples/hello/image/*.go)
 	@echo "building the sample app"
 	@mkdir -p $(@D)
-	@GOARCH= CGO_ENABLED=0 $(GO) run ./examples/hello/image -o $@ $(addprefix -arch ,$(GOARCH))
+	@GOARCH= CGO_ENABLED=0 $(GO) run -trimpath ./examples/hello/image -o $@ $(addprefix -arch ,$(GOARCH))
 
 .PHONY: build
 build: bundle $(HELLO) ## build bin/lattice and the symlink bin/ltc
 	@echo "building bin/lattice"
-	@CGO_ENABLED=0 $(GO) build -trimpath -tags bundle,nomsgpack -ldflags '$(LDFLAGS)' -o bin/lattice .
+	@CGO_ENABLED=0 $(BUILD) -tags bundle,nomsgpack -ldflags '$(LDFLAGS)' -o bin/lattice .
 	@ln -sf lattice bin/ltc
 
 .PHONY: up
@@ -210,6 +211,9 @@ $(CACHE)/base/%/bin/lattice:
 $(CACHE)/base/%/bin/bench-router: $(CACHE)/base/%/bin/lattice
 	$(GO) build -C $(CACHE)/base/$* -o bin/bench-router ./internal/bench/router
 
+$(CACHE)/base/%/bin/bench-scale: $(CACHE)/base/%/bin/lattice
+	CGO_ENABLED=0 $(GO) build -C $(CACHE)/base/$* -trimpath -tags bundle -o bin/bench-scale ./internal/bench/scale
+
 .PHONY: bench-start
 bench-start: build $(if $(BASE),$(BASE_DIR)/bin/lattice) ## time from create to the first answer, beside ctr
 	$(GO) run ./internal/bench/start $(if $(BASE),-base $(BASE_DIR)/bin/lattice)
@@ -230,8 +234,8 @@ bench-scheduler: ## placements beside Diego's, and on large clusters, on one cor
 	$(GO) run ./internal/bench/scheduler
 
 .PHONY: bench-scale
-bench-scale: bundle $(HELLO) ## one brain with 1,000 simulated cells and 50,000 instances, then more
-	$(GO) run -tags bundle,nomsgpack ./internal/bench/scale
+bench-scale: bundle $(HELLO) $(if $(BASE),$(BASE_DIR)/bin/bench-scale) ## one brain with 1,000 simulated cells and 50,000 instances, then more
+	CGO_ENABLED=0 $(GO) run -trimpath -tags bundle,nomsgpack ./internal/bench/scale $(if $(BASE),-base $(BASE_DIR)/bin/bench-scale)
 
 # The router's peers. Debian starts what it installs: that is undone, because
 # they want port 80.

@@ -14,25 +14,25 @@ build-deps: # runc is C in part
 
 $(BUNDLE): $(BUNDLE_BIN)/runc $(BUNDLE_BIN)/containerd-shim-runc-v2 $(BUNDLE_BIN)/lattice-logger $(BUNDLE_BIN)/lattice-helper $(BUNDLE_BIN)/lattice-init $(BUNDLE_BIN)/lattice-netd $(BUNDLE_BIN)/lattice-builder $(wildcard cells/containerd/bundle/*.go)
 	@echo "compressing them"
-	@GOARCH= CGO_ENABLED=0 $(GO) run ./cells/containerd/bundle $(@D) $(filter $(BUNDLE_BIN)/%,$^)
+	@GOARCH= CGO_ENABLED=0 $(GO) run -trimpath ./cells/containerd/bundle $(@D) $(filter $(BUNDLE_BIN)/%,$^)
 
 # Static, so that it runs everywhere; without libpathrs, which is Rust.
 $(BUNDLE_BIN)/runc: go.sum | build-deps
 	@echo "building $(@F)"
-	@CGO_ENABLED=1 $(GO) build -trimpath -tags "seccomp netgo osusergo runc_nocriu" -ldflags "-s -w -extldflags -static" -o $@ github.com/opencontainers/runc
+	@CGO_ENABLED=1 $(BUILD) -tags "seccomp netgo osusergo runc_nocriu" -ldflags "-s -w -extldflags -static" -o $@ github.com/opencontainers/runc
 
 # As containerd builds it itself: without gRPC it is half as large.
 $(BUNDLE_BIN)/containerd-shim-runc-v2: go.sum
 	@echo "building $(@F)"
-	@CGO_ENABLED=0 $(GO) build -trimpath -tags no_grpc -ldflags "-s -w" -o $@ github.com/containerd/containerd/v2/cmd/containerd-shim-runc-v2
+	@CGO_ENABLED=0 $(BUILD) -tags no_grpc -ldflags "-s -w" -o $@ github.com/containerd/containerd/v2/cmd/containerd-shim-runc-v2
 
 $(BUNDLE_BIN)/lattice-logger: go.sum $(wildcard app/*.go cells/logship/*.go cells/logger/*.go)
 	@echo "building $(@F)"
-	@CGO_ENABLED=0 $(GO) build -trimpath -ldflags "-s -w" -o $@ ./cells/logger
+	@CGO_ENABLED=0 $(BUILD) -ldflags "-s -w" -o $@ ./cells/logger
 
 $(BUNDLE_BIN)/lattice-helper: go.sum $(wildcard app/*.go cells/helper/*.go cells/buildcontext/*.go internal/tarball/*.go)
 	@echo "building $(@F)"
-	@CGO_ENABLED=0 $(GO) build -trimpath -ldflags "-s -w" -o $@ ./cells/helper
+	@CGO_ENABLED=0 $(BUILD) -ldflags "-s -w" -o $@ ./cells/helper
 
 $(BUNDLE_BIN)/lattice-init: cells/init/init.c | build-deps
 	@echo "building $(@F)"
@@ -41,8 +41,8 @@ $(BUNDLE_BIN)/lattice-init: cells/init/init.c | build-deps
 
 $(BUNDLE_BIN)/lattice-netd: go.sum $(wildcard app/*.go cells/*.go cells/netd/*.go cells/netd/control/*.go)
 	@echo "building $(@F)"
-	@CGO_ENABLED=0 $(GO) build -trimpath -ldflags "-s -w" -o $@ ./cells/netd
+	@CGO_ENABLED=0 $(BUILD) -ldflags "-s -w" -o $@ ./cells/netd
 
 $(BUNDLE_BIN)/lattice-builder: go.sum $(wildcard app/*.go cells/builder/*.go cells/buildcontext/*.go internal/tarball/*.go)
 	@echo "building $(@F)"
-	@CGO_ENABLED=0 $(GO) build -trimpath -ldflags "-s -w" -o $@ ./cells/builder
+	@CGO_ENABLED=0 $(BUILD) -ldflags "-s -w" -o $@ ./cells/builder
