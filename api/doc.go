@@ -118,6 +118,7 @@
 //	POST   /api/v1/cells/ID/ring        KeyringConfirmation → 204
 //	GET    /api/v1/cells/ID/work        stream of app.CellDesiredState
 //	POST   /api/v1/cells/ID/report      app.CellReport → 204
+//	PATCH  /api/v1/cells/ID/report      the same with Usage instead of Instances → 204, or 409
 //	GET    /api/v1/cells/ID/routing     stream of app.RouteUpdate, for cells that run a router
 //	POST   /api/v1/cells/ID/router      app.RouterReport → 204
 //	POST   /api/v1/cells/ID/apps-certificate CertificateRenewal → CertificateRenewal, for names of apps

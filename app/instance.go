@@ -213,6 +213,25 @@ type CellReport struct {
 	HostResources HostResources `json:"host,omitzero"`
 
 	Tunnel Tunnel `json:"tunnel,omitzero"`
+
+	// Checksum identifies Instances apart from their usage. While it stays the same, a cell may send
+	// Usage instead of Instances, in the same order. The API's client sets both.
+	Checksum string          `json:"checksum,omitempty"`
+	Usage    []InstanceUsage `json:"usage,omitempty"`
+}
+
+// InstanceUsage has the fields of an Instance that differ in almost every report.
+type InstanceUsage struct {
+	MemoryBytes int64   `json:"mem,omitempty"`
+	CPUPercent  float64 `json:"cpu,omitempty"`
+	DiskBytes   int64   `json:"disk,omitempty"`
+}
+
+// SwapUsage sets the usage of an instance, and returns what it was.
+func (in *Instance) SwapUsage(u InstanceUsage) InstanceUsage {
+	old := InstanceUsage{in.MemoryBytes, in.CPUPercent, in.DiskBytes}
+	in.MemoryBytes, in.CPUPercent, in.DiskBytes = u.MemoryBytes, u.CPUPercent, u.DiskBytes
+	return old
 }
 
 // CellState is the brain's view of a cell's health.

@@ -33,14 +33,19 @@ func (r *Router) Counts() app.RouterStats {
 		Requests: c.requests.Load(), Unrouted: c.unrouted.Load(), Retries: r.retries.Load(), ConnectFailures: r.connectFailures.Load(),
 		Ejections: r.ejections.Load(), Aborted: c.aborted.Load(), Connections: c.connections.Load(), Routes: r.table.Load().routeCount,
 	}
+	all.Apps, all.Backends = r.AppCounts(), r.Statuses()
+	slices.SortFunc(all.Backends, compareBackends)
+	return all
+}
+
+// AppCounts returns the requests of each app that has a route.
+func (r *Router) AppCounts() map[string]app.RequestStats {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	all.Apps = make(map[string]app.RequestStats, len(r.appStats))
+	all := make(map[string]app.RequestStats, len(r.appStats))
 	for name, stats := range r.appStats {
-		all.Apps[name] = stats.snapshot()
+		all[name] = stats.snapshot()
 	}
-	all.Backends = r.Statuses()
-	slices.SortFunc(all.Backends, compareBackends)
 	return all
 }
 

@@ -14,9 +14,9 @@ type Totals struct {
 }
 
 // TotalsByApp returns the totals of all apps of a router, by name.
-func TotalsByApp(c app.RouterStats) map[string]Totals {
-	all := make(map[string]Totals, len(c.Apps))
-	for name, t := range c.Apps {
+func TotalsByApp(apps map[string]app.RequestStats) map[string]Totals {
+	all := make(map[string]Totals, len(apps))
+	for name, t := range apps {
 		sum := Totals{Errors: t.StatusClasses[5]}
 		for _, n := range t.StatusClasses {
 			sum.Requests += n

@@ -14,19 +14,33 @@ import (
 	"lattice/internal/changes"
 )
 
-// Report replaces the last report of a cell.
+// Report replaces the last report of a cell. The error is app.ErrConflict if r only has the usage
+// of instances, and those aren't the ones of the last report.
 func (s *Scheduler) Report(r app.CellReport) error {
 	byApp := func(a, b app.Instance) int {
 		return cmp.Or(strings.Compare(a.App, b.App), cmp.Compare(a.Index, b.Index), strings.Compare(a.ID, b.ID))
 	}
+	r.Instances = slices.Clone(r.Instances) // without the spare capacity that a decoder leaves
 	if !slices.IsSortedFunc(r.Instances, byApp) {
-		r.Instances = slices.SortedFunc(slices.Values(r.Instances), byApp)
+		slices.SortFunc(r.Instances, byApp)
+		r.Checksum = "" // the usage would be in another order
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	before, heard := s.reports[r.Cell]
-	s.emitLimited(s.reportDiffer.diff(before.Instances, r.Instances, func(id string) bool { return s.isNewInstance(id, heard) }, time.Now()))
 	before.Cell = r.Cell
+	matters := false
+	switch {
+	case len(r.Usage) == 0:
+		matters = s.applyReport(before, r)
+	case r.Checksum != before.Checksum || len(r.Usage) != len(before.Instances):
+		return fmt.Errorf("the instances of cell %q were %w: send the whole report", r.Cell, app.ErrConflict)
+	default:
+		s.applyUsage(before.Instances, r.Usage)
+		r.Instances, r.Usage = before.Instances, nil
+	}
+	s.index.imagesChanged = s.index.imagesChanged || !slices.Equal(before.Images, r.Images)
+	s.emitLimited(s.reportDiffer.diff(before.Instances, r.Instances, func(id string) bool { return s.isNewInstance(id, heard) }, time.Now()))
 	r.HostStatus = withClockSkew(r.HostStatus, time.Now())
 	s.emitLimited(newWarnings(before, r))
 	s.reports[r.Cell] = r
@@ -36,7 +50,7 @@ func (s *Scheduler) Report(r app.CellReport) error {
 	s.removeStoppedStrays(r)
 	s.noticeVolumes(before, r)
 	s.changed.Notify()
-	if s.applyReport(before, r) || r.Tunnel != before.Tunnel || !r.HostResources.Equal(before.HostResources) {
+	if matters || r.Tunnel != before.Tunnel || !r.HostResources.Equal(before.HostResources) {
 		s.planRequested.Notify()
 	}
 	return nil

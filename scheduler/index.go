@@ -16,8 +16,7 @@ type index struct {
 	placementsByApp  map[string]map[string]bool // sets of placement IDs
 	placementsByCell map[string]map[string]bool
 
-	reportedByKey map[reportKey]*app.Instance
-	reportedByApp map[string]map[reportKey]bool
+	reportedByApp map[string]map[reportKey]*app.Instance
 
 	globalApps   map[string]bool // apps with Scale.Global
 	unprovenApps map[string]bool // apps with AppStatus.Unproven
@@ -38,20 +37,20 @@ type index struct {
 type reportKey struct{ cell, id string }
 
 func newIndex() index {
-	return index{placementsByApp: map[string]map[string]bool{}, placementsByCell: map[string]map[string]bool{}, reportedByKey: map[reportKey]*app.Instance{},
-		reportedByApp: map[string]map[reportKey]bool{}, globalApps: map[string]bool{}, unprovenApps: map[string]bool{}, changedApps: map[string]bool{}, changedCells: map[string]bool{}, usageByCell: map[string]cellUsage{}}
+	return index{placementsByApp: map[string]map[string]bool{}, placementsByCell: map[string]map[string]bool{},
+		reportedByApp: map[string]map[reportKey]*app.Instance{}, globalApps: map[string]bool{}, unprovenApps: map[string]bool{}, changedApps: map[string]bool{}, changedCells: map[string]bool{}, usageByCell: map[string]cellUsage{}}
 }
 
-// addToSet adds key to the set m[of].
-func addToSet[K comparable](m map[string]map[K]bool, of string, key K) {
+// putNested sets m[of][key].
+func putNested[K comparable, V any](m map[string]map[K]V, of string, key K, v V) {
 	if m[of] == nil {
-		m[of] = map[K]bool{}
+		m[of] = map[K]V{}
 	}
-	m[of][key] = true
+	m[of][key] = v
 }
 
-// removeFromSet undoes addToSet.
-func removeFromSet[K comparable](m map[string]map[K]bool, of string, key K) {
+// deleteNested undoes putNested.
+func deleteNested[K comparable, V any](m map[string]map[K]V, of string, key K) {
 	if delete(m[of], key); len(m[of]) == 0 {
 		delete(m, of)
 	}
@@ -60,11 +59,11 @@ func removeFromSet[K comparable](m map[string]map[K]bool, of string, key K) {
 // putPlacement adds or replaces a placement.
 func (s *Scheduler) putPlacement(p app.Placement) {
 	s.placements[p.ID] = p
-	addToSet(s.index.placementsByApp, p.App, p.ID)
+	putNested(s.index.placementsByApp, p.App, p.ID, true)
 	if p.Ended == nil {
-		addToSet(s.index.placementsByCell, p.Cell, p.ID)
+		putNested(s.index.placementsByCell, p.Cell, p.ID, true)
 	} else {
-		removeFromSet(s.index.placementsByCell, p.Cell, p.ID) // it needs no cell any more
+		deleteNested(s.index.placementsByCell, p.Cell, p.ID) // it needs no cell any more
 	}
 	s.markAppChanged(p.App)
 }
@@ -73,8 +72,8 @@ func (s *Scheduler) putPlacement(p app.Placement) {
 func (s *Scheduler) deletePlacement(id string) {
 	p := s.placements[id]
 	delete(s.placements, id)
-	removeFromSet(s.index.placementsByApp, p.App, id)
-	removeFromSet(s.index.placementsByCell, p.Cell, id)
+	deleteNested(s.index.placementsByApp, p.App, id)
+	deleteNested(s.index.placementsByCell, p.Cell, id)
 	s.markAppChanged(p.App)
 }
 
@@ -104,7 +103,7 @@ func (s *Scheduler) applyReport(before, after app.CellReport) (matters bool) {
 	for i := range after.Instances {
 		is := &after.Instances[i]
 		key := reportKey{after.Cell, is.ID}
-		was := s.index.reportedByKey[key]
+		was := s.index.reportedByApp[is.App][key]
 		switch {
 		case was == nil || !samePlanInput(*was, *is):
 			matters = true
@@ -112,23 +111,33 @@ func (s *Scheduler) applyReport(before, after app.CellReport) (matters bool) {
 		default:
 			s.publishDifference(was, is)
 		}
-		s.index.reportedByKey[key] = is
-		addToSet(s.index.reportedByApp, is.App, key)
+		putNested(s.index.reportedByApp, is.App, key, is)
 	}
 	for i := range before.Instances {
 		was := &before.Instances[i]
-		if key := (reportKey{before.Cell, was.ID}); s.index.reportedByKey[key] == was {
+		if key := (reportKey{before.Cell, was.ID}); s.index.reportedByApp[was.App][key] == was {
 			matters = true
-			delete(s.index.reportedByKey, key)
-			removeFromSet(s.index.reportedByApp, was.App, key)
+			deleteNested(s.index.reportedByApp, was.App, key)
 			s.markInstanceChanged(was)
 		}
 	}
-	s.index.imagesChanged = s.index.imagesChanged || !slices.Equal(before.Images, after.Images)
 	if matters {
 		s.markCellChanged(after.Cell)
 	}
 	return matters
+}
+
+// applyUsage sets the usage of each of a cell's reported instances.
+func (s *Scheduler) applyUsage(instances []app.Instance, usage []app.InstanceUsage) {
+	for i, u := range usage {
+		switch in := &instances[i]; {
+		case in.SwapUsage(u) == u:
+		case in.Task != nil:
+			s.changes.Publish(changes.Task, in.App)
+		default:
+			s.changes.Publish(changes.Usage, in.App)
+		}
+	}
 }
 
 // publishDifference publishes the difference between two reports of an instance that are the
@@ -141,7 +150,7 @@ func (s *Scheduler) publishDifference(was, is *app.Instance) {
 		s.changes.Publish(changes.Task, is.App)
 	case !sameRouteInput(was, is):
 		s.publishRoutes(is.App)
-	case !reflect.DeepEqual(*was, usage):
+	case !reflect.DeepEqual(was, &usage):
 		s.changes.Publish(changes.App, is.App)
 	case usage.MemoryBytes != is.MemoryBytes || usage.CPUPercent != is.CPUPercent || usage.DiskBytes != is.DiskBytes:
 		s.changes.Publish(changes.Usage, is.App)
@@ -161,7 +170,7 @@ func sameRouteInput(a, b *app.Instance) bool {
 
 // reportedInstance returns the instance of a placement as its cell reports it.
 func (s *Scheduler) reportedInstance(p app.Placement) (app.Instance, bool) {
-	in := s.index.reportedByKey[reportKey{p.Cell, p.ID}]
+	in := s.index.reportedByApp[p.App][reportKey{p.Cell, p.ID}]
 	if in == nil || in.Stray {
 		return app.Instance{}, false
 	}

@@ -155,6 +155,7 @@ func (s *Scheduler) updateCells(cells []app.Cell) {
 		if c.State == app.CellDead && before[id].State != app.CellDead {
 			s.applyReport(s.reports[id], app.CellReport{Cell: id})
 			delete(s.reports, id)
+			s.index.imagesChanged = true
 			s.index.volumeReportsPending = s.index.volumeReportsPending || len(s.volumes) > 0
 			delete(s.discardStrays, id)
 		}

@@ -23,21 +23,21 @@ type reportDiffer struct {
 // is missing in before has just been started. The first report after a start of the brain,
 // or after the cell was gone, also has older instances.
 func (t *reportDiffer) diff(before, after []app.Instance, isNew func(id string) bool, now time.Time) []app.Event {
-	was := make(map[string]app.Instance, len(before))
-	for _, in := range before {
-		was[in.ID] = in
+	was := make(map[string]*app.Instance, len(before))
+	for i := range before {
+		was[before[i].ID] = &before[i]
 	}
 	var es []app.Event
 	for _, in := range after {
 		old, known := was[in.ID]
 		delete(was, in.ID)
-		if in.Cause == app.CauseKilled && old.Cause != app.CauseKilled && !in.Stray {
+		if in.Cause == app.CauseKilled && (!known || old.Cause != app.CauseKilled) && !in.Stray {
 			es = append(es, killEvent(in))
 		}
 		switch {
 		case in.Stray, in.Task != nil: // tasks have events of their own
 		case known:
-			es = append(es, t.diffInstance(old, in, now)...)
+			es = append(es, t.diffInstance(*old, in, now)...)
 		case isNew(in.ID):
 			es = append(es, instanceEvent(app.EventInstanceClaimed, in, "starting on %s", in.Cell))
 			es = append(es, t.diffInstance(app.Instance{State: app.Claimed}, in, now)...)

@@ -322,6 +322,7 @@ func (s *Scheduler) applyCommitted(c app.StoreChange) {
 		delete(s.specs, k)
 	}
 	for _, a := range c.PutApps {
+		onlyProven := s.index.unprovenApps[a.Name] && !a.Unproven && reflect.DeepEqual(forCells(s.apps[a.Name]), forCells(a))
 		s.apps[a.Name] = a
 		s.addresses[a.Address] = a.Name
 		if delete(s.index.globalApps, a.Name); a.Global {
@@ -331,6 +332,9 @@ func (s *Scheduler) applyCommitted(c app.StoreChange) {
 			s.index.unprovenApps[a.Name] = true
 		}
 		s.markAppChanged(a.Name)
+		if onlyProven {
+			continue
+		}
 		for p := range s.placementsOf(a.Name) {
 			s.notifyCell(p.Cell) // fields that are in force at once have changed
 		}

@@ -77,8 +77,7 @@ func (s *Scheduler) volumeUser(v app.StoredVolume) string {
 			return fmt.Sprintf("instance %d of app %s", p.Index, p.App)
 		}
 	}
-	for key := range s.index.reportedByApp[v.App] {
-		in := s.index.reportedByKey[key]
+	for _, in := range s.index.reportedByApp[v.App] {
 		_, placed := s.placements[in.ID]
 		if in.Cell == v.Cell && in.Index == v.Index && in.State != app.Completed && !placed && in.Task == nil {
 			return in.Name() + ", which is still stopping"

@@ -89,9 +89,9 @@ func (s *Scheduler) CellsWithoutReport() []string {
 // but not reported yet, and unplaceable ones. It is never nil. The caller holds s.mu.
 func (s *Scheduler) instances(name string) []app.Instance {
 	all := make([]app.Instance, 0, len(s.index.placementsByApp[name]))
-	for key := range s.index.reportedByApp[name] {
-		in := *s.index.reportedByKey[key]
-		if p, ok := s.placements[in.ID]; (!ok || p.Cell != in.Cell) && !in.Stray && in.Task == nil {
+	for _, reported := range s.index.reportedByApp[name] {
+		if p, ok := s.placements[reported.ID]; (!ok || p.Cell != reported.Cell) && !reported.Stray && reported.Task == nil {
+			in := *reported
 			in.Stopping = true // even if the cell doesn't know that yet
 			all = append(all, in)
 		}
@@ -175,6 +175,28 @@ func (s *Scheduler) InstanceCounts() map[string]app.InstanceCount {
 	return counts
 }
 
+// Usage returns the sums of what the instances of apps use: for all apps, and for the cells that run any.
+func (s *Scheduler) Usage() (byApp, byCell map[string]app.InstanceUsage) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	byApp, byCell = make(map[string]app.InstanceUsage, len(s.apps)), make(map[string]app.InstanceUsage, len(s.reports))
+	for name := range s.apps {
+		byApp[name] = app.InstanceUsage{}
+	}
+	add := func(u app.InstanceUsage, in *app.Instance) app.InstanceUsage {
+		return app.InstanceUsage{MemoryBytes: u.MemoryBytes + in.MemoryBytes, CPUPercent: u.CPUPercent + in.CPUPercent, DiskBytes: u.DiskBytes + in.DiskBytes}
+	}
+	for cell, r := range s.reports {
+		for i := range r.Instances {
+			in := &r.Instances[i]
+			if sum, known := byApp[in.App]; known && !in.Stray && in.Task == nil {
+				byApp[in.App], byCell[cell] = add(sum, in), add(byCell[cell], in)
+			}
+		}
+	}
+	return byApp, byCell
+}
+
 // cellUsage summarizes what is placed on a cell.
 type cellUsage struct {
 	reserved  app.Resources
@@ -216,6 +238,12 @@ func (s *Scheduler) specOf(p app.Placement) app.App {
 	return now
 }
 
+// forCells returns a without the fields that change although cells don't need them.
+func forCells(a app.App) app.App {
+	a.Rollout, a.Unproven = nil, false
+	return a
+}
+
 // DesiredState returns everything that a cell should run, ordered by app and index. It is
 // empty for an unknown cell.
 func (s *Scheduler) DesiredState(cell string) (app.CellDesiredState, error) {
@@ -224,13 +252,13 @@ func (s *Scheduler) DesiredState(cell string) (app.CellDesiredState, error) {
 	w := app.CellDesiredState{StoreID: s.cfg.Store.ID(), Revision: s.stateRevision, Domain: s.cfg.Domain, Assignments: []app.Assignment{},
 		Tasks:         s.taskAssignments(cell),
 		DiscardStrays: slices.Sorted(maps.Keys(s.discardStrays[cell])), DeleteVolumes: s.volumesToDelete(cell), PruneImages: s.imagePrune, Network: s.cellNetwork(cell)}
-	for p := range s.placementsOn(cell) {
-		a := s.specOf(p)
-		a.Rollout = nil // it changes often, and cells don't need it
+	placed := slices.SortedFunc(s.placementsOn(cell), func(a, b app.Placement) int {
+		return cmp.Or(strings.Compare(a.App, b.App), cmp.Compare(a.Index, b.Index), strings.Compare(a.ID, b.ID))
+	})
+	w.Assignments = slices.Grow(w.Assignments, len(placed))
+	for _, p := range placed {
+		a := forCells(s.specOf(p))
 		w.Assignments = append(w.Assignments, app.Assignment{ID: p.ID, Index: p.Index, App: a, Volumes: s.assignedVolumes(&a, p.Index)})
 	}
-	slices.SortFunc(w.Assignments, func(a, b app.Assignment) int {
-		return cmp.Or(strings.Compare(a.App.Name, b.App.Name), cmp.Compare(a.Index, b.Index), strings.Compare(a.ID, b.ID))
-	})
 	return w, nil
 }

@@ -12,17 +12,33 @@ func (s *Scheduler) recordProven(now time.Time) error {
 	var c app.StoreChange
 	s.mu.Lock()
 	for name := range s.index.unprovenApps {
-		for _, in := range s.instances(name) {
-			if in.Succeeded() || in.State == app.Running && now.Sub(in.Since) >= app.StableTime {
-				a := s.apps[name]
-				a.Unproven = false
-				c.PutApps = append(c.PutApps, a)
-				break
-			}
+		if s.isProven(name, now) {
+			a := s.apps[name]
+			a.Unproven = false
+			c.PutApps = append(c.PutApps, a)
 		}
 	}
 	s.mu.Unlock()
 	return s.commit(c)
+}
+
+// isProven reports whether an instance of an app has been healthy for app.StableTime, or has just
+// completed. It runs for each new app in each plan, so it copies no instances. The caller holds s.mu.
+func (s *Scheduler) isProven(name string, now time.Time) bool {
+	longAgo := now.Add(-app.StableTime)
+	for _, in := range s.index.reportedByApp[name] {
+		if in.State == app.Running && !in.Since.After(longAgo) && !in.Stray && in.Task == nil {
+			return true
+		}
+	}
+	if s.index.changedApps[name] {
+		for p := range s.placementsOf(name) {
+			if p.Ended != nil && p.Ended.Succeeded() {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // failedToStart reports whether an app is new and fails, so that whoever created it probably tries

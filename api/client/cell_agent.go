@@ -2,6 +2,10 @@ package client
 
 import (
 	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
 	"net/http"
 	"net/url"
 
@@ -19,7 +23,27 @@ func (c *Client) WatchDesiredState(ctx context.Context, cell string, fn func(app
 
 // SendReport reports everything that runs on the cell r.Cell.
 func (c *Client) SendReport(ctx context.Context, r app.CellReport) error {
-	return c.callJSON(ctx, http.MethodPost, cellPath(r.Cell)+"/report", r, nil)
+	path, short := cellPath(r.Cell)+"/report", usageReport(r)
+	r.Checksum = short.Checksum
+	if c.reported.Swap(r.Checksum) == r.Checksum && len(short.Usage) > 0 {
+		// A brain that has restarted, or is older, needs the whole report.
+		if err := c.callJSON(ctx, http.MethodPatch, path, short, nil); err == nil || errors.Is(err, app.ErrUnavailable) {
+			return err
+		}
+	}
+	return c.callJSON(ctx, http.MethodPost, path, r, nil)
+}
+
+// usageReport returns r with Checksum and Usage instead of Instances.
+func usageReport(r app.CellReport) app.CellReport {
+	sum := sha256.New()
+	enc := json.NewEncoder(sum)
+	for _, in := range r.Instances {
+		r.Usage = append(r.Usage, in.SwapUsage(app.InstanceUsage{}))
+		_ = enc.Encode(in) // our own types can always be encoded
+	}
+	r.Instances, r.Checksum = nil, hex.EncodeToString(sum.Sum(nil))
+	return r
 }
 
 // maxLogBatch is the size at which a batch of log lines is sent, in bytes.

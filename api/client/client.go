@@ -15,6 +15,7 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"lattice/api"
@@ -69,6 +70,8 @@ type Client struct {
 	http              *http.Client
 	timeout           time.Duration
 	streamIdleTimeout time.Duration
+
+	reported atomic.Value // app.CellReport.Checksum of the last report
 }
 
 // New returns a client. It doesn't connect yet.

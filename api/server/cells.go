@@ -103,16 +103,15 @@ func (s *server) watchDesiredState(c *gin.Context) {
 	watch(s, c, watchSource[app.CellDesiredState]{
 		changed:  feed.Changed,
 		get:      func() (app.CellDesiredState, error) { return s.cfg.Cells.DesiredState(id) },
-		same:     sameDesiredState,
+		compared: withoutRevision,
 		interval: desiredStateInterval,
 	})
 }
 
-// sameDesiredState reports whether b changes nothing for the cell. A new
-// Revision alone doesn't.
-func sameDesiredState(a, b app.CellDesiredState) bool {
-	a.Revision = b.Revision
-	return equal(a, b)
+// withoutRevision returns what matters to a cell: a new Revision alone doesn't.
+func withoutRevision(d app.CellDesiredState) app.CellDesiredState {
+	d.Revision = 0
+	return d
 }
 
 func (s *server) acceptReport(c *gin.Context) {

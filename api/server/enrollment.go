@@ -81,7 +81,6 @@ func (s *server) watchMembership(c *gin.Context) {
 	watch(s, c, watchSource[api.Membership]{
 		changed:  s.cfg.Enrollment.Changed,
 		get:      func() (api.Membership, error) { return s.cfg.Enrollment.Membership(id) },
-		same:     equal[api.Membership],
 		interval: membershipInterval,
 	})
 }

@@ -2,7 +2,6 @@ package server
 
 import (
 	"net/http"
-	"reflect"
 	"strconv"
 	"time"
 
@@ -159,6 +158,7 @@ func (s *server) routes() []route {
 		{http.MethodPost, v1 + "/cells/:id/apps-certificate", RoleCell, allProjects, s.issueAppsCertificate},
 		{http.MethodGet, v1 + "/cells/:id/work", RoleCell, allProjects, s.watchDesiredState},
 		{http.MethodPost, v1 + "/cells/:id/report", RoleCell, allProjects, s.acceptReport},
+		{http.MethodPatch, v1 + "/cells/:id/report", RoleCell, allProjects, s.acceptReport},
 		{http.MethodGet, v1 + "/cells/:id/secrets/:secret", RoleCell, allProjects, s.sendSecret},
 		{http.MethodGet, v1 + "/cells/:id/sessions", RoleCell, allProjects, s.watchPendingSessions},
 		{http.MethodGet, v1 + "/cells/:id/sessions/:session", RoleCell, allProjects, s.connectSession},
@@ -198,7 +198,7 @@ func respondOrWatch[T any](s *server, c *gin.Context, keys []changes.Key, get fu
 	if watching {
 		feed := s.cfg.Apps.Subscribe(keys...)
 		defer feed.Close()
-		watch(s, c, watchSource[T]{feed.Changed, get, equal[T], viewInterval})
+		watch(s, c, watchSource[T]{changed: feed.Changed, get: get, interval: viewInterval})
 		return
 	}
 	v, err := get()
@@ -209,8 +209,6 @@ func respondOrWatch[T any](s *server, c *gin.Context, keys []changes.Key, get fu
 // short enough for users, and long enough for a brain that receives reports
 // from many cells.
 const viewInterval = 50 * time.Millisecond
-
-func equal[T any](a, b T) bool { return reflect.DeepEqual(a, b) }
 
 // boolQuery returns a boolean query parameter.
 func boolQuery(c *gin.Context, name string) (bool, error) {

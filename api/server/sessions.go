@@ -174,7 +174,6 @@ func (s *server) watchPendingSessions(c *gin.Context) {
 	watch(s, c, watchSource[[]app.PendingSession]{
 		changed:  func() <-chan struct{} { return s.cfg.ExecSessions.PendingChanged(id) },
 		get:      func() ([]app.PendingSession, error) { return s.cfg.ExecSessions.Pending(id), nil },
-		same:     equal[[]app.PendingSession],
 		interval: pendingSessionsInterval,
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"hash/maphash"
 	"io"
 	"net/http"
 	"sync"
@@ -113,6 +114,7 @@ func writeLine(w *bytes.Buffer, v any) error {
 func send[T any](s *stream, values ...T) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	defer func() { s.buf = bytes.Buffer{} }() // idle streams keep no buffer
 	for _, v := range values {
 		if err := s.write(&s.buf, s.redacted(v)); err != nil {
 			return err
@@ -149,9 +151,6 @@ func (s *stream) flush() error {
 	s.extendDeadline(streamStallTimeout)
 	_, err := s.w.Write(s.buf.Bytes())
 	s.buf.Reset()
-	if s.buf.Cap() > 16*streamChunk {
-		s.buf = bytes.Buffer{} // don't keep large buffers of idle streams in memory
-	}
 	if err == nil {
 		err = s.ctl.Flush()
 	}
@@ -203,9 +202,23 @@ func (s *stream) shortenDeadline() {
 type watchSource[T any] struct {
 	changed  func() <-chan struct{} // closed at the next change, maybe of another value
 	get      func() (T, error)
-	same     func(a, b T) bool
+	compared func(T) T     // returns a value without what is no reason to send it again; nil: all of it counts
 	interval time.Duration // minimum time between updates, to limit the cost of many changes
 }
+
+// checksum tells values apart. Keeping the last desired state of each cell
+// instead would take much of the brain's memory.
+func (src watchSource[T]) checksum(v T) uint64 {
+	if src.compared != nil {
+		v = src.compared(v)
+	}
+	var h maphash.Hash
+	h.SetSeed(checksumSeed)
+	_ = json.NewEncoder(&h).Encode(v) // send reports what can't be encoded
+	return h.Sum64()
+}
+
+var checksumSeed = maphash.MakeSeed()
 
 // maxWatchInterval is the upper limit of the time between updates.
 const maxWatchInterval = time.Second
@@ -214,34 +227,30 @@ const maxWatchInterval = time.Second
 // queued: a slow client skips intermediate values and gets the latest.
 func watch[T any](s *server, c *gin.Context, src watchSource[T]) {
 	changed := src.changed() // before get, or a change in between would be missed
-	last, err := src.get()
+	v, err := src.get()
 	if err != nil {
 		s.respondError(c, err)
 		return
 	}
 	s.stream(c, func(ctx context.Context, out *stream) error {
-		began := time.Now()
-		for {
-			if err := send(out, last); err != nil {
+		var sent uint64
+		for began := time.Now(); ; {
+			if sum := src.checksum(v); sum != sent {
+				if err := send(out, v); err != nil {
+					return err
+				}
+				sent = sum
+			}
+			v = *new(T)
+			// Expensive values are updated less often, so that many changes
+			// are combined into few updates.
+			pause := max(src.interval, min(4*time.Since(began), maxWatchInterval))
+			if err := waitForChange(ctx, changed, pause); err != nil {
 				return err
 			}
-			for {
-				// Expensive values are updated less often, so that many
-				// changes are combined into few updates.
-				pause := max(src.interval, min(4*time.Since(began), maxWatchInterval))
-				if err := waitForChange(ctx, changed, pause); err != nil {
-					return err
-				}
-				began = time.Now()
-				changed = src.changed()
-				v, err := src.get()
-				if err != nil {
-					return err
-				}
-				if !src.same(last, v) {
-					last = v
-					break
-				}
+			began, changed = time.Now(), src.changed()
+			if v, err = src.get(); err != nil {
+				return err
 			}
 		}
 	})

@@ -198,7 +198,7 @@ func openBrain(cfg config.BrainConfig, localCell, version string, log *slog.Logg
 		return nil, err
 	}
 	b.routers = newRouterTracker()
-	b.history = newHistory(b.sched.Statuses, b.totalsByRouter)
+	b.history = newHistory(b.sched.Usage, b.totalsByRouter)
 	return b, nil
 }
 

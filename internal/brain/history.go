@@ -23,8 +23,8 @@ const (
 // history implements api.History: the resource usage and traffic of apps and
 // cells during the last hour. It is kept in memory only.
 type history struct {
-	statuses func() []app.Status
-	totals   func() map[string]map[string]router.Totals // request totals, by router and app
+	usage  func() (byApp, byCell map[string]app.InstanceUsage)
+	totals func() map[string]map[string]router.Totals // request totals, by router and app
 
 	mu         sync.Mutex // guards what follows
 	measuredAt time.Time
@@ -51,8 +51,8 @@ func (p *pointRing) all() []api.MetricsPoint { return slices.Concat(p.list[p.nex
 
 func (p *pointRing) last() api.MetricsPoint { return p.list[(p.next+len(p.list)-1)%len(p.list)] }
 
-func newHistory(statuses func() []app.Status, totals func() map[string]map[string]router.Totals) *history {
-	return &history{statuses: statuses, totals: totals, series: map[server.MetricsSubject]*pointRing{}}
+func newHistory(usage func() (byApp, byCell map[string]app.InstanceUsage), totals func() map[string]map[string]router.Totals) *history {
+	return &history{usage: usage, totals: totals, series: map[server.MetricsSubject]*pointRing{}}
 }
 
 // Run adds points regularly until ctx is done.
@@ -64,29 +64,21 @@ func (h *history) Run(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		case now := <-tick.C:
-			h.measure(now, h.statuses(), h.totals())
+			byApp, byCell := h.usage()
+			h.measure(now, byApp, byCell, h.totals())
 		}
 	}
 }
 
 // measure adds a point to the series of each app and cell, and deletes the
 // series of removed ones.
-func (h *history) measure(now time.Time, statuses []app.Status, totals map[string]map[string]router.Totals) {
-	fresh := map[server.MetricsSubject]api.MetricsPoint{}
-	for _, st := range statuses {
-		p := api.MetricsPoint{}
-		for _, in := range st.Instances {
-			p[0] += in.CPUPercent
-			p[1] += float64(in.MemoryBytes)
-			if in.Cell == "" {
-				continue
-			}
-			c := fresh[server.MetricsSubject{Cell: in.Cell}]
-			c[0] += in.CPUPercent
-			c[1] += float64(in.MemoryBytes)
-			fresh[server.MetricsSubject{Cell: in.Cell}] = c
-		}
-		fresh[server.MetricsSubject{App: st.App.Name}] = p
+func (h *history) measure(now time.Time, byApp, byCell map[string]app.InstanceUsage, totals map[string]map[string]router.Totals) {
+	fresh := make(map[server.MetricsSubject]api.MetricsPoint, len(byApp)+len(byCell))
+	for name, u := range byApp {
+		fresh[server.MetricsSubject{App: name}] = api.MetricsPoint{u.CPUPercent, float64(u.MemoryBytes)}
+	}
+	for id, u := range byCell {
+		fresh[server.MetricsSubject{Cell: id}] = api.MetricsPoint{u.CPUPercent, float64(u.MemoryBytes)}
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()

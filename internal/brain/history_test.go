@@ -15,9 +15,9 @@ func TestHistoryKeepsAnHour(t *testing.T) {
 	now := time.Unix(1e9, 0)
 	for i := range historyPoints + 5 {
 		now = now.Add(historyInterval)
-		h.measure(now, []app.Status{{App: app.App{Name: "web"}, Instances: []app.Instance{
-			{Cell: "c1", CPUPercent: float64(i), MemoryBytes: 10}, {Cell: "c1", MemoryBytes: 5}, {},
-		}}}, map[string]map[string]router.Totals{"": {"web": {Requests: uint64(i) * 15}}, "c1": {"web": {Requests: uint64(i) * 5}}})
+		u := app.InstanceUsage{CPUPercent: float64(i), MemoryBytes: 15}
+		h.measure(now, map[string]app.InstanceUsage{"web": u}, map[string]app.InstanceUsage{"c1": u},
+			map[string]map[string]router.Totals{"": {"web": {Requests: uint64(i) * 15}}, "c1": {"web": {Requests: uint64(i) * 5}}})
 	}
 	s, ok := h.Series(web)
 	if !ok || len(s.Points) != historyPoints || !s.At.Equal(now) {
@@ -29,7 +29,7 @@ func TestHistoryKeepsAnHour(t *testing.T) {
 	if p := h.Latest(); p.Apps["web"][1] != 15 || p.Cells["c1"][1] != 15 {
 		t.Errorf("latest: %+v", p)
 	}
-	h.measure(now, nil, nil)
+	h.measure(now, nil, nil, nil)
 	if _, ok := h.Series(web); ok {
 		t.Error("the points of an app that was removed are still there")
 	}

@@ -241,9 +241,9 @@ func (b *brain) countsByRouter() map[string]app.RouterStats {
 
 // totalsByRouter returns the request totals of each app, by router.
 func (b *brain) totalsByRouter() map[string]map[string]router.Totals {
-	all := map[string]map[string]router.Totals{}
-	for name, c := range b.countsByRouter() {
-		all[name] = router.TotalsByApp(c)
+	all := map[string]map[string]router.Totals{"": router.TotalsByApp(b.ingress.Router.AppCounts())}
+	for name, c := range b.routers.counts() {
+		all[name] = router.TotalsByApp(c.Apps)
 	}
 	return all
 }

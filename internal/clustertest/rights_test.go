@@ -129,6 +129,7 @@ cell:
 	POST /cells/:id/apps-certificate
 	GET /cells/:id/work
 	POST /cells/:id/report
+	PATCH /cells/:id/report
 	GET /cells/:id/secrets/:secret
 	GET /cells/:id/sessions
 	GET /cells/:id/sessions/:session

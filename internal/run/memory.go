@@ -14,17 +14,20 @@ import (
 
 const (
 	trimInterval  = 5 * time.Second
-	trimThreshold = 8 << 20 // bytes of free heap
+	trimThreshold = 8 << 20  // bytes of free heap
+	maxGarbage    = 32 << 20 // bytes, see gcPercent
 )
 
 // TrimMemory returns unused memory to the kernel: regularly the free heap left
 // by bursts such as unpacking an image, which the Go runtime by itself releases
 // only slowly, and once the pages of the executable that only the start needed.
-// On an idle node this is more than half of its memory.
+// On an idle node this is more than half of its memory. It also makes the
+// garbage collector run earlier when the heap is large, unless GOGC is set.
 func TrimMemory(ctx context.Context) error {
 	tick := time.NewTicker(trimInterval)
 	defer tick.Stop()
-	free := []metrics.Sample{{Name: "/memory/classes/heap/free:bytes"}}
+	heap := []metrics.Sample{{Name: "/memory/classes/heap/free:bytes"}, {Name: "/gc/heap/live:bytes"}, {Name: "/gc/heap/allocs:bytes"}}
+	var allocated uint64
 	for started := false; ; started = true {
 		select {
 		case <-ctx.Done():
@@ -34,10 +37,26 @@ func TrimMemory(ctx context.Context) error {
 		if !started {
 			trimExecutable()
 		}
-		if metrics.Read(free); free[0].Value.Uint64() > trimThreshold {
+		metrics.Read(heap)
+		free, live := heap[0].Value.Uint64(), heap[1].Value.Uint64()
+		recent := heap[2].Value.Uint64() - allocated
+		allocated += recent
+		if os.Getenv("GOGC") == "" {
+			debug.SetGCPercent(gcPercent(live, recent))
+		}
+		// This costs a garbage collection, which takes longer the more is in use.
+		if free > max(trimThreshold, live/2) {
 			debug.FreeOSMemory()
 		}
 	}
+}
+
+// gcPercent lets a heap with so many live bytes grow by maxGarbage until the
+// next collection, but by a fifth at least, and to twice its size at most. If
+// more than that was allocated in the last trimInterval, it may grow as much, so
+// that bursts aren't slowed down.
+func gcPercent(live, recent uint64) int {
+	return int(min(max(100*max(maxGarbage, recent)/max(live, 1), 20), 100))
 }
 
 // trimExecutable releases the mapped pages of the executable. Those that are

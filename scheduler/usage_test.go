@@ -1,0 +1,48 @@
+package scheduler_test
+
+import (
+	"errors"
+	"testing"
+	"time"
+
+	"lattice/app"
+	"lattice/store/storetest"
+)
+
+// A report with only the usage applies to the instances of the last whole one, and to no others.
+func TestUsageReports(t *testing.T) {
+	s := start(t, storetest.Open(t), newFakeMembers(aliveCell("a", 512)), time.Minute)
+	if _, err := s.Create(t.Context(), webApp(2)); err != nil {
+		t.Fatal(err)
+	}
+	until(t, s, "placed", func() bool { return placedOn(s, "web") == "a a" })
+	usage := []app.InstanceUsage{{MemoryBytes: 10, CPUPercent: 1}, {MemoryBytes: 5, DiskBytes: 7}}
+	st, _ := s.Status("web")
+	reversed := []app.Instance{st.Instances[1], st.Instances[0]}
+	for _, step := range []struct {
+		what   string
+		report app.CellReport
+		want   error
+	}{
+		{"before any whole report", app.CellReport{Checksum: "x", Usage: usage}, app.ErrConflict},
+		{"whole, in another order", app.CellReport{Checksum: "x", Instances: reversed}, nil},
+		{"in that order", app.CellReport{Checksum: "x", Usage: usage}, app.ErrConflict},
+		{"whole", app.CellReport{Checksum: "y", Instances: st.Instances}, nil},
+		{"late", app.CellReport{Checksum: "x", Usage: usage}, app.ErrConflict},
+		{"too short", app.CellReport{Checksum: "y", Usage: usage[:1]}, app.ErrConflict},
+		{"fitting", app.CellReport{Checksum: "y", Usage: usage}, nil},
+		{"doubled", app.CellReport{Checksum: "y", Usage: usage}, nil},
+	} {
+		step.report.Cell = "a"
+		if err := s.Report(step.report); !errors.Is(err, step.want) {
+			t.Errorf("%s: got %v, want %v", step.what, err, step.want)
+		}
+	}
+	if st, _ := s.Status("web"); st.Instances[0].MemoryBytes != 10 || st.Instances[1].MemoryBytes != 5 {
+		t.Errorf("instances: %+v", st.Instances)
+	}
+	byApp, byCell := s.Usage()
+	if want := (app.InstanceUsage{MemoryBytes: 15, CPUPercent: 1, DiskBytes: 7}); byApp["web"] != want || byCell["a"] != want {
+		t.Errorf("sums: %v and %v, want %v", byApp, byCell, want)
+	}
+}
