@@ -119,12 +119,16 @@ func (l *lab) host(name string) *host {
 	return nil
 }
 
-// run runs a command that must succeed and returns what it printed.
+// run runs a command that must succeed and returns its standard output. ip warns
+// on standard error while another test creates or deletes a namespace.
 func (l *lab) run(name string, args ...string) string {
 	l.t.Helper()
-	out, err := exec.Command(name, args...).CombinedOutput()
+	var stderr bytes.Buffer
+	cmd := exec.Command(name, args...)
+	cmd.Stderr = &stderr
+	out, err := cmd.Output()
 	if err != nil {
-		l.t.Fatalf("%s %s: %v\n%s", name, strings.Join(args, " "), err, out)
+		l.t.Fatalf("%s %s: %v\n%s%s", name, strings.Join(args, " "), err, out, &stderr)
 	}
 	return string(out)
 }

@@ -22,7 +22,7 @@ func (h *host) volumes() []app.VolumeStatus {
 func (h *host) volume(name string) app.VolumeStatus {
 	h.t.Helper()
 	all := h.volumes()
-	i := slices.IndexFunc(all, func(v app.VolumeStatus) bool { return v.VolumeKey.String() == name })
+	i := slices.IndexFunc(all, func(v app.VolumeStatus) bool { return v.VolumeKey.String() == name && v.State != app.VolumeRemoving })
 	if i < 0 {
 		h.t.Fatalf("there is no volume %s among %+v", name, all)
 	}
