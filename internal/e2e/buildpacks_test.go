@@ -176,7 +176,7 @@ func TestBuildpacks(t *testing.T) {
 	if out := h.ltc("launch-droplet", "older", "old", "-p", "8080"); !strings.Contains(out, "older is now running") {
 		t.Errorf("launch-droplet: %s", out)
 	}
-	if code, _, errs := h.lattice("remove-droplet", "old"); code != 14 || !strings.Contains(errs, "runs the droplet") {
+	if code, _, errs := h.lattice("remove-droplet", "old"); code != 14 || !strings.Contains(errs, "older runs cluster/old:latest") {
 		t.Errorf("remove-droplet of a running one: %d %s", code, errs)
 	}
 }
