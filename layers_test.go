@@ -47,6 +47,7 @@ func mayImport() map[string]string {
 
 		"internal/bench/start":     "api api/client app",
 		"internal/bench/images":    "api api/client app",
+		"internal/bench/logs":      "",
 		"internal/bench/network":   "app",
 		"internal/bench/router":    "app router router/http1 router/httpproxy",
 		"internal/bench/scheduler": "app scheduler/placement scheduler/simulate",
@@ -66,6 +67,7 @@ func mayImport() map[string]string {
 		"cloudfoundry":        "api api/client app internal/yaml",
 		"router":              "app internal/notify",
 		"logs":                "app",
+		"logs/logstest":       "app logs",
 		"logs/drain":          "app",
 		"events":              "app",
 		"web":                 "",

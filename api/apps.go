@@ -41,9 +41,3 @@ type ProjectChange struct {
 	Disallow []app.Permission `json:"disallow,omitempty"` // removed from it
 	Egress   *app.Egress      `json:"egress,omitempty"`   // replaces app.Project.Egress; with the rule "any" there is no limit
 }
-
-// LogOptions select log lines.
-type LogOptions struct {
-	Lines  int  // latest existing lines; -1: all
-	Follow bool // continue with new lines
-}

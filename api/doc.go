@@ -33,6 +33,8 @@
 //	POST   /api/v1/apps/NAME/promote    → app.App; continues a paused canary rollout
 //	DELETE /api/v1/apps/NAME            204; instances are still stopping when it responds; ?volumes=true also deletes its volumes
 //	GET    /api/v1/apps/NAME/logs       stream of app.LogLine; ?lines=N (default 100, -1: all) &follow=true; also for tasks
+//	                                    &since= &until= (RFC 3339) &grep= &index= &source= &stream= &where= &position=; see LogOptions
+//	GET    /api/v1/logs                 the same for several: ?app=NAME (repeated), or ?project=PATTERN; default: all
 //	GET    /api/v1/apps/NAME/exec       WebSocket: session in instance ?index=N, or in any running one; see below
 //	POST   /api/v1/tasks                app.Task → 201 app.Task; the name is optional
 //	GET    /api/v1/tasks                []app.Task without results, newest first; ?watch=true

@@ -28,6 +28,7 @@ import (
 	"lattice/api/server"
 	"lattice/api/servertest"
 	"lattice/app"
+	"lattice/logs/logstest"
 )
 
 const (
@@ -53,8 +54,7 @@ type fakeBackend struct {
 
 	appendLogs func([]app.LogLine)
 	cursors    func([]string) map[string]uint64
-	tail       func(app string, n int) []app.LogLine
-	follow     func(ctx context.Context, app string, n int, fn func([]app.LogLine) error) error
+	follow     func(ctx context.Context, fn func([]app.LogLine) error) error
 
 	change func(what string, args ...any) error // of changes_test.go
 
@@ -117,11 +117,25 @@ func (b *fakeBackend) Cells() []app.Cell                                      { 
 func (b *fakeBackend) Strays() []app.Instance                                 { return b.strays() }
 func (b *fakeBackend) DesiredState(cell string) (app.CellDesiredState, error) { return b.work(cell) }
 func (b *fakeBackend) Report(r app.CellReport) error                          { return b.report(r) }
-func (b *fakeBackend) Append(lines []app.LogLine)                             { b.appendLogs(lines) }
+func (b *fakeBackend) Append(lines []app.LogLine) error                       { b.appendLogs(lines); return nil }
 func (b *fakeBackend) Cursors(guids []string) map[string]uint64               { return b.cursors(guids) }
-func (b *fakeBackend) Tail(name string, n int) []app.LogLine                  { return b.tail(name, n) }
-func (b *fakeBackend) Follow(ctx context.Context, name string, n int, fn func([]app.LogLine) error) error {
-	return b.follow(ctx, name, n, fn)
+func (b *fakeBackend) Has(string) bool                                        { return false }
+func (b *fakeBackend) Last() uint64                                           { return 1 }
+func (b *fakeBackend) Search(context.Context, app.LogQuery, int, func([]app.LogLine) error) error {
+	return nil
+}
+func (b *fakeBackend) Follow(ctx context.Context, _ app.LogQuery, fn func([]app.LogLine) error) error {
+	return b.follow(ctx, fn)
+}
+
+// withLogs gives the server a real store with these lines.
+func withLogs(t *testing.T, lines ...app.LogLine) func(*server.Config) {
+	return func(cfg *server.Config) {
+		cfg.Logs = logstest.Open(t)
+		if err := cfg.Logs.Append(lines); err != nil {
+			t.Fatal(err)
+		}
+	}
 }
 
 // testServer is a server on loopback with TLS and what is needed to talk to it.

@@ -55,11 +55,8 @@ func TestProgram(t *testing.T) {
 
 func TestDebugLogs(t *testing.T) {
 	back := &fakeBackend{}
-	back.tail = func(name string, _ int) []app.LogLine {
-		return []app.LogLine{{App: name, GUID: "log.x", Seq: 1, Source: "cell-1", Stream: app.Platform, Text: "INFO hello"}}
-	}
 	back.status = func(string) (app.Status, error) { return app.Status{}, app.ErrNotFound }
-	b := start(t, back)
+	b := start(t, back, withLogs(t, app.LogLine{App: app.DebugLogApp, GUID: "log.x", Seq: 1, Source: "cell-1", Stream: app.Platform, Text: "INFO hello"}))
 	var got []string
 	err := b.user.DebugLogs(t.Context(), api.LogOptions{Lines: -1}, func(l app.LogLine) error { got = append(got, l.Source+" "+l.Text); return nil })
 	if err != nil || len(got) != 1 || got[0] != "cell-1 INFO hello" {

@@ -35,7 +35,6 @@ func TestCallsReachBackend(t *testing.T) {
 		strays:   func() []app.Instance { return nil },
 		work:     func(c string) (app.CellDesiredState, error) { got = append(got, c); return work, nil },
 		report:   func(r app.CellReport) error { got = append(got, r.Cell, len(r.Instances)); return nil },
-		tail:     func(n string, k int) []app.LogLine { got = append(got, n, k); return lines },
 		cursors:  func(g []string) map[string]uint64 { got = append(got, g); return map[string]uint64{"g": 3} },
 		appendLogs: func(l []app.LogLine) {
 			got = append(got, l)
@@ -68,10 +67,6 @@ func TestCallsReachBackend(t *testing.T) {
 		}, nil, []any{"c", 2}},
 		{"cursors", func() (any, error) { return b.cell.LogCursors(ctx, "c", []string{"g", "h"}) }, map[string]uint64{"g": 3}, []any{[]string{"g", "h"}}},
 		{"send logs", func() (any, error) { return nil, b.cell.SendLogs(ctx, "c", lines) }, nil, []any{lines}},
-		{"logs", func() (any, error) {
-			var l []app.LogLine
-			return l, b.user.Logs(ctx, "web", api.LogOptions{Lines: -1}, func(line app.LogLine) error { l = append(l, line); return nil })
-		}, nil, []any{"web", "web", -1}},
 		{"watch apps", func() (any, error) {
 			return stopped(enough, b.user.WatchApps(ctx, func(s []app.Status) error { got = append(got, s); return enough }))
 		}, nil, []any{[]app.Status{status}}},
@@ -153,6 +148,9 @@ func TestInvalidInput(t *testing.T) {
 		{"GET", "/apps?watch=maybe", ``, 422, `invalid query parameter watch="maybe"`},
 		{"GET", "/apps/web/logs?lines=-2", ``, 422, `invalid query parameter lines="-2"`},
 		{"GET", "/apps/web/logs?lines=many", ``, 422, `lines="many"`},
+		{"GET", "/apps/web/logs?grep=(", ``, 422, `missing closing )`},
+		{"GET", "/apps/web/logs?since=2d", ``, 422, `invalid since "2d"`},
+		{"GET", "/logs?position=-1", ``, 422, `position="-1"`},
 		{"GET", "/apps/web/logs?follow=7", ``, 422, `follow="7"`},
 		{"GET", "/nothing", ``, 404, `unknown API path "/api/v1/nothing"`},
 		{"GET", "/apps/", ``, 404, `unknown API path "/api/v1/apps/"`},

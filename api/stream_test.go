@@ -176,9 +176,9 @@ func TestFollowLogs(t *testing.T) {
 	left := make(chan error, 1)
 	bk := &fakeBackend{
 		status: func(string) (app.Status, error) { return app.Status{}, nil },
-		follow: func(ctx context.Context, name string, n int, fn func([]app.LogLine) error) error {
-			for seq := range uint64(n) {
-				if err := fn([]app.LogLine{{App: name, Seq: seq + 1}}); err != nil {
+		follow: func(ctx context.Context, fn func([]app.LogLine) error) error {
+			for seq := range uint64(2) {
+				if err := fn([]app.LogLine{{Seq: seq + 1}}); err != nil {
 					return err
 				}
 			}
@@ -223,16 +223,9 @@ func TestFollowLogs(t *testing.T) {
 }
 
 func TestLogsOfRemovedApp(t *testing.T) {
-	kept := []app.LogLine{{App: "old", Seq: 1}}
 	b := start(t, &fakeBackend{
 		status: func(string) (app.Status, error) { return app.Status{}, app.ErrNotFound },
-		tail: func(name string, n int) []app.LogLine {
-			if name == "old" {
-				return kept
-			}
-			return nil
-		},
-	})
+	}, withLogs(t, app.LogLine{App: "old", Seq: 1}))
 	lines := 0
 	count := func(app.LogLine) error { lines++; return nil }
 	if err := b.user.Logs(t.Context(), "old", api.LogOptions{Lines: 5}, count); err != nil || lines != 1 {

@@ -85,7 +85,7 @@ func TestStalledClientDoesNotDelayShutdown(t *testing.T) {
 	}
 	b := start(t, &fakeBackend{
 		status: func(string) (app.Status, error) { return app.Status{}, nil },
-		follow: func(_ context.Context, _ string, _ int, fn func([]app.LogLine) error) error {
+		follow: func(_ context.Context, fn func([]app.LogLine) error) error {
 			defer close(returned)
 			for {
 				select {

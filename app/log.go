@@ -1,6 +1,10 @@
 package app
 
-import "time"
+import (
+	"strconv"
+	"strings"
+	"time"
+)
 
 const (
 	// MaxLogPieceBytes is the maximum length of a line on its way from a
@@ -52,3 +56,49 @@ type LogLine struct {
 // IsDropNotice reports whether l stands for dropped lines: those after the
 // previous line up to and including l.Seq.
 func (l LogLine) IsDropNotice() bool { return l.Stream == Platform && l.Source == SourceLog }
+
+// A LogFilter selects log lines: those that meet all of its conditions. The zero
+// value selects all.
+type LogFilter struct {
+	Since, Until time.Time  // At is Since or later, and before Until; zero: no limit
+	Grep         string     // regular expression in Go's syntax, found anywhere in Text
+	Indexes      []int      // any of these
+	Sources      []string   // any of these, in upper or lower case
+	Streams      []Stream   // any of these
+	Where        []LogField // Text is a JSON object with all of these
+}
+
+// A LogField is a condition on a field of a JSON line.
+type LogField struct {
+	Name  string // dots lead into nested objects
+	Op    string // = and != compare text; <, <=, > and >= numbers
+	Value string
+}
+
+// ParseLogField parses a condition such as level=error or http.status>=500. The
+// error is ErrInvalid.
+func ParseLogField(s string) (LogField, error) {
+	if i := strings.IndexAny(s, "=!<>"); i > 0 {
+		for _, op := range []string{"!=", "<=", ">=", "=", "<", ">"} {
+			value, ok := strings.CutPrefix(s[i:], op)
+			if !ok {
+				continue
+			}
+			if _, err := strconv.ParseFloat(value, 64); err != nil && op != "=" && op != "!=" {
+				return LogField{}, Invalid("invalid condition %.80q: a number must follow %s", s, op)
+			}
+			return LogField{s[:i], op, value}, nil
+		}
+	}
+	return LogField{}, Invalid("invalid condition %.80q: write it like level=error, level!=debug or status>=500", s)
+}
+
+// String returns f as ParseLogField takes it.
+func (f LogField) String() string { return f.Name + f.Op + f.Value }
+
+// A LogQuery selects lines of the brain's logs.
+type LogQuery struct {
+	LogFilter
+	Apps     func(name string) bool // selects apps and tasks; it must not block
+	Position uint64                 // lines up to this ID are history, later ones are new
+}

@@ -1,13 +1,13 @@
 package app
 
 import (
-	"bufio"
 	"bytes"
 	"errors"
 	"fmt"
 	"io"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 )
 
@@ -28,11 +28,35 @@ const MaxEncodedLogLine = 2*MaxLogPieceBytes + 4<<10
 // AppendLogLine appends the encoding of l, including a newline, to dst. The
 // time zone of l.At is not kept.
 func AppendLogLine(dst []byte, l LogLine) []byte {
-	dst = appendField(dst, l.App)
-	dst = strconv.AppendInt(dst, int64(l.Index), 10)
-	dst = append(dst, '\t')
-	dst = appendField(dst, l.GUID)
-	dst = strconv.AppendUint(dst, l.Seq, 10)
+	dst = strconv.AppendUint(appendBeforeSeq(dst, &l), l.Seq, 10)
+	return append(appendEscaped(appendAfterSeq(dst, &l), l.Text, false), '\n')
+}
+
+// A LogEncoder encodes lines as AppendLogLine does, but faster if they differ
+// only in Seq and Text, as most do. The zero value is ready for use.
+type LogEncoder struct {
+	last                LogLine // without Text
+	beforeSeq, afterSeq []byte
+}
+
+// Append appends the encoding of l to dst.
+func (e *LogEncoder) Append(dst []byte, l *LogLine) []byte {
+	if p := &e.last; e.beforeSeq == nil || !l.At.Equal(p.At) || l.GUID != p.GUID || l.App != p.App || l.Index != p.Index ||
+		l.Stream != p.Stream || l.Source != p.Source || l.Partial != p.Partial {
+		e.beforeSeq, e.afterSeq = appendBeforeSeq(e.beforeSeq[:0], l), appendAfterSeq(e.afterSeq[:0], l)
+		e.last, e.last.Text = *l, ""
+	}
+	dst = strconv.AppendUint(append(dst, e.beforeSeq...), l.Seq, 10)
+	return append(appendEscaped(append(dst, e.afterSeq...), l.Text, false), '\n')
+}
+
+func appendBeforeSeq(dst []byte, l *LogLine) []byte {
+	dst = strconv.AppendInt(appendField(dst, l.App), int64(l.Index), 10)
+	return appendField(append(dst, '\t'), l.GUID)
+}
+
+// appendAfterSeq appends what is between SEQ and TEXT.
+func appendAfterSeq(dst []byte, l *LogLine) []byte {
 	dst = append(dst, '\t')
 	if !l.At.IsZero() {
 		dst = strconv.AppendInt(dst, l.At.UnixNano(), 10)
@@ -43,45 +67,56 @@ func AppendLogLine(dst []byte, l LogLine) []byte {
 	if l.Partial {
 		dst = append(dst, '+')
 	}
-	dst = append(dst, '\t')
-	dst = appendEscaped(dst, l.Text, false)
-	return append(dst, '\n')
+	return append(dst, '\t')
 }
 
 // ParseLogLine decodes a line written by AppendLogLine, with or without its
 // newline. The result doesn't reference line. Errors are ErrInvalid.
 func ParseLogLine(line []byte) (LogLine, error) {
-	d := logDecoder{source: SourceApp, stream: Stdout}
-	return d.decode(bytes.TrimSuffix(line, []byte("\n")))
+	l, err := new(LogDecoder).Decode(string(line))
+	if err != nil {
+		return LogLine{}, err
+	}
+	return *l, nil
 }
 
 // ReadLogLines calls fn for every log line in r until r ends or fn returns
 // an error, which it returns unchanged. Lines that are malformed, too long
 // or not terminated by a newline are ErrInvalid.
 func ReadLogLines(r io.Reader, fn func(LogLine) error) error {
-	var d logDecoder
-	br := bufio.NewReaderSize(r, MaxEncodedLogLine+1)
-	for n := 1; ; n++ {
-		line, err := br.ReadSlice('\n')
-		switch {
-		case err == io.EOF && len(line) == 0:
+	var d LogDecoder
+	buf := logReadBuffers.Get().(*[MaxEncodedLogLine + 1]byte)
+	defer logReadBuffers.Put(buf)
+	for n, have := 1, 0; ; {
+		read, err := r.Read(buf[have:])
+		end := bytes.LastIndexByte(buf[have:have+read], '\n') + 1
+		if end > 0 {
+			end += have
+		}
+		for line := range strings.Lines(string(buf[:end])) { // one allocation for all
+			l, err := d.Decode(line)
+			if err != nil {
+				return fmt.Errorf("log line %d: %w", n, err)
+			}
+			if err := fn(*l); err != nil {
+				return err
+			}
+			n++
+		}
+		switch have = copy(buf[:], buf[end:have+read]); {
+		case have == len(buf):
+			return Invalid("log line %d: longer than %d bytes", n, MaxEncodedLogLine)
+		case err == io.EOF && have == 0:
 			return nil
 		case err == io.EOF:
-			return Invalid("log line %d: no newline after %d bytes", n, len(line))
-		case errors.Is(err, bufio.ErrBufferFull):
-			return Invalid("log line %d: longer than %d bytes", n, MaxEncodedLogLine)
+			return Invalid("log line %d: no newline after %d bytes", n, have)
 		case err != nil:
 			return fmt.Errorf("read log line %d: %w", n, err)
 		}
-		l, err := d.decode(line[:len(line)-1])
-		if err != nil {
-			return fmt.Errorf("log line %d: %w", n, err)
-		}
-		if err := fn(l); err != nil {
-			return err
-		}
 	}
 }
+
+var logReadBuffers = sync.Pool{New: func() any { return new([MaxEncodedLogLine + 1]byte) }}
 
 // appendField appends s, escaped, and the separating tab.
 func appendField(dst []byte, s string) []byte {
@@ -115,73 +150,76 @@ func appendEscaped(dst []byte, s string, tab bool) []byte {
 	return dst
 }
 
-// A logDecoder decodes the lines of one source. It reuses strings that tend
-// to repeat, so most lines cost a single allocation for their text.
-type logDecoder struct {
-	app, guid, source string
-	stream            Stream
+// A LogDecoder decodes lines as ParseLogLine does, but faster if they differ
+// only in Seq and Text. The zero value is ready for use.
+type LogDecoder struct {
+	last                LogLine
+	beforeSeq, afterSeq string // of last, encoded
 }
 
-func (d *logDecoder) decode(line []byte) (LogLine, error) {
-	var f [logFields][]byte
-	rest := line
-	for i := range logFields - 1 {
-		tab := bytes.IndexByte(rest, '\t')
-		if tab < 0 {
-			return LogLine{}, Invalid("not a log line: %d of %d fields", i+1, logFields)
+// Decode decodes a line. The result is valid until the next call, and its
+// strings may be parts of this or an earlier line.
+func (d *LogDecoder) Decode(line string) (l *LogLine, err error) {
+	line = strings.TrimSuffix(line, "\n")
+	rest, same := strings.CutPrefix(line, d.beforeSeq)
+	seq := rest[:max(0, strings.IndexByte(rest, '\t'))]
+	text, sameAfter := strings.CutPrefix(rest[len(seq):], d.afterSeq)
+	if !same || !sameAfter || d.beforeSeq == "" {
+		if seq, text, err = d.decodeFields(line); err != nil {
+			return nil, err
 		}
-		f[i], rest = rest[:tab], rest[tab+1:]
 	}
-	f[logFields-1] = rest
-	index, errIndex := strconv.Atoi(string(f[1]))
-	seq, errSeq := strconv.ParseUint(string(f[3]), 10, 64)
-	at, errAt := parseUnixNano(f[4])
-	if err := errors.Join(errIndex, errSeq, errAt); err != nil {
-		return LogLine{}, Invalid("not a log line: %v", err)
+	if d.last.Seq, err = strconv.ParseUint(seq, 10, 64); err != nil {
+		return nil, Invalid("not a log line: %v", err)
 	}
-	partial := string(f[7]) == "+"
-	if !partial && len(f[7]) > 0 {
-		return LogLine{}, Invalid("not a log line: field 8 is %q, must be + or empty", f[7])
-	}
-	l := LogLine{Index: index, Seq: seq, At: at, Partial: partial}
-	var errs [5]error
-	l.App, errs[0] = unescapeCached(d.app, f[0])
-	l.GUID, errs[1] = unescapeCached(d.guid, f[2])
-	l.Source, errs[2] = unescapeCached(d.source, f[6])
-	stream, err := unescapeCached(string(d.stream), f[5])
-	l.Stream, errs[3] = Stream(stream), err
-	l.Text, errs[4] = unescape(f[8])
-	if err := errors.Join(errs[:]...); err != nil {
-		return LogLine{}, err
-	}
-	d.app, d.guid, d.source, d.stream = l.App, l.GUID, l.Source, l.Stream
-	return l, nil
+	d.last.Text, err = unescape(text)
+	return &d.last, err
 }
 
-func parseUnixNano(b []byte) (time.Time, error) {
-	if len(b) == 0 {
+// decodeFields decodes all fields but the two that it returns.
+func (d *LogDecoder) decodeFields(line string) (seq, text string, err error) {
+	var f [logFields - 1]string
+	text = line
+	for i := range f {
+		var ok bool
+		if f[i], text, ok = strings.Cut(text, "\t"); !ok {
+			return "", "", Invalid("not a log line: %d of %d fields", i+1, logFields)
+		}
+	}
+	index, errIndex := strconv.Atoi(f[1])
+	at, errAt := parseUnixNano(f[4])
+	if err := errors.Join(errIndex, errAt); err != nil {
+		return "", "", Invalid("not a log line: %v", err)
+	}
+	if f[7] != "+" && f[7] != "" {
+		return "", "", Invalid("not a log line: field 8 is %q, must be + or empty", f[7])
+	}
+	start := len(f[0]) + len(f[1]) + len(f[2]) + 3
+	for _, i := range []int{0, 2, 5, 6} {
+		if f[i], err = unescape(f[i]); err != nil {
+			return "", "", err
+		}
+	}
+	d.last = LogLine{App: f[0], Index: index, GUID: f[2], At: at, Stream: Stream(f[5]), Source: f[6], Partial: f[7] == "+"}
+	d.beforeSeq, d.afterSeq = line[:start], line[start+len(f[3]):len(line)-len(text)]
+	return f[3], text, nil
+}
+
+func parseUnixNano(s string) (time.Time, error) {
+	if s == "" {
 		return time.Time{}, nil
 	}
-	ns, err := strconv.ParseInt(string(b), 10, 64)
+	ns, err := strconv.ParseInt(s, 10, 64)
 	return time.Unix(0, ns).UTC(), err
 }
 
-// unescapeCached is unescape, but returns last if the result is the same
-// string.
-func unescapeCached(last string, b []byte) (string, error) {
-	if string(b) == last && strings.IndexByte(last, '\\') < 0 {
-		return last, nil
-	}
-	return unescape(b)
-}
-
-func unescape(b []byte) (string, error) {
-	i := bytes.IndexByte(b, '\\')
+func unescape(b string) (string, error) {
+	i := strings.IndexByte(b, '\\')
 	if i < 0 {
-		return string(b), nil
+		return b, nil
 	}
 	out := make([]byte, 0, len(b))
-	for ; i >= 0; i = bytes.IndexByte(b, '\\') {
+	for ; i >= 0; i = strings.IndexByte(b, '\\') {
 		out = append(out, b[:i]...)
 		if i+1 == len(b) {
 			return "", Invalid("not a log line: a backslash at the end of a field")

@@ -156,3 +156,22 @@ func BenchmarkReadLogLines(b *testing.B) {
 	}
 	b.ReportMetric(float64(b.N*n)/b.Elapsed().Seconds(), "lines/s")
 }
+
+// What an encoder or decoder remembers of one line doesn't change the next.
+func FuzzLogLineAfterAnother(f *testing.F) {
+	const first = "web\t3\tg\t1\t5\tout\tAPP\t\tone"
+	for _, change := range [][2]string{{"web", "db"}, {"3", "4"}, {"g", "h"}, {"1", "2"}, {"1", "x"}, {"5", "6"}, {"out", "err"}, {"APP", "RTR"}, {"\t\t", "\t+\t"}, {"one", `\n`}} {
+		f.Add(first, strings.Replace(first, change[0], change[1], 1))
+	}
+	f.Fuzz(func(t *testing.T, a, b string) {
+		var dec app.LogDecoder
+		var enc app.LogEncoder
+		for _, text := range []string{a, b, a} {
+			want, wantErr := app.ParseLogLine([]byte(text))
+			got, err := dec.Decode(text)
+			if (err == nil) != (wantErr == nil) || err == nil && (*got != want || !bytes.Equal(enc.Append(nil, got), app.AppendLogLine(nil, want))) {
+				t.Fatalf("%q: got %+v, %v; want %+v, %v", text, got, err, want, wantErr)
+			}
+		}
+	})
+}

@@ -113,7 +113,7 @@ func TestLogsFollow(t *testing.T) {
 	}
 	r := start(t, "logs", "web", "-i", "1")
 	r.out.await(t, "[APP|1] one\n")
-	b.runStep("web", step{Lines: []app.LogLine{{Index: 1, GUID: "b", Seq: 5, Text: "five"}}})
+	b.runStep("web", step{Lines: []app.LogLine{{Index: 1, GUID: "b", Text: "five"}}})
 	r.out.await(t, "[APP|1] five\n")
 	r.stop()
 	r.end(t, cmdutil.ExitSignal)

@@ -30,6 +30,8 @@ import (
 	"lattice/app"
 	"lattice/cli/cmdutil"
 	"lattice/events"
+	"lattice/logs"
+	"lattice/logs/logstest"
 )
 
 const testToken = "test-token-0123456789"
@@ -42,7 +44,7 @@ type fakeBrain struct {
 	mu         sync.Mutex // guards what follows
 	apps       map[string]*app.Status
 	revisions  map[string][]app.Revision // by app, oldest first
-	lines      map[string][]app.LogLine
+	logs       *logs.Store
 	cells      []app.Cell
 	strays     []app.Instance
 	placements int // placements
@@ -77,7 +79,7 @@ type step struct {
 // URL and the certificate to trust.
 func startFakeBrain(t testing.TB, done func(func())) (b *fakeBrain, url, ca string) {
 	t.Helper()
-	b = &fakeBrain{projects: map[string]app.Project{}, apps: map[string]*app.Status{}, revisions: map[string][]app.Revision{}, lines: map[string][]app.LogLine{}, plays: map[string][]step{}, changed: make(chan struct{}), stop: make(chan struct{})}
+	b = &fakeBrain{projects: map[string]app.Project{}, apps: map[string]*app.Status{}, revisions: map[string][]app.Revision{}, logs: logstest.Open(t), plays: map[string][]step{}, changed: make(chan struct{}), stop: make(chan struct{})}
 	ctx, cancel := context.WithCancel(context.Background())
 	cert, ca := certificate(t)
 	var err error
@@ -87,7 +89,7 @@ func startFakeBrain(t testing.TB, done func(func())) (b *fakeBrain, url, ca stri
 	execs := newFakeExecs(t, b)
 	tasks := newFakeTasks(t, b, done)
 	srv := httptest.NewUnstartedServer(server.New(server.Config{
-		Apps: b, Cells: b, Volumes: b, VolumeCopies: &fakeCopies{brain: b}, Projects: b, Secrets: &fakeSecrets{brain: b, known: map[string]string{}}, Logs: b, LogDrains: &fakeLogDrains{}, CLIDownloads: b, Tasks: tasks, Builds: &fakeBuilds{tasks}, Enrollment: newFakeTrust(b), Done: ctx,
+		Apps: b, Cells: b, Volumes: b, VolumeCopies: &fakeCopies{brain: b}, Projects: b, Secrets: &fakeSecrets{brain: b, known: map[string]string{}}, Logs: b.logs, LogDrains: &fakeLogDrains{}, CLIDownloads: b, Tasks: tasks, Builds: &fakeBuilds{tasks}, Enrollment: newFakeTrust(b), Done: ctx,
 		Auth: servertest.Tokens{testToken: server.RoleAdmin}, Users: &fakeUsers{},
 		Info: api.Info{Version: cmdutil.CurrentVersion(), Domain: "lattice.test", RouterURL: "http://lattice.test:8080", HTTPSURL: "https://lattice.test:8443", AppsCA: "-----BEGIN CERTIFICATE-----\n",
 			SSH: &api.SSH{Port: 2222, HostKey: "ssh-ed25519 AAAA", Fingerprint: "SHA256:abc"}, ReservedPorts: map[int]string{7946: "gossip"}, RouterPorts: []int{8080}},
@@ -258,12 +260,7 @@ func (b *fakeBrain) runStep(name string, st step) {
 func (b *fakeBrain) addLine(name string, l app.LogLine) {
 	l.App = name
 	if l.Seq == 0 {
-		for _, have := range b.lines[name] {
-			if have.GUID == l.GUID {
-				l.Seq = have.Seq
-			}
-		}
-		l.Seq++
+		l.Seq = b.logs.Cursors([]string{l.GUID})[l.GUID] + 1
 	}
 	if l.At.IsZero() {
 		l.At = time.Now()
@@ -274,7 +271,7 @@ func (b *fakeBrain) addLine(name string, l app.LogLine) {
 	if l.Source == "" {
 		l.Source = app.SourceApp
 	}
-	b.lines[name] = append(b.lines[name], l)
+	b.logs.Append([]app.LogLine{l})
 }
 
 func (b *fakeBrain) Create(ctx context.Context, a app.App) (app.App, error) {
@@ -451,42 +448,6 @@ func (b *fakeBrain) Changed() <-chan struct{} {
 	return b.changed
 }
 
-func (b *fakeBrain) Tail(name string, n int) []app.LogLine {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	lines := b.lines[name]
-	if n >= 0 {
-		lines = lines[max(0, len(lines)-n):]
-	}
-	return slices.Clone(lines)
-}
-
-func (b *fakeBrain) Follow(ctx context.Context, name string, n int, fn func([]app.LogLine) error) error {
-	b.mu.Lock()
-	next := 0
-	if n >= 0 {
-		next = max(0, len(b.lines[name])-n)
-	}
-	b.mu.Unlock()
-	for {
-		changed := b.Changed()
-		lines := b.Tail(name, -1)[next:]
-		next += len(lines)
-		if len(lines) > 0 {
-			if err := fn(lines); err != nil {
-				return err
-			}
-		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
-			return ctx.Err()
-		}
-	}
-}
-
-func (b *fakeBrain) Append([]app.LogLine)               {}
-func (b *fakeBrain) Cursors([]string) map[string]uint64 { return nil }
 func (b *fakeBrain) DesiredState(string) (app.CellDesiredState, error) {
 	return app.CellDesiredState{}, app.ErrNotFound
 }

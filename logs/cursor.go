@@ -1,85 +1,118 @@
 package logs
 
 import (
+	"fmt"
+	"strings"
 	"time"
 
 	"lattice/app"
 )
 
-// A cursor records which lines of a GUID the Hub has received.
+// A checkpoint is the part of a cursor that is stored.
+type checkpoint struct {
+	GUID    string    `json:"guid"`
+	Resume  uint64    `json:"resume"`  // Seq up to which all is on disk; the pieces of an unfinished line aren't
+	Written [3]uint64 `json:"written"` // Seq of the last line on disk, by streamIndex; may be after Resume
+	SortAt  int64     `json:"sort_at"` // of the last line
+	LastID  uint64    `json:"last_id"`
+}
+
+// A cursor records which lines of a GUID the Store has received.
 type cursor struct {
-	guid string
-	seq  uint64 // of the last line; 0 if there is none
+	checkpoint
+	app       *appLog
+	seq       uint64 // of the last line or piece; 0 if there is none
+	recovered bool   // it was read from disk, and the sender may not know it
+	used      time.Time
 
-	pieces map[app.Stream][]byte // of lines that are not complete yet
+	unfinished [3]struct { // by streamIndex
+		first uint64 // Seq of the first piece; 0: there is none
+		text  []byte
+	}
 }
 
-// join returns l with the pieces that arrived before, or false if more must
-// follow.
-func (c *cursor) join(l app.LogLine) (app.LogLine, bool) {
-	before := c.pieces[l.Stream]
-	if !l.Partial && before == nil {
-		return l, true
-	}
-	text := append(before, l.Text...)
-	if l.Partial && len(text) < app.MaxLogLineBytes {
-		if c.pieces == nil {
-			c.pieces = map[app.Stream][]byte{}
+// Cursors returns the Seq of the last line received for each of guids. Unknown
+// GUIDs are left out.
+func (s *Store) Cursors(guids []string) map[string]uint64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	m, now := make(map[string]uint64, len(guids)), time.Now()
+	for _, g := range guids {
+		if c := s.cursors[g]; c != nil {
+			m[g], c.used, c.recovered = c.seq, now, false
 		}
-		c.pieces[l.Stream] = text
-		return l, false
 	}
-	delete(c.pieces, l.Stream)
-	l.Text = string(text)
-	return l, true
+	return m
 }
 
-// generation is the minimum time for which an unused cursor is kept, unless the
-// limit is reached. It is how long a cell can be offline and still have its log
-// lines deduplicated. Connected cells use the cursors of all their logs
-// constantly.
-const generation = 24 * time.Hour
-
-// cursors is a cache with two generations. When the young one is full or too
-// old, it replaces the old one, which is deleted. A cursor that is used moves
-// to the young generation, so that at least the most recently used half of the
-// limit is kept.
-type cursors struct {
-	half       int
-	young, old map[string]*cursor
-	born       time.Time // start of the young generation
+func (s *Store) copyCursor(a *appLog, guid string) *cursor {
+	if c := a.cursors[guid]; c != nil {
+		return new(*c)
+	}
+	return &cursor{checkpoint: checkpoint{GUID: strings.Clone(guid)}, app: a}
 }
 
-func newCursors(limit int) cursors {
-	return cursors{half: max(1, limit/2), young: map[string]*cursor{}, born: time.Now()}
+func (s *Store) putCursor(c *cursor) { s.cursors[c.GUID], c.app.cursors[c.GUID] = c, c }
+
+// accept adds l to b if it's new and complete. now is in nanoseconds since 1970.
+func (c *cursor) accept(l *app.LogLine, b *builder, now int64) {
+	if l.Seq <= c.seq {
+		return
+	}
+	if missing := l.Seq - c.seq - 1; missing > 0 && !l.IsDropNotice() {
+		if c.seq == 0 || c.recovered {
+			return
+		}
+		c.add(&app.LogLine{Index: l.Index, GUID: l.GUID, Seq: l.Seq - 1, At: l.At, Stream: app.Platform, Source: app.SourceLog,
+			Text: fmt.Sprintf("%d lines missing: the cell could not deliver them", missing)}, b, now)
+	}
+	c.seq = l.Seq
+	stream := streamIndex(l.Stream)
+	u := &c.unfinished[stream]
+	switch {
+	case l.Seq <= c.Written[stream]: // sent again after a restart, between the pieces of another stream
+	case !l.Partial && u.first == 0:
+		c.add(l, b, now)
+	case l.Partial && len(u.text)+len(l.Text) < app.MaxLogLineBytes:
+		if u.first == 0 {
+			u.first = l.Seq
+		}
+		u.text = append(u.text, l.Text...)
+	default:
+		whole := *l
+		whole.Text, u.first, u.text = string(u.text)+l.Text, 0, nil
+		c.add(&whole, b, now)
+	}
 }
 
-// find returns the cursor of a GUID, or nil if there is none.
-func (c *cursors) find(guid string) *cursor {
-	if cur, ok := c.young[guid]; ok {
-		return cur
+// add adds l to b. A line is sorted by its time, but neither before the previous
+// line of its container nor after its arrival, whatever the cell's clock does.
+func (c *cursor) add(l *app.LogLine, b *builder, now int64) {
+	c.SortAt = max(c.SortAt, min(unixNano(l.At), now))
+	b.add(l, c.SortAt)
+	c.Written[streamIndex(l.Stream)], c.LastID = l.Seq, b.LastID
+	if l.IsDropNotice() && !strings.Contains(l.GUID, ".") { // else it's about lines of lattice
+		b.lost++
 	}
-	cur, ok := c.old[guid]
-	if ok {
-		delete(c.old, guid)
-		c.put(cur)
-	}
-	return cur
 }
 
-// get returns the cursor of a GUID, and creates it if necessary.
-func (c *cursors) get(guid string) *cursor {
-	cur := c.find(guid)
-	if cur == nil {
-		cur = &cursor{guid: guid}
-		c.put(cur)
+// save returns what c continues from after a restart.
+func (c *cursor) save() checkpoint {
+	c.Resume = c.seq
+	for _, u := range c.unfinished {
+		if u.first > 0 {
+			c.Resume = min(c.Resume, u.first-1)
+		}
 	}
-	return cur
+	return c.checkpoint
 }
 
-func (c *cursors) put(cur *cursor) {
-	if len(c.young) >= c.half || time.Since(c.born) > generation {
-		c.young, c.old, c.born = make(map[string]*cursor), c.young, time.Now()
+func streamIndex(s app.Stream) int {
+	switch s {
+	case app.Stdout:
+		return 0
+	case app.Stderr:
+		return 1
 	}
-	c.young[cur.guid] = cur
+	return 2
 }

@@ -2,81 +2,127 @@ package logs
 
 import (
 	"context"
+	"fmt"
 
 	"lattice/app"
+	"lattice/internal/notify"
 )
 
-// followBatch is the maximum number of lines passed to a follower at once, so
-// that copying them doesn't block the Hub for long.
-const followBatch = 1000
-
-// Follow calls fn with the latest n lines of an app, or all if n < 0, and then
-// with new lines as they arrive, without gaps or duplicates. It returns the
-// error of fn, or nil when ctx is done. The app need not exist yet. fn may keep
-// the slice.
+// Follow calls fn with the lines after q.Position that q selects, in the order
+// of their IDs, and with new ones as they arrive. So it continues a Search with
+// the same q without a gap or a duplicate. The apps need not exist yet. fn may
+// keep the slice. Follow only returns with an error, as those of Search.
 //
-// A slow fn delays no one else: lines that were dropped before it could read
-// them are replaced by one of app.SourceLog, without a GUID, with their number.
-func (h *Hub) Follow(ctx context.Context, name string, n int, fn func([]app.LogLine) error) error {
-	f := h.follow(name, n)
-	defer f.stop()
-	for ctx.Err() == nil {
-		lines, changed := f.next()
-		if len(lines) > 0 {
-			if err := fn(lines); err != nil {
+// A slow fn delays no one else. Lines that were deleted before it got them are
+// replaced by one of app.SourceLog without a GUID. Its Seq is their number, or
+// 0 if they were deleted before the call.
+func (s *Store) Follow(ctx context.Context, q app.LogQuery, fn func([]app.LogLine) error) error {
+	m, err := newMatcher(q.LogFilter)
+	if err != nil {
+		return err
+	}
+	f := &follower{apps: q.Apps, wake: notify.NewSignal(), unread: map[*appLog]uint64{}}
+	gone := s.addFollower(f, q.Position)
+	defer s.removeFollower(f)
+	for {
+		sc, missed := s.unreadBy(f, m)
+		if missed, gone = append(gone, missed...), nil; len(missed) > 0 {
+			if err := fn(missed); err != nil {
 				return err
 			}
-			continue
+		}
+		if err := sc.send(ctx, byArrival, sortKey{}, fn); err != nil {
+			return err
+		}
+		if len(f.reading) > 0 && ctx.Err() == nil {
+			continue // which also notes that they are read
 		}
 		select {
 		case <-ctx.Done():
-		case <-changed:
+			return ctx.Err()
+		case <-f.wake:
 		}
 	}
-	return nil
 }
 
-// A follower is a reading position in a ring. A ring is not deleted while it
-// has followers.
+// A follower is a call of Follow. It's only changed under Store.mu.
 type follower struct {
-	h   *Hub
-	r   *ring
-	pos uint64 // position of the next line to read
+	apps     func(string) bool
+	wake     notify.Signal
+	position uint64
+	unread   map[*appLog]uint64 // apps with lines after position, and how many they had before
+	reading  map[*appLog]uint64 // the same for the lines that are being passed on
 }
 
-func (h *Hub) follow(name string, n int) *follower {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	r := h.ring(name)
-	r.followers++
-	return &follower{h, r, r.last(n)}
-}
-
-func (f *follower) stop() {
-	f.h.mu.Lock()
-	defer f.h.mu.Unlock()
-	f.r.followers--
-	f.h.release(f.r)
-}
-
-// next returns the next lines. If there are none yet, the channel is closed at
-// the next one.
-func (f *follower) next() ([]app.LogLine, <-chan struct{}) {
-	f.h.mu.Lock()
-	defer f.h.mu.Unlock()
-	r := f.r
-	var lines []app.LogLine
-	if missed := r.start - min(r.start, max(f.pos, r.forgotten)); missed > 0 && r.n > 0 {
-		first := r.buf[r.head]
-		first.Index, first.GUID = 0, ""
-		lines = append(lines, notice(first, 0, "%d lines skipped: they arrived faster than this client could read them", missed))
+// notify tells f that a has more than the given number of lines.
+func (f *follower) notify(a *appLog, before uint64) {
+	if _, known := f.unread[a]; !known && f.apps(a.name) {
+		f.unread[a] = before
+		f.wake.Notify()
 	}
-	f.pos = max(f.pos, r.start)
-	n := len(lines)
-	lines = r.read(lines, f.pos, followBatch)
-	f.pos += uint64(len(lines) - n)
-	if len(lines) == 0 && r.changed == nil {
-		r.changed = make(chan struct{})
+}
+
+// addFollower lets f begin after a position. It returns notices if lines after that are deleted.
+func (s *Store) addFollower(f *follower, position uint64) (missed []app.LogLine) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.followers[f], f.position = true, min(position, s.last)
+	for name, a := range s.apps {
+		if rest := a.after(f.position); len(rest) > 0 {
+			f.notify(a, rest[0].Before)
+		}
+		if a.state.DeletedID > f.position && f.apps(name) {
+			missed = append(missed, f.missed(a, 0))
+		}
 	}
-	return lines, r.changed
+	return missed
+}
+
+func (s *Store) removeFollower(f *follower) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.followers, f)
+}
+
+// unreadBy moves f to the end, and returns the lines up to there, and notices about deleted ones.
+func (s *Store) unreadBy(f *follower, m *matcher) (sc *scan, missed []app.LogLine) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	sc = &scan{store: s, matcher: m, upTo: s.last}
+	for a, read := range f.unread {
+		if a.state.Deleted > read {
+			missed = append(missed, f.missed(a, a.state.Deleted-read))
+		}
+		first := len(sc.spans)
+		if sc.add(a, f.position); len(sc.spans) > first && read > sc.spans[first].Before {
+			sc.spans[first].Lines -= read - sc.spans[first].Before // they aren't missing if it's deleted
+		}
+	}
+	f.position, f.reading, f.unread = s.last, f.unread, map[*appLog]uint64{}
+	return sc, missed
+}
+
+// missed returns the notice about n deleted lines; 0 is an unknown number.
+func (f *follower) missed(a *appLog, n uint64) app.LogLine {
+	text := "lines were deleted before they could be read"
+	if a.state.DeletedID > a.state.Forgotten {
+		text += ": " + a.state.Reason
+	}
+	if n > 0 {
+		text = fmt.Sprint(n, " ", text)
+	}
+	l := notice(a.name, n, a.state.DeletedAt, text)
+	l.ID = f.position
+	return l
+}
+
+// isAwaited reports whether a follower has yet to get lines of a.
+func (s *Store) isAwaited(a *appLog) bool {
+	for f := range s.followers {
+		_, unread := f.unread[a]
+		if _, reading := f.reading[a]; unread || reading {
+			return true
+		}
+	}
+	return false
 }

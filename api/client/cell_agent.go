@@ -8,6 +8,7 @@ import (
 	"errors"
 	"net/http"
 	"net/url"
+	"sync"
 
 	"lattice/api"
 	"lattice/app"
@@ -51,12 +52,16 @@ func usageReport(r app.CellReport) app.CellReport {
 // limit of 16 MiB.
 const maxLogBatch = 4 << 20
 
+var logBatches = sync.Pool{New: func() any { return new([]byte) }}
+
 // SendLogs sends any number of log lines to the brain. After an error, some
 // may have arrived; it is safe to send them again.
 func (c *Client) SendLogs(ctx context.Context, cell string, lines []app.LogLine) error {
-	var batch []byte
-	for i, l := range lines {
-		batch = app.AppendLogLine(batch, l)
+	reused := logBatches.Get().(*[]byte)
+	batch := *reused
+	var enc app.LogEncoder
+	for i := range lines {
+		batch = enc.Append(batch, &lines[i])
 		if len(batch) < maxLogBatch && i < len(lines)-1 {
 			continue
 		}
@@ -65,6 +70,8 @@ func (c *Client) SendLogs(ctx context.Context, cell string, lines []app.LogLine)
 		}
 		batch = batch[:0]
 	}
+	*reused = batch
+	logBatches.Put(reused) // not after an error, when the transport may still read it
 	return nil
 }
 

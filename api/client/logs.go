@@ -2,6 +2,8 @@ package client
 
 import (
 	"context"
+	"maps"
+	"net/http"
 	"net/url"
 	"strconv"
 
@@ -12,21 +14,47 @@ import (
 // Logs calls fn with each log line. It returns nil after the last line; when
 // following, it returns only with an error.
 func (c *Client) Logs(ctx context.Context, name string, opt api.LogOptions, fn func(app.LogLine) error) error {
-	return c.logs(ctx, appPath(name)+"/logs", opt, fn)
+	return c.logs(ctx, appPath(name)+"/logs", nil, opt, fn)
+}
+
+// LogsOfApps is Logs for several apps or tasks together.
+func (c *Client) LogsOfApps(ctx context.Context, names []string, opt api.LogOptions, fn func(app.LogLine) error) error {
+	return c.logs(ctx, "/logs", url.Values{"app": names}, opt, fn)
+}
+
+// LogsOfProject is Logs for all apps and tasks of a project, also future ones.
+// project may be a pattern like shop-*.
+func (c *Client) LogsOfProject(ctx context.Context, project string, opt api.LogOptions, fn func(app.LogLine) error) error {
+	return c.logs(ctx, "/logs", url.Values{"project": {project}}, opt, fn)
 }
 
 // DebugLogs returns the log of lattice itself, of all nodes, like Logs. The
 // Source of a line is its node.
 func (c *Client) DebugLogs(ctx context.Context, opt api.LogOptions, fn func(app.LogLine) error) error {
-	return c.logs(ctx, "/debug-logs", opt, fn)
+	return c.logs(ctx, "/debug-logs", nil, opt, fn)
 }
 
-func (c *Client) logs(ctx context.Context, path string, opt api.LogOptions, fn func(app.LogLine) error) error {
-	q := url.Values{"lines": {strconv.Itoa(opt.Lines)}}
+func (c *Client) logs(ctx context.Context, path string, of url.Values, opt api.LogOptions, fn func(app.LogLine) error) error {
+	q := api.LogFilterValues(opt.LogFilter)
+	filtered := len(q) > 0
+	maps.Copy(q, of)
+	q.Set("lines", strconv.Itoa(opt.Lines))
 	if opt.Follow {
 		q.Set("follow", "true")
 	}
-	err := c.stream(ctx, path+"?"+q.Encode(), decodeLine(fn))
+	if opt.Position > 0 {
+		q.Set("position", strconv.FormatUint(opt.Position, 10))
+	}
+	err := c.streamWithHeader(ctx, http.MethodGet, path+"?"+q.Encode(), nil, func(h http.Header) error {
+		position, err := strconv.ParseUint(h.Get(api.LogPositionHeader), 10, 64)
+		if err != nil && filtered {
+			return app.Invalid("the brain is too old to search logs: upgrade it")
+		}
+		if err == nil && opt.OnPosition != nil {
+			opt.OnPosition(position)
+		}
+		return nil
+	}, decodeLine(fn))
 	if err == errStreamEnded && !opt.Follow {
 		return nil
 	}

@@ -37,6 +37,11 @@ func (c *Client) stream(ctx context.Context, path string, fn func([]byte) error)
 
 // streamFrom is stream with another method and a JSON body.
 func (c *Client) streamFrom(ctx context.Context, method, path string, body []byte, fn func([]byte) error) error {
+	return c.streamWithHeader(ctx, method, path, body, func(http.Header) error { return nil }, fn)
+}
+
+// streamWithHeader is streamFrom, and first calls header with that of the response.
+func (c *Client) streamWithHeader(ctx context.Context, method, path string, body []byte, header func(http.Header) error, fn func([]byte) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	slow := time.AfterFunc(c.timeout, func() { cancel(c.timeoutError()) })
@@ -48,6 +53,9 @@ func (c *Client) streamFrom(ctx context.Context, method, path string, body []byt
 	defer resp.Body.Close()
 	if !slow.Stop() {
 		return c.timeoutError()
+	}
+	if err := header(resp.Header); err != nil {
+		return err
 	}
 	lines := bufio.NewReaderSize(c.limitIdle(resp.Body, cancel), 8<<10)
 	for {

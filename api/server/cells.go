@@ -2,7 +2,6 @@ package server
 
 import (
 	"context"
-	"io"
 	"net/http"
 	"time"
 
@@ -132,22 +131,6 @@ func (s *server) acceptReport(c *gin.Context) {
 		s.respondError(c, err)
 		return
 	}
-	c.Status(http.StatusNoContent)
-}
-
-func (s *server) appendLogs(c *gin.Context) {
-	var lines []app.LogLine
-	err := withBody(c, maxCellBody, func(r io.Reader) error {
-		return app.ReadLogLines(r, func(l app.LogLine) error {
-			lines = append(lines, l)
-			return nil
-		})
-	})
-	if err != nil {
-		s.respondError(c, err)
-		return
-	}
-	s.cfg.Logs.Append(lines)
 	c.Status(http.StatusNoContent)
 }
 

@@ -2,7 +2,13 @@ package server
 
 import (
 	"context"
+	"errors"
+	"io"
+	"net/http"
+	"path"
+	"slices"
 	"strconv"
+	"sync"
 
 	"github.com/gin-gonic/gin"
 
@@ -10,72 +16,128 @@ import (
 	"lattice/app"
 )
 
-// Logs stores the latest log lines of every app. All methods can be called
+// Logs stores the log lines of every app. All methods can be called
 // concurrently.
 type Logs interface {
-	// Append takes ownership of lines. It ignores lines it already has.
-	Append(lines []app.LogLine)
+	// Append stores lines, and doesn't keep the slice. It ignores lines it
+	// already has.
+	Append(lines []app.LogLine) error
 
 	// Cursors returns the last Seq stored for each known GUID.
 	Cursors(guids []string) map[string]uint64
 
-	// Tail returns the latest n lines of the app, oldest first, or all lines
-	// if n is negative.
-	Tail(app string, n int) []app.LogLine
+	Has(app string) bool // whether there are lines of it
+	Last() uint64        // the position after all lines
 
-	// Follow calls fn with the result of Tail and then with new lines until
-	// ctx is done or fn returns an error, which it returns. If fn is too
-	// slow, lines are dropped and a line from app.SourceLog says how many.
-	Follow(ctx context.Context, app string, n int, fn func([]app.LogLine) error) error
+	// Search calls fn with the latest n matching lines up to q.Position,
+	// oldest first, or with all if n is negative.
+	Search(ctx context.Context, q app.LogQuery, n int, fn func([]app.LogLine) error) error
+
+	// Follow calls fn with the matching lines after q.Position until ctx is
+	// done or fn returns an error.
+	Follow(ctx context.Context, q app.LogQuery, fn func([]app.LogLine) error) error
 }
 
-// showLogs streams log lines of an app or task, even after its removal as
-// long as lines are kept.
+// showLogs streams log lines of an app or task.
 func (s *server) showLogs(c *gin.Context) {
 	name := c.Param("name")
-	opt, err := logOptions(c)
-	if err != nil {
-		s.respondError(c, err)
+	s.streamLogs(c, []string{name}, func(a string) bool { return a == name })
+}
+
+// searchLogs streams log lines of several apps or tasks, or of whole projects.
+func (s *server) searchLogs(c *gin.Context) {
+	who, names, pattern := callerOf(c), c.QueryArray("app"), c.DefaultQuery("project", "*")
+	if _, err := path.Match(pattern, ""); err != nil {
+		s.respondError(c, app.Invalid("invalid project %.80q: use a name, or a pattern like shop-*", pattern))
 		return
 	}
-	if _, err := s.cfg.Apps.Status(name); err != nil && (name == app.DebugLogApp || len(s.cfg.Logs.Tail(name, 1)) == 0) {
-		if _, isTask := s.cfg.Tasks.Task(name); isTask != nil {
-			s.respondError(c, err)
-			return
-		}
-	}
-	s.streamLogs(c, name, opt)
-}
-
-func (s *server) streamLogs(c *gin.Context, name string, opt api.LogOptions) {
-	follow, tail := s.cfg.Logs.Follow, s.cfg.Logs.Tail
-	s.stream(c, func(ctx context.Context, out *stream) error {
-		if opt.Follow {
-			return follow(ctx, name, opt.Lines, func(lines []app.LogLine) error { return send(out, lines...) })
-		}
-		return send(out, tail(name, opt.Lines)...)
+	s.streamLogs(c, names, func(name string) bool {
+		_, project := app.SplitName(name)
+		in, _ := path.Match(pattern, project)
+		return in && name != app.DebugLogApp && who.Sees(name) && (len(names) == 0 || slices.Contains(names, name))
 	})
-}
-
-func logOptions(c *gin.Context) (api.LogOptions, error) {
-	follow, err := boolQuery(c, "follow")
-	if err != nil {
-		return api.LogOptions{}, err
-	}
-	text := c.DefaultQuery("lines", strconv.Itoa(defaultLines))
-	lines, err := strconv.Atoi(text)
-	if err != nil || lines < -1 {
-		return api.LogOptions{}, app.Invalid("invalid query parameter lines=%.40q: use a whole number, or -1 for all lines", text)
-	}
-	return api.LogOptions{Lines: lines, Follow: follow}, nil
 }
 
 // showDebugLogs streams the log of lattice itself, of all nodes.
 func (s *server) showDebugLogs(c *gin.Context) {
+	s.streamLogs(c, nil, func(name string) bool { return name == app.DebugLogApp })
+}
+
+// streamLogs streams the lines of apps. Those that the caller has named must exist.
+func (s *server) streamLogs(c *gin.Context, named []string, apps func(string) bool) {
 	opt, err := logOptions(c)
+	for i := 0; err == nil && i < len(named); i++ {
+		err = s.checkLog(callerOf(c), named[i])
+	}
 	if err != nil {
 		s.respondError(c, err)
 		return
 	}
-	s.streamLogs(c, app.DebugLogApp, opt)
+	q := app.LogQuery{LogFilter: opt.LogFilter, Apps: apps, Position: s.cfg.Logs.Last()}
+	if opt.Position > 0 {
+		q.Position = min(q.Position, opt.Position)
+	}
+	c.Header(api.LogPositionHeader, strconv.FormatUint(q.Position, 10))
+	s.stream(c, func(ctx context.Context, out *stream) error {
+		each := func(lines []app.LogLine) error { return send(out, lines...) }
+		if err := s.cfg.Logs.Search(ctx, q, opt.Lines, each); err != nil || !opt.Follow {
+			return err
+		}
+		return s.cfg.Logs.Follow(ctx, q, each)
+	})
+}
+
+// checkLog returns an error unless name is an app or task, or was one of which lines are kept.
+func (s *server) checkLog(who Caller, name string) error {
+	if !who.Sees(name) {
+		return who.NotFound(name)
+	}
+	_, err := s.cfg.Apps.Status(name)
+	if err == nil || name != app.DebugLogApp && s.cfg.Logs.Has(name) {
+		return nil
+	}
+	if _, noTask := s.cfg.Tasks.Task(name); noTask == nil {
+		return nil
+	}
+	return err
+}
+
+func logOptions(c *gin.Context) (opt api.LogOptions, err error) {
+	if opt.Follow, err = boolQuery(c, "follow"); err != nil {
+		return opt, err
+	}
+	text := c.DefaultQuery("lines", strconv.Itoa(defaultLines))
+	if opt.Lines, err = strconv.Atoi(text); err != nil || opt.Lines < -1 {
+		return opt, app.Invalid("invalid query parameter lines=%.40q: use a whole number, or -1 for all lines", text)
+	}
+	text = c.DefaultQuery("position", "0")
+	if opt.Position, err = strconv.ParseUint(text, 10, 64); err != nil {
+		return opt, app.Invalid("invalid query parameter position=%.40q: use the id of a line", text)
+	}
+	opt.LogFilter, err = api.ParseLogFilter(c.Request.URL.Query())
+	return opt, err
+}
+
+var logBatches = sync.Pool{New: func() any { return new([]app.LogLine) }}
+
+func (s *server) appendLogs(c *gin.Context) {
+	lines := logBatches.Get().(*[]app.LogLine)
+	defer logBatches.Put(lines)
+	*lines = (*lines)[:0]
+	err := withBody(c, maxCellBody, func(r io.Reader) error {
+		return app.ReadLogLines(r, func(l app.LogLine) error {
+			*lines = append(*lines, l)
+			return nil
+		})
+	})
+	if err == nil {
+		if err = s.cfg.Logs.Append(*lines); err != nil && !errors.Is(err, app.ErrInvalid) {
+			err = api.Errorf(app.ErrUnavailable, "the brain can't store logs: %v", err)
+		}
+	}
+	if err != nil {
+		s.respondError(c, err)
+		return
+	}
+	c.Status(http.StatusNoContent)
 }

@@ -66,6 +66,7 @@ func (s *server) routes() []route {
 		{http.MethodPost, v1 + "/apps/:name/promote", RoleEditor, ofName, s.promoteApp},
 		{http.MethodDelete, v1 + "/apps/:name", RoleEditor, ofName, s.removeApp},
 		{http.MethodGet, v1 + "/apps/:name/logs", RoleViewer, ofName, s.showLogs},
+		{http.MethodGet, v1 + "/logs", RoleViewer, ofHandler, s.searchLogs},
 		{http.MethodGet, v1 + "/apps/:name/exec", RoleEditor, ofName, s.execApp},
 		{http.MethodGet, v1 + "/routes", RoleViewer, ofHandler, s.listRoutes},
 		{http.MethodGet, v1 + "/events", RoleViewer, ofHandler, s.showEvents},

@@ -203,7 +203,7 @@ func TestNotReadyWhenItCannotWork(t *testing.T) {
 // the app writes nothing more.
 func TestFullDiskDoesNotBlockTheApp(t *testing.T) {
 	disk := t.TempDir()
-	if err := syscall.Mount("tmpfs", disk, "tmpfs", 0, "size=2m"); err != nil {
+	if err := syscall.Mount("tmpfs", disk, "tmpfs", 0, "size=5m"); err != nil {
 		t.Skip("needs root to mount a tmpfs:", err)
 	}
 	t.Cleanup(func() {
@@ -213,7 +213,7 @@ func TestFullDiskDoesNotBlockTheApp(t *testing.T) {
 	})
 	c := startWeb(t, os.Args[0], filepath.Join(disk, "g"))
 	hog := filepath.Join(disk, "hog")
-	if err := os.WriteFile(hog, make([]byte, 1<<20), 0o600); err != nil {
+	if err := os.WriteFile(hog, make([]byte, 4<<20), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	const n = 100_000

@@ -16,7 +16,8 @@
 // opened again; a Reader ignores it until its newline is there.
 //
 // A Shipper delivers all logs under LOGROOT. It stores no positions: it asks
-// the brain which lines it has, and continues from there.
+// the brain which lines it has, and continues from there. Of those, it leaves
+// only the newest on disk.
 //
 // Start reading at Writer for the cell's side of a log, and at Shipper for the
 // delivery.

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 	"unicode/utf8"
+	"unsafe"
 
 	"lattice/app"
 )
@@ -26,13 +27,13 @@ func (w *Writer) LineWriter(s app.Stream, source string) *LineWriter {
 }
 
 // Add processes the next bytes of the stream, read at the given time. It writes
-// all complete lines at once. An error means that lines are being dropped; the
+// all complete lines at once. An error means that lines are being held or dropped; the
 // caller must not pass the same bytes again.
 func (l *LineWriter) Add(at time.Time, p []byte) error {
 	l.w.mu.Lock()
 	defer l.w.mu.Unlock()
 	end := bytes.LastIndexByte(p, '\n') + 1
-	for s := range strings.Lines(string(p[:end])) {
+	for s := range strings.Lines(unsafe.String(unsafe.SliceData(p), end)) { // no copy: the Writer keeps no text
 		s = s[:len(s)-1]
 		if len(l.partial) > 0 {
 			l.partial = append(l.partial, s...)

@@ -24,8 +24,11 @@ type ID struct {
 
 // Size limits of one log on disk, in bytes.
 const (
-	DefaultLimit = 10 << 20
+	DefaultLimit = 256 << 20 // only reached while lines wait for the brain
 	MinLimit     = 1 << 20
+
+	// deliveredBytes is how much a Shipper leaves of what the brain has, in case it loses that.
+	deliveredBytes = 10 << 20
 )
 
 // meta is the content of a log's meta file.

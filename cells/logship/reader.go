@@ -8,6 +8,9 @@ import (
 	"io/fs"
 	"math"
 	"os"
+	"slices"
+	"strings"
+	"sync"
 	"time"
 
 	"lattice/app"
@@ -81,7 +84,7 @@ func (r *Reader) Read(dst []app.LogLine, limit int) ([]app.LogLine, error) {
 
 // findSegment finds the segment with the next line, or the oldest one.
 func (r *Reader) findSegment() error {
-	segs, err := segments(r.dir)
+	segs, err := segmentNames(r.dir)
 	r.offset = 0
 	for i, s := range segs {
 		if i == 0 || s.first <= r.next {
@@ -93,7 +96,7 @@ func (r *Reader) findSegment() error {
 
 // nextSegment returns the segment after the current one, or 0 if there is none.
 func (r *Reader) nextSegment() (uint64, error) {
-	segs, err := segments(r.dir)
+	segs, err := segmentNames(r.dir)
 	for _, s := range segs {
 		if s.first > r.segment {
 			return s.first, nil
@@ -102,38 +105,44 @@ func (r *Reader) nextSegment() (uint64, error) {
 	return 0, err
 }
 
+var readBuffers = sync.Pool{New: func() any { return new([]byte) }}
+
 // readLines returns complete lines from the current position, at most limit
 // bytes, or a single line if it is longer.
-func (r *Reader) readLines(limit int) ([]byte, error) {
+func (r *Reader) readLines(limit int) (string, error) {
 	f, err := os.Open(segmentPath(r.dir, r.segment))
 	if err != nil {
-		return nil, err
+		return "", err
 	}
 	defer f.Close()
 	info, err := f.Stat()
 	if err != nil {
-		return nil, err
+		return "", err
 	}
+	reused := readBuffers.Get().(*[]byte)
+	defer readBuffers.Put(reused)
 	left := max(0, info.Size()-r.offset)
 	for _, size := range []int64{int64(limit), app.MaxEncodedLogLine} {
-		buf := make([]byte, min(size, left))
+		*reused = slices.Grow((*reused)[:0], int(min(size, left)))
+		buf := (*reused)[:min(size, left)]
 		n, err := f.ReadAt(buf, r.offset)
 		if err != nil && err != io.EOF {
-			return nil, err
+			return "", err
 		}
 		if end := bytes.LastIndexByte(buf[:n], '\n') + 1; end > 0 || size >= left {
-			return buf[:end], nil
+			return string(buf[:end]), nil
 		}
 	}
-	return make([]byte, app.MaxEncodedLogLine), nil // damaged: no line can be that long
+	return string(make([]byte, app.MaxEncodedLogLine)), nil // damaged: no line can be that long
 }
 
 // parse appends the unread lines in data to dst, with loss notices where lines
 // are missing. Damaged parts are skipped; the Seq of the next intact line shows
 // how many lines were lost.
-func (r *Reader) parse(dst []app.LogLine, data []byte) []app.LogLine {
-	for line := range bytes.Lines(data) {
-		l, err := app.ParseLogLine(line)
+func (r *Reader) parse(dst []app.LogLine, data string) []app.LogLine {
+	var dec app.LogDecoder
+	for line := range strings.Lines(data) {
+		l, err := dec.Decode(line)
 		if err != nil || l.Seq < max(r.next, r.segment) || l.Seq == math.MaxUint64 {
 			continue
 		}
@@ -144,7 +153,7 @@ func (r *Reader) parse(dst []app.LogLine, data []byte) []app.LogLine {
 		if r.next < l.Seq && !l.IsDropNotice() {
 			dst = append(dst, r.lossNotice(l.Seq-1, l.At, "lines dropped: the log was damaged on disk"))
 		}
-		dst = append(dst, l)
+		dst = append(dst, *l)
 		r.next = l.Seq + 1
 	}
 	return dst

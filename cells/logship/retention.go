@@ -91,6 +91,23 @@ func inspectLog(dir string, id ID) (endedLog, error) {
 	return e, err
 }
 
+// trimDelivered deletes the oldest segments while more than deliveredBytes of
+// them end at the Seq delivered or before. The log may be being written.
+func trimDelivered(dir string, delivered uint64) error {
+	segs, err := segments(dir)
+	n := 0 // to delete
+	for n+1 < len(segs) && segs[n+1].first <= delivered+1 {
+		n++
+	}
+	for kept := int64(0); n > 0 && kept+segs[n-1].size <= deliveredBytes; n-- {
+		kept += segs[n-1].size
+	}
+	for _, s := range segs[:n] {
+		err = cmp.Or(err, os.Remove(segmentPath(dir, s.first)))
+	}
+	return err
+}
+
 // removeLog deletes a log that is not being written.
 func removeLog(dir string) error {
 	owner, err := lockDir(dir)

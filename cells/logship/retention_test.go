@@ -203,3 +203,18 @@ func TestTruncatedLogsLeaveADropNotice(t *testing.T) {
 		t.Errorf("older log: got %+v, want %q", got, want)
 	}
 }
+
+func TestOnlyDeliveredSegmentsAreTrimmed(t *testing.T) {
+	dir := t.TempDir()
+	for first := uint64(1); first < 100; first += 10 {
+		if os.WriteFile(segmentPath(dir, first), nil, 0o600) != nil || os.Truncate(segmentPath(dir, first), deliveredBytes/2) != nil {
+			t.Fatal("can't create a segment")
+		}
+	}
+	for _, c := range []struct{ delivered, first uint64 }{{0, 1}, {29, 1}, {30, 11}, {100, 71}} {
+		err := trimDelivered(dir, c.delivered)
+		if segs, _ := segments(dir); err != nil || segs[0].first != c.first {
+			t.Errorf("delivered up to %d: the log begins at %d, want %d; %v", c.delivered, segs[0].first, c.first, err)
+		}
+	}
+}

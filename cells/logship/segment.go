@@ -27,8 +27,8 @@ func segmentPath(dir string, first uint64) string {
 	return filepath.Join(dir, fmt.Sprintf("%020d%s", first, segmentExt))
 }
 
-// segments returns the segments in dir, oldest first.
-func segments(dir string) ([]segment, error) {
+// segmentNames returns the segments in dir, oldest first, without size and time.
+func segmentNames(dir string) ([]segment, error) {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
 		return nil, err
@@ -37,17 +37,29 @@ func segments(dir string) ([]segment, error) {
 	for _, e := range entries {
 		name, ok := strings.CutSuffix(e.Name(), segmentExt)
 		first, err := strconv.ParseUint(name, 10, 64)
-		if !ok || err != nil || first == 0 {
-			continue
+		if ok && err == nil && first > 0 {
+			segs = append(segs, segment{first: first})
 		}
-		info, err := e.Info()
+	}
+	return segs, nil
+}
+
+// segments returns the segments in dir, oldest first.
+func segments(dir string) ([]segment, error) {
+	names, err := segmentNames(dir)
+	if err != nil {
+		return nil, err
+	}
+	var segs []segment
+	for _, s := range names {
+		info, err := os.Stat(segmentPath(dir, s.first))
 		if errors.Is(err, os.ErrNotExist) {
 			continue // just dropped
 		}
 		if err != nil {
 			return nil, err
 		}
-		segs = append(segs, segment{first, info.Size(), info.ModTime()})
+		segs = append(segs, segment{s.first, info.Size(), info.ModTime()})
 	}
 	return segs, nil
 }

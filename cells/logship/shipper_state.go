@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io/fs"
 	"slices"
+	"sync"
 	"time"
 
 	"lattice/app"
@@ -47,13 +48,18 @@ func newShipperState(s *Shipper, w *dirWatcher) *shipperState {
 		nextPrune: time.Now().Add(pruneInterval)}
 }
 
+var batches = sync.Pool{New: func() any { return new([]app.LogLine) }}
+
 // shipBatch delivers one batch. more is true if there is more to deliver right
 // now.
 func (s *shipperState) shipBatch(ctx context.Context, now time.Time) (more bool, err error) {
 	if more, err = s.syncCursors(ctx, now); err != nil {
 		return false, err
 	}
-	batch, from := s.readBatch()
+	reused := batches.Get().(*[]app.LogLine)
+	defer batches.Put(reused)
+	batch, from := s.readBatch((*reused)[:0])
+	*reused = batch
 	if len(batch) == 0 {
 		return more || len(s.queue) > 0, nil
 	}
@@ -100,6 +106,11 @@ func (s *shipperState) syncCursors(ctx context.Context, now time.Time) (again bo
 			if has[guid] != t.reader.After() {
 				t.reader.Seek(has[guid])
 			}
+			if has[guid] > t.cursor {
+				if err := trimDelivered(t.reader.dir, has[guid]); err != nil && !errors.Is(err, fs.ErrNotExist) {
+					s.Log.Warn("can't delete delivered log lines, will retry", "app", t.reader.ID().App, "err", err)
+				}
+			}
 			t.cursor, t.synced, t.verifyAt = has[guid], true, time.Time{}
 			s.enqueue(t)
 		}
@@ -112,7 +123,7 @@ func (s *shipperState) syncCursors(ctx context.Context, now time.Time) (again bo
 
 // readBatch reads a batch with a fair share of each log, sorted by time as far
 // as the order within each log allows.
-func (s *shipperState) readBatch() (batch []app.LogLine, from []*tail) {
+func (s *shipperState) readBatch(batch []app.LogLine) (_ []app.LogLine, from []*tail) {
 	share := max(batchBytes/max(1, len(s.queue)), minReadBytes)
 	var ends []int
 	size := 0

@@ -15,16 +15,17 @@ import (
 	"lattice/app"
 	"lattice/cells/logship"
 	"lattice/logs"
+	"lattice/logs/logstest"
 )
 
-// A brain is a Sink with a real Hub. It can be down, lose its data, and lose
+// A brain is a Sink with a real Store. It can be down, lose its data, and lose
 // its responses.
 type brain struct {
-	mu   sync.Mutex // guards the fields below
-	hub  *logs.Hub
-	down bool // rejects all requests
-	deaf int  // number of responses that get lost
-	size int  // size of the largest batch in bytes
+	mu    sync.Mutex // guards the fields below
+	store *logs.Store
+	down  bool // rejects all requests
+	deaf  int  // number of responses that get lost
+	size  int  // size of the largest batch in bytes
 }
 
 var errDown = errors.New("connection refused")
@@ -35,7 +36,7 @@ func (b *brain) LogCursors(_ context.Context, guids []string) (map[string]uint64
 	if b.down {
 		return nil, errDown
 	}
-	return b.hub.Cursors(guids), nil
+	return b.store.Cursors(guids), nil
 }
 
 func (b *brain) SendLogs(_ context.Context, lines []app.LogLine) error {
@@ -49,7 +50,9 @@ func (b *brain) SendLogs(_ context.Context, lines []app.LogLine) error {
 		size += len(app.AppendLogLine(nil, l))
 	}
 	b.size = max(b.size, size)
-	b.hub.Append(lines)
+	if err := b.store.Append(lines); err != nil {
+		return err
+	}
 	if b.deaf > 0 {
 		b.deaf--
 		return errDown
@@ -64,8 +67,8 @@ func (b *brain) set(change func(b *brain)) {
 	change(b)
 }
 
-func newBrain() *brain {
-	return &brain{hub: logs.NewLimited(logs.Limits{Lines: 1 << 20, Bytes: 1 << 30})}
+func newBrain(t testing.TB) *brain {
+	return &brain{store: logstest.Open(t)}
 }
 
 // ship runs a Shipper until the test ends or stop is called.
@@ -94,9 +97,9 @@ func await(t testing.TB, b *brain, guid string, last uint64) []app.LogLine {
 	var all []app.LogLine
 	found := errors.New("found")
 	b.mu.Lock()
-	hub := b.hub
+	store := b.store
 	b.mu.Unlock()
-	err := hub.Follow(ctx, "web", -1, func(ls []app.LogLine) error {
+	err := store.Follow(ctx, logstest.Of("web"), func(ls []app.LogLine) error {
 		all = append(all, ls...)
 		if slices.ContainsFunc(ls, func(l app.LogLine) bool { return l.GUID == guid && l.Seq == last }) {
 			return found
@@ -126,7 +129,7 @@ func losses(lines []app.LogLine) (texts []string) {
 }
 
 func TestBurstIsDeliveredWhole(t *testing.T) {
-	root, b := t.TempDir(), newBrain()
+	root, b := t.TempDir(), newBrain(t)
 	ship(t, root, b)
 	const writers, each = 3, 10_000
 	var all sync.WaitGroup
@@ -159,7 +162,7 @@ func TestBurstIsDeliveredWhole(t *testing.T) {
 }
 
 func TestDeliveryLatency(t *testing.T) {
-	root, b := t.TempDir(), newBrain()
+	root, b := t.TempDir(), newBrain(t)
 	ship(t, root, b)
 	w := open(t, filepath.Join(root, "guid"), 0)
 	var took []time.Duration
@@ -179,7 +182,7 @@ func TestDeliveryLatency(t *testing.T) {
 }
 
 func TestSinkDownAndBack(t *testing.T) {
-	root, b := t.TempDir(), newBrain()
+	root, b := t.TempDir(), newBrain(t)
 	b.down = true
 	ship(t, root, b)
 	w := open(t, filepath.Join(root, "guid"), 0)
@@ -197,7 +200,7 @@ func TestSinkDownAndBack(t *testing.T) {
 }
 
 func TestBrainThatLostItsLogsGetsThemAgain(t *testing.T) {
-	root, b := t.TempDir(), newBrain()
+	root, b := t.TempDir(), newBrain(t)
 	ship(t, root, b)
 	dead := open(t, filepath.Join(root, "dead"), 0)
 	fill(t, dead, 50)
@@ -209,7 +212,7 @@ func TestBrainThatLostItsLogsGetsThemAgain(t *testing.T) {
 	await(t, b, "dead", 50)
 	await(t, b, "guid", 100)
 	// So quickly that no request fails.
-	b.set(func(b *brain) { b.hub = newBrain().hub })
+	b.set(func(b *brain) { b.store = newBrain(t).store })
 	fill(t, w, 1)
 	for _, want := range []struct {
 		guid string
@@ -222,7 +225,7 @@ func TestBrainThatLostItsLogsGetsThemAgain(t *testing.T) {
 }
 
 func TestShipperResumes(t *testing.T) {
-	root, b := t.TempDir(), newBrain()
+	root, b := t.TempDir(), newBrain(t)
 	w := open(t, filepath.Join(root, "guid"), 0)
 	for round := range uint64(3) {
 		stop := ship(t, root, b)
@@ -236,7 +239,7 @@ func TestShipperResumes(t *testing.T) {
 }
 
 func TestOvertakenShipperReportsLoss(t *testing.T) {
-	root, b := t.TempDir(), newBrain()
+	root, b := t.TempDir(), newBrain(t)
 	ship(t, root, b)
 	w := open(t, filepath.Join(root, "guid"), 1<<20)
 	fill(t, w, 10)
@@ -252,7 +255,7 @@ func TestOvertakenShipperReportsLoss(t *testing.T) {
 
 // Batches stay below the limit for all kinds of lines.
 func TestBatchesAreBounded(t *testing.T) {
-	root, b := t.TempDir(), newBrain()
+	root, b := t.TempDir(), newBrain(t)
 	for i, text := range []string{"\n", "x\n", strings.Repeat("\\", app.MaxLogPieceBytes) + "\n", strings.Repeat("\x00", 100) + "\n"} {
 		name := strings.Repeat("n", 60)
 		guid := fmt.Sprint(strings.Repeat("g", 60), i)
@@ -274,7 +277,7 @@ func TestBatchesAreBounded(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 60*time.Second)
 	defer cancel()
 	ends, done := 0, errors.New("done")
-	err := b.hub.Follow(ctx, strings.Repeat("n", 60), -1, func(ls []app.LogLine) error {
+	err := b.store.Follow(ctx, logstest.Of(strings.Repeat("n", 60)), func(ls []app.LogLine) error {
 		for _, l := range ls {
 			if l.Text == "end" {
 				ends++
@@ -294,7 +297,7 @@ func TestBatchesAreBounded(t *testing.T) {
 }
 
 func TestEventsAreDelivered(t *testing.T) {
-	root, b := t.TempDir(), newBrain()
+	root, b := t.TempDir(), newBrain(t)
 	const streams, rounds = 100, 3 // more than can be open at the same time
 	events, err := logship.NewEventLog(root, slog.New(slog.DiscardHandler))
 	if err != nil {
@@ -315,7 +318,7 @@ func TestEventsAreDelivered(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 	defer cancel()
 	n, done := 0, errors.New("done")
-	err = b.hub.Follow(ctx, "web", -1, func(ls []app.LogLine) error {
+	err = b.store.Follow(ctx, logstest.Of("web"), func(ls []app.LogLine) error {
 		for _, l := range ls {
 			id, boot, _ := strings.Cut(l.GUID, ".")
 			if want := fmt.Sprint("round ", seen[id]); l.Text != want || l.Seq != uint64(seen[id]+1) || id != fmt.Sprintf("p%02d", l.Index) ||

@@ -13,13 +13,15 @@ import (
 )
 
 const (
-	segmentsPerLog = 10        // a full log drops a tenth of its lines at a time
-	flushBytes     = 128 << 10 // larger batches are written in several parts
+	segmentsPerLog  = 10 // a full log drops a tenth of its lines at a time, or maxSegmentBytes
+	maxSegmentBytes = 2 << 20
+	maxHeldBytes    = 2 << 20   // of lines that wait in memory while the disk is full
+	flushBytes      = 128 << 10 // larger batches are written in several parts
 )
 
 // A Writer appends to a log. It is safe for concurrent use. If it can't write,
-// it drops lines and counts them. As soon as it can write again, it adds a line
-// that says how many were dropped.
+// it holds up to 2 MiB of lines in memory, and then drops and counts them. As
+// soon as it can write again, it adds a line that says how many were dropped.
 type Writer struct {
 	dir      string
 	limit    int64 // bytes
@@ -31,8 +33,11 @@ type Writer struct {
 	seq        uint64   // Seq of the newest line, written or not
 	buf        []byte   // newest lines, not written yet
 	buffered   uint64   // number of lines in buf
-	dropped    uint64   // number of dropped lines before those in buf
-	dropReason error    // last reason for dropping lines
+	enc        app.LogEncoder
+	held       []byte // lines that could not be written; they come before the dropped ones
+	heldLines  uint64
+	dropped    uint64 // number of dropped lines before those in buf
+	dropReason error  // last reason for dropping lines
 }
 
 // Open opens the log of id in the folder dir, and creates it if necessary. The
@@ -64,7 +69,7 @@ func Open(dir string, id ID, limit int64) (*Writer, error) {
 }
 
 // Append adds a line. The text may contain newlines. An error means that lines
-// are being dropped.
+// are being held or dropped.
 func (w *Writer) Append(at time.Time, s app.Stream, source, text string) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -72,8 +77,8 @@ func (w *Writer) Append(at time.Time, s app.Stream, source, text string) error {
 	return w.flush()
 }
 
-// WriteDropNotice writes the notice about dropped lines, if there are any. It
-// returns an error if this is not possible yet.
+// WriteDropNotice writes the lines that are held and the notice about dropped
+// ones, if there are any. It returns an error if this is not possible yet.
 func (w *Writer) WriteDropNotice() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -86,6 +91,10 @@ func (w *Writer) Close() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	err := w.flush()
+	if w.heldLines > 0 {
+		w.dropped, w.held, w.heldLines = w.dropped+w.heldLines, nil, 0
+		err = w.flush()
+	}
 	for err != nil && len(w.segments) > 1 {
 		if err = w.dropOldest(); err == nil {
 			err = w.flush()
@@ -137,26 +146,48 @@ func (w *Writer) add(l app.LogLine) {
 func (w *Writer) addPiece(l app.LogLine) {
 	w.seq++
 	l.Seq = w.seq
-	w.buf = app.AppendLogLine(w.buf, l)
+	w.buf = w.enc.Append(w.buf, &l)
 	w.buffered++
 	if len(w.buf) >= flushBytes {
 		w.flush() // if it fails, the caller's flush fails as well or succeeds in the second attempt
 	}
 }
 
-// flush writes the buffer. Lines that can't be written are dropped and counted.
+// flush writes the buffer. Lines that can't be written are held, or else dropped
+// and counted.
 func (w *Writer) flush() error {
-	if err := w.writeDropNotice(); err != nil {
-		w.drop(w.buffered, err)
-		return err
+	err := w.writeHeld()
+	if err == nil {
+		err = w.writeDropNotice()
 	}
-	if w.buffered == 0 {
-		return nil
+	rest := w.buf
+	if err == nil && w.buffered > 0 {
+		rest, err = w.write(w.seq-w.buffered+1, w.buf)
 	}
-	written, err := w.write(w.seq-w.buffered+1, w.buf)
-	w.drop(w.buffered-written, err)
+	if w.dropped == 0 && len(w.held)+len(rest) <= maxHeldBytes {
+		w.held, w.heldLines = append(w.held, rest...), w.heldLines+countLines(rest)
+		rest = nil
+	}
+	w.drop(countLines(rest), err)
 	return err
 }
+
+func (w *Writer) writeHeld() error {
+	for len(w.held) > 0 {
+		n := min(len(w.held)-1, flushBytes)
+		n += bytes.IndexByte(w.held[n:], '\n') + 1
+		rest, err := w.write(w.seq-w.buffered-w.dropped-w.heldLines+1, w.held[:n])
+		n -= len(rest)
+		w.held, w.heldLines = w.held[n:], w.heldLines-countLines(w.held[:n])
+		if err != nil {
+			return err
+		}
+	}
+	w.held = nil
+	return nil
+}
+
+func countLines(p []byte) uint64 { return uint64(bytes.Count(p, []byte("\n"))) }
 
 // writeDropNotice writes the line that replaces the dropped ones.
 func (w *Writer) writeDropNotice() error {
@@ -186,11 +217,11 @@ func (w *Writer) drop(n uint64, err error) {
 }
 
 // write appends p to the log. p contains complete lines; the first is the line
-// with Seq first, or a notice that replaces it. write returns how many lines
-// are on disk.
-func (w *Writer) write(first uint64, p []byte) (lines uint64, err error) {
+// with Seq first, or a notice that replaces it. write returns the lines that
+// are not on disk.
+func (w *Writer) write(first uint64, p []byte) (rest []byte, err error) {
 	if err := w.makeRoom(first, int64(len(p))); err != nil {
-		return 0, err
+		return p, err
 	}
 	cur := &w.segments[len(w.segments)-1]
 	n, err := w.file.Write(p)
@@ -202,7 +233,7 @@ func (w *Writer) write(first uint64, p []byte) (lines uint64, err error) {
 		cur.size += int64(n - good)
 		w.closeFile() // the next write starts a new segment, and Readers skip the incomplete line
 	}
-	return uint64(bytes.Count(p[:good], []byte("\n"))), err
+	return p[good:], err
 }
 
 // makeRoom opens a file if necessary and makes sure that n more bytes don't
@@ -218,7 +249,7 @@ func (w *Writer) makeRoom(first uint64, n int64) error {
 			return err
 		}
 	}
-	if w.file != nil && w.segments[len(w.segments)-1].size+n > w.limit/segmentsPerLog {
+	if w.file != nil && w.segments[len(w.segments)-1].size+n > min(w.limit/segmentsPerLog, maxSegmentBytes) {
 		w.closeFile()
 	}
 	if w.file != nil {

@@ -278,7 +278,7 @@ func writeForEver(dir string) {
 // as soon as there is room. The disk is a small tmpfs.
 func TestDiskFull(t *testing.T) {
 	disk := t.TempDir()
-	if err := syscall.Mount("tmpfs", disk, "tmpfs", 0, "size=3m"); err != nil {
+	if err := syscall.Mount("tmpfs", disk, "tmpfs", 0, "size=5m"); err != nil {
 		t.Skip("needs root to mount a tmpfs:", err)
 	}
 	t.Cleanup(func() {
@@ -292,7 +292,7 @@ func TestDiskFull(t *testing.T) {
 		t.Fatal(err)
 	}
 	hog := filepath.Join(disk, "hog")
-	if err := os.WriteFile(hog, make([]byte, 2<<20), 0o600); err != nil {
+	if err := os.WriteFile(hog, make([]byte, 4<<20), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	l := w.LineWriter(app.Stdout, app.SourceApp)
@@ -304,7 +304,7 @@ func TestDiskFull(t *testing.T) {
 		}
 		return failed
 	}
-	if n := write(400); n == 0 {
+	if n := write(800); n == 0 {
 		t.Fatal("the disk did not fill up")
 	}
 	if err := w.WriteDropNotice(); err == nil {
@@ -328,14 +328,17 @@ func TestDiskFull(t *testing.T) {
 			if want := fmt.Sprintf("%d lines dropped: the log could not be written: no space left on device", n); g.Text != want {
 				t.Errorf("got %q, want %q", g.Text, want)
 			}
+			if got[i-1].Seq < 50_000 { // 1 MiB is less than 20,000 lines
+				t.Errorf("lines were dropped from %d on, although there was room in memory", got[i-1].Seq)
+			}
 			lost += n
 		}
 	}
-	if n := uint64(len(got)); lost == 0 || got[n-1].Seq != 40_100 {
-		t.Errorf("%d lost, last Seq %d, want 40100", lost, got[n-1].Seq)
+	if n := uint64(len(got)); lost == 0 || got[n-1].Seq != 80_100 {
+		t.Errorf("%d lost, last Seq %d, want 80100", lost, got[n-1].Seq)
 	}
 	// Close writes the last notice even if the disk is full.
-	if err := os.WriteFile(hog, make([]byte, 3<<20), 0o600); err == nil {
+	if err := os.WriteFile(hog, make([]byte, 5<<20), 0o600); err == nil {
 		t.Fatal("the disk did not fill up")
 	}
 	write(100)
@@ -344,8 +347,8 @@ func TestDiskFull(t *testing.T) {
 	}
 	got = readAll(t, dir, 0)
 	inOrder(t, 0, got)
-	if last := got[len(got)-1]; !last.IsDropNotice() || last.Seq != 50_100 {
-		t.Errorf("ends with %d %q, want the loss of lines up to 50100", last.Seq, last.Text)
+	if last := got[len(got)-1]; !last.IsDropNotice() || last.Seq != 90_100 {
+		t.Errorf("ends with %d %q, want the loss of lines up to 90100", last.Seq, last.Text)
 	}
 }
 

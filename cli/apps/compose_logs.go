@@ -1,7 +1,6 @@
 package apps
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -78,24 +77,13 @@ func (c *composeCmd) tail(ctx context.Context, b *client.Client, names []string,
 	var tails sync.WaitGroup
 	for i, name := range names {
 		one := func() {
-			var last []app.LogLine // without those of the platform
-			t := cmdutil.LogTail{Logs: b.Logs, App: name, Lines: cmdutil.AllLines, Instance: cmdutil.EveryInstance, Warn: c.st.Warn, Emit: func(l app.LogLine) error {
-				if fromApp(l) {
-					last = append(last, l)
-				}
-				return nil
-			}}
-			err := t.Last(ctx)
-			if lines >= 0 {
-				last = last[max(0, len(last)-lines):]
+			t := cmdutil.LogTail{Logs: b.Logs, App: name, Lines: lines, Warn: c.st.Warn, Emit: show,
+				Filter: app.LogFilter{Streams: []app.Stream{app.Stdout, app.Stderr}}}
+			read := t.Last
+			if follow {
+				read = t.Follow
 			}
-			for _, l := range last {
-				err = cmp.Or(err, show(l))
-			}
-			if follow && err == nil {
-				t.Emit = show // each line once
-				err = t.Follow(ctx)
-			}
+			err := read(ctx)
 			if err != nil && !errors.Is(err, app.ErrNotFound) {
 				errs[i] = fmt.Errorf("logs of %s: %w", name, err)
 			}

@@ -16,7 +16,7 @@ import (
 )
 
 func newDebugLogs(st *cmdutil.Streams) *cobra.Command {
-	t := cmdutil.LogTail{App: "lattice", Instance: cmdutil.EveryInstance}
+	t := cmdutil.LogTail{App: "lattice"}
 	var once, raw bool
 	var cell string
 	cmd := &cobra.Command{
@@ -52,11 +52,9 @@ Ctrl-C. The --log-level of each node decides how much it logs.`,
 		if *out == cmdutil.AsTable {
 			show = func(l app.LogLine) error { return printDebugLine(st, l, raw) }
 		}
-		t.Emit = func(l app.LogLine) error {
-			if cell != "" && l.Source != cell {
-				return nil
-			}
-			return show(l)
+		t.Emit = show
+		if cell != "" {
+			t.Filter.Sources = []string{cell}
 		}
 		t.Warn = func(format string, args ...any) { st.Warn(format, args...) }
 		follow := t.Follow

@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -17,43 +19,56 @@ import (
 )
 
 func newLogs(st *cmdutil.Streams) *cobra.Command {
-	var t cmdutil.LogTail
-	var once bool
+	t := cmdutil.LogTail{Warn: st.Warn}
+	var once, follow bool
 	cmd := &cobra.Command{
-		Use:     "logs APP|TASK",
+		Use:     "logs [APP|TASK]…",
 		Aliases: []string{"lg"},
 		GroupID: cmdutil.GroupLogs,
-		Short:   "Stream the logs of an app or task",
-		Long:    "Stream the logs of an app or task until you press Ctrl-C.",
-		Example: st.Program + " logs hello\n" + st.Program + " logs hello -n 1000 --no-follow -i 2",
-		Args:    cmdutil.RangeArgs(1, 1, "APP"),
+		Short:   "Search and stream the logs of apps and tasks",
+		Long: `Print the logs of apps and tasks in order of time, and then new lines until you
+press Ctrl-C. Without a name, print those of the whole --project.
+
+A TIME is how long ago (90s, 15m, 2h, 3d), or a local time: 14:30, 2026-12-24,
+"2026-12-24 14:30". RFC 3339 works too.`,
+		Example: strings.ReplaceAll(`ltc logs hello
+ltc logs web api --since 2d --grep '(?i)timeout' --no-follow
+ltc logs web --since 14:30 --until 14:35 --index 2 --stream stderr
+ltc logs --project shop --where level=error`, "ltc", st.Program),
+		Args: cobra.ArbitraryArgs,
 	}
-	cmd.Flags().IntVarP(&t.Lines, "lines", "n", 100, "start with the last `N` lines; -1 for all")
+	cmd.Flags().IntVarP(&t.Lines, "lines", "n", 100, "start with the last `N` matching lines; -1 for all, the default with --since")
 	cmd.Flags().BoolVar(&once, "no-follow", false, "print the existing lines and exit")
-	cmd.Flags().IntVarP(&t.Instance, "instance", "i", cmdutil.EveryInstance, "only show the instance with this `INDEX`")
+	cmd.Flags().BoolVarP(&follow, "follow", "f", true, "go on with new lines")
+	filter := logFilterFlags(cmd)
 	out := cmdutil.FormatFlag(cmd)
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+	cmd.RunE = func(cmd *cobra.Command, names []string) (err error) {
 		if t.Lines < cmdutil.AllLines {
 			return cmdutil.UsageError(cmd, "--lines %d: must be 0 or more, or -1 for all", t.Lines)
 		}
-		if cmd.Flags().Changed("instance") && t.Instance < 0 {
-			return cmdutil.UsageError(cmd, "--instance %d: the first instance is 0", t.Instance)
+		if len(names) == 0 && st.CurrentProject() == "" {
+			return cmdutil.UsageError(cmd, "logs needs APP or --project")
+		}
+		if t.Filter, err = filter(time.Now()); err != nil {
+			return cmdutil.UsageError(cmd, "%v", err)
+		}
+		if !t.Filter.Since.IsZero() && !cmd.Flags().Changed("lines") {
+			t.Lines = cmdutil.AllLines
+		}
+		t.Emit = logPrinter(st, *out)
+		if len(names) != 1 && *out == cmdutil.AsTable {
+			t.Emit = namedLogPrinter(st, names)
+		}
+		read := t.Follow
+		if once || !follow || !t.Filter.Until.IsZero() {
+			read = t.Last
 		}
 		b, err := cmdutil.Client()
 		if err != nil {
 			return err
 		}
-		t.Logs, t.App, t.Emit = b.Logs, args[0], logPrinter(st, *out)
-		t.Warn = func(format string, args ...any) { st.Warn(format, args...) }
-		follow := t.Follow
-		if once {
-			follow = t.Last
-		}
-		if t.Instance != cmdutil.EveryInstance {
-			err = checkInstance(cmd.Context(), b, t.App, t.Instance)
-		}
-		if err == nil {
-			err = follow(cmd.Context())
+		if err = selectLogs(cmd.Context(), &t, b, names, st.CurrentProject()); err == nil {
+			err = read(cmd.Context())
 		}
 		if err != nil {
 			return fmt.Errorf("logs of %s: %w", t.App, err)
@@ -61,6 +76,46 @@ func newLogs(st *cmdutil.Streams) *cobra.Command {
 		return nil
 	}
 	return cmd
+}
+
+// selectLogs lets t read the logs of names, or of the project if there are none.
+func selectLogs(ctx context.Context, t *cmdutil.LogTail, b *client.Client, names []string, project string) error {
+	switch len(names) {
+	case 0:
+		t.App, t.Logs = project, b.LogsOfProject
+	case 1:
+		t.App, t.Logs = names[0], b.Logs
+		for _, index := range t.Filter.Indexes {
+			if err := checkInstance(ctx, b, t.App, index); err != nil {
+				return err
+			}
+		}
+	default:
+		t.App = strings.Join(names, ", ")
+		t.Logs = func(ctx context.Context, _ string, o api.LogOptions, each func(app.LogLine) error) error {
+			return b.LogsOfApps(ctx, names, o, each)
+		}
+	}
+	return nil
+}
+
+// namedLogPrinter returns a function that prints log lines after the names of their apps.
+func namedLogPrinter(st *cmdutil.Streams, expected []string) func(app.LogLine) error {
+	typed, width := map[string]string{}, 0
+	column := func(name string) string {
+		if typed[name] == "" {
+			typed[name] = st.Out.Sanitize(st.TypedName(name))
+			width = max(width, len(typed[name]))
+		}
+		return fmt.Sprintf("%-*s ", width, typed[name])
+	}
+	for _, name := range expected {
+		column(name)
+	}
+	return func(l app.LogLine) error {
+		_, err := io.WriteString(st.Out, column(l.App)+logText(st.Out, l)+"\n")
+		return err
+	}
 }
 
 // checkInstance returns an error if an app neither has an instance with that index nor lines of it.
@@ -73,7 +128,7 @@ func checkInstance(ctx context.Context, b *client.Client, name string, index int
 		return err
 	}
 	known := slices.ContainsFunc(s.Instances, func(in app.Instance) bool { return in.Index == index })
-	err = b.Logs(ctx, name, api.LogOptions{Lines: cmdutil.AllLines}, func(l app.LogLine) error {
+	err = b.Logs(ctx, name, api.LogOptions{Lines: 1, LogFilter: app.LogFilter{Indexes: []int{index}}}, func(l app.LogLine) error {
 		known = known || l.Index == index
 		return nil
 	})

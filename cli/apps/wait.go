@@ -119,7 +119,7 @@ func (w *waiter) watchStatus(ctx context.Context, to chan<- app.Status, warn fun
 // tailLogs sends the app's log lines to to. Errors don't stop the waiting.
 func (w *waiter) tailLogs(ctx context.Context, to chan<- app.LogLine, warn func(string, ...any)) {
 	t := cmdutil.LogTail{
-		Logs: w.brain.Logs, App: w.app, Instance: cmdutil.EveryInstance,
+		Logs: w.brain.Logs, App: w.app,
 		Emit: func(l app.LogLine) error {
 			if !fromApp(l) {
 				return nil // state changes are reported from the status
@@ -174,7 +174,7 @@ func (w *waiter) lastLogLines(ctx context.Context, in app.Instance, only func(ap
 	defer stop()
 	var words []string
 	t := cmdutil.LogTail{
-		Logs: w.brain.Logs, App: w.app, Instance: in.Index, Lines: searchedLogLines,
+		Logs: w.brain.Logs, App: w.app, Filter: app.LogFilter{Indexes: []int{in.Index}}, Lines: searchedLogLines,
 		Emit: func(l app.LogLine) error {
 			if fromApp(l) && (only == nil || only(l)) {
 				words = append(words, "  "+l.Text)
@@ -184,7 +184,7 @@ func (w *waiter) lastLogLines(ctx context.Context, in app.Instance, only func(ap
 		Warn: func(string, ...any) {},
 	}
 	if only != nil {
-		t.Lines = cmdutil.AllLines // the newest lines may be of the previous container
+		t.Lines = 10_000 // the newest lines may be of the previous container
 	}
 	if err := t.Last(ctx); err != nil || len(words) == 0 {
 		return nil // not worth an error of its own

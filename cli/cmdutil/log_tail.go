@@ -16,12 +16,12 @@ const (
 // A LogTail streams the logs of an app. It reconnects when the connection breaks, and
 // emits each line once.
 type LogTail struct {
-	Logs     func(ctx context.Context, app string, o api.LogOptions, each func(app.LogLine) error) error
-	App      string
-	Lines    int // existing lines to start with; AllLines: all
-	Instance int // index of the only instance to show, or EveryInstance
-	Emit     func(app.LogLine) error
-	Warn     func(format string, args ...any)
+	Logs   func(ctx context.Context, app string, o api.LogOptions, each func(app.LogLine) error) error
+	App    string
+	Lines  int // existing lines to start with; AllLines: all
+	Filter app.LogFilter
+	Emit   func(app.LogLine) error
+	Warn   func(format string, args ...any)
 
 	From time.Time         // lines limits only lines from before; zero: when follow is called
 	All  bool              // all lines were requested, so older ones must be filtered out
@@ -30,25 +30,7 @@ type LogTail struct {
 
 // Last emits the last existing lines.
 func (t *LogTail) Last(ctx context.Context) error {
-	if t.Instance == EveryInstance {
-		return t.Logs(ctx, t.App, api.LogOptions{Lines: t.Lines}, t.accept)
-	}
-	var kept []app.LogLine // the brain's limit applies to the lines of all instances
-	err := t.Logs(ctx, t.App, api.LogOptions{Lines: AllLines}, func(l app.LogLine) error {
-		if l.Index == t.Instance {
-			kept = append(kept, l)
-		}
-		if t.Lines >= 0 && len(kept) > t.Lines {
-			kept = kept[1:]
-		}
-		return nil
-	})
-	for _, l := range kept {
-		if err == nil {
-			err = t.accept(l)
-		}
-	}
-	return err
+	return t.Logs(ctx, t.App, api.LogOptions{LogFilter: t.Filter, Lines: t.Lines}, t.accept)
 }
 
 // Follow emits the last lines and then each new one, until ctx ends or the app is gone.
@@ -56,20 +38,20 @@ func (t *LogTail) Follow(ctx context.Context) error {
 	if t.From.IsZero() {
 		t.From = time.Now()
 	}
-	q := api.LogOptions{Lines: t.Lines, Follow: true}
-	if t.Instance != EveryInstance {
-		if err := t.Last(ctx); err != nil {
-			return err
-		}
-		q.Lines, t.All = AllLines, true
-	}
+	q := api.LogOptions{LogFilter: t.Filter, Lines: t.Lines, Follow: true}
+	q.OnPosition = func(p uint64) { q.Position = p }
 	told := false
 	return RetryStream(ctx, func(ctx context.Context) error {
 		err := t.Logs(ctx, t.App, q, func(l app.LogLine) error {
 			told = false
+			if q.Position > 0 && l.ID > q.Position { // so the history is complete
+				q.Position, q.Lines = l.ID, 0
+			}
 			return t.accept(l)
 		})
-		q.Lines, t.All = AllLines, true // don't miss lines while reconnecting
+		if q.Position == 0 && len(t.seen) > 0 { // an older brain, which can't resume
+			q.Lines, t.All = AllLines, true
+		}
 		return err
 	}, func(err error) {
 		if !told {
@@ -81,6 +63,9 @@ func (t *LogTail) Follow(ctx context.Context) error {
 
 // accept emits l unless it is a duplicate or filtered out.
 func (t *LogTail) accept(l app.LogLine) error {
+	if l.GUID == "" && l.IsDropNotice() { // of the brain; its Seq is a count
+		return t.Emit(l)
+	}
 	if t.seen == nil {
 		t.seen = map[string]uint64{}
 	}
@@ -89,8 +74,5 @@ func (t *LogTail) accept(l app.LogLine) error {
 		return nil
 	}
 	t.seen[l.GUID] = l.Seq
-	if t.Instance != EveryInstance && l.Index != t.Instance {
-		return nil
-	}
 	return t.Emit(l)
 }

@@ -45,7 +45,7 @@ func TestLogsSurviveABrokenStream(t *testing.T) {
 	}}
 	var got, warnings []string
 	tail := LogTail{
-		Logs: b.Logs, App: "web", Lines: 1, Instance: EveryInstance,
+		Logs: b.Logs, App: "web", Lines: 1,
 		Emit: func(l app.LogLine) error { got = append(got, l.Text); return nil },
 		Warn: func(format string, _ ...any) { warnings = append(warnings, format) },
 	}
@@ -57,5 +57,22 @@ func TestLogsSurviveABrokenStream(t *testing.T) {
 	}
 	if len(warnings) != 3 {
 		t.Errorf("got %d warnings, want one for each break: %q", len(warnings), warnings)
+	}
+}
+
+// A stream that breaks within the history repeats that; a later one continues after its last line.
+func TestLogsResumeAtTheirPosition(t *testing.T) {
+	line := func(guid string, id uint64) app.LogLine { return app.LogLine{ID: id, GUID: guid, Seq: id} }
+	b := &brokenLogs{answers: [][]app.LogLine{{line("a", 9)}, {line("a", 9), line("b", 5), line("a", 11)}, {line("c", 12)}}}
+	var got, asked []any
+	tail := LogTail{Lines: 2, Warn: t.Logf, Emit: func(l app.LogLine) error { got = append(got, l.ID); return nil }}
+	tail.Logs = func(ctx context.Context, name string, o api.LogOptions, each func(app.LogLine) error) error {
+		asked = append(asked, fmt.Sprint(o.Lines, "@", o.Position))
+		o.OnPosition(max(10, o.Position))
+		return b.Logs(ctx, name, o, each)
+	}
+	tail.Follow(t.Context())
+	if g, want := fmt.Sprint(got, asked), "[9 5 11 12] [2@0 2@10 0@11 0@12]"; g != want {
+		t.Errorf("got %s, want %s", g, want)
 	}
 }

@@ -114,7 +114,7 @@ func (r *TaskFollower) Wait(ctx context.Context) (app.Task, error) {
 	tailed := make(chan struct{})
 	go func() {
 		defer close(tailed)
-		t := cmdutil.LogTail{Logs: r.Brain.Logs, App: r.Name, Lines: cmdutil.AllLines, Instance: cmdutil.EveryInstance, Emit: r.printLine, Warn: r.St.Warn}
+		t := cmdutil.LogTail{Logs: r.Brain.Logs, App: r.Name, Lines: cmdutil.AllLines, Emit: r.printLine, Warn: r.St.Warn}
 		_ = t.Follow(lines) // watch reports errors
 	}()
 	t, err := r.watch(ctx)

@@ -50,7 +50,7 @@ func (s appsAPI) Create(ctx context.Context, a app.App) (app.App, error) {
 		undo()
 		return a, err
 	}
-	s.b.hub.Forget(a.Name)
+	s.b.logs.Forget(a.Name)
 	return a, nil
 }
 
@@ -108,7 +108,7 @@ func (s tasksAPI) CreateTask(ctx context.Context, t app.Task) (app.Task, error) 
 		return t, err
 	}
 	if t.State != app.Completed { // else it's the former one, see app.ReplaceChanged
-		s.b.hub.Forget(t.Name)
+		s.b.logs.Forget(t.Name)
 	}
 	return t, nil
 }

@@ -14,7 +14,6 @@ import (
 
 	"lattice/app"
 	"lattice/internal/doctor"
-	"lattice/logs"
 )
 
 // doctorAPI implements api.Doctor.
@@ -35,12 +34,7 @@ func (p doctorAPI) Diagnose(ctx context.Context) []app.Finding {
 	if b.netd != nil {
 		fs = append(fs, b.checkTunnel())
 	}
-	if lost := b.hub.Lost(); lost > 0 {
-		fs = append(fs, app.Finding{Check: "logs", State: app.FindingWarning, Fix: "reduce the output of the app; 'logs APP' shows the gaps as lines of source LOG",
-			Message: fmt.Sprintf("lines of apps were lost %d times since the start, because they arrived too fast", lost)})
-	} else {
-		fs = append(fs, app.Finding{Check: "logs", State: app.FindingOK, Message: "no lines lost since the start"})
-	}
+	fs = append(fs, b.checkLogs())
 	return append(fs, b.checkLogDrains()...)
 }
 
@@ -87,7 +81,7 @@ func (b *brain) checkRouter(ctx context.Context) app.Finding {
 
 // Support returns diagnostic files about the process. They contain no secrets:
 // settings are masked, and secrets are never logged.
-func (p doctorAPI) SupportFiles(context.Context) (map[string][]byte, error) {
+func (p doctorAPI) SupportFiles(ctx context.Context) (map[string][]byte, error) {
 	var stacks, memory bytes.Buffer
 	if err := pprof.Lookup("goroutine").WriteTo(&stacks, 1); err != nil {
 		return nil, fmt.Errorf("list the goroutines: %w", err)
@@ -102,28 +96,7 @@ func (p doctorAPI) SupportFiles(context.Context) (map[string][]byte, error) {
 	}
 	build, _ := debug.ReadBuildInfo()
 	return map[string][]byte{
-		"goroutines.txt": stacks.Bytes(), "memory.txt": memory.Bytes(), "settings.json": settings, "lattice.log": debugLogText(p.b.hub),
+		"goroutines.txt": stacks.Bytes(), "memory.txt": memory.Bytes(), "settings.json": settings, "lattice.log": p.b.debugLogText(ctx),
 		"version.txt": fmt.Appendf(nil, "lattice %s\n%s/%s\n%s\n", p.b.version, runtime.GOOS, runtime.GOARCH, build),
 	}, nil
-}
-
-// hubSink is the debugSink of the brain in this process.
-type hubSink struct{ hub *logs.Hub }
-
-func (s hubSink) LogCursors(_ context.Context, guids []string) (map[string]uint64, error) {
-	return s.hub.Cursors(guids), nil
-}
-
-func (s hubSink) SendLogs(_ context.Context, lines []app.LogLine) error {
-	s.hub.Append(lines)
-	return nil
-}
-
-// debugLogText returns the debug logs of all nodes as text.
-func debugLogText(hub *logs.Hub) []byte {
-	var b bytes.Buffer
-	for _, l := range hub.Tail(app.DebugLogApp, -1) {
-		fmt.Fprintf(&b, "%s %s %s\n", l.At.UTC().Format(time.RFC3339Nano), l.Source, l.Text)
-	}
-	return b.Bytes()
 }

@@ -103,15 +103,18 @@ func storeSnapshot(ctx context.Context, cfg config.BrainConfig) ([]byte, error) 
 	return b.Bytes(), err
 }
 
-// imagesDir is the directory with the images, below the brain's.
-const imagesDir = "images"
+// Directories below the brain's.
+const (
+	imagesDir = "images"
+	logsDir   = "logs"
+)
 
-// addDir adds the files of the brain's directory, except the store and images.
+// addDir adds the files of the brain's directory, except the store, images and logs.
 // It skips temporary files, and files that are deleted in the meantime.
 func addDir(t *tar.Writer, dir string) error {
 	return filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
 		name, relErr := filepath.Rel(dir, path)
-		if d != nil && d.IsDir() && name == imagesDir {
+		if d != nil && d.IsDir() && (name == imagesDir || name == logsDir) {
 			return fs.SkipDir
 		}
 		if err = errors.Join(err, relErr); err != nil || !d.Type().IsRegular() || name == storeFile || strings.HasPrefix(d.Name(), ".") {

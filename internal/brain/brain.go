@@ -63,7 +63,8 @@ type brain struct {
 	store    *store.Store
 	storeKey *keyfile.Key // of the secrets in the store
 	sched    *scheduler.Scheduler
-	hub      *logs.Hub
+	logs     *logs.Store
+	access   *cell.LogQueue // lines of this router's access log that aren't in logs yet
 	drains   *logDrains
 	journal  *events.Journal
 	routers  *routerTracker // on cells
@@ -146,6 +147,11 @@ func openBrain(cfg config.BrainConfig, localCell, version string, log *slog.Logg
 	if b.journal, err = events.Open(filepath.Join(dir, "events"), events.Limits{}, log.With("part", "events")); err != nil {
 		return nil, err
 	}
+	keep := logs.Retention{Age: cfg.LogRetention, AppBytes: int64(cfg.LogAppMB) << 20, TotalBytes: int64(cfg.LogTotalMB) << 20}
+	if b.logs, err = logs.Open(filepath.Join(dir, logsDir), keep, log.With("part", "logs")); err != nil {
+		return nil, err
+	}
+	b.access = cell.NewLogQueue()
 	if b.sockets, err = systemd.Inherit(); err != nil {
 		return nil, err
 	}
@@ -173,7 +179,7 @@ func openBrain(cfg config.BrainConfig, localCell, version string, log *slog.Logg
 		FirstTCPPort:      cfg.Router.FirstTCPPort, LastTCPPort: cfg.Router.LastTCPPort, ReservedPorts: b.reservedPorts, RouterPorts: b.routerPorts, PortsInUse: b.portsInUse,
 		NetworkRange: networkRange, NeedsHostPorts: func(cell string) (needs, certain bool) { return b.tunnels.needsHostPorts(cell, time.Now()) },
 		EmitEvent:   b.journal.Emit,
-		TaskDeleted: func(task string) { b.hub.Forget(task) },
+		TaskDeleted: func(task string) { b.logs.Forget(task) },
 	})
 	if err != nil {
 		return nil, err
@@ -189,12 +195,11 @@ func openBrain(cfg config.BrainConfig, localCell, version string, log *slog.Logg
 	if err = b.openRegistry(); err != nil {
 		return nil, err
 	}
-	b.hub = logs.New()
 	if b.drains, err = b.openLogDrains(dir); err != nil {
 		return nil, err
 	}
 	b.ingress.OnUnreachable = b.emitUnreachable
-	if err = b.ingress.Open(dir, b.appsCA.Certificate, b.hub); err != nil {
+	if err = b.ingress.Open(dir, b.appsCA.Certificate, b.access); err != nil {
 		return nil, err
 	}
 	b.routers = newRouterTracker()
@@ -287,6 +292,8 @@ func (b *brain) addParts(g *run.Group, members *cluster.Cluster) {
 	g.Add("gossip keys", b.rotateKeys)
 	g.Add("scheduler", b.sched.Run)
 	g.Add("callbacks", newWebhookSender(b.sched, b.log.With("part", "callbacks")).Run)
+	g.Add("logs", b.logs.Run)
+	g.Add("log of the router", func(ctx context.Context) error { return b.access.Ship(ctx, logSink{b.logs}) })
 	g.Add("log drains", b.drains.Run)
 	g.Add("routes", b.syncRoutes)
 	g.Add("history", b.history.Run)
@@ -367,7 +374,7 @@ func (b *brain) serveAPI(ctx context.Context) error {
 	defer endStreams()
 	log := b.log.With("part", "api")
 	handler := server.New(server.Config{
-		Apps: appsAPI{b.sched, b}, Cells: cellsAPI{b.sched, b}, Tasks: tasksAPI{b.sched, b}, Volumes: b.sched, VolumeCopies: b.volumes, Projects: b.sched, Secrets: secretsAPI{b.sched, b.storeKey}, Images: imagesAPI{b}, Builds: buildsAPI{b}, Registry: b.registry, Logs: b.hub, LogDrains: b.drains, Enrollment: trustAPI{b}, Auth: authAPI{b.secrets}, Store: b.store, CLIDownloads: newCLIDownloads(filepath.Join(b.cfg.DataDir, "clients")),
+		Apps: appsAPI{b.sched, b}, Cells: cellsAPI{b.sched, b}, Tasks: tasksAPI{b.sched, b}, Volumes: b.sched, VolumeCopies: b.volumes, Projects: b.sched, Secrets: secretsAPI{b.sched, b.storeKey}, Images: imagesAPI{b}, Builds: buildsAPI{b}, Registry: b.registry, Logs: b.logs, LogDrains: b.drains, Enrollment: trustAPI{b}, Auth: authAPI{b.secrets}, Store: b.store, CLIDownloads: newCLIDownloads(filepath.Join(b.cfg.DataDir, "clients")),
 		Info:         api.Info{Version: b.version, Domain: b.cfg.Domain, RouterURL: b.ingress.HTTPURL(b.cfg.Domain), HTTPSURL: b.ingress.HTTPSURL(b.cfg.Domain), AppsCA: string(b.appsCA.PEM()), Cluster: b.store.ID(), SSH: b.ssh.info(), ReservedPorts: b.reservedPorts(), RouterPorts: b.routerPorts()},
 		ExecSessions: execAPI{b.broker, b}, SSHKeys: sshKeysAPI{b.ssh.keys},
 		Events: b.journal, Routes: routesAPI{b}, CellRouters: routersAPI{b}, Doctor: doctorAPI{b}, Log: log, Done: streams,

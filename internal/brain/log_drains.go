@@ -19,6 +19,7 @@ import (
 	"lattice/internal/atomicfile"
 	"lattice/internal/backoff"
 	"lattice/internal/keyfile"
+	"lattice/logs"
 	"lattice/logs/drain"
 	"lattice/scheduler"
 )
@@ -31,7 +32,7 @@ const updateLogDrains = time.Second
 // encrypted.
 type logDrains struct {
 	sched *scheduler.Scheduler
-	lines drain.Source
+	lines *logs.Store
 	key   *keyfile.Key
 	log   *slog.Logger
 	path  string // of the file with their states
@@ -51,7 +52,7 @@ type runningDrain struct {
 
 func (b *brain) openLogDrains(dir string) (*logDrains, error) {
 	d := &logDrains{
-		sched: b.sched, lines: b.hub, key: b.storeKey, log: b.log.With("part", "log drains"), path: filepath.Join(dir, "log-drains.json"),
+		sched: b.sched, lines: b.logs, key: b.storeKey, log: b.log.With("part", "log drains"), path: filepath.Join(dir, "log-drains.json"),
 		running: map[string]*runningDrain{}, states: map[string]drain.State{},
 	}
 	data, err := os.ReadFile(d.path)

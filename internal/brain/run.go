@@ -78,7 +78,7 @@ func runAlone(ctx context.Context, cells SimulatedCells, netd cell.Netd, cfg con
 		g.Add("keys of the tunnel", func(ctx context.Context) error { return b.tunnelKeys.Run(ctx, log) })
 		g.Add("tunnel", b.followTunnel)
 	}
-	g.Add("debug log", func(ctx context.Context) error { return debug.Run(ctx, hubSink{b.hub}) })
+	g.Add("debug log", func(ctx context.Context) error { return debug.Run(ctx, logSink{b.logs}) })
 	g.Add("start", func(ctx context.Context) error {
 		notifyReady(ready, b.readyInfo(), log)
 		<-ctx.Done()
@@ -121,7 +121,7 @@ func RunWithCell(ctx context.Context, cfg config.UpConfig, host cell.OpenHost, v
 		return err
 	}
 	c.AddParts(g)
-	g.Add("debug log", func(ctx context.Context) error { return debug.Run(ctx, hubSink{b.hub}) })
+	g.Add("debug log", func(ctx context.Context) error { return debug.Run(ctx, logSink{b.logs}) })
 	g.Add("start", func(ctx context.Context) error {
 		if b.waitForCell(ctx, cfg.Cell.ID) {
 			r := b.readyInfo()

@@ -19,10 +19,10 @@ const (
 	queueRetryPause = 2 * time.Second
 )
 
-// A logQueue buffers the access log of a cell's router until the brain has
-// received it. While the brain is unreachable the oldest lines are dropped and
+// A LogQueue buffers the access log of a router until the brain has
+// received it. While the brain can't take them, the oldest lines are dropped and
 // counted.
-type logQueue struct {
+type LogQueue struct {
 	wake notify.Signal // lines are queued
 
 	mu      sync.Mutex // guards what follows
@@ -30,12 +30,13 @@ type logQueue struct {
 	dropped map[string]uint64 // by GUID: number of dropped lines
 }
 
-func newLogQueue() *logQueue {
-	return &logQueue{wake: notify.NewSignal(), dropped: map[string]uint64{}}
+// NewLogQueue returns an empty queue.
+func NewLogQueue() *LogQueue {
+	return &LogQueue{wake: notify.NewSignal(), dropped: map[string]uint64{}}
 }
 
 // Append adds lines to the queue. It does not block.
-func (q *logQueue) Append(lines []app.LogLine) {
+func (q *LogQueue) Append(lines []app.LogLine) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.lines = append(q.lines, lines...)
@@ -52,7 +53,7 @@ func (q *logQueue) Append(lines []app.LogLine) {
 // GUID, they are preceded by a notice about the dropped lines; without it, the
 // brain rejects lines of an unknown GUID. have is the last sequence number that
 // the brain has for each GUID.
-func (q *logQueue) nextBatch(have map[string]uint64) (lines []app.LogLine, n int) {
+func (q *LogQueue) nextBatch(have map[string]uint64) (lines []app.LogLine, n int) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	n = min(len(q.lines), queueBatchSize)
@@ -74,7 +75,7 @@ func (q *logQueue) nextBatch(have map[string]uint64) (lines []app.LogLine, n int
 }
 
 // nextGUIDs returns the GUIDs in the next batch.
-func (q *logQueue) nextGUIDs() []string {
+func (q *LogQueue) nextGUIDs() []string {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	seen := map[string]bool{}
@@ -88,12 +89,13 @@ func (q *logQueue) nextGUIDs() []string {
 	return all
 }
 
-// ship sends queued lines to the brain until ctx is done. Errors are not
+// Ship sends queued lines to the brain until ctx is done. Errors are not
 // logged: other parts already report that the brain is unreachable.
-func (q *logQueue) ship(ctx context.Context, to logship.Sink) error {
+func (q *LogQueue) Ship(ctx context.Context, to logship.Sink) error {
 	for {
 		select {
 		case <-ctx.Done():
+			q.deliver(ctx, to) // works if the brain is in this process
 			return nil
 		case <-q.wake:
 		}
@@ -110,7 +112,7 @@ func (q *logQueue) ship(ctx context.Context, to logship.Sink) error {
 
 // deliver sends a batch. It returns false if the queue is empty or sending
 // failed.
-func (q *logQueue) deliver(ctx context.Context, to logship.Sink) bool {
+func (q *LogQueue) deliver(ctx context.Context, to logship.Sink) bool {
 	guids := q.nextGUIDs()
 	if len(guids) == 0 {
 		return false

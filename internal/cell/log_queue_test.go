@@ -8,7 +8,7 @@ import (
 )
 
 func TestLogQueueWaitsForBrain(t *testing.T) {
-	q := newLogQueue()
+	q := NewLogQueue()
 	line := func(guid string, seq uint64) app.LogLine {
 		return app.LogLine{App: "web", GUID: guid, Seq: seq, Stream: app.Platform, Source: app.SourceRouter, Text: "x"}
 	}

@@ -47,7 +47,7 @@ type routerSync struct {
 	id          string // of the cell
 	dir         string // for the cached table, certificates and their keys
 	client      *client.Client
-	logQueue    *logQueue
+	logQueue    *LogQueue
 	certificate appsCertificate
 
 	instancesChanged notify.Signal // those of the cell
@@ -81,7 +81,7 @@ func (c *Cell) openRoutes(sockets *systemd.Sockets, domain string) error {
 		return rs.loadTable(log)
 	}
 	rs.ingress = ingress.New(*c.cfg.Router, c.cfg.ID, c.log)
-	rs.logQueue, rs.certificate = newLogQueue(), appsCertificate{path: filepath.Join(rs.dir, "certificate.json"), log: log}
+	rs.logQueue, rs.certificate = NewLogQueue(), appsCertificate{path: filepath.Join(rs.dir, "certificate.json"), log: log}
 	if err := rs.ingress.Listen(sockets); err != nil {
 		return err
 	}
@@ -106,7 +106,7 @@ func (rs *routerSync) addParts(group *run.Group, instances func() []app.Instance
 	if rs.ingress == nil {
 		return
 	}
-	group.Add("log of the router", func(ctx context.Context) error { return rs.logQueue.ship(ctx, brainLogs{rs.client, rs.id}) })
+	group.Add("log of the router", func(ctx context.Context) error { return rs.logQueue.Ship(ctx, brainLogs{rs.client, rs.id}) })
 	if rs.ingress.ServesHTTPS() {
 		group.Add("certificate for apps", rs.renewCertificate)
 	}

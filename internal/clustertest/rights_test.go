@@ -51,6 +51,7 @@ admin editor viewer shop-editor shop-viewer:
 	GET /registries
 	GET /volumes
 	GET /volume-backups
+	GET /logs
 	GET /secrets
 	GET /log-drains
 	GET /images

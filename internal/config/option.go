@@ -66,6 +66,9 @@ func mainOptions() []option {
 		{key: "cloudfoundry", roles: roleBrain | roleUp, defaultValue: true, usage: "also serve Cloud Foundry's API on the API's port, for the cf command line"},
 		{key: "max-build-source-mb", roles: roleBrain | roleUp, defaultValue: 2048, usage: "size limit in `MiB` of an uploaded build context, compressed"},
 
+		{key: "log-retention", roles: roleBrain | roleUp, defaultValue: "168h", usage: "`time` for which the logs of apps are kept"},
+		{key: "log-app-mb", roles: roleBrain | roleUp, defaultValue: 256, usage: "size limit in `MiB` of the compressed log of each app"},
+		{key: "log-total-mb", roles: roleBrain | roleUp, defaultValue: 1024, usage: "size limit in `MiB` of all logs together"},
 		{key: "volume-backups", roles: roleBrain | roleUp, defaultValue: "", defaultText: "volume-backups in the data directory", usage: "`folder` or s3://BUCKET/PREFIX for backups of volumes"},
 		{key: "s3-endpoint", roles: roleBrain | roleUp, defaultValue: "https://s3.amazonaws.com", usage: "`URL` of the S3 service for --volume-backups"},
 		{key: "s3-credentials", roles: roleBrain | roleUp, defaultValue: "", defaultText: "AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, ~/.aws/credentials, or the machine's role", usage: "`file` with its access key, in the format of ~/.aws/credentials"},

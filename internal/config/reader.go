@@ -98,11 +98,14 @@ func (r *reader) secret(key string) Secret {
 }
 
 // number returns the value of an option that is an integer from 0 to most.
-func (r *reader) number(key string, most int) int {
+func (r *reader) number(key string, most int) int { return r.numberFrom(key, 0, most) }
+
+// numberFrom is number with another minimum.
+func (r *reader) numberFrom(key string, least, most int) int {
 	s := strings.TrimSpace(r.scalar(key))
 	n, err := strconv.Atoi(s)
-	if err != nil || n < 0 || n > most {
-		r.invalid(key, "%q is not a number from 0 to %d", s, most)
+	if err != nil || n < least || n > most {
+		r.invalid(key, "%q is not a number from %d to %d", s, least, most)
 		return 0
 	}
 	r.values[key] = strconv.Itoa(n)

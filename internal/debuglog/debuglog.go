@@ -78,7 +78,7 @@ type Sink interface {
 }
 
 // Run sends lines until ctx is done. After an outage the brain gets the lines
-// it has missed. After a restart of the brain it gets all of them, with the
+// it has missed. A brain that lost its logs gets all of them, with the
 // next new line.
 func (d *Log) Run(ctx context.Context, to Sink) error {
 	for {

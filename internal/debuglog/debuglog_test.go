@@ -13,51 +13,51 @@ import (
 
 	"lattice/app"
 	"lattice/logs"
+	"lattice/logs/logstest"
 )
 
 // A restartingBrain sink is a brain that is away for a while, or starts anew.
 type restartingBrain struct {
-	mu   sync.Mutex // guards what follows
-	hub  *logs.Hub
-	away bool
+	mu    sync.Mutex // guards what follows
+	store *logs.Store
+	away  bool
 }
 
 func (f *restartingBrain) LogCursors(_ context.Context, guids []string) (map[string]uint64, error) {
-	hub, away := f.get()
+	store, away := f.get()
 	if away {
 		return nil, errors.New("away")
 	}
-	return hub.Cursors(guids), nil
+	return store.Cursors(guids), nil
 }
 
 func (f *restartingBrain) SendLogs(_ context.Context, lines []app.LogLine) error {
-	hub, _ := f.get()
-	hub.Append(lines)
-	return nil
+	store, _ := f.get()
+	return store.Append(lines)
 }
 
-func (f *restartingBrain) get() (*logs.Hub, bool) {
+func (f *restartingBrain) get() (*logs.Store, bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.hub, f.away
+	return f.store, f.away
 }
 
 // disconnect takes it away; set brings it back.
 func (f *restartingBrain) disconnect() {
-	hub, _ := f.get()
-	f.set(hub, true)
+	store, _ := f.get()
+	f.set(store, true)
 }
 
-func (f *restartingBrain) set(hub *logs.Hub, away bool) {
+func (f *restartingBrain) set(store *logs.Store, away bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.hub, f.away = hub, away
+	f.store, f.away = store, away
 }
 
 func TestDebugLogReachesTheBrain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d, log := New("cell-1", slog.New(slog.NewTextHandler(io.Discard, nil)))
-		brain := &restartingBrain{hub: logs.New()}
+		brain := &restartingBrain{store: logstest.Open(t)}
 		ctx, stop := context.WithCancel(t.Context())
 		ended := make(chan error)
 		go func() { ended <- d.Run(ctx, brain) }()
@@ -65,8 +65,8 @@ func TestDebugLogReachesTheBrain(t *testing.T) {
 			synctest.Wait()
 			time.Sleep(5 * time.Second)
 			var all []string
-			hub, _ := brain.get()
-			for _, l := range hub.Tail(app.DebugLogApp, -1) {
+			store, _ := brain.get()
+			for _, l := range logstest.All(t, store, app.DebugLogApp) {
 				all = append(all, l.Source+": "+l.Text)
 			}
 			return strings.Join(all, "\n")
@@ -82,7 +82,7 @@ func TestDebugLogReachesTheBrain(t *testing.T) {
 		brain.disconnect()
 		log.Info("while it is away")
 		texts()
-		brain.set(logs.New(), false)
+		brain.set(logstest.Open(t), false)
 		if got := texts(); got != want+"\ncell-1: INFO while it is away" {
 			t.Errorf("a brain that starts anew got\n%s", got)
 		}
@@ -92,7 +92,7 @@ func TestDebugLogReachesTheBrain(t *testing.T) {
 			log.Info("storm")
 		}
 		texts()
-		brain.set(logs.New(), false)
+		brain.set(logstest.Open(t), false)
 		got := texts()
 		if n := strings.Count(got, "storm"); n != maxLines || !strings.HasPrefix(got, "LOG: earlier lines of cell-1 are no longer available") {
 			t.Errorf("got %d lines, and first %.60s", n, got)

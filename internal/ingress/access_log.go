@@ -17,7 +17,7 @@ import (
 
 const (
 	// The access log is rate-limited, so that it doesn't displace an app's own
-	// lines in the brain's memory. Requests beyond the limit are only counted.
+	// lines in the brain's logs. Requests beyond the limit are only counted.
 	accessLinesPerSecond = 100  // lines per second and app
 	accessBurst          = 1000 // lines per app in a burst
 
@@ -27,7 +27,7 @@ const (
 
 // An accessLog adds a line for each request to the log of its app.
 type accessLog struct {
-	hub       interface{ Append([]app.LogLine) }
+	queue     interface{ Append([]app.LogLine) }
 	format    accessFormat
 	processID string        // random part of the GUIDs of this process
 	wake      notify.Signal // lines are pending
@@ -47,8 +47,8 @@ type appAccess struct {
 	updatedAt time.Time // when the last request ended
 }
 
-func newAccessLog(hub interface{ Append([]app.LogLine) }, form accessFormat) *accessLog {
-	return &accessLog{hub: hub, format: form, processID: rand.Text()[:8], wake: notify.NewSignal(), apps: map[string]*appAccess{}}
+func newAccessLog(queue interface{ Append([]app.LogLine) }, form accessFormat) *accessLog {
+	return &accessLog{queue: queue, format: form, processID: rand.Text()[:8], wake: notify.NewSignal(), apps: map[string]*appAccess{}}
 }
 
 // add logs a request or connection. It is router.Options.OnAccess and doesn't
@@ -93,7 +93,7 @@ func (l *accessLog) addSkippedNotice(name string, s *appAccess, at time.Time) {
 	s.skipped = 0
 }
 
-// Run sends the collected lines to the hub until ctx is done.
+// Run sends the collected lines to the queue until ctx is done.
 func (l *accessLog) Run(ctx context.Context) error {
 	wait := time.NewTimer(0)
 	defer wait.Stop()
@@ -126,7 +126,7 @@ func (l *accessLog) flush(now time.Time) {
 	l.pending = nil
 	l.mu.Unlock()
 	if len(lines) > 0 {
-		l.hub.Append(lines)
+		l.queue.Append(lines)
 	}
 }
 

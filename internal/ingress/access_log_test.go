@@ -10,6 +10,7 @@ import (
 
 	"lattice/app"
 	"lattice/logs"
+	"lattice/logs/logstest"
 	"lattice/router"
 )
 
@@ -22,15 +23,15 @@ func access(name string, at time.Time) *router.AccessEntry {
 
 func TestAccessLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		hub := logs.New()
-		l := newAccessLog(hub, appendAccessText)
+		store := logstest.Open(t)
+		l := newAccessLog(unqueued{store}, appendAccessText)
 		ctx, stop := context.WithCancel(t.Context())
 		defer stop()
 		ended := make(chan error, 1)
 		go func() { ended <- l.Run(ctx) }()
 		l.add(access("web", time.Now()))
 		time.Sleep(accessFlushInterval + time.Millisecond)
-		got := hub.Tail("web", -1)
+		got := logstest.All(t, store, "web")
 		const want = `1.2.3.4 "GET web.lab/a?b=\"\x1b[2J HTTP/1.1" 200 512 0.0015s to 2@10.0.0.2:8080 agent="me" request_id="r1"`
 		if len(got) != 1 || got[0].Text != want || got[0].Source != app.SourceRouter || got[0].Index != 2 || !strings.Contains(got[0].GUID, ".") {
 			t.Fatalf("got %+v", got)
@@ -46,7 +47,7 @@ func TestAccessLog(t *testing.T) {
 		if err := <-ended; err != nil {
 			t.Fatal(err)
 		}
-		got = hub.Tail("web", -1)
+		got = logstest.All(t, store, "web")
 		loss := got[len(got)-1]
 		if len(got) != accessBurst+2 || !loss.IsDropNotice() || loss.Text != fmt.Sprintf("%d requests not logged: the limit is 100 per second", 5000-accessBurst) {
 			t.Errorf("%d lines; the last is %q", len(got), loss.Text)
@@ -56,7 +57,7 @@ func TestAccessLog(t *testing.T) {
 				t.Fatalf("line %d after %d: %q", got[i].Seq, got[i-1].Seq, got[i].Text)
 			}
 		}
-		if n := len(hub.Tail("calm", -1)); n != 1 {
+		if n := len(logstest.All(t, store, "calm")); n != 1 {
 			t.Errorf("another app has %d lines", n)
 		}
 		l.flush(time.Now().Add(accessIdleTimeout + time.Second))
@@ -65,3 +66,8 @@ func TestAccessLog(t *testing.T) {
 		}
 	})
 }
+
+// unqueued writes lines at once.
+type unqueued struct{ *logs.Store }
+
+func (u unqueued) Append(lines []app.LogLine) { u.Store.Append(lines) }

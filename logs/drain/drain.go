@@ -20,12 +20,10 @@ import (
 )
 
 const (
-	readLines  = 5000 // old lines are compressed, thousands together
 	batchLines = 500
 	batchBytes = 1 << 20 // of text
 
-	// batchDelay is how long a drain waits for more lines after the first, so that it makes no request for
-	// each.
+	// batchDelay is how long a drain waits after a small batch, so that it makes no request for each line.
 	batchDelay = 200 * time.Millisecond
 
 	firstRetry   = time.Second
@@ -38,15 +36,9 @@ const (
 
 // A Source is the log of all apps.
 type Source interface {
-	// ReadAfter returns up to n lines that follow the position after, in order, of the apps for which match
-	// returns true, and the position to continue from.
-	ReadAfter(after uint64, match func(app string) bool, n int) (lines []app.LogLine, next uint64, err error)
-
-	// Last returns the position after all lines.
-	Last() uint64
-
-	// Changed returns a channel that is closed when there are new lines.
-	Changed() <-chan struct{}
+	// Follow calls fn with the lines after q.Position, in order, until ctx is done or there is an error. A drop
+	// notice without a GUID stands for as many deleted lines as its Seq says.
+	Follow(ctx context.Context, q app.LogQuery, fn func([]app.LogLine) error) error
 }
 
 // A State is what a Drain continues from after a restart.
@@ -142,43 +134,35 @@ func (d *Drain) Status() (s State, problem string, waitsFrom time.Time) {
 func (d *Drain) Run(ctx context.Context) error {
 	defer d.receiver.close()
 	for {
-		changed := d.source.Changed()
-		lines, next, err := d.source.ReadAfter(d.state.Position, d.match, readLines)
-		if err != nil {
-			d.setProblem(fmt.Errorf("can't read the log: %w", err), time.Now())
-			if !backoff.Sleep(ctx, longestRetry) {
-				return nil
+		err := d.source.Follow(ctx, app.LogQuery{Apps: d.match, Position: d.state.Position}, func(lines []app.LogLine) error {
+			for rest := lines; len(rest) > 0; {
+				n := batchSize(rest)
+				if !d.deliver(ctx, rest[:n]) {
+					return ctx.Err()
+				}
+				rest = rest[n:]
 			}
-			continue
-		}
-		for rest := lines; len(rest) > 0; {
-			n := batchSize(rest)
-			if !d.deliver(ctx, rest[:n]) {
-				return nil
+			if isSmall(lines) {
+				backoff.Sleep(ctx, batchDelay)
 			}
-			d.moveOn(rest[n-1].ID)
-			rest = rest[n:]
-		}
-		d.moveOn(next)
-		if len(lines) > 0 {
-			continue // there may be more
-		}
-		select {
-		case <-ctx.Done():
 			return nil
-		case <-changed:
+		})
+		if ctx.Err() == nil {
+			d.setProblem(fmt.Errorf("can't read the log: %w", err), time.Now())
 		}
-		if !backoff.Sleep(ctx, batchDelay) {
+		if !backoff.Sleep(ctx, longestRetry) {
 			return nil
 		}
 	}
 }
 
-// moveOn notes that all lines up to a position are done with.
-func (d *Drain) moveOn(position uint64) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.state.Position = position
+// isSmall reports whether lines are so few that no more are likely to wait.
+func isSmall(lines []app.LogLine) bool {
+	bytes := 0
+	for _, l := range lines {
+		bytes += len(l.Text)
+	}
+	return len(lines) < batchLines && bytes < batchBytes/2
 }
 
 // batchSize returns how many lines to send at once.
@@ -206,7 +190,7 @@ func (d *Drain) deliver(ctx context.Context, lines []app.LogLine) bool {
 		}
 		refused, isRefused := errors.AsType[refusedError](err)
 		if err == nil || isRefused {
-			d.recordSent(len(lines), min(refused.lines, len(lines)), refused.reason)
+			d.recordSent(lines, min(refused.lines, len(lines)), refused.reason)
 			return true
 		}
 		d.setProblem(err, lines[0].At)
@@ -243,11 +227,20 @@ func notice(l app.LogLine, format string, args ...any) app.LogLine {
 	return app.LogLine{App: l.App, At: l.At, Stream: app.Platform, Source: app.SourceLog, Text: fmt.Sprintf(format, args...)}
 }
 
-func (d *Drain) recordSent(lines, refused int, reason string) {
+func (d *Drain) recordSent(lines []app.LogLine, refused int, reason string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.problem, d.waitsFrom = "", time.Time{}
-	d.state.Sent += uint64(lines - refused)
+	sent := len(lines) - refused
+	for _, l := range lines {
+		if l.GUID == "" && l.IsDropNotice() {
+			sent--
+			d.state.Dropped += l.Seq
+			d.state.Reason = l.Text
+		}
+	}
+	d.state.Position = lines[len(lines)-1].ID
+	d.state.Sent += uint64(max(0, sent))
 	d.state.Dropped += uint64(refused)
 	d.unreported = refused
 	if refused > 0 {

@@ -18,6 +18,7 @@ import (
 	"lattice/app"
 	"lattice/logs"
 	"lattice/logs/drain"
+	"lattice/logs/logstest"
 )
 
 // oddTexts are texts that get lost or changed easily.
@@ -27,9 +28,9 @@ var oddTexts = []string{
 }
 
 // newLog returns a log with n lines of each of two instances of web.shop, among them the odd ones, and some of others.
-func newLog(t *testing.T, n int) (log *logs.Hub, texts []string) {
+func newLog(t *testing.T, n int) (log *logs.Store, texts []string) {
 	t.Helper()
-	log = openLog(t)
+	log = logstest.Open(t)
 	began := time.Now().Add(-time.Minute)
 	for i := range n {
 		for instance, guid := range []string{"a", "b"} {
@@ -125,7 +126,7 @@ func TestSyslogServerIsKilled(t *testing.T) {
 	t.Parallel()
 	port := freePort(t)
 	server := newRsyslog(t, "", fmt.Sprintf("module(load=\"imtcp\")\ninput(type=\"imtcp\" address=\"127.0.0.1\" port=\"%d\")", port))
-	log := openLog(t)
+	log := logstest.Open(t)
 	d := start(t, app.LogDrain{Name: "x", LogReceiver: app.LogReceiver{URL: fmt.Sprintf("syslog://127.0.0.1:%d", port)}}, log, drain.State{})
 	const rounds, each = 5, 1000
 	for round := range rounds {
@@ -185,7 +186,7 @@ func TestSyslogServerVanishes(t *testing.T) {
 	port := freePort(t)
 	server := newRsyslog(t, "", fmt.Sprintf("module(load=\"imtcp\")\ninput(type=\"imtcp\" address=\"127.0.0.1\" port=\"%d\")", port))
 	server.start()
-	log := openLog(t)
+	log := logstest.Open(t)
 	d := start(t, app.LogDrain{Name: "x", LogReceiver: app.LogReceiver{URL: fmt.Sprintf("syslog://127.0.0.1:%d", port)}}, log, drain.State{})
 	sent := 0
 	say := func() {
@@ -350,5 +351,28 @@ func TestUnwillingReceivers(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+func TestLinesDeletedWhileWaitingAreCounted(t *testing.T) {
+	t.Parallel()
+	log := logstest.OpenDir(t, t.TempDir(), logs.Retention{AppBytes: 10_000})
+	add := func(seq uint64) {
+		log.Append([]app.LogLine{{App: "web", GUID: "a", Seq: seq, Text: strings.Repeat("x", 1000)}})
+	}
+	var flood sync.Once
+	receiver := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
+		flood.Do(func() {
+			for seq := range uint64(49) {
+				add(seq + 2)
+			}
+		})
+	}))
+	defer receiver.Close()
+	add(1)
+	d := start(t, app.LogDrain{Name: "d", LogReceiver: app.LogReceiver{URL: receiver.URL}}, log, drain.State{})
+	d.waitSent(t, 50)
+	if s, _, _ := d.Status(); s.Sent+s.Dropped != 50 || s.Dropped < 40 || !strings.Contains(s.Reason, "--log-app-mb") {
+		t.Errorf("got %+v", s)
 	}
 }

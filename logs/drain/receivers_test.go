@@ -20,7 +20,6 @@ import (
 	"time"
 
 	"lattice/app"
-	"lattice/logs"
 	"lattice/logs/drain"
 )
 
@@ -171,9 +170,6 @@ func startCollector(t *testing.T) *collector {
 	})
 	return c
 }
-
-// openLog returns an empty log.
-func openLog(*testing.T) *logs.Hub { return logs.New() }
 
 // A running is a drain that runs until stop is called or the test ends.
 type running struct {

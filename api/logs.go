@@ -1,0 +1,98 @@
+package api
+
+import (
+	"net/url"
+	"regexp"
+	"strconv"
+	"time"
+
+	"lattice/app"
+)
+
+// LogPositionHeader is the response header with the position of a log stream:
+// lines up to that ID are history, sorted by time; later ones follow by ID.
+const LogPositionHeader = "Lattice-Log-Position"
+
+// maxLogFilterBytes limits a filter as query parameters.
+const maxLogFilterBytes = 8 << 10
+
+// LogOptions select log lines.
+type LogOptions struct {
+	app.LogFilter
+	Lines  int  // latest matching lines of the history; -1: all
+	Follow bool // continue with new lines
+
+	// Position is where the history ends; 0: now. To resume a stream, pass its
+	// position again, or if a line had a higher ID, that ID and no Lines.
+	Position   uint64
+	OnPosition func(uint64) // called with the stream's position before the first line; may be nil
+}
+
+// LogFilterValues returns f as query parameters.
+func LogFilterValues(f app.LogFilter) url.Values {
+	v := url.Values{}
+	for name, t := range map[string]time.Time{"since": f.Since, "until": f.Until} {
+		if !t.IsZero() {
+			v.Set(name, t.UTC().Format(time.RFC3339Nano))
+		}
+	}
+	if f.Grep != "" {
+		v.Set("grep", f.Grep)
+	}
+	for _, i := range f.Indexes {
+		v.Add("index", strconv.Itoa(i))
+	}
+	for _, s := range f.Sources {
+		v.Add("source", s)
+	}
+	for _, s := range f.Streams {
+		v.Add("stream", string(s))
+	}
+	for _, w := range f.Where {
+		v.Add("where", w.String())
+	}
+	return v
+}
+
+// ParseLogFilter is the opposite of LogFilterValues. Errors are app.ErrInvalid.
+func ParseLogFilter(v url.Values) (f app.LogFilter, err error) {
+	if len(v.Encode()) > maxLogFilterBytes {
+		return f, app.Invalid("the search is longer than %d bytes", maxLogFilterBytes)
+	}
+	for name, t := range map[string]*time.Time{"since": &f.Since, "until": &f.Until} {
+		if text := v.Get(name); text != "" {
+			if *t, err = time.Parse(time.RFC3339Nano, text); err != nil {
+				return f, app.Invalid("invalid %s %.40q: use a time like 2026-12-24T18:00:00Z", name, text)
+			}
+		}
+	}
+	if !f.Until.IsZero() && f.Until.Before(f.Since) {
+		return f, app.Invalid("the time range ends before it begins: swap since and until")
+	}
+	f.Grep, f.Sources = v.Get("grep"), v["source"]
+	if _, err := regexp.Compile(f.Grep); err != nil {
+		return f, app.Invalid(`%v; to find a special character, put \ before it`, err)
+	}
+	for _, text := range v["index"] {
+		i, err := strconv.Atoi(text)
+		if err != nil || i < 0 {
+			return f, app.Invalid("invalid index %.40q: use a whole number; the first instance is 0", text)
+		}
+		f.Indexes = append(f.Indexes, i)
+	}
+	for _, text := range v["stream"] {
+		s, ok := map[string]app.Stream{"stdout": app.Stdout, "out": app.Stdout, "stderr": app.Stderr, "err": app.Stderr, "event": app.Platform}[text]
+		if !ok {
+			return f, app.Invalid("invalid stream %.40q: use stdout, stderr or event", text)
+		}
+		f.Streams = append(f.Streams, s)
+	}
+	for _, text := range v["where"] {
+		w, err := app.ParseLogField(text)
+		if err != nil {
+			return f, err
+		}
+		f.Where = append(f.Where, w)
+	}
+	return f, nil
+}

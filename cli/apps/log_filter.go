@@ -1,0 +1,72 @@
+package apps
+
+import (
+	"fmt"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"lattice/api"
+	"lattice/app"
+)
+
+// logFilterFlags adds the flags that select log lines, and returns a function that parses them.
+func logFilterFlags(cmd *cobra.Command) func(now time.Time) (app.LogFilter, error) {
+	f := cmd.Flags()
+	since := f.String("since", "", "only lines from this `TIME` on")
+	until := f.String("until", "", "only lines before this `TIME`; implies --no-follow")
+	grep := f.String("grep", "", "only lines that match this `REGEXP`; begin it with (?i) to ignore case")
+	indexes := f.StringSliceP("index", "i", nil, "only the instance with this `INDEX`; may be repeated")
+	instances := f.StringSlice("instance", nil, "the former name of --index")
+	f.Lookup("instance").Hidden = true
+	sources := f.StringSlice("source", nil, "only this `SOURCE`: APP, RTR, CELL, HEALTH or LOG; may be repeated")
+	streams := f.StringSlice("stream", nil, "only this `STREAM`: stdout, stderr or event; may be repeated")
+	where := f.StringArray("where", nil, "only JSON lines that meet a `CONDITION` like level=error or 'http.status>=500'; may be repeated")
+	return func(now time.Time) (app.LogFilter, error) {
+		for _, s := range *sources {
+			if !slices.Contains([]string{app.SourceApp, app.SourceRouter, app.SourceCell, app.SourceHealth, app.SourceLog}, strings.ToUpper(s)) {
+				return app.LogFilter{}, fmt.Errorf("--source %s: use APP, RTR, CELL, HEALTH or LOG", s)
+			}
+		}
+		v := url.Values{"grep": {*grep}, "index": append(*indexes, *instances...), "source": *sources, "stream": *streams, "where": *where}
+		for name, text := range map[string]string{"since": *since, "until": *until} {
+			if text == "" {
+				continue
+			}
+			t, ok := parseLogTime(text, now)
+			if !ok {
+				return app.LogFilter{}, fmt.Errorf(`--%s %s: write how long ago, like 15m or 2d, or a time like 14:30 or "2026-12-24 14:30"`, name, text)
+			}
+			v.Set(name, t.Format(time.RFC3339Nano))
+		}
+		return api.ParseLogFilter(v)
+	}
+}
+
+// parseLogTime parses a time in the zone of now, or a duration before now. A
+// time of day is one of today.
+func parseLogTime(text string, now time.Time) (time.Time, bool) {
+	if days, rest, ok := strings.Cut(text, "d"); ok {
+		n, err := strconv.ParseUint(days, 10, 16)
+		if err != nil {
+			return time.Time{}, false
+		}
+		text = fmt.Sprintf("%dh%s", 24*n, rest)
+	}
+	if d, err := time.ParseDuration(text); err == nil {
+		return now.Add(-d), d >= 0
+	}
+	if !strings.Contains(text, "-") {
+		text = now.Format(time.DateOnly) + " " + text
+	}
+	for _, layout := range []string{time.RFC3339, "2006-01-02T15:04:05", "2006-01-02T15:04", time.DateOnly} {
+		if t, err := time.ParseInLocation(layout, strings.Replace(text, " ", "T", 1), now.Location()); err == nil {
+			return t, true
+		}
+	}
+	return time.Time{}, false
+}

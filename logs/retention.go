@@ -1,0 +1,200 @@
+package logs
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"lattice/internal/atomicfile"
+	"lattice/internal/backoff"
+)
+
+// Retention says how much a Store keeps. The oldest lines are deleted first, a
+// segment at a time. Zero fields are those of DefaultRetention.
+type Retention struct {
+	Age        time.Duration // since a line arrived; it's deleted up to an eighth of that later
+	AppBytes   int64         // on disk, for each app
+	TotalBytes int64         // on disk; the largest log is shortened first
+}
+
+// DefaultRetention has the values for zero fields of a Retention.
+var DefaultRetention = Retention{Age: 7 * 24 * time.Hour, AppBytes: 256 << 20, TotalBytes: 1 << 30}
+
+const (
+	segmentsPerLog  = 16
+	maxSegmentBytes = 16 << 20
+	pruneInterval   = time.Minute
+
+	// resendAge is the age up to which we rely on cells to send lines again after
+	// a power failure. Older ones must stay on disk while they are compressed.
+	resendAge = 10 * time.Second
+
+	// The cursor of deleted lines is kept until no cell has asked for it for
+	// cursorAge. After Open, cells have cursorGrace to do so.
+	cursorAge   = 24 * time.Hour
+	cursorGrace = 10 * time.Minute
+
+	stateFile = "state.json"
+)
+
+// state is what an app's log remembers of deleted lines.
+type state struct {
+	Deleted   uint64 `json:"deleted"`    // number of lines
+	DeletedID uint64 `json:"deleted_id"` // of the last one
+	DeletedAt int64  `json:"deleted_at"` // their latest time, in nanoseconds since 1970
+	Reason    string `json:"reason"`
+
+	Forgotten      uint64 `json:"forgotten"`       // lines up to this ID are of a former app with this name
+	ForgottenLines uint64 `json:"forgotten_lines"` // their number
+
+	Cursors []checkpoint `json:"cursors"` // only in the file
+}
+
+// A sealedHead is a head that can be removed once its segment is synced.
+type sealedHead struct{ head, segment string }
+
+// endsSegment reports whether the block after e begins a new segment.
+func (k Retention) endsSegment(e extent, now time.Time) bool {
+	return e.offset+e.size >= min(min(k.AppBytes, k.TotalBytes)/segmentsPerLog, maxSegmentBytes) ||
+		now.Sub(arrival(e.file)) > k.Age/segmentsPerLog
+}
+
+// Forget hides the lines that an app has so far from searches. They are not
+// accepted again if a cell resends them. Those who follow the app still get
+// them, and Run deletes them afterwards.
+func (s *Store) Forget(name string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if a := s.apps[name]; a != nil && a.lines() > a.state.ForgottenLines {
+		a.state.Forgotten, a.state.ForgottenLines = s.last, a.lines()
+		s.saveState(a)
+	}
+}
+
+// Run deletes old lines until ctx is done.
+func (s *Store) Run(ctx context.Context) error {
+	for backoff.Sleep(ctx, pruneInterval) {
+		s.mu.Lock()
+		apps, sealed := slices.Collect(maps.Values(s.apps)), s.sealed
+		s.sealed = nil
+		s.mu.Unlock()
+		for _, h := range sealed {
+			if ctx.Err() != nil {
+				return nil // Open removes the others
+			}
+			if err := syncFile(h.segment); err != nil && !errors.Is(err, fs.ErrNotExist) {
+				s.log.Error("can't sync a log file", "err", err)
+				continue
+			}
+			s.remove(h.head)
+		}
+		for _, a := range apps {
+			s.prune(a, time.Now())
+		}
+	}
+	return nil
+}
+
+// prune deletes what an app no longer needs: lines, then cursors, then its folder.
+func (s *Store) prune(a *appLog, now time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for len(a.extents) > 0 {
+		last := a.extents[a.oldestFile()-1].LastID
+		if now.Sub(arrival(last)) <= s.keep.Age && (last > a.state.Forgotten || s.isAwaited(a)) {
+			break
+		}
+		s.deleteOldest(a, "they were older than the brain's --log-retention")
+	}
+	s.enforceSizes(a)
+	if _, head := a.split(); head.Lines > 0 && now.Sub(arrival(head.FirstID)) > s.keep.Age/segmentsPerLog {
+		if err := s.seal(a, new(builder)); err != nil {
+			s.log.Warn("can't compress log lines, will retry", "app", a.name, "err", err)
+		}
+	}
+	for guid, c := range a.cursors {
+		if c.LastID <= a.state.DeletedID && now.Sub(c.used) > cursorAge && now.Sub(s.opened) > cursorGrace {
+			delete(a.cursors, guid)
+			delete(s.cursors, guid)
+			a.unsaved = a.lines() > 0
+		}
+	}
+	if len(a.extents) == 0 && len(a.cursors) == 0 {
+		delete(s.apps, a.name)
+		s.remove(a.dir)
+	} else if a.unsaved {
+		s.saveState(a)
+	}
+}
+
+// enforceSizes deletes lines until a, and all apps together, are within their limits.
+func (s *Store) enforceSizes(a *appLog) {
+	for a.bytes > s.keep.AppBytes {
+		s.deleteOldest(a, fmt.Sprintf("the log of an app is limited to %d MiB (the brain's --log-app-mb)", s.keep.AppBytes>>20))
+	}
+	for s.stats.Bytes > s.keep.TotalBytes {
+		for _, other := range s.apps {
+			if other.bytes > a.bytes {
+				a = other
+			}
+		}
+		s.deleteOldest(a, fmt.Sprintf("all logs together are limited to %d MiB (the brain's --log-total-mb)", s.keep.TotalBytes>>20))
+	}
+}
+
+// oldestFile returns the number of extents in the oldest file.
+func (a *appLog) oldestFile() (n int) {
+	for n < len(a.extents) && a.extents[n].file == a.extents[0].file {
+		n++
+	}
+	return n
+}
+
+func (s *Store) deleteOldest(a *appLog, reason string) {
+	n, path := a.oldestFile(), a.path(a.extents[0])
+	for _, e := range a.extents[:n] {
+		a.state.Deleted, a.state.DeletedID, a.state.DeletedAt = e.Before+e.Lines, e.LastID, max(a.state.DeletedAt, e.MaxSortAt)
+		s.grow(a, -e.size)
+	}
+	a.extents, a.state.Reason = slices.Delete(a.extents, 0, n), reason
+	s.saveState(a)
+	s.remove(path) // even if that failed: the disk may be full
+}
+
+// saveState writes state.json. If that fails, prune tries again.
+func (s *Store) saveState(a *appLog) {
+	st := a.state
+	for _, c := range a.cursors {
+		if c.LastID <= st.DeletedID { // blocks have the others
+			st.Cursors = append(st.Cursors, c.checkpoint)
+		}
+	}
+	data, err := json.Marshal(st)
+	if err == nil {
+		err = atomicfile.WriteFileNoSync(filepath.Join(a.dir, stateFile), data)
+	}
+	if a.unsaved = err != nil; a.unsaved {
+		s.log.Warn("can't note which log lines were deleted, will retry", "app", a.name, "err", err)
+	}
+}
+
+func (s *Store) remove(path string) {
+	if err := os.RemoveAll(path); err != nil {
+		s.log.Error("can't delete old logs", "err", err)
+	}
+}
+
+func syncFile(path string) error {
+	f, err := os.OpenFile(path, os.O_WRONLY, 0)
+	if err != nil {
+		return err
+	}
+	return errors.Join(f.Sync(), f.Close(), atomicfile.SyncDir(filepath.Dir(path)))
+}

@@ -1,0 +1,89 @@
+package logs
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"lattice/app"
+)
+
+// Search calls fn with the latest n lines up to q.Position that q selects, or
+// with all if n < 0. They are sorted by time, oldest first; those of a container
+// are always in the order in which it wrote them. fn may keep the slice.
+//
+// If the search reaches back to lines that were deleted or are damaged, a line
+// of app.SourceLog without a GUID says so. The error is app.ErrInvalid for a bad
+// q.Grep, or that of fn, ctx or the disk.
+func (s *Store) Search(ctx context.Context, q app.LogQuery, n int, fn func([]app.LogLine) error) error {
+	m, err := newMatcher(q.LogFilter)
+	if err != nil || n == 0 {
+		return err
+	}
+	sc, deleted := s.history(q, m)
+	var from sortKey
+	if n > 0 {
+		if from, err = sc.keepLatest(ctx, n); err != nil {
+			return err
+		}
+	}
+	deleted = slices.DeleteFunc(deleted, func(l app.LogLine) bool { return from != sortKey{} && unixNano(l.At) <= from.at })
+	if len(deleted) > 0 && m.matchesSource(app.SourceLog) {
+		slices.SortFunc(deleted, func(a, b app.LogLine) int { return a.At.Compare(b.At) })
+		if err := fn(deleted); err != nil {
+			return err
+		}
+	}
+	return sc.send(ctx, oldestFirst, from, fn)
+}
+
+// Tail returns the latest n lines of an app, as Search finds them.
+func (s *Store) Tail(ctx context.Context, name string, n int) (all []app.LogLine, err error) {
+	q := app.LogQuery{Apps: func(a string) bool { return a == name }, Position: s.Last()}
+	err = s.Search(ctx, q, n, func(lines []app.LogLine) error {
+		all = append(all, lines...)
+		return nil
+	})
+	return all, err
+}
+
+// history returns a scan for q, and notices about deleted lines in its time.
+func (s *Store) history(q app.LogQuery, m *matcher) (sc *scan, deleted []app.LogLine) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	sc = &scan{store: s, matcher: m, upTo: min(q.Position, s.last)}
+	for name, a := range s.apps {
+		if !q.Apps(name) {
+			continue
+		}
+		sc.add(a, a.state.Forgotten)
+		if st := a.state; st.Deleted > st.ForgottenLines && st.DeletedAt >= m.since {
+			n := st.Deleted - st.ForgottenLines
+			deleted = append(deleted, notice(name, n, st.DeletedAt, fmt.Sprintf("%d earlier lines were deleted: %s", n, st.Reason)))
+		}
+	}
+	return sc, deleted
+}
+
+var errEnough = errors.New("enough lines")
+
+// keepLatest reduces sc to the spans with its latest n lines. It returns the key
+// of the oldest of those, or the zero key if there are fewer.
+func (sc *scan) keepLatest(ctx context.Context, n int) (sortKey, error) {
+	from := lastKey
+	err := sc.run(ctx, newestFirst, func(e *entry) error {
+		if key := oldestFirst.of(e); key.compare(from) < 0 {
+			from = key
+		}
+		if n--; n == 0 {
+			return errEnough
+		}
+		return nil
+	})
+	sc.spans = slices.DeleteFunc(sc.spans, func(s *span) bool { return !s.matched })
+	if err == errEnough {
+		return from, nil
+	}
+	return sortKey{}, err
+}

@@ -1,0 +1,213 @@
+// Package logs keeps the log lines of all apps on the brain's disk, to be
+// searched and followed live. Each app has a folder:
+//
+//	web.log/ID.seg      a segment: compressed blocks of lines, each with a Bloom filter of its text
+//	web.log/ID.head     the newest lines, uncompressed, until they are enough for a block
+//	web.log/state.json  what must be remembered of deleted lines
+//
+// ID is that of the file's first line. Files are only appended to, and deleted
+// as a whole. Only the headers of blocks are in memory.
+//
+// A block also says how far the log of each container was received. So after a
+// crash, cells send exactly those lines again that didn't reach the disk, and
+// no line has to wait for fsync.
+//
+// Begin with Store.Append, Store.Search and Store.Follow.
+package logs
+
+import (
+	"cmp"
+	"fmt"
+	"log/slog"
+	"net/url"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"time"
+
+	"lattice/app"
+)
+
+// A Store keeps the lines of all apps. It is safe for concurrent use. It holds
+// no files open, and needn't be closed.
+type Store struct {
+	dir    string
+	keep   Retention
+	log    *slog.Logger
+	opened time.Time
+
+	builders sync.Pool
+
+	// mu guards what follows. It's held while one block is written, so that lines
+	// appear in the order of their IDs. Files are read without it.
+	mu        sync.Mutex
+	apps      map[string]*appLog
+	cursors   map[string]*cursor // by GUID
+	followers map[*follower]bool
+	last      uint64 // ID of the latest line: its arrival in microseconds since 1970, or a bit more
+	stats     Stats
+	sealed    []sealedHead
+}
+
+// Stats describes a Store.
+type Stats struct {
+	Bytes int64  // on disk
+	Lost  uint64 // notices about lost output of apps since Open
+	Err   error  // why the last write failed; nil: it didn't
+}
+
+const (
+	appExt       = ".log"
+	maxNameBytes = 200
+)
+
+// Open opens the store in dir, which is created with the first line. It cuts off
+// incomplete writes. Damaged parts of files are logged, and readers get a notice
+// in their place.
+func Open(dir string, keep Retention, log *slog.Logger) (*Store, error) {
+	d := DefaultRetention
+	s := &Store{
+		dir: dir, log: log, opened: time.Now(), last: uint64(time.Now().UnixMicro()),
+		keep: Retention{cmp.Or(keep.Age, d.Age), cmp.Or(keep.AppBytes, d.AppBytes), cmp.Or(keep.TotalBytes, d.TotalBytes)},
+		apps: map[string]*appLog{}, cursors: map[string]*cursor{}, followers: map[*follower]bool{},
+	}
+	entries, err := os.ReadDir(dir)
+	if err != nil && !os.IsNotExist(err) {
+		return nil, fmt.Errorf("open the logs: %w", err)
+	}
+	for _, e := range entries {
+		escaped, ok := strings.CutSuffix(e.Name(), appExt)
+		name, err := url.PathUnescape(escaped)
+		if !ok || err != nil || !e.IsDir() {
+			continue
+		}
+		if err := s.recoverApp(s.app(name)); err != nil {
+			return nil, fmt.Errorf("open the log of %s: %w", name, err)
+		}
+	}
+	return s, nil
+}
+
+// Append writes lines, in order for each app. It skips duplicates, identified by
+// GUID and Seq. If there is a gap in the Seq of a GUID, it inserts a line with
+// the number of missing lines. After an error, such as a full disk, Cursors says
+// which lines must be sent again.
+//
+// Lines after a gap are ignored if their GUID is unknown, or if nobody has asked
+// for its cursor since Open: the cell assumes that this brain has the earlier
+// lines. It sees from Cursors that they are missing, and sends all in order.
+func (s *Store) Append(lines []app.LogLine) error {
+	for _, rest := range groupByApp(lines) {
+		if name := rest[0].App; len(url.PathEscape(name)) > maxNameBytes {
+			return app.Invalid("log lines of %.40q…: no app has so long a name", name)
+		}
+		for len(rest) > 0 {
+			n, size := 0, 0
+			for ; n < len(rest) && size < 2*blockBytes; n++ {
+				size += len(rest[n].Text) + 16 // also limits the number of empty lines
+			}
+			if err := s.appendBlock(rest[:n]); err != nil {
+				return fmt.Errorf("write the log of %s: %w", rest[0].App, err)
+			}
+			rest = rest[n:]
+		}
+	}
+	return nil
+}
+
+// Last returns the position between the lines that exist and those to come. It
+// is never 0, and stays valid when the brain restarts.
+func (s *Store) Last() uint64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.last
+}
+
+// Has reports whether there are lines of an app.
+func (s *Store) Has(name string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	a := s.apps[name]
+	return a != nil && len(a.after(a.state.Forgotten)) > 0
+}
+
+// Stats returns the current statistics.
+func (s *Store) Stats() Stats {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.stats
+}
+
+// groupByApp returns the lines of each app.
+func groupByApp(lines []app.LogLine) (groups [][]app.LogLine) {
+	index := map[string]int{}
+	for len(lines) > 0 {
+		name, n := lines[0].App, 1
+		for n < len(lines) && lines[n].App == name {
+			n++
+		}
+		if i, ok := index[name]; ok {
+			groups[i] = append(groups[i], lines[:n]...)
+		} else {
+			index[name], groups = len(groups), append(groups, lines[:n:n])
+		}
+		lines = lines[n:]
+	}
+	return groups
+}
+
+// appendBlock writes lines of one app, all or none.
+func (s *Store) appendBlock(lines []app.LogLine) error {
+	b := s.newBuilder()
+	defer s.builders.Put(b)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	a, now := s.app(lines[0].App), time.Now()
+	b.FirstID, b.Before = max(s.last+1, uint64(now.UnixMicro())), a.lines()
+	moved := map[string]*cursor{} // copies, until the lines are written
+	var c *cursor
+	for i := range lines {
+		l := &lines[i]
+		if c == nil || c.GUID != l.GUID {
+			if c = moved[l.GUID]; c == nil {
+				c = s.copyCursor(a, l.GUID)
+				moved[l.GUID] = c
+			}
+		}
+		c.accept(l, b, now.UnixNano())
+	}
+	for guid, c := range moved {
+		if c.seq == 0 {
+			delete(moved, guid)
+			continue
+		}
+		b.checkpoints = append(b.checkpoints, c.save())
+	}
+	if b.Lines > 0 {
+		if s.stats.Err = s.write(a, b); s.stats.Err != nil {
+			return s.stats.Err
+		}
+		s.last = b.LastID
+		s.stats.Lost += b.lost
+		for f := range s.followers {
+			f.notify(a, b.Before)
+		}
+	}
+	for _, c := range moved {
+		c.used = now
+		s.putCursor(c)
+	}
+	s.enforceSizes(a)
+	return nil
+}
+
+// app returns the log of an app, and creates it if necessary.
+func (s *Store) app(name string) *appLog {
+	a := s.apps[name]
+	if a == nil {
+		a = &appLog{name: strings.Clone(name), dir: filepath.Join(s.dir, url.PathEscape(name)+appExt), cursors: map[string]*cursor{}}
+		s.apps[a.name] = a
+	}
+	return a
+}
