@@ -34,7 +34,7 @@ export const get = (path) => call('GET', path);
 export const app = (name) => '/apps/' + encodeURIComponent(name);
 
 // lines reads a stream of JSON lines and calls each with the values that arrived,
-// until signal aborts it. It resolves when the server ends the stream.
+// until signal aborts it. It resolves to the headers when the server ends the stream.
 export async function lines(path, signal, each) {
   const resp = await fetch('/api/v1' + path, { signal, credentials: 'same-origin', cache: 'no-store' });
   if (!resp.ok) throw await refusal(resp);
@@ -42,7 +42,7 @@ export async function lines(path, signal, each) {
   let rest = '';
   for (;;) {
     const { done, value } = await reader.read();
-    if (done) return;
+    if (done) return resp.headers;
     const parts = (rest + value).split('\n');
     rest = parts.pop();
     const values = [];
