@@ -59,10 +59,26 @@ func TestUpgradeFromAnOlderBuild(t *testing.T) {
 		return strings.Split(out, "\n")
 	}
 	before := state()
+	var printed string
+	eventually(t, time.Minute, "the old version has a line of the app", func() string {
+		if printed = strings.TrimSpace(brain.sh(`ltc logs hello --no-follow -n -1 | grep -F '[APP|' || true`)); printed == "" {
+			return "none yet"
+		}
+		return ""
+	})
 
 	upgrade(t, lab.host("client"), machines, orders, "")
 
 	sameLines(t, "after the upgrade", before, state())
+	eventually(t, time.Minute, "the lines from before the upgrade are found", func() string {
+		found := brain.sh("ltc logs hello --no-follow --since 1d --source APP --grep .")
+		for line := range strings.SplitSeq(printed, "\n") {
+			if !strings.Contains(found, line) {
+				return "missing: " + line
+			}
+		}
+		return ""
+	})
 	// The new version goes on with what the old one made.
 	out := brain.sh(`ltc logs hello --no-follow -n 1
 		ltc scale hello 3
