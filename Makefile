@@ -196,7 +196,7 @@ vulncheck: ## look the dependencies up in Go's vulnerability database (needs int
 	$(GO) tool govulncheck ./...
 
 .PHONY: bench
-bench: bench-start bench-images bench-network bench-router bench-scheduler bench-scale ## run all benchmarks
+bench: bench-start bench-images bench-network bench-logs bench-router bench-scheduler bench-scale ## run all benchmarks
 
 # An older revision, built from git's history, for the upgrade test and to
 # compare with: make bench-router BASE=d570e5d
@@ -228,6 +228,18 @@ bench-network: build ## throughput and latency between apps, beside the bare net
 	@dpkg -s docker.io >/dev/null 2>&1 || { apt-get update -qq && RUNLEVEL=1 DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends docker.io iptables && \
 	  { systemctl disable --now docker.service docker.socket containerd >/dev/null 2>&1 || true; }; }
 	$(GO) run ./internal/bench/network
+
+# Debian's syslog-ng can't be installed beside rsyslog.
+$(CACHE)/syslog-ng:
+	rm -rf $@.new && mkdir -p $@.new && apt-get update -qq
+	cd $@.new && apt-get download -qq syslog-ng-core && dpkg -x *.deb .
+	mv $@.new $@
+
+.PHONY: bench-logs
+bench-logs: build $(CACHE)/syslog-ng ## logs beside rsyslog and syslog-ng, and searches beside ripgrep
+	@$(call apt,rsyslog rsyslog-openssl ripgrep openssl procps iproute2 libivykis0 libnet1 libpcre3 libwrap0 libglib2.0-0 libjson-c5)
+	CGO_ENABLED=0 $(GO) build -trimpath -o bin/bench-logs ./internal/bench/logs
+	@unshare --net bin/bench-logs -syslog-ng $(CACHE)/syslog-ng
 
 .PHONY: bench-scheduler
 bench-scheduler: ## placements beside Diego's, and on large clusters, on one core
