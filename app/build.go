@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"maps"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -133,7 +132,7 @@ func (b Build) Validate() error {
 		p.add("only Dockerfiles can use secrets, and at most %d", MaxSecretFiles)
 	}
 	for _, id := range slices.Sorted(maps.Keys(b.Secrets)) {
-		if !buildSecretID.MatchString(id) || !secretName.MatchString(b.Secrets[id]) {
+		if !buildSecretID().MatchString(id) || !secretName().MatchString(b.Secrets[id]) {
 			p.add("invalid secret %s with the ID %s: use letters, digits, - and _", quote(b.Secrets[id]), quote(id))
 		}
 	}
@@ -145,7 +144,7 @@ func (b Build) Validate() error {
 	return p.err()
 }
 
-var buildSecretID = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9_.-]{0,127}$`)
+var buildSecretID = lazyRegexp(`^[A-Za-z0-9_][A-Za-z0-9_.-]{0,127}$`)
 
 // Task returns the task that runs the build.
 func (r BuildRequest) Task() Task {

@@ -3,7 +3,6 @@ package app
 import (
 	"io/fs"
 	"path"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -88,7 +87,7 @@ func (s *Spec) FileDigests() []string {
 	return slices.Compact(all)
 }
 
-var sha256Digest = regexp.MustCompile(`^sha256:[0-9a-f]{64}$`)
+var sha256Digest = lazyRegexp(`^sha256:[0-9a-f]{64}$`)
 
 func (p *problems) configFiles(a App) {
 	if len(a.ConfigFiles) > MaxConfigFiles {
@@ -105,10 +104,10 @@ func (p *problems) configFiles(a App) {
 			p.add("a config file and something else are mounted at %s: remove one", quote(f.Path))
 		}
 		used[f.Path] = true
-		if f.Source != "" || f.Content != "" || !sha256Digest.MatchString(f.Digest) {
+		if f.Source != "" || f.Content != "" || !sha256Digest().MatchString(f.Digest) {
 			p.add("the config file %s has no digest: upload its content first, as 'ltc apply' does", quote(f.Path))
 		}
-		if f.Mode != "" && !octalMode.MatchString(f.Mode) {
+		if f.Mode != "" && !octalMode().MatchString(f.Mode) {
 			p.add("the config file %s has the mode %s: use an octal number such as 0440", quote(f.Path), quote(f.Mode))
 		}
 		if f.User != "" && !isUserSpec(f.User) {

@@ -2,7 +2,6 @@ package app
 
 import (
 	"net/netip"
-	"regexp"
 	"slices"
 	"strings"
 )
@@ -37,7 +36,7 @@ func JoinedNetworks(full string, networks []string) []string {
 }
 
 // networkName matches what Docker allows as well.
-var networkName = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,127}$`)
+var networkName = lazyRegexp(`^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,127}$`)
 
 // connections checks who else may connect to an app.
 func (p *problems) connections(r Routing) {
@@ -65,7 +64,7 @@ func (p *problems) connections(r Routing) {
 	}
 	for _, network := range r.Networks {
 		switch {
-		case !networkName.MatchString(network):
+		case !networkName().MatchString(network):
 			p.add("invalid network %s: use letters, digits, dots, - and _, such as proxy", quote(network))
 		case slices.Contains([]string{"host", "none", "bridge"}, network):
 			p.add("the network %s can't be joined: in Docker it stands for something else; use another name", quote(network))

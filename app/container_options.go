@@ -5,7 +5,6 @@ import (
 	"maps"
 	"net/netip"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 )
@@ -104,14 +103,14 @@ func (s *Spec) NeedsPrivilegedCell() bool {
 }
 
 var (
-	capabilityName = regexp.MustCompile(`^[A-Z_]{3,30}$`)
-	sysctlName     = regexp.MustCompile(`^(net\.[\w.-]+|fs\.mqueue\.\w+|kernel\.(msgmax|msgmnb|msgmni|sem|shmall|shmmax|shmmni|shm_rmid_forced))$`)
-	stopSignal     = regexp.MustCompile(`^((SIG)?(ABRT|ALRM|CONT|HUP|INT|IO|KILL|PIPE|PROF|PWR|QUIT|TERM|TRAP|TSTP|URG|USR1|USR2|VTALRM|WINCH|RTMIN(\+([1-9]|1[0-5]))?)|[1-9]|[1-5]\d|6[0-4])$`)
-	tmpfsOption    = regexp.MustCompile(`^(rw|exec|noexec|nosuid|nodev|size=\d{1,15}[kKmMgG]?|mode=[0-7]{3,4}|[ug]id=\d{1,10})$`)
+	capabilityName = lazyRegexp(`^[A-Z_]{3,30}$`)
+	sysctlName     = lazyRegexp(`^(net\.[\w.-]+|fs\.mqueue\.\w+|kernel\.(msgmax|msgmnb|msgmni|sem|shmall|shmmax|shmmni|shm_rmid_forced))$`)
+	stopSignal     = lazyRegexp(`^((SIG)?(ABRT|ALRM|CONT|HUP|INT|IO|KILL|PIPE|PROF|PWR|QUIT|TERM|TRAP|TSTP|URG|USR1|USR2|VTALRM|WINCH|RTMIN(\+([1-9]|1[0-5]))?)|[1-9]|[1-5]\d|6[0-4])$`)
+	tmpfsOption    = lazyRegexp(`^(rw|exec|noexec|nosuid|nodev|size=\d{1,15}[kKmMgG]?|mode=[0-7]{3,4}|[ug]id=\d{1,10})$`)
 )
 
 // IsContainerSysctl reports whether each container has the kernel parameter for itself.
-func IsContainerSysctl(name string) bool { return sysctlName.MatchString(name) }
+func IsContainerSysctl(name string) bool { return sysctlName().MatchString(name) }
 
 func (p *problems) containerOptions(a App) {
 	o := a.ContainerOptions
@@ -128,7 +127,7 @@ func (p *problems) containerOptions(a App) {
 			p.add("invalid extra host %s: use a host name", quote(name))
 		}
 	}
-	if o.StopSignal != "" && !stopSignal.MatchString(o.StopSignal) {
+	if o.StopSignal != "" && !stopSignal().MatchString(o.StopSignal) {
 		p.add("unknown stop signal %s: use a signal such as SIGINT", quote(o.StopSignal))
 	}
 	if o.ShmMB < 0 || o.ShmMB > MaxSizeMB {
@@ -177,7 +176,7 @@ func (p *problems) containerOptions(a App) {
 		}
 	}
 	for _, name := range o.CapDrop {
-		if !capabilityName.MatchString(name) {
+		if !capabilityName().MatchString(name) {
 			p.add("invalid capability %s: use a name such as CHOWN, or ALL", quote(name))
 		}
 	}
@@ -196,7 +195,7 @@ func (p *problems) tmpfs(a App) {
 		}
 		used[at] = true
 		for o := range strings.SplitSeq(options, ",") {
-			if o != "" && !tmpfsOption.MatchString(o) {
+			if o != "" && !tmpfsOption().MatchString(o) {
 				p.add("the tmpfs %s has the unknown option %s: use size=64m, mode=755, uid=1000, gid=1000 or exec", quote(at), quote(o))
 			}
 		}

@@ -3,7 +3,6 @@ package app
 import (
 	"path"
 	"reflect"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -55,14 +54,14 @@ type Device struct {
 }
 
 var (
-	deviceAccess = regexp.MustCompile(`^[rwm]{1,3}$`)
-	deviceName   = regexp.MustCompile(`^[A-Za-z][\w.-]*/[A-Za-z][\w-]*=[A-Za-z0-9][\w.:-]*$`)
+	deviceAccess = lazyRegexp(`^[rwm]{1,3}$`)
+	deviceName   = lazyRegexp(`^[A-Za-z][\w.-]*/[A-Za-z][\w-]*=[A-Za-z0-9][\w.:-]*$`)
 )
 
 // ParseDevice parses PATH[:TARGET][:ACCESS], as in Docker, a name of the Container Device
 // Interface, or gpu[=N], where N may be all. Errors are ErrInvalid.
 func ParseDevice(text string) (Device, error) {
-	if deviceName.MatchString(text) {
+	if deviceName().MatchString(text) {
 		return Device{Name: text}, nil
 	}
 	if kind, count, _ := strings.Cut(text, "="); kind == "gpu" {
@@ -78,7 +77,7 @@ func ParseDevice(text string) (Device, error) {
 	}
 	parts := strings.Split(text, ":")
 	d := Device{Path: parts[0], Target: parts[0], Access: "rwm"}
-	if last := len(parts) - 1; last > 0 && deviceAccess.MatchString(parts[last]) {
+	if last := len(parts) - 1; last > 0 && deviceAccess().MatchString(parts[last]) {
 		d.Access, parts = parts[last], parts[:last]
 	}
 	if len(parts) == 2 {

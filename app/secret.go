@@ -3,7 +3,6 @@ package app
 import (
 	"cmp"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -97,14 +96,14 @@ func (a App) SecretName(secret string) string {
 }
 
 var (
-	secretName = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9_-]{0,62}$`)
-	octalMode  = regexp.MustCompile(`^0?[0-7]{3}$`)
+	secretName = lazyRegexp(`^[A-Za-z0-9_][A-Za-z0-9_-]{0,62}$`)
+	octalMode  = lazyRegexp(`^0?[0-7]{3}$`)
 )
 
 // ValidateSecretName returns an ErrInvalid unless full can be the unique name of a secret.
 func ValidateSecretName(full string) error {
 	name, project := SplitName(full)
-	if !secretName.MatchString(name) || !isDNSLabel(project) || JoinName(name, project) != full {
+	if !secretName().MatchString(name) || !isDNSLabel(project) || JoinName(name, project) != full {
 		return Invalid("invalid secret name %s: use letters, digits, - and _, at most %d characters, and .PROJECT for another project than %s", quote(full), MaxNameBytes, DefaultProject)
 	}
 	return nil
@@ -117,7 +116,7 @@ func (p *problems) secrets(a App) {
 	}
 	used := a.mountedPaths()
 	for _, f := range a.Secrets {
-		if !secretName.MatchString(f.Secret) {
+		if !secretName().MatchString(f.Secret) {
 			p.add("invalid secret name %s: use letters, digits, - and _, at most %d characters; the secret must be in the app's project", quote(f.Secret), MaxNameBytes)
 			continue
 		}
@@ -126,7 +125,7 @@ func (p *problems) secrets(a App) {
 			p.add("the secret %s and something else are mounted at %s: remove one", f.Secret, quote(f.Path))
 		}
 		used[f.Path] = true
-		if !octalMode.MatchString(f.Mode) {
+		if !octalMode().MatchString(f.Mode) {
 			p.add("the secret %s has the mode %s: use an octal number such as 0400", f.Secret, quote(f.Mode))
 		}
 		if f.User != "" && !isUserSpec(f.User) {

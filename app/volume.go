@@ -297,7 +297,7 @@ func (p *problems) volumes(volumes []Volume) {
 }
 
 func (p *problems) volume(v Volume) {
-	if v.Folder != "" || v.Files != "" && (!v.IsNamed() || !sha256Digest.MatchString(v.Files)) {
+	if v.Folder != "" || v.Files != "" && (!v.IsNamed() || !sha256Digest().MatchString(v.Files)) {
 		p.add("the files of the volume %s have no digest: upload them first, as 'ltc apply' does", quote(v.Source))
 	}
 	switch _, _, _, err := v.NFS(); {
