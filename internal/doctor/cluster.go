@@ -201,6 +201,8 @@ func appProblem(st app.Status, now time.Time) (what string, up int) {
 			what = fmt.Sprintf("instance %d failed: %s", in.Index, in.Reason)
 		case in.Crashes >= app.CrashLoop:
 			what = fmt.Sprintf("instance %d crashed %d times: %s", in.Index, in.Crashes, in.Reason)
+		case in.State == app.Crashed && (in.Cause == app.CauseCommand || in.Cause == app.CauseImage):
+			what = fmt.Sprintf("instance %d can't be started: %s", in.Index, in.Reason)
 		case in.Unready:
 			what = fmt.Sprintf("instance %d gets no requests: %s", in.Index, in.Reason)
 		}

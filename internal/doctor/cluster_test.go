@@ -54,6 +54,9 @@ func TestCluster(t *testing.T) {
 		"up in a crash loop": {func(f *doctor.ClusterInput) {
 			f.Apps = web(app.Instance{State: app.Running, Crashes: 5, Reason: "exited", Since: now})
 		}, "app web", app.FindingBroken, "instance 0 crashed 5 times: exited"},
+		"no such command": {func(f *doctor.ClusterInput) {
+			f.Apps = web(app.Instance{State: app.Crashed, Crashes: 1, Reason: "no such file", Cause: app.CauseCommand})
+		}, "app web", app.FindingBroken, "instance 0 can't be started: no such file"},
 		"starting": {func(f *doctor.ClusterInput) { f.Apps = web(app.Instance{State: app.Claimed}) }, "apps", app.FindingOK, "1 of 1"},
 		"failed change": {func(f *doctor.ClusterInput) {
 			f.Apps = web(up)
