@@ -180,6 +180,7 @@ const (
 type Exit struct {
 	Code      int  // 128+n if signal n ended the process
 	OOMKilled bool // killed by the kernel for exceeding the memory limit
+	ShimDied  bool // the process that supervised it has died, so Code is not its own
 	At        time.Time
 }
 

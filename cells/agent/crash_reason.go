@@ -66,6 +66,8 @@ func isDiskFull(err error) bool {
 // exitReason says in words how a process ended.
 func exitReason(e cells.Exit, memoryMB int) string {
 	switch {
+	case e.ShimDied:
+		return "ended because its shim, the process that supervises it on the cell, died"
 	case e.OOMKilled && memoryMB > 0:
 		return fmt.Sprintf("ran out of memory: the limit is %d MiB (exit code %d)", memoryMB, e.Code)
 	case e.OOMKilled:

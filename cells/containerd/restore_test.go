@@ -217,8 +217,8 @@ func TestShimDies(t *testing.T) {
 	if !killed {
 		t.Fatal("no shim found")
 	}
-	if e := wait(t, r, "orphan"); e.Code == 0 {
-		t.Errorf("got %+v, want that it failed", e)
+	if e := wait(t, r, "orphan"); e.Code == 0 || !e.ShimDied {
+		t.Errorf("got %+v, want that it failed with its shim", e)
 	}
 	eventually(t, func() bool {
 		all, err := r.List(t.Context())

@@ -55,7 +55,7 @@ func (r *Runtime) exitWithoutTask(ctx context.Context, guid string, cause error)
 		return cells.Exit{}, err
 	}
 	r.cfg.Log.Warn("a container's shim died", "instance", guid, "err", cause)
-	e := cells.Exit{Code: unknownExitCode, At: time.Now()}
+	e := cells.Exit{Code: unknownExitCode, ShimDied: true, At: time.Now()}
 	return e, r.saveExit(ctx, guid, e)
 }
 
