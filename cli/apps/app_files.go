@@ -39,12 +39,18 @@ func (f *fileFlags) registerSet(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&f.set, "set", "", "`NAME` of the set that the apps belong to [the Compose project, else the name of the file or folder]")
 }
 
-// check returns an error if no file was given.
+// check chooses the Compose file of the current folder if no file was given, and fails if there is none.
 func (f *fileFlags) check(cmd *cobra.Command) error {
-	if len(f.paths) == 0 {
-		return cmdutil.UsageError(cmd, "%s needs -f FILE", cmd.Name())
+	if len(f.paths) > 0 {
+		return nil
 	}
-	return nil
+	if !slices.ContainsFunc(composeNames, isFile) {
+		return cmdutil.UsageError(cmd, "%s needs -f FILE, or a compose.yaml in this folder", cmd.Name())
+	}
+	var c composeCmd
+	err := c.prepare()
+	f.project = c.files
+	return err
 }
 
 // manifests are apps as files describe them.

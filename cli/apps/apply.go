@@ -20,10 +20,11 @@ func newApply(st *cmdutil.Streams) *cobra.Command {
 	a := applyCmd{st: st}
 	var dry bool
 	cmd := &cobra.Command{
-		Use:     "apply -f FILE",
+		Use:     "apply [-f FILE]",
 		GroupID: cmdutil.GroupApps,
 		Short:   "Create, update and optionally delete apps to match files",
-		Long: `Create and update apps to match files, and wait until they run.
+		Long: `Create and update apps to match files, and wait until they run. Without -f, the
+Compose file in the current folder is used.
 
 A file has one app per document, with the fields that 'export' prints, or it is a
 Compose file, whose services become apps. New apps are created, changed ones are

@@ -13,7 +13,7 @@ func newDiff(st *cmdutil.Streams) *cobra.Command {
 	a := applyCmd{st: st}
 	var code bool
 	cmd := &cobra.Command{
-		Use:     "diff -f FILE",
+		Use:     "diff [-f FILE]",
 		GroupID: cmdutil.GroupApps,
 		Short:   "Show what 'apply' would change",
 		Long: `Show how apps differ from files, which is what 'apply' would change. Values of
