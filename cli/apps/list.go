@@ -90,8 +90,8 @@ func strayTable(strays []app.Instance) *cmdutil.Table {
 // completed is the state of apps whose instances have all ended well.
 const completed = "completed"
 
-// instancesField shows running/desired: green if equal, red if none runs or one is in a crash loop.
-// The text running follows if there is nothing else to say.
+// instancesField shows running/desired: green if all are ready, red if none runs or one is in a crash loop.
+// The text running follows the numbers, except in a crash loop.
 func instancesField(s app.Status, running string) cmdutil.Field {
 	up, want, now := runningCount(s), s.App.DesiredInstances(), time.Now()
 	switch {
@@ -102,6 +102,11 @@ func instancesField(s app.Status, running string) cmdutil.Field {
 	}
 	if slices.ContainsFunc(s.Instances, func(in app.Instance) bool { return isDesired(in, s.App) && in.KeepsCrashing(now) }) {
 		return cmdutil.Styled(fmt.Sprintf("%d/%d crashing", up, want), cmdutil.Red)
+	}
+	ready := s
+	ready.Instances = slices.DeleteFunc(slices.Clone(s.Instances), func(in app.Instance) bool { return in.State == app.Running && in.Unready })
+	if n := up - runningCount(ready); n > 0 {
+		return cmdutil.Styled(fmt.Sprintf("%d/%d%s, %d not ready", up, want, running, n), cmdutil.Yellow)
 	}
 	f := cmdutil.Styled(fmt.Sprintf("%d/%d%s", up, want, running), cmdutil.Yellow)
 	if up > 0 && !slices.ContainsFunc(s.Instances, func(in app.Instance) bool { return !in.Succeeded() }) {

@@ -210,7 +210,7 @@ func awaitRollout(ctx context.Context, st *cmdutil.Streams, b *client.Client, a 
 	if r == nil {
 		return fmt.Errorf("%s has no rollout: the brain may be older than this %s", a.Name, st.Program)
 	}
-	st.Info("Changing %s from revision %d to %d: %s", a.Name, r.From, r.To, strategyText(r.RolloutOptions))
+	st.Info("Changing %s from revision %d to %d: %s", a.Name, r.From, r.To, strategyText(a))
 	if wait.NoWait {
 		return printBegun(ctx, b, a.Name, done)
 	}
@@ -235,11 +235,15 @@ func awaitRollout(ctx context.Context, st *cmdutil.Streams, b *client.Client, a 
 	return done(s, text)
 }
 
-// strategyText describes how a rollout replaces instances.
-func strategyText(o app.RolloutOptions) string {
+// strategyText describes how the rollout of a replaces instances.
+func strategyText(a app.App) string {
+	o := a.Rollout.RolloutOptions
 	text := string(cmp.Or(o.Strategy, app.Rolling))
 	if o.MaxInFlight > 0 && o.Strategy != app.Recreate {
 		text += fmt.Sprintf(", at most %d at a time", o.MaxInFlight)
+	}
+	if o.Strategy != app.Recreate && (len(a.NamedVolumes()) > 0 || a.HostNetwork) {
+		text += ", but an old instance stops first if the new one needs its volume or ports"
 	}
 	return text
 }

@@ -145,8 +145,15 @@ func (j *readyCondition) placementError(s app.Status, now time.Time) error {
 
 // placementHint says what to do if instances fit nowhere.
 func placementHint(reasons []string) string {
-	if slices.ContainsFunc(reasons, func(r string) bool { return strings.Contains(r, "permission to use") }) {
+	switch all := strings.Join(reasons, "\n"); {
+	case strings.Contains(all, "permission to use"):
 		return "start a cell with --allow-path or --allow-host-network, see docs/host-access.md"
+	case slices.ContainsFunc(reasons, func(r string) bool { return strings.Count(r, "; ") > 1 }):
+		// "needs; shortage; cells that are ruled out": some cell would do if it had room
+	case strings.Contains(all, "allow privileged apps"):
+		return "start a cell with --allow-privileged, which capabilities such as NET_ADMIN need, too, see docs/security.md"
+	case strings.Contains(all, " label "), strings.Contains(all, "not in "+app.UnmetZone):
+		return "change --require or --zone, or add a cell that matches"
 	}
 	return "ask for less memory, disk or instances, or add a cell"
 }

@@ -127,6 +127,7 @@ func TestRunningCountsEachIndexOnce(t *testing.T) {
 	}
 	draining := func(in *app.Instance) { in.Draining = true }
 	stopping := func(in *app.Instance) { in.Stopping = true }
+	unready := func(in *app.Instance) { in.Unready = true }
 	for _, tt := range []struct {
 		instances []app.Instance
 		stopped   bool
@@ -135,11 +136,20 @@ func TestRunningCountsEachIndexOnce(t *testing.T) {
 		{[]app.Instance{in(0), in(1), in(1)}, false, "2/3"},
 		{[]app.Instance{in(0), in(0, draining), in(1, draining), in(2, stopping)}, false, "1/3"},
 		{[]app.Instance{in(0), in(1), in(2), in(3)}, false, "3/3"},
+		{[]app.Instance{in(0), in(0, unready), in(1, unready), in(2)}, false, "3/3, 1 not ready"},
 		{[]app.Instance{in(0)}, true, "stopped"},
 	} {
 		s := app.Status{App: app.App{Scale: app.Scale{Instances: 3}, AppStatus: app.AppStatus{Stopped: tt.stopped}}, Instances: tt.instances}
 		if got := instancesField(s, "").Text; got != tt.want {
 			t.Errorf("%+v: got %s, want %s", tt.instances, got, tt.want)
 		}
+	}
+}
+
+func TestStrategyOfAnAppWithAVolume(t *testing.T) {
+	var a app.App
+	a.Rollout, a.Volumes = &app.Rollout{}, []app.Volume{{Source: "data"}}
+	if got := strategyText(a); !strings.Contains(got, "stops first") {
+		t.Errorf("got %q, want that the old instance stops first", got)
 	}
 }
