@@ -35,6 +35,7 @@ type RouteConfig struct {
 	Networks  []string   `json:"networks,omitempty"`
 	Instances []Instance `json:"instances,omitempty"`
 	Awaited   bool       `json:"awaited,omitempty"` // Status.Awaited
+	Stopped   bool       `json:"stopped,omitempty"`
 
 	// Routers of earlier versions only know TCPRoutes, and would open each at all
 	// addresses. So those for UDP or a single address are in PortRoutes.
@@ -46,7 +47,7 @@ type RouteConfig struct {
 
 // RouteConfig returns the part of s that routers need.
 func (s Status) RouteConfig() RouteConfig {
-	r := RouteConfig{Name: s.App.Name, Ports: s.App.Ports, Routes: s.App.Routes, NoRoutes: s.App.NoRoutes, HostLabel: s.App.HostLabel, RouterPorts: s.App.RouterPorts, Address: s.App.Address, Aliases: s.App.Aliases, Addresses: s.App.Addresses, Clients: s.App.Clients, Networks: s.App.Networks, Awaited: s.Awaited}
+	r := RouteConfig{Name: s.App.Name, Ports: s.App.Ports, Routes: s.App.Routes, NoRoutes: s.App.NoRoutes, HostLabel: s.App.HostLabel, RouterPorts: s.App.RouterPorts, Address: s.App.Address, Aliases: s.App.Aliases, Addresses: s.App.Addresses, Clients: s.App.Clients, Networks: s.App.Networks, Awaited: s.Awaited, Stopped: s.App.Stopped}
 	for _, p := range s.App.PortRoutes {
 		if p.Protocol == TCP && !p.Address.IsValid() {
 			r.TCPRoutes = append(r.TCPRoutes, p)
@@ -70,7 +71,7 @@ func (s Status) RouteConfig() RouteConfig {
 // Status is the inverse of Status.RouteConfig.
 func (r RouteConfig) Status() Status {
 	return Status{
-		App:       App{Name: r.Name, Spec: Spec{Ports: r.Ports}, Routing: Routing{Routes: r.Routes, NoRoutes: r.NoRoutes, PortRoutes: slices.Concat(r.TCPRoutes, r.PortRoutes), Aliases: r.Aliases, Addresses: r.Addresses, Clients: r.Clients, Networks: r.Networks}, AppStatus: AppStatus{HostLabel: r.HostLabel, RouterPorts: r.RouterPorts, Address: r.Address}},
+		App:       App{Name: r.Name, Spec: Spec{Ports: r.Ports}, Routing: Routing{Routes: r.Routes, NoRoutes: r.NoRoutes, PortRoutes: slices.Concat(r.TCPRoutes, r.PortRoutes), Aliases: r.Aliases, Addresses: r.Addresses, Clients: r.Clients, Networks: r.Networks}, AppStatus: AppStatus{Stopped: r.Stopped, HostLabel: r.HostLabel, RouterPorts: r.RouterPorts, Address: r.Address}},
 		Instances: r.Instances, Awaited: r.Awaited,
 	}
 }

@@ -16,7 +16,7 @@ import (
 // of routes. It is not safe for concurrent use.
 //
 // A route has the instances that are healthy, ready and not stopping, at most one per
-// index. Apps without such an instance keep their routes, with no backends. If several
+// index. Apps without such an instance keep their routes, with no backends, unless they are stopped. If several
 // apps have the same host and path, the route has the instances of all of them, except at
 // ports of the router (table_ports.go).
 type TableBuilder struct {
@@ -167,6 +167,7 @@ func (b *TableBuilder) fingerprint(s *app.Status) uint64 {
 	}
 	f.flag(s.App.NoRoutes)
 	f.flag(s.Awaited)
+	f.flag(s.App.Stopped)
 	f.number(len(s.App.Routes))
 	for _, r := range s.App.Routes {
 		f.text(r.Host)

@@ -13,7 +13,10 @@ import (
 // appRoutes returns the routes of an app with its backends, at most one per
 // host and path.
 func appRoutes(s *app.Status, domain string, ports Ports, local func(cell string) bool) []appRoute {
-	rules := append(hostRules(s, domain), localhostRules(s, ports)...)
+	rules := localhostRules(s, ports)
+	if !s.App.Stopped { // else its hosts are unknown, as in Cloud Foundry
+		rules = append(hostRules(s, domain), rules...)
+	}
 	routes := make([]appRoute, 0, len(rules))
 	byPort := map[int][]*app.Backend{}
 	for _, rule := range rules {

@@ -84,8 +84,8 @@ func TestCanary(t *testing.T) {
 		t.Errorf("after the promotion: green is %s, want both", got)
 	}
 	h.ltc("stop", "hello")
-	if code, body, err := h.get("hello."+domain, "/"); code != 503 || err != nil {
-		t.Errorf("a stopped app: %d %v %s, want 503", code, err, body)
+	if code, body, err := h.get("hello."+domain, "/"); code != 404 || err != nil {
+		t.Errorf("a stopped app: %d %v %s, want 404", code, err, body)
 	}
 	h.ltc("start", "hello")
 	h.mustGet("hello."+domain, "/")

@@ -240,7 +240,7 @@ func stopAndStart(ctx context.Context, t *testRun) error {
 	if _, err := t.waitRunning(ctx, 0); err != nil {
 		return err
 	}
-	if err := t.waitForStatus(ctx, http.StatusServiceUnavailable); err != nil {
+	if err := t.waitForStatus(ctx, http.StatusNotFound); err != nil {
 		return err
 	}
 	if _, err := t.brain.SetStopped(ctx, t.name, false); err != nil {
