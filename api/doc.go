@@ -98,6 +98,10 @@
 //	GET    /api/v1/secrets              []app.Secret, without content
 //	PUT    /api/v1/secrets/NAME         SecretContent → SecretChange; ?dry_run=true changes nothing
 //	DELETE /api/v1/secrets/NAME         204
+//	GET    /api/v1/services             []app.Service, without credentials
+//	GET    /api/v1/services/NAME        app.Service with credentials; not for viewers
+//	PUT    /api/v1/services/NAME        app.ServiceSpec → SecretChange
+//	DELETE /api/v1/services/NAME        204
 //	GET    /api/v1/log-drains           []app.LogDrainStatus, without secrets
 //	PUT    /api/v1/log-drains/NAME      app.LogDrain → LogDrainChange; ?dry_run=true changes nothing
 //	DELETE /api/v1/log-drains/NAME      204

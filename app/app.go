@@ -99,7 +99,9 @@ type Spec struct {
 	ConfigFiles []ConfigFile `json:"config_files,omitempty"`
 	Secrets     []SecretFile `json:"secrets,omitempty"`
 
-	// SecretVersions are the StoredSecret.Version of all Secrets, by name. Set by the brain.
+	Services []ServiceBinding `json:"services,omitempty"` // in VCAP_SERVICES
+
+	// SecretVersions are the StoredSecret.Version of all UsedSecrets, by name. Set by the brain.
 	SecretVersions map[string]string `json:"secret_versions,omitempty"`
 
 	// Privileged runs instances without user namespaces and with all

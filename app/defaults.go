@@ -23,6 +23,7 @@ func (a App) WithDefaults() App {
 	a.Routes = slices.Clone(a.Routes)
 	a.PortRoutes = slices.Clone(a.PortRoutes)
 	a.Volumes = normalizeVolumes(a.Volumes)
+	a.Services = slices.Clone(a.Services)
 	a.Secrets = secretsWithDefaults(a.Secrets)
 	for i, r := range a.PortRoutes {
 		a.PortRoutes[i] = r.withDefaults()

@@ -321,3 +321,18 @@ func (c StoreChange) Empty() bool {
 		len(c.PutTasks)+len(c.DeleteTasks)+len(c.PutSchedules)+len(c.DeleteSchedules)+len(c.PutVolumes)+len(c.DeleteVolumes)+len(c.PutFeatures)+len(c.PutProjects)+len(c.PutSecrets)+len(c.DeleteSecrets)+
 		len(c.PutLogDrains)+len(c.DeleteLogDrains) == 0 && c.PutNetwork == nil
 }
+
+// KnownPorts returns the ports of the app, the primary one first. Those of its image are only known
+// while it has an instance on a cell; otherwise the result is empty.
+func (s Status) KnownPorts() []int {
+	ports := s.App.Ports
+	for _, in := range s.Instances {
+		if len(ports) > 0 {
+			break
+		}
+		for _, p := range in.Ports {
+			ports = append(ports, p.Container)
+		}
+	}
+	return ports
+}

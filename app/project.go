@@ -12,6 +12,9 @@ import (
 // of a name.
 const DefaultProject = "default"
 
+// InternalDomain is the end of the full host names of apps in the private network, after APP.PROJECT.
+const InternalDomain = "lattice.internal"
+
 // SplitName splits the unique name of an app or task, such as db.shop, into
 // its name inside its project and the project.
 func SplitName(full string) (name, project string) {

@@ -50,7 +50,7 @@ func (r *Rollout) Ended() bool { return r.State == RolloutDone || r.State == Rol
 type Revision struct {
 	App   App       `json:"app"` // App.Revision is the revision's number
 	At    time.Time `json:"at"`
-	Cause string    `json:"cause"` // "create", "update", "restart", "secret"
+	Cause string    `json:"cause"` // "create", "update", "restart", "secret", "service"
 }
 
 // A RevisionKey identifies a Revision.

@@ -49,6 +49,7 @@ func (a App) Validate() error {
 	p.portRoutes(a)
 	p.volumes(a.Volumes)
 	p.secrets(a)
+	p.services(a.Services)
 	p.configFiles(a)
 	p.containerOptions(a)
 	p.restart(a.Restart)

@@ -47,7 +47,7 @@ cells of the current target. SHELL is bash, zsh, fish or powershell.`,
 }
 
 // completeNames adds completion to all commands below root whose usage line has
-// arguments called APP, TASK, SCHEDULE, SECRET, DRAIN, CELL or NAME.
+// arguments called APP, TASK, SCHEDULE, SECRET, SERVICE, DRAIN, CELL or NAME.
 func completeNames(st *cmdutil.Streams, root *cobra.Command) {
 	for _, cmd := range root.Commands() {
 		completeNames(st, cmd)
@@ -106,6 +106,11 @@ func namesOf(ctx context.Context, st *cmdutil.Streams, cmd *cobra.Command, kind 
 	case "SECRET":
 		secrets, _ := c.Secrets(ctx)
 		for _, s := range secrets {
+			names = append(names, st.TypedName(s.Name))
+		}
+	case "SERVICE":
+		services, _ := c.Services(ctx)
+		for _, s := range services {
 			names = append(names, st.TypedName(s.Name))
 		}
 	case "DRAIN":

@@ -33,7 +33,7 @@ func (f *fakeSecrets) Secrets() (all []app.Secret) {
 func (f *fakeSecrets) users(name string) []string {
 	users := []string{}
 	for _, s := range f.brain.Statuses() {
-		if slices.ContainsFunc(s.App.Secrets, func(file app.SecretFile) bool { return s.App.SecretName(file.Secret) == name }) {
+		if slices.ContainsFunc(s.App.UsedSecrets(), func(secret string) bool { return s.App.SecretName(secret) == name }) {
 			users = append(users, s.App.Name)
 		}
 	}
@@ -71,3 +71,9 @@ func (f *fakeSecrets) RemoveSecret(_ context.Context, name string) error {
 }
 
 func (f *fakeSecrets) SecretContent(_, _, _ string) ([]byte, error) { return nil, app.ErrNotFound }
+
+func (f *fakeSecrets) ServiceContent(name string) ([]byte, error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return []byte(f.known[app.ServiceSecret(name)]), nil
+}

@@ -77,7 +77,27 @@ func (s *Scheduler) secretUsers(name string) []string {
 }
 
 func usesSecret(a *app.App, name string) bool {
-	return slices.ContainsFunc(a.Secrets, func(f app.SecretFile) bool { return a.SecretName(f.Secret) == name })
+	return slices.ContainsFunc(a.UsedSecrets(), func(secret string) bool { return a.SecretName(secret) == name })
+}
+
+// describeSecret returns what a secret is for users, its name for them, and the commands that add it
+// and remove it from an app.
+func describeSecret(secret string) (kind, name, add, remove string) {
+	if name, ok := app.SecretService(secret); ok {
+		return "service", name, "ltc service create " + name, "ltc service unbind APP " + name
+	}
+	return "secret", secret, "ltc secret set " + secret + " < FILE", "ltc update APP --no-secrets"
+}
+
+// NewestSecret returns the version of a secret that is in force, or app.ErrNotFound.
+func (s *Scheduler) NewestSecret(name string) (app.StoredSecret, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	versions := s.secrets[name]
+	if len(versions) == 0 {
+		return app.StoredSecret{}, fmt.Errorf("secret %q %w", name, app.ErrNotFound)
+	}
+	return versions[len(versions)-1], nil
 }
 
 // SetSecret stores a new version of a secret, and replaces the containers of all apps that use it.
@@ -110,6 +130,7 @@ func (s *Scheduler) SetSecret(ctx context.Context, v app.StoredSecret, dryRun bo
 	if dryRun {
 		return true, apps, nil
 	}
+	kind, shown, _, _ := describeSecret(v.Name)
 	c := app.StoreChange{PutSecrets: []app.StoredSecret{v}}
 	for _, now := range before {
 		a := now
@@ -118,7 +139,7 @@ func (s *Scheduler) SetSecret(ctx context.Context, v app.StoredSecret, dryRun bo
 			a.SecretVersions = map[string]string{}
 		}
 		a.SecretVersions[secret] = v.Version
-		a, revision, err := s.newRevision(now, a, app.RolloutOptions{}, "secret")
+		a, revision, err := s.newRevision(now, a, app.RolloutOptions{}, kind)
 		if err != nil {
 			return false, nil, err
 		}
@@ -130,7 +151,7 @@ func (s *Scheduler) SetSecret(ctx context.Context, v app.StoredSecret, dryRun bo
 		return false, nil, err
 	}
 	for _, a := range c.PutApps {
-		s.emitAppEvent(ctx, app.EventAppUpdated, a.Name, "the secret %s has a new value", v.Name)
+		s.emitAppEvent(ctx, app.EventAppUpdated, a.Name, "the %s %s has a new value", kind, shown)
 		s.emitRolloutStarted(ctx, a)
 	}
 	s.planRequested.Notify()
@@ -178,11 +199,12 @@ func (s *Scheduler) RemoveSecret(_ context.Context, name string) error {
 	s.mu.Lock()
 	versions, users := s.secrets[name], s.secretUsers(name)
 	s.mu.Unlock()
+	kind, shown, _, remove := describeSecret(name)
 	if len(versions) == 0 {
-		return fmt.Errorf("secret %q %w", name, app.ErrNotFound)
+		return fmt.Errorf("%s %q %w", kind, shown, app.ErrNotFound)
 	}
 	if len(users) > 0 {
-		return conflictError{fmt.Sprintf("the secret %s is in use by %s: remove it there first, for example with 'ltc update APP --no-secrets'", name, strings.Join(users, ", "))}
+		return conflictError{fmt.Sprintf("the %s %s is in use by %s: remove it there first, for example with '%s'", kind, shown, strings.Join(users, ", "), remove)}
 	}
 	var c app.StoreChange
 	for _, v := range versions {
@@ -202,12 +224,12 @@ func (s *Scheduler) currentSecrets(a *app.App) map[string]string {
 // Spec.SecretVersions. Those that don't exist are missing. The caller holds s.mu.
 func (s *Scheduler) newestSecrets(a *app.App) map[string]string {
 	var current map[string]string
-	for _, f := range a.Secrets {
-		if versions := s.secrets[a.SecretName(f.Secret)]; len(versions) > 0 {
+	for _, secret := range a.UsedSecrets() {
+		if versions := s.secrets[a.SecretName(secret)]; len(versions) > 0 {
 			if current == nil {
 				current = map[string]string{}
 			}
-			current[f.Secret] = versions[len(versions)-1].Version
+			current[secret] = versions[len(versions)-1].Version
 		}
 	}
 	return current
@@ -218,14 +240,15 @@ func (s *Scheduler) newestSecrets(a *app.App) map[string]string {
 func (s *Scheduler) checkSecrets(a *app.App) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, f := range a.Secrets {
-		name, version := a.SecretName(f.Secret), a.SecretVersions[f.Secret]
+	for _, secret := range a.UsedSecrets() {
+		name, version := a.SecretName(secret), a.SecretVersions[secret]
+		kind, shown, add, _ := describeSecret(name)
 		switch {
 		case slices.ContainsFunc(s.secrets[name], func(v app.StoredSecret) bool { return v.Version == version }):
 		case len(s.secrets[name]) > 0: // in a rollback
-			return app.Invalid("the version of the secret %s that this revision used was deleted: update the app instead, which uses the newest one", name)
+			return app.Invalid("the version of the %s %s that this revision used was deleted: update the app instead, which uses the newest one", kind, shown)
 		default:
-			return app.Invalid("there is no secret %s: add it with 'ltc secret set %s < FILE'", name, name)
+			return app.Invalid("there is no %s %s: add it with '%s'", kind, shown, add)
 		}
 	}
 	return nil
@@ -237,8 +260,8 @@ func (s *Scheduler) SecretOf(cell, name, version string) (app.StoredSecret, erro
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	uses := func(a *app.App) bool {
-		return slices.ContainsFunc(a.Secrets, func(f app.SecretFile) bool {
-			return a.SecretName(f.Secret) == name && a.SecretVersions[f.Secret] == version
+		return slices.ContainsFunc(a.UsedSecrets(), func(secret string) bool {
+			return a.SecretName(secret) == name && a.SecretVersions[secret] == version
 		})
 	}
 	needed := false

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"slices"
 
 	"github.com/gin-gonic/gin"
 
@@ -11,8 +12,8 @@ import (
 	"lattice/app"
 )
 
-// Secrets manages secrets. All methods can be called concurrently. Only SecretContent returns
-// what a secret contains.
+// Secrets manages secrets. All methods can be called concurrently. Services are
+// among them, see app.ServiceSecret.
 type Secrets interface {
 	Secrets() []app.Secret // sorted by name
 
@@ -25,10 +26,17 @@ type Secrets interface {
 
 	// SecretContent returns ErrNotFound unless the cell runs something that uses this version.
 	SecretContent(cell, name, version string) ([]byte, error)
+
+	// ServiceContent returns the newest content of the secret of a service, or ErrNotFound.
+	ServiceContent(service string) ([]byte, error)
 }
 
 func (s *server) listSecrets(c *gin.Context) {
-	s.writeJSON(c, http.StatusOK, nonNil(visible(c, s.cfg.Secrets.Secrets(), func(x app.Secret) string { return x.Name })))
+	all := slices.DeleteFunc(s.cfg.Secrets.Secrets(), func(x app.Secret) bool {
+		_, isService := app.SecretService(x.Name)
+		return isService
+	})
+	s.writeJSON(c, http.StatusOK, nonNil(visible(c, all, func(x app.Secret) string { return x.Name })))
 }
 
 func (s *server) setSecret(c *gin.Context) {

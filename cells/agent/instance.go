@@ -191,6 +191,10 @@ func (in *instance) start(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	services, err := in.agent.vcapServices(ctx, &a)
+	if err != nil {
+		return err
+	}
 	hostFiles, err := hostMounts(a, cfg.HostResources())
 	if err != nil {
 		return err
@@ -201,7 +205,7 @@ func (in *instance) start(ctx context.Context) error {
 		return fmt.Errorf("allocate an address for the instance: %w", err)
 	}
 	if err := in.persistAndStart(ctx, a, img, runtimeInfo{
-		guid: guid, host: cfg.Host, domain: in.agent.clusterDomain(), index: in.rec.Assignment.Index, lease: lease, mounts: mounts, hostMounts: hostFiles, files: files, secrets: secrets,
+		guid: guid, host: cfg.Host, domain: in.agent.clusterDomain(), index: in.rec.Assignment.Index, lease: lease, mounts: mounts, hostMounts: hostFiles, files: files, secrets: secrets, services: services,
 		nameserver: in.agent.nameserver(a), private: cfg.PrivateNetwork.Contains(lease.IP),
 	}); err != nil {
 		return errors.Join(err, cfg.Network.Release(context.WithoutCancel(ctx), guid))

@@ -2,6 +2,7 @@ package agent
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -37,6 +38,20 @@ func (in *instance) secretFiles(ctx context.Context) ([]cells.SecretFile, error)
 		files = append(files, cells.SecretFile{SecretFile: f, Content: content})
 	}
 	return files, nil
+}
+
+// vcapServices returns the value of VCAP_SERVICES for an app. Services are kept like secrets.
+func (a *Agent) vcapServices(ctx context.Context, of *app.App) (string, error) {
+	return of.VCAPServices(func(name string) (spec app.ServiceSpec, err error) {
+		content, err := a.secret(ctx, of, app.ServiceSecret(name))
+		if err != nil {
+			return spec, fmt.Errorf("get the service %s: %w", name, err)
+		}
+		if json.Unmarshal(content, &spec) != nil { // its error could quote credentials
+			return spec, fmt.Errorf("the service %s can't be read: set it again", name)
+		}
+		return spec, nil
+	})
 }
 
 // secret returns the content of a secret, from the disk if it is there.

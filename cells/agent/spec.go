@@ -53,6 +53,7 @@ type runtimeInfo struct {
 	lease              cells.Lease
 	mounts             []cells.Mount
 	secrets            []cells.SecretFile
+	services           string // VCAP_SERVICES
 	files              []cells.File
 	hostMounts         []cells.HostMount
 	nameserver         netip.Addr // zero: those of the host
@@ -121,7 +122,9 @@ func environment(a app.App, img cells.Image, p runtimeInfo) ([]string, error) {
 	}
 	var users []string
 	for _, k := range slices.Sorted(maps.Keys(a.Env)) {
-		users = append(users, k+"="+a.Env[k])
+		if k != "VCAP_APPLICATION" {
+			users = append(users, k+"="+a.Env[k])
+		}
 	}
 	host, ports := p.host, slices.Clone(p.lease.Ports)
 	if p.private {
@@ -134,6 +137,9 @@ func environment(a app.App, img cells.Image, p runtimeInfo) ([]string, error) {
 		"INSTANCE_INDEX=" + index, "INSTANCE_GUID=" + p.guid,
 		"CF_INSTANCE_INDEX=" + index, "CF_INSTANCE_GUID=" + p.guid,
 		"CF_INSTANCE_IP=" + host, "CF_INSTANCE_INTERNAL_IP=" + p.lease.IP.String(),
+	}
+	if len(a.Services) > 0 {
+		insisted = append(insisted, "VCAP_SERVICES="+p.services)
 	}
 	if len(ports) > 0 { // tasks may have none
 		primary := ports[0]
@@ -181,7 +187,7 @@ func portsJSON(pairs []app.PortMapping) (string, error) {
 }
 
 // vcapApplication returns VCAP_APPLICATION, the JSON that describes the app in
-// Cloud Foundry's format.
+// Cloud Foundry's format. If the app sets the variable to an object, its fields are added.
 func vcapApplication(a app.App, p runtimeInfo) (string, error) {
 	uris := []string{}
 	for _, r := range a.Routes {
@@ -206,6 +212,9 @@ func vcapApplication(a app.App, p runtimeInfo) (string, error) {
 	}
 	if len(p.lease.Ports) > 0 {
 		about["port"] = p.lease.Ports[0].Container
+	}
+	if own, ok := a.Env["VCAP_APPLICATION"]; ok && json.Unmarshal([]byte(own), &about) != nil {
+		return own, nil
 	}
 	b, err := json.Marshal(about)
 	return string(b), err

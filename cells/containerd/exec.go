@@ -64,6 +64,9 @@ func (r *Runtime) runningTask(ctx context.Context, guid string) (client.Task, *s
 	if errdefs.IsNotFound(err) {
 		return nil, nil, fmt.Errorf("exec in container %s: it has ended: %w", guid, app.ErrNotFound)
 	}
+	if err == nil {
+		err = r.restoreVariable(guid, spec.Process)
+	}
 	if err != nil {
 		return nil, nil, fmt.Errorf("exec in container %s: %w", guid, err)
 	}

@@ -12,7 +12,7 @@ import (
 )
 
 // internalDomain is the domain of full names, APP.PROJECT.lattice.internal.
-const internalDomain = "lattice.internal"
+const internalDomain = app.InternalDomain
 
 // names has the apps by their names inside each project and shared network. It
 // never changes.

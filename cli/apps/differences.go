@@ -41,7 +41,11 @@ func diffApps(from, to app.App) []difference {
 	}
 	for _, name := range slices.Sorted(maps.Keys(from.SecretVersions)) {
 		if now, ok := to.SecretVersions[name]; ok && now != from.SecretVersions[name] {
-			add("Secret "+name, cmdutil.HiddenValue, "another value")
+			what := "Secret " + name
+			if service, ok := app.SecretService(name); ok {
+				what = "Service " + service
+			}
+			add(what, cmdutil.HiddenValue, "another value")
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(union(from.Env, to.Env))) {
@@ -106,6 +110,7 @@ func specFields(a app.App) []difference {
 		{What: "Networks", To: cmdutil.OrText(strings.Join(a.Networks, ", "), "its project's")},
 		{What: "Volumes", To: cmdutil.OrText(strings.Join(cmdutil.Lines(a.Volumes), "; "), "none")},
 		{What: "Secrets", To: cmdutil.OrText(strings.Join(cmdutil.Lines(a.Secrets), "; "), "none")},
+		{What: "Services", To: cmdutil.OrText(strings.Join(cmdutil.Lines(a.Services), "; "), "none")},
 		{What: "Privileged", To: strconv.FormatBool(a.Privileged)},
 		{What: "Host network", To: strconv.FormatBool(a.HostNetwork)},
 		{What: "Network of", To: cmdutil.OrText(a.NetworkOf, "its own")},

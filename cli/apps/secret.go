@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"lattice/api"
 	"lattice/api/client"
 	"lattice/app"
 	"lattice/cli/cmdutil"
@@ -101,6 +102,11 @@ func setSecret(ctx context.Context, st *cmdutil.Streams, c *client.Client, name 
 	if err != nil {
 		return fmt.Errorf("set the secret %s: %w", name, err)
 	}
+	return awaitSecret(ctx, st, c, name, change, wait)
+}
+
+// awaitSecret reports the change of a secret or service, and waits until its apps have it.
+func awaitSecret(ctx context.Context, st *cmdutil.Streams, c *client.Client, name string, change api.SecretChange, wait cmdutil.WaitFlags) error {
 	if !change.Changed {
 		st.Success(name, "%s unchanged.", name)
 		return nil

@@ -110,6 +110,7 @@ func (v statusView) header(w *cmdutil.Screen, s app.Status, now time.Time) {
 	addLines(&t, "UDP routes", portAddressLines(app.UDP, s.PortAddresses), cmdutil.Cyan)
 	addLines(&t, "Volumes", cmdutil.Lines(slices.Concat(a.Volumes, a.ImplicitVolumes())), cmdutil.Plain)
 	addLines(&t, "Secrets", cmdutil.Lines(a.Secrets), cmdutil.Plain)
+	addLines(&t, "Services", cmdutil.Lines(a.Services), cmdutil.Plain)
 	addLines(&t, "Config files", cmdutil.Lines(a.ConfigFiles), cmdutil.Plain)
 	if a.Privileged {
 		line("Privileged", cmdutil.Styled("yes: it has full access to its cell", cmdutil.Yellow))

@@ -25,7 +25,7 @@ func fullApp() app.App {
 			Startup:      &app.Check{Type: app.CheckPort, Port: 80},
 			Readiness:    &app.Check{Type: app.CheckHTTP, Path: "/ready"},
 			StartTimeout: app.Duration(time.Minute),
-			Volumes:      []app.Volume{{Source: "data", Path: "/data"}}, ConfigFiles: []app.ConfigFile{{Path: "/etc/x", Digest: "sha256:0123"}}, Privileged: true, HostNetwork: true, NetworkOf: "vpn", Secrets: []app.SecretFile{{Secret: "key"}}, SecretVersions: map[string]string{"key": "v1"},
+			Volumes:      []app.Volume{{Source: "data", Path: "/data"}}, ConfigFiles: []app.ConfigFile{{Path: "/etc/x", Digest: "sha256:0123"}}, Privileged: true, HostNetwork: true, NetworkOf: "vpn", Secrets: []app.SecretFile{{Secret: "key"}}, Services: []app.ServiceBinding{{Service: "db"}}, SecretVersions: map[string]string{"key": "v1"},
 			ContainerOptions: app.ContainerOptions{
 				ExtraHosts: map[string]string{"db": "10.0.0.1"}, StopSignal: "SIGINT", ShmMB: 128, Tmpfs: []string{"/run"}, Ulimits: map[string]app.Ulimit{"core": {}},
 				ReadOnly: true, Sysctls: map[string]string{"net.core.somaxconn": "9"}, CapAdd: []string{"SYS_NICE"}, CapDrop: []string{"ALL"}, Devices: []string{"gpu"},

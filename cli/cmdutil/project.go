@@ -141,7 +141,7 @@ func (st *Streams) resolveFlag(v pflag.Value) error {
 // Commands that also accept cells resolve it themselves.
 func isProjectName(kinds []string) bool {
 	return !slices.Contains(kinds, "CELL") && slices.ContainsFunc(kinds, func(k string) bool {
-		return k == "APP" || k == "TASK" || k == "SCHEDULE" || k == "SECRET" || k == "DRAIN"
+		return k == "APP" || k == "TASK" || k == "SCHEDULE" || k == "SECRET" || k == "SERVICE" || k == "DRAIN"
 	})
 }
 
@@ -155,6 +155,9 @@ func ArgKinds(cmd *cobra.Command, i int) []string {
 	kinds := strings.FieldsFunc(words[min(i, len(words)-1)], func(r rune) bool { return r < 'A' || r > 'Z' })
 	if cmd.GroupID == GroupTasks && slices.Equal(kinds, []string{"NAME"}) {
 		return []string{"SCHEDULE"}
+	}
+	if cmd.HasParent() && cmd.Parent().Name() == "compose" { // its services are those of a Compose file
+		return slices.DeleteFunc(kinds, func(k string) bool { return k == "SERVICE" })
 	}
 	return kinds
 }

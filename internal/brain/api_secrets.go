@@ -28,3 +28,11 @@ func (s secretsAPI) SecretContent(cell, name, version string) ([]byte, error) {
 	}
 	return s.key.Decrypt(v.Encrypted, name)
 }
+
+func (s secretsAPI) ServiceContent(name string) ([]byte, error) {
+	v, err := s.NewestSecret(app.ServiceSecret(name))
+	if err != nil {
+		return nil, err
+	}
+	return s.key.Decrypt(v.Encrypted, v.Name)
+}

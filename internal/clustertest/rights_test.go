@@ -53,6 +53,7 @@ admin editor viewer shop-editor shop-viewer:
 	GET /volume-backups
 	GET /logs
 	GET /secrets
+	GET /services
 	GET /log-drains
 	GET /images
 	GET /images/allowed
@@ -87,6 +88,9 @@ admin editor shop-editor:
 	GET /ssh-keys
 	POST /ssh-keys
 	DELETE /ssh-keys/:name
+	GET /services/:name
+	PUT /services/:name
+	DELETE /services/:name
 	PUT /secrets/:name
 	DELETE /secrets/:name
 	PUT /log-drains/:name

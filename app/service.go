@@ -1,0 +1,183 @@
+package app
+
+import (
+	"cmp"
+	"encoding/json"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// Limits for services.
+const (
+	MaxServiceBytes    = 64 << 10 // of a ServiceSpec as JSON
+	MaxServiceBindings = 100      // length of Spec.Services
+)
+
+// A Service is what apps need to know to use a database or the like. Apps that are bound to it
+// find it in the variable VCAP_SERVICES, as in Cloud Foundry.
+type Service struct {
+	Name string `json:"name"` // unique: NAME or NAME.PROJECT
+	ServiceSpec
+	ChangedAt time.Time `json:"changed_at"`
+	UsedBy    []string  `json:"used_by"`           // apps, tasks and schedules
+	Problem   string    `json:"problem,omitempty"` // why the ServiceSpec can't be read; empty: it can
+}
+
+// A ServiceSpec is the part of a Service that users set. It is stored and sent to cells as a secret,
+// see ServiceSecret.
+type ServiceSpec struct {
+	Credentials map[string]json.RawMessage `json:"credentials,omitempty"`  // secret: never in lists
+	Tags        []string                   `json:"tags,omitempty"`         // by which libraries find it, such as postgres
+	DisplayName string                     `json:"display_name,omitempty"` // any text that replaces its name in VCAP_SERVICES and for cf
+
+	App  string `json:"app,omitempty"`  // the app of the same project that is the service, without .PROJECT; empty: none
+	Port int    `json:"port,omitempty"` // of App; 0: the brain sets its primary port
+}
+
+// A ServiceBinding gives an app the credentials of a service.
+type ServiceBinding struct {
+	Service string `json:"service"`        // name of a service of the app's project
+	Name    string `json:"name,omitempty"` // under which the app finds it; empty: that of the service
+}
+
+func (b ServiceBinding) String() string {
+	if b.Name == "" {
+		return b.Service
+	}
+	return b.Service + " as " + b.Name
+}
+
+// servicePrefix can't be in the names that users give to secrets.
+const servicePrefix = "service:"
+
+// ServiceSecret returns the name of the secret that has the ServiceSpec of a service.
+func ServiceSecret(service string) string { return servicePrefix + service }
+
+// SecretService is the opposite of ServiceSecret. It returns false for other secrets.
+func SecretService(secret string) (service string, ok bool) {
+	return strings.CutPrefix(secret, servicePrefix)
+}
+
+// UsedSecrets returns the names, without the project, of the secrets in Secrets and Services.
+func (s *Spec) UsedSecrets() []string {
+	var all []string
+	for _, f := range s.Secrets {
+		all = append(all, f.Secret)
+	}
+	for _, b := range s.Services {
+		all = append(all, ServiceSecret(b.Service))
+	}
+	return all
+}
+
+// Unbind removes the binding to a service, if there is one. It doesn't change the old list.
+func (s *Spec) Unbind(service string) {
+	s.Services = slices.DeleteFunc(slices.Clone(s.Services), func(b ServiceBinding) bool { return b.Service == service })
+}
+
+// Bind adds a binding, or replaces the one to the same service. It doesn't change the old list.
+func (s *Spec) Bind(b ServiceBinding) {
+	if !slices.Contains(s.Services, b) {
+		s.Unbind(b.Service)
+		s.Services = append(s.Services, b)
+	}
+}
+
+// Validate returns an ErrInvalid, without credentials, unless s can be stored.
+func (s Service) Validate() error {
+	var p problems
+	if !isAppName(s.Name) {
+		p.add("invalid service name %s: use a-z, 0-9, - and _, at most %d characters, and .PROJECT for another project than %s", quote(s.Name), MaxNameBytes, DefaultProject)
+	}
+	if s.App != "" && !isDNSLabel(s.App) {
+		p.add("invalid app %s: it must be in the project of the service", quote(s.App))
+	}
+	if s.App == "" && s.Port != 0 {
+		p.add("a port needs an app: name one, or put the port into the credentials")
+	}
+	p.targetPort("the service", s.Port, nil)
+	if strings.ContainsFunc(s.DisplayName+strings.Join(s.Tags, ""), isControl) {
+		p.add("the name or a tag of the service has control characters: remove them")
+	}
+	if data, err := json.Marshal(s.ServiceSpec); err != nil || len(data) > MaxServiceBytes {
+		p.add("the credentials must be JSON of at most %d KiB: use a secret for large files", MaxServiceBytes>>10)
+	}
+	return p.err()
+}
+
+func (p *problems) services(all []ServiceBinding) {
+	if len(all) > MaxServiceBindings {
+		p.add("there are %d services: the limit is %d", len(all), MaxServiceBindings)
+		return
+	}
+	for i, b := range all {
+		switch {
+		case !isDNSLabel(b.Service):
+			p.add("invalid service name %s: use a-z, 0-9, - and _; the service must be in the app's project", quote(b.Service))
+		case b.Name != "" && !secretName().MatchString(b.Name):
+			p.add("invalid binding name %s: use letters, digits, - and _, at most %d characters", quote(b.Name), MaxNameBytes)
+		case slices.ContainsFunc(all[:i], func(o ServiceBinding) bool { return o.Service == b.Service || b.Name != "" && o.Name == b.Name }):
+			p.add("the service or the name in %s is listed twice: remove one", quote(b.String()))
+		}
+	}
+}
+
+// GUID identifies s in VCAP_SERVICES.
+func (s Service) GUID() string { return DeriveGUID("service", s.Name) }
+
+// BindingGUID identifies the binding of s to an app with this unique name.
+func (s Service) BindingGUID(app string) string { return DeriveGUID("binding", s.Name, app) }
+
+// InstanceName returns the name of s in VCAP_SERVICES.
+func (s Service) InstanceName() string {
+	name, _ := SplitName(s.Name)
+	return cmp.Or(s.DisplayName, name)
+}
+
+// AllCredentials returns what bound apps get: Credentials, and if the service is an app, its host
+// name and port unless Credentials has others. The result is never nil.
+func (s Service) AllCredentials() map[string]json.RawMessage {
+	all := map[string]json.RawMessage{}
+	if s.App != "" {
+		_, project := SplitName(s.Name)
+		host := []byte(strconv.Quote(s.App + "." + project + "." + InternalDomain))
+		all["host"], all["hostname"], all["port"] = host, host, []byte(strconv.Itoa(s.Port))
+	}
+	maps.Copy(all, s.Credentials)
+	return all
+}
+
+// VCAPServices returns the value of VCAP_SERVICES for a. get returns a service by its name in the
+// project; its errors are passed on. The error is ErrInvalid if the value is too long for a variable.
+func (a *App) VCAPServices(get func(name string) (ServiceSpec, error)) (string, error) {
+	const label = "user-provided"
+	all := map[string][]any{}
+	_, project := SplitName(a.Name)
+	for _, b := range a.Services {
+		spec, err := get(b.Service)
+		if err != nil {
+			return "", err
+		}
+		s := Service{Name: JoinName(b.Service, project), ServiceSpec: spec}
+		var binding *string
+		if b.Name != "" {
+			binding = &b.Name
+		}
+		all[label] = append(all[label], map[string]any{
+			"label": label, "name": cmp.Or(b.Name, s.InstanceName()), "tags": append([]string{}, s.Tags...), "credentials": s.AllCredentials(),
+			"instance_guid": s.GUID(), "instance_name": s.InstanceName(), "binding_guid": s.BindingGUID(a.Name), "binding_name": binding,
+			"syslog_drain_url": nil, "volume_mounts": []any{},
+		})
+	}
+	data, err := json.Marshal(all)
+	if len(data) > maxVCAPBytes {
+		return "", Invalid("the services of %s have %d bytes together: the limit is %d; use a secret for large files", a.Name, len(data), maxVCAPBytes)
+	}
+	return string(data), err
+}
+
+// maxVCAPBytes is just below the limit of Linux for one variable.
+const maxVCAPBytes = 127 << 10
