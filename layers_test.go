@@ -64,7 +64,7 @@ func mayImport() map[string]string {
 		"scheduler/simulate":  "app scheduler/placement",
 		"store":               "app",
 		"cluster":             "app",
-		"cloudfoundry":        "api api/client app internal/yaml",
+		"cloudfoundry":        "api api/client app internal/manifest internal/yaml",
 		"router":              "app internal/notify",
 		"logs":                "app",
 		"logs/logstest":       "app logs",

@@ -2,10 +2,9 @@ package cloudfoundry
 
 import (
 	"cmp"
-	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
-	"net/http"
 	"slices"
 	"strings"
 	"sync"
@@ -37,7 +36,7 @@ func (a cfApp) next() app.App {
 	if a.status != nil {
 		next = a.status.App
 	}
-	a.Change.applyTo(&next)
+	a.Change.applyTo(&next, a.Launcher)
 	return next
 }
 
@@ -55,11 +54,11 @@ type guidNames struct{ m sync.Map }
 // withRecord returns the app that belongs to a Lattice app. known are all records by Lattice app.
 func (c *call) withRecord(st app.Status, known map[string]appRecord) cfApp {
 	rec, ok := known[st.App.Name]
-	if !ok {
+	if !ok || !rec.Since.IsZero() && !rec.Since.Equal(st.App.CreatedAt) {
 		name, _ := app.SplitName(st.App.Name)
 		rec = appRecord{
 			GUID: c.derive("app", st.App.Name, st.App.CreatedAt.String()), Name: name, App: st.App.Name, Started: true,
-			CreatedAt: st.App.CreatedAt, UpdatedAt: st.App.CreatedAt, Lifecycle: "docker",
+			CreatedAt: st.App.CreatedAt, UpdatedAt: st.App.CreatedAt, Since: st.App.CreatedAt, Lifecycle: "docker",
 		}
 		c.names.m.Store(rec.GUID, st.App.Name)
 	}
@@ -87,18 +86,8 @@ func (c *call) allApps() ([]cfApp, error) {
 		all = append(all, c.withRecord(st, known))
 		delete(known, st.App.Name)
 	}
-	var spaces []spaceRecord
 	for _, rec := range known {
-		if rec.Started { // somebody removed it with ltc, or the user doesn't see it
-			continue
-		}
-		if spaces == nil {
-			if spaces, err = c.allSpaces(); err != nil {
-				return nil, err
-			}
-		}
-		a := cfApp{appRecord: rec}
-		if slices.ContainsFunc(spaces, func(s spaceRecord) bool { return s.Project == a.project() }) {
+		if a := (cfApp{appRecord: rec}); !a.Started && c.hasProject(a.project()) { // else it was removed with ltc
 			all = append(all, a)
 		}
 	}
@@ -118,7 +107,7 @@ func (c *call) app(guid string) (cfApp, error) {
 			return cfApp{}, err
 		}
 		if err == nil {
-			if a := c.withRecord(st, c.recordsByApp()); a.GUID == guid {
+			if a := c.withRecord(st, map[string]appRecord{rec.App: rec}); a.GUID == guid {
 				return a, nil
 			}
 		}
@@ -139,14 +128,7 @@ func (c *call) app(guid string) (cfApp, error) {
 // pathApp returns the app that the path names.
 func (c *call) pathApp() (cfApp, error) { return c.app(c.r.PathValue("guid")) }
 
-func (c *call) spaceOf(a cfApp) string {
-	for _, s := range c.spaces.all() {
-		if s.Project == a.project() {
-			return s.GUID
-		}
-	}
-	return c.derive("space", a.project())
-}
+func (s *Server) spaceOf(a cfApp) string { return s.projectSpace(a.project()).GUID }
 
 func (c *call) appResource(a cfApp) resource {
 	path := "apps/" + a.GUID
@@ -174,16 +156,11 @@ func (c *call) listApps() (any, error) {
 	}
 	var all []resource
 	for _, a := range apps {
-		if space := c.spaceOf(a); c.matches("space_guids", space) && c.matches("lifecycle_type", a.Lifecycle) && c.inOrg(space) {
+		if c.matches("names", a.Name) && c.inSpace(c.spaceOf(a)) && c.matches("lifecycle_type", a.Lifecycle) && c.matches("stacks", cmp.Or(a.Stack, defaultStack)) && c.matches("buildpacks", a.Buildpacks...) {
 			all = append(all, c.appResource(a))
 		}
 	}
 	return c.list(all)
-}
-
-// inOrg reports whether a space is in one of the organisations that the query asks for.
-func (c *call) inOrg(space string) bool {
-	return c.matches("organization_guids", c.orgOf(space))
 }
 
 func (c *call) showApp() (any, error) {
@@ -191,7 +168,7 @@ func (c *call) showApp() (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return c.appResource(a).body, nil
+	return c.show(c.appResource(a))
 }
 
 // lifecycle says how an app's packages become droplets.
@@ -205,10 +182,10 @@ type lifecycle struct {
 
 // appRequest creates or changes an app.
 type appRequest struct {
-	Name                 string             `json:"name"`
-	EnvironmentVariables map[string]*string `json:"environment_variables"`
-	Lifecycle            *lifecycle         `json:"lifecycle"`
-	Metadata             metadata           `json:"metadata"`
+	Name                 string                     `json:"name"`
+	EnvironmentVariables map[string]json.RawMessage `json:"environment_variables"`
+	Lifecycle            *lifecycle                 `json:"lifecycle"`
+	Metadata             metadata                   `json:"metadata"`
 	Relationships        struct {
 		Space ref `json:"space"`
 	} `json:"relationships"`
@@ -217,7 +194,7 @@ type appRequest struct {
 func (r appRequest) applyTo(a *appRecord) {
 	a.Name, a.Metadata, a.UpdatedAt = cmp.Or(r.Name, a.Name), a.Metadata.merge(r.Metadata), time.Now()
 	if r.EnvironmentVariables != nil {
-		a.Change.Env = mergeEnv(a.Change.Env, r.EnvironmentVariables)
+		a.Change.Env = mergeEnv(a.Change.Env, toText(r.EnvironmentVariables))
 	}
 	if l := r.Lifecycle; l != nil {
 		a.Lifecycle, a.Buildpacks, a.Stack = cmp.Or(l.Type, a.Lifecycle), l.Data.Buildpacks, l.Data.Stack
@@ -233,7 +210,7 @@ func (c *call) createApp() (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	a, err := c.newApp(in.Name, s, func(a *appRecord) { in.applyTo(a) })
+	a, err := c.newApp(in.Name, s, in.applyTo)
 	if err != nil {
 		return nil, err
 	}
@@ -242,12 +219,6 @@ func (c *call) createApp() (any, error) {
 
 // newApp records an app, which exists only here until it is started.
 func (c *call) newApp(name string, in spaceRecord, change func(*appRecord)) (cfApp, error) {
-	if err := c.checkRole("admin", "editor"); err != nil {
-		return cfApp{}, err
-	}
-	if strings.TrimSpace(name) == "" {
-		return cfApp{}, unprocessable("Name can't be blank")
-	}
 	all, err := c.allApps()
 	if err != nil {
 		return cfApp{}, err
@@ -263,9 +234,16 @@ func (c *call) newApp(name string, in spaceRecord, change func(*appRecord)) (cfA
 		}
 	}
 	now := time.Now()
-	rec := appRecord{GUID: app.NewGUID(), Name: name, CreatedAt: now, UpdatedAt: now, Lifecycle: "buildpack"}
+	rec := appRecord{GUID: app.NewGUID(), Name: name, CreatedAt: now, UpdatedAt: now, Lifecycle: "buildpack", Pushed: true}
+	rec.Change.Routing = &app.Routing{NoRoutes: true}
 	rec.App = app.JoinName(freeName(name, func(s string) bool { return taken[s] }), in.Project)
 	change(&rec)
+	if err := (cfApp{appRecord: rec}).check(); err != nil {
+		return cfApp{}, err
+	}
+	if err := c.forgetOthers(rec); err != nil {
+		return cfApp{}, err
+	}
 	return cfApp{appRecord: rec}, c.apps.put(rec.GUID, rec)
 }
 
@@ -280,17 +258,22 @@ func freeName(name string, taken func(string) bool) string {
 
 // record stores what change makes of the app's record, which is written now if there was none.
 func (c *call) record(a *cfApp, change func(*appRecord)) error {
-	if err := c.checkRole("admin", "editor"); err != nil {
-		return err
-	}
 	before := a.appRecord
+	if _, known := c.apps.get(a.GUID); !known {
+		if a.Pushed {
+			return notFound("App") // it was deleted meanwhile
+		}
+		if err := c.forgetOthers(before); err != nil {
+			return err
+		}
+	}
 	rec, err := c.apps.update(a.GUID, func(rec *appRecord) error {
 		if rec.GUID == "" {
 			*rec = before
 		}
 		change(rec)
 		rec.UpdatedAt = time.Now()
-		return nil
+		return cfApp{*rec, a.status}.check()
 	})
 	if err == nil {
 		a.appRecord = rec
@@ -316,7 +299,7 @@ func (c *call) changeApp() (any, error) {
 			return nil, unprocessable("App with the name '%s' already exists.", in.Name)
 		}
 	}
-	if err := c.record(&a, in.applyTo); err != nil {
+	if err := c.edit(&a, in.applyTo); err != nil {
 		return nil, err
 	}
 	return c.appResource(a).body, nil
@@ -330,160 +313,74 @@ func (c *call) deleteApp() (any, error) {
 	return nil, c.removeApp(a)
 }
 
-// removeApp deletes an app with all that belongs to it, except for its volumes.
+// removeApp deletes an app with all that belongs to it, except for its volumes and routes.
 func (c *call) removeApp(a cfApp) error {
+	if err := c.removePolicies(a); err != nil {
+		return err
+	}
+	bindings, err := c.allBindings()
+	if err != nil {
+		return err
+	}
 	if a.status != nil {
-		if err := c.lattice.RemoveApp(c.r.Context(), a.App, false); err != nil && !errors.Is(err, app.ErrNotFound) {
+		if err := ignoreNotFound(c.lattice.RemoveApp(c.r.Context(), a.App, false)); err != nil {
 			return err
 		}
-	} else if err := c.checkRole("admin", "editor"); err != nil {
-		return err
 	}
-	err := c.removeBuilds(a.GUID, 0)
-	for _, t := range c.tasksOf(a) {
-		err = errors.Join(err, c.tasks.delete(t.GUID))
-	}
-	return errors.Join(err, c.apps.delete(a.GUID))
-}
-
-func (c *call) startApp() (any, error)   { return c.run(false) }
-func (c *call) restartApp() (any, error) { return c.run(true) }
-
-func (c *call) run(restart bool) (any, error) {
-	a, err := c.pathApp()
-	if err == nil {
-		err = c.start(&a, app.RolloutOptions{Strategy: app.Recreate}, restart)
-	}
-	if err == nil {
-		err = c.waitStarted(a.App)
-	}
-	if err == nil {
-		a, err = c.pathApp()
-	}
-	if err != nil {
-		return nil, err
-	}
-	return c.appResource(a).body, nil
-}
-
-// start makes the changes that wait, and starts the app. One that runs without changes is
-// restarted only if restart is set.
-func (c *call) start(a *cfApp, how app.RolloutOptions, restart bool) error {
-	next, ctx := a.next(), c.r.Context()
-	if next.Image == "" {
-		return unprocessable("Assign a droplet before starting this app.")
-	}
-	if a.Change.Username != "" {
-		password, err := c.cfg.Key.Decrypt(a.Change.Password, a.Change.Username)
-		if err != nil {
-			return err
-		}
-		ctx = app.WithPullCredentials(ctx, app.PullCredentials{Username: a.Change.Username, Password: string(password)})
-	}
-	var err error
-	switch {
-	case a.status == nil:
-		_, err = c.lattice.CreateApp(ctx, next)
-	case !a.Change.isEmpty():
-		var updated app.App
-		updated, err = c.lattice.UpdateApp(ctx, next, how, a.Change.Pull)
-		switch {
-		case err != nil:
-		case next.Stopped:
-			_, err = c.lattice.SetStopped(ctx, a.App, false)
-		case restart && updated.Revision == next.Revision: // what it was pushed from is the same as before
-			_, err = c.lattice.Restart(ctx, a.App, -1)
-		}
-	case next.Stopped:
-		_, err = c.lattice.SetStopped(ctx, a.App, false)
-	case restart:
-		_, err = c.lattice.Restart(ctx, a.App, -1)
-	default:
-		return nil
-	}
+	running, err := c.lattice.Tasks(c.r.Context())
 	if err != nil {
 		return err
 	}
-	done := a.Change
-	return c.record(a, func(rec *appRecord) {
-		rec.Started = true
-		if rec.Change.equal(done) { // nothing was added meanwhile
-			rec.Change = appChange{}
+	tasks := c.tasksOf(a)
+	for _, t := range running {
+		if t.State != app.Completed && slices.ContainsFunc(tasks, func(own taskRecord) bool { return own.Task == t.Name }) {
+			if _, err := c.lattice.CancelTask(c.r.Context(), t.Name); ignoreNotFound(err) != nil && !errors.Is(err, app.ErrConflict) {
+				return err
+			}
+			if _, err := c.awaitTask(t.Name, holdTime); ignoreNotFound(err) != nil { // it keeps its services in use
+				return err
+			}
 		}
-	})
-}
-
-func (c *call) stopApp() (any, error) {
-	a, err := c.pathApp()
-	if err == nil && a.status != nil && !a.status.App.Stopped {
-		a.status.App, err = c.lattice.SetStopped(c.r.Context(), a.App, true)
 	}
-	if err == nil && a.status != nil { // else a start right after this would keep the containers
-		err = c.waitFor(a.App, func(st app.Status) (bool, error) { return len(st.Instances) == 0, nil })
-	}
-	if err != nil {
-		return nil, err
-	}
-	return c.appResource(a).body, nil
-}
-
-// holdTime is how long an answer waits for something to happen. Clients ask again every 3 seconds,
-// so an answer that waits saves them that time. Proxies in between cut off slow answers.
-const holdTime = 25 * time.Second
-
-// waitFor calls done with the state of a Lattice app until it returns true, an error, or holdTime
-// has passed.
-func (c *call) waitFor(name string, done func(app.Status) (bool, error)) error {
-	ctx, cancel := context.WithTimeout(c.r.Context(), holdTime)
-	defer cancel()
-	var result error
-	err := c.lattice.WatchApp(ctx, name, func(st app.Status) error {
-		ready, err := done(st)
-		if ready || err != nil {
-			result = err
-			return errDone
+	err = c.forgetApp(a.GUID)
+	for _, b := range bindings {
+		if b.app.GUID == a.GUID && b.service.Drain != nil {
+			err = errors.Join(err, c.syncDrain(b.service))
 		}
-		return nil
-	})
-	if err == errDone || ctx.Err() != nil && c.r.Context().Err() == nil {
-		return result
 	}
 	return err
 }
 
-// errDone ends a stream.
-var errDone = errors.New("done")
-
-// waitStarted returns when an instance of the app runs, or an error if it doesn't start.
-func (c *call) waitStarted(name string) error {
-	return c.waitFor(name, func(st app.Status) (bool, error) {
-		if r := st.App.Rollout; r != nil && r.State == app.RolloutFailed && r.To > st.App.Revision {
-			return true, startError(r.Reason)
-		}
-		crashed, reason := 0, ""
-		for _, in := range current(st) {
-			if in.State == app.Running {
-				return true, nil
-			}
-			if in.State == app.Crashed && in.Crashes > 1 {
-				crashed++
-				reason = in.Reason
-			}
-		}
-		if crashed > 0 && crashed == st.App.DesiredInstances() {
-			return true, startError(reason)
-		}
-		return st.App.DesiredInstances() == 0, nil
-	})
+// forgetApp deletes the records and the source of an app.
+func (s *Server) forgetApp(guid string) error {
+	s.names.m.Delete(guid)
+	return errors.Join(s.apps.delete(guid), s.removeBuilds(guid, 0), s.tasks.deleteWhere(func(t taskRecord) bool { return t.App == guid }))
 }
 
-func startError(reason string) error {
-	return &apiError{http.StatusUnprocessableEntity, 170015, "CF-RunnerError", "The app doesn't start: " + reason}
+// forgetOthers deletes what is left of earlier apps with the same name, which were removed with ltc.
+func (s *Server) forgetOthers(rec appRecord) error {
+	for _, old := range s.apps.where(func(o appRecord) bool { return o.App == rec.App && o.GUID != rec.GUID }) {
+		if err := s.forgetApp(old.GUID); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
-// current returns the instances of the wanted revision that aren't about to stop.
-func current(st app.Status) []app.Instance {
-	return slices.DeleteFunc(slices.Clone(st.Instances), func(in app.Instance) bool {
-		return in.Stopping || in.Draining || in.Revision != st.App.Revision && in.State != app.Unclaimed
-	})
+// anyImage stands in for the image of an app that has none yet, when the rest of it is checked.
+const anyImage = "lattice/hello"
+
+// check returns an error for a change that would make the next start fail.
+func (a cfApp) check() error {
+	if !slices.Contains([]string{"buildpack", "cnb", "docker"}, a.Lifecycle) {
+		return unprocessable("Lifecycle type must be one of buildpack, cnb and docker")
+	}
+	next := a.next()
+	next.Image = cmp.Or(next.Image, anyImage)
+	return cmp.Or(checkName(a.Name), checkVariables(a.Change.Env), next.WithDefaults().Validate())
+}
+
+func (c *call) showPermissions() (any, error) {
+	_, err := c.pathApp()
+	return object{"read_basic_data": true, "read_sensitive_data": c.may(editor)}, err
 }

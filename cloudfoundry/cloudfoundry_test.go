@@ -1,8 +1,12 @@
 package cloudfoundry_test
 
 import (
+	"fmt"
+	"io"
+	"net/http"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/cloudfoundry/go-cfclient/v3/client"
 	"github.com/cloudfoundry/go-cfclient/v3/config"
@@ -16,7 +20,7 @@ import (
 // login returns a client of Cloud Foundry's API, written by others, for a user.
 func login(t *testing.T, c *clustertest.Cluster, name, password string) *client.Client {
 	t.Helper()
-	cfg, err := config.New(c.Ready.API, config.UserPassword(name, password), config.SkipTLSValidation())
+	cfg, err := config.New(c.Ready.API, config.UserPassword(name, password), config.SkipTLSValidation(), config.RequestTimeout(5*time.Minute))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -27,16 +31,99 @@ func login(t *testing.T, c *clustertest.Cluster, name, password string) *client.
 	return cf
 }
 
+// A result is what a function returned.
+type result[T any] struct {
+	value T
+	err   error
+}
+
+func try[T any](value T, err error) result[T] { return result[T]{value, err} }
+
+// or returns the value, or ends the test.
+func (r result[T]) or(t *testing.T) T {
+	t.Helper()
+	check(t, r.err)
+	return r.value
+}
+
+// fails expects an error with a text.
+func (r result[T]) fails(t *testing.T, text string) {
+	t.Helper()
+	if r.err == nil || !strings.Contains(r.err.Error(), text) {
+		t.Errorf("got the error %v, want %q", r.err, text)
+	}
+}
+
+func check(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// A platform is a cluster with a cell, and the client of its admin.
+type platform struct {
+	*clustertest.Cluster
+	t     *testing.T
+	cf    *client.Client
+	space string // GUID of the default one
+}
+
+func newPlatform(t *testing.T, flags ...string) platform {
+	t.Helper()
+	t.Parallel()
+	c := clustertest.New(t, flags...)
+	c.AddCell("a")
+	c.Program("/getenv", func(p *clustertest.Process) int { // answers with the variable that the path names
+		if p.Serve(&http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, p.Getenv(r.URL.Path[1:])) })}) != nil {
+			return 1
+		}
+		<-p.Stopped
+		return 0
+	})
+	cf := login(t, c, "admin", c.Ready.Token)
+	return platform{c, t, cf, try(cf.Spaces.Single(t.Context(), nil)).or(t).GUID}
+}
+
+// push runs /getenv as an app. more are further fields of its manifest.
+func (p platform) push(space, name, more string) *resource.App {
+	p.t.Helper()
+	return push(p.t, p.cf, space, "applications: [{name: "+name+", memory: 32M, disk_quota: 32M, default-route: true, command: /getenv, "+more+"}]", name)
+}
+
+func (p platform) waitEnv(host, name, part string) {
+	p.t.Helper()
+	p.Wait(name+" of "+host+" has "+part, func() bool {
+		status, body := p.Get(host, "/"+name)
+		return status == http.StatusOK && strings.Contains(body, part)
+	})
+}
+
+// newSpace adds an organisation with a space of the same name.
+func (p platform) newSpace(name string) (org, space string) {
+	p.t.Helper()
+	o := try(p.cf.Organizations.Create(p.t.Context(), resource.NewOrganizationCreate(name))).or(p.t)
+	return o.GUID, try(p.cf.Spaces.Create(p.t.Context(), resource.NewSpaceCreate(name, o.GUID))).or(p.t).GUID
+}
+
+// send makes a request such as "GET /v3/apps", as cf does.
+func (p platform) send(token, request, body string) (status int, answer string) {
+	p.t.Helper()
+	method, target, _ := strings.Cut(request, " ")
+	req := try(http.NewRequestWithContext(p.t.Context(), method, p.Ready.API+target, strings.NewReader(body))).or(p.t)
+	req.Header.Set("Authorization", "bearer "+token)
+	req.Header.Set("User-Agent", "cf/9.0.0")
+	resp := try(p.Transport().RoundTrip(req)).or(p.t)
+	defer resp.Body.Close()
+	return resp.StatusCode, string(try(io.ReadAll(resp.Body)).or(p.t))
+}
+
 // push sends a manifest, and then what cf does for an app with an image.
 func push(t *testing.T, cf *client.Client, space, manifest, name string) *resource.App {
 	t.Helper()
 	ctx := t.Context()
-	job, err := cf.Manifests.ApplyManifest(ctx, space, manifest)
-	if err == nil {
-		err = cf.Jobs.PollComplete(ctx, job, nil)
-	}
-	if err != nil {
-		t.Fatal(err)
+	if job := try(cf.Jobs.Get(ctx, try(cf.Manifests.ApplyManifest(ctx, space, manifest)).or(t))).or(t); job.State != resource.JobStateComplete {
+		t.Fatalf("got job %+v", job)
 	}
 	a, err := cf.Applications.Single(ctx, &client.AppListOptions{ListOptions: client.NewListOptions(), Names: client.Filter{Values: []string{name}}, SpaceGUIDs: client.Filter{Values: []string{space}}})
 	if err != nil {
@@ -71,7 +158,7 @@ func TestManifest(t *testing.T) {
 	const manifest = "applications:\n- name: web\n  memory: 64M\n  instances: 2\n  unknown: {to: us}\n  env: {GREETING: %s}\n  routes:\n  - route: www.lattice.test\n  - route: web.lattice.test/\n"
 	a := push(t, cf, space.GUID, strings.Replace(manifest, "%s", "one", 1), "web")
 	c.WaitRunning("web", 2)
-	if got := c.Status("web").App; got.MemoryMB != 64 || len(got.Routes) != 2 || got.Routes[0].Host != "www.lattice.test" {
+	if got := c.Status("web").App; got.MemoryMB != 64 || len(got.Routes) != 2 || got.Routes[0].Host != "www" {
 		t.Errorf("got %d MiB, routes %v", got.MemoryMB, got.Routes)
 	}
 
@@ -90,9 +177,7 @@ func TestManifest(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if d, err = cf.Deployments.Get(ctx, d.GUID); err != nil || d.Status.Value != "FINALIZED" || d.Status.Reason != "DEPLOYED" {
-		t.Errorf("got deployment %+v, %v", d, err)
-	}
+	c.Wait("it is deployed", func() bool { return try(cf.Deployments.Get(ctx, d.GUID)).or(t).Status.Reason == "DEPLOYED" })
 	if got := c.Status("web").App.Env["GREETING"]; got != "two" {
 		t.Errorf("after the deployment: got %q", got)
 	}

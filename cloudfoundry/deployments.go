@@ -1,68 +1,79 @@
 package cloudfoundry
 
 import (
-	"strconv"
+	"cmp"
+	"slices"
 
 	"lattice/app"
 )
 
-// A deployment is the latest rollout of an app, or its first start.
+// keptDeployments is how many deployments of an app are remembered.
+const keptDeployments = 10
 
-// rollout returns the rollout of the app's deployment, or false if it was never started.
-func (a cfApp) rollout() (app.Rollout, bool) {
+// A deploymentRecord is a rollout that a client has asked for, or the first start of an app. Lattice
+// only knows the latest rollout.
+type deploymentRecord struct {
+	GUID              string
+	Rollout           app.Rollout // as it began
+	Droplet, Previous string      // GUIDs
+	Outcome           string      // DEPLOYED, CANCELED or SUPERSEDED; empty: see reason
+	Metadata          metadata
+}
+
+// isLatest reports whether d is the latest rollout of the app.
+func (d deploymentRecord) isLatest(a cfApp) bool {
+	return a.status.App.Rollout != nil && a.status.App.Rollout.StartedAt.Equal(d.Rollout.StartedAt)
+}
+
+// reason returns the state of d.
+func (d deploymentRecord) reason(a cfApp) string {
+	r := a.status.App.Rollout
+	switch {
+	case d.Outcome != "":
+		return d.Outcome
+	case d.isLatest(a):
+		return map[app.RolloutState]string{app.RolloutRunning: "DEPLOYING", app.RolloutPaused: "PAUSED", app.RolloutDone: "DEPLOYED", app.RolloutFailed: "CANCELED"}[r.State]
+	case r == nil || r.From >= d.Rollout.To:
+		return "DEPLOYED"
+	}
+	return "SUPERSEDED"
+}
+
+func (d deploymentRecord) value(a cfApp) string {
+	if reason := d.reason(a); reason == "DEPLOYING" || reason == "PAUSED" {
+		return "ACTIVE"
+	}
+	return "FINALIZED"
+}
+
+// deploymentsOf returns the deployments of an app, with a canary that was started with ltc.
+func (c *call) deploymentsOf(a cfApp) []deploymentRecord {
 	if a.status == nil {
-		return app.Rollout{}, false
+		return nil
 	}
-	now := a.status.App
-	if r := now.Rollout; r != nil && r.Strategy != app.Recreate {
-		return *r, true
+	all := slices.Clone(a.Deployments)
+	if r := a.status.App.Rollout; r != nil && r.Strategy == app.Canary && !slices.ContainsFunc(all, func(d deploymentRecord) bool { return d.isLatest(a) }) {
+		all = append(all, deploymentRecord{GUID: c.derive("deployment", a.GUID, r.StartedAt.String()), Rollout: *r, Droplet: c.dropletOf(a)})
 	}
-	return app.Rollout{To: now.Revision, State: app.RolloutDone, StartedAt: now.CreatedAt, EndedAt: now.CreatedAt}, true
+	return all
 }
 
-func (c *call) revisionGUID(a cfApp, n uint64) string {
-	return c.derive("revision", a.GUID, itoa(n))
-}
-
-func itoa(n uint64) string { return strconv.FormatUint(n, 10) }
-
-func (c *call) deploymentGUID(a cfApp) string {
-	r, ok := a.rollout()
-	if !ok {
-		return ""
+func (c *call) deploymentResource(a cfApp, d deploymentRecord) resource {
+	r, changed := d.Rollout, d.Rollout.StartedAt
+	if d.isLatest(a) && a.status.App.Rollout.Ended() {
+		changed = a.status.App.Rollout.EndedAt
 	}
-	return c.derive("deployment", a.GUID, r.StartedAt.String())
-}
-
-func (c *call) deploymentResource(a cfApp) resource {
-	r, _ := a.rollout()
-	value, reason := "ACTIVE", "DEPLOYING"
-	switch r.State {
-	case app.RolloutPaused:
-		reason = "PAUSED"
-	case app.RolloutDone:
-		value, reason = "FINALIZED", "DEPLOYED"
-	case app.RolloutFailed:
-		value, reason = "FINALIZED", "CANCELED"
-	}
-	changed := r.EndedAt
-	if changed.IsZero() {
-		changed = r.StartedAt
-	}
-	status := object{"value": value, "reason": reason, "details": object{"last_successful_healthcheck": stamp(changed), "last_status_change": stamp(changed)}}
-	strategy := string(r.Strategy)
+	status := object{"value": d.value(a), "reason": d.reason(a), "details": object{"last_successful_healthcheck": stamp(changed), "last_status_change": stamp(changed)}}
 	if r.Strategy == app.Canary {
 		status["canary"] = object{"steps": object{"current": 1, "total": 1}}
-	} else {
-		strategy = "rolling"
 	}
 	links := map[string]string{"app": "apps/" + a.GUID}
-	if value == "ACTIVE" {
-		links["cancel"] = "deployments/" + c.deploymentGUID(a) + "/actions/cancel"
+	if d.value(a) == "ACTIVE" {
+		links["cancel"] = "deployments/" + d.GUID + "/actions/cancel"
 	}
-	return c.newResource("deployments", c.deploymentGUID(a), "", r.StartedAt, changed, metadata{}, links, object{
-		"status": status, "strategy": strategy, "options": object{"max_in_flight": max(1, r.MaxInFlight)},
-		"droplet": object{"guid": c.dropletOf(a)}, "previous_droplet": object{"guid": c.dropletOf(a)},
+	return c.newResource("deployments", d.GUID, "", r.StartedAt, changed, d.Metadata, links, object{
+		"status": status, "strategy": r.Strategy, "options": object{"max_in_flight": max(1, r.MaxInFlight)},
+		"droplet": object{"guid": text(d.Droplet)}, "previous_droplet": object{"guid": text(d.Previous)},
 		"new_processes": []object{{"guid": a.GUID, "type": "web"}}, "revision": object{"guid": c.revisionGUID(a, r.To), "version": r.To},
 		"relationships": object{"app": to(a.GUID)},
 	})
@@ -75,13 +86,10 @@ func (c *call) listDeployments() (any, error) {
 	}
 	var all []resource
 	for _, a := range apps {
-		if c.deploymentGUID(a) == "" {
-			continue
-		}
-		d := c.deploymentResource(a)
-		status := d.body["status"].(object)
-		if c.matches("status_values", status["value"].(string)) && c.matches("status_reasons", status["reason"].(string)) {
-			all = append(all, d)
+		for _, d := range c.deploymentsOf(a) {
+			if c.matches("status_values", d.value(a)) && c.matches("status_reasons", d.reason(a)) && c.matches("states", d.reason(a)) {
+				all = append(all, c.deploymentResource(a, d))
+			}
 		}
 	}
 	return c.list(all)
@@ -89,115 +97,150 @@ func (c *call) listDeployments() (any, error) {
 
 func (c *call) createDeployment() (any, error) {
 	var in struct {
-		Strategy string `json:"strategy"`
-		Droplet  struct {
-			GUID string `json:"guid"`
-		} `json:"droplet"`
-		Revision struct {
-			GUID string `json:"guid"`
-		} `json:"revision"`
-		Options struct {
+		Strategy          app.Strategy
+		Droplet, Revision struct{ GUID string }
+		Options           struct {
+			scaleRequest
 			MaxInFlight  int  `json:"max_in_flight"`
 			WebInstances *int `json:"web_instances"`
-			MemoryMB     *int `json:"memory_in_mb"`
-			DiskMB       *int `json:"disk_in_mb"`
-		} `json:"options"`
-		Relationships struct {
-			App ref `json:"app"`
-		} `json:"relationships"`
+			Canary       struct{ Steps []any }
+		}
+		Metadata      metadata
+		Relationships struct{ App ref }
 	}
 	if err := c.decode(&in); err != nil {
 		return nil, err
 	}
+	how := app.RolloutOptions{Strategy: cmp.Or(in.Strategy, app.Rolling), MaxInFlight: cmp.Or(in.Options.MaxInFlight, 1)}
 	a, err := c.app(in.Relationships.App.Data.GUID)
-	if err != nil {
+	if err := cmp.Or(err, how.Validate()); err != nil {
 		return nil, err
 	}
-	how := app.RolloutOptions{Strategy: app.Rolling, MaxInFlight: in.Options.MaxInFlight}
-	if in.Strategy == "canary" {
-		how.Strategy = app.Canary
+	if len(in.Options.Canary.Steps) > 0 {
+		return nil, unprocessable("Steps of a canary are not supported. Leave out --instance-steps: it pauses once, after the first instance.")
 	}
-	if in.Droplet.GUID != "" && in.Droplet.GUID != c.dropletOf(a) {
-		if err := c.useDroplet(&a, in.Droplet.GUID); err != nil {
-			return nil, err
-		}
-	}
-	if err := c.scale(&a, scaleRequest{in.Options.WebInstances, in.Options.MemoryMB, in.Options.DiskMB}); err != nil {
-		return nil, err
-	}
+	before, d := a, deploymentRecord{GUID: app.NewGUID(), Previous: c.dropletOf(a), Metadata: in.Metadata}
 	if in.Revision.GUID != "" {
-		err = c.rollback(a, in.Revision.GUID)
-	} else {
-		err = c.start(&a, how, true)
+		err = c.useRevision(&a, in.Revision.GUID)
+	} else if in.Droplet.GUID != "" && in.Droplet.GUID != d.Previous {
+		err = c.useDroplet(&a, in.Droplet.GUID)
+	}
+	if in.Options.Instances = in.Options.WebInstances; err == nil {
+		err = c.scale(&a, in.Options.scaleRequest)
 	}
 	if err == nil {
-		a, err = c.app(a.GUID)
+		err = c.start(&a, how, true)
 	}
 	if err != nil {
 		return nil, err
 	}
-	return c.deploymentResource(a).body, nil
+	d.Droplet, d.Rollout = c.dropletOf(a), app.Rollout{RolloutOptions: how, To: a.status.App.Revision, StartedAt: a.status.App.CreatedAt}
+	set(&d.Rollout, a.status.App.Rollout)
+	return c.deploymentResource(a, d).body, c.record(&a, func(rec *appRecord) {
+		all := slices.Clone(rec.Deployments[max(0, len(rec.Deployments)+1-keptDeployments):])
+		for i, old := range all {
+			if all[i].Outcome = "SUPERSEDED"; before.status != nil && old.value(before) == "FINALIZED" {
+				all[i].Outcome = old.reason(before)
+			}
+		}
+		rec.Deployments = append(all, d)
+	})
 }
 
-// rollback returns to the revision with a GUID.
-func (c *call) rollback(a cfApp, guid string) error {
-	all, err := c.lattice.Revisions(c.r.Context(), a.App)
-	if err != nil {
+// useRevision lets the next start have the image, command and variables of a revision. As in Cloud
+// Foundry that makes a new revision, and limits and services stay as they are.
+func (c *call) useRevision(a *cfApp, guid string) error {
+	r, err := c.revision(*a, guid)
+	if isNotFound(err) {
+		return unprocessable("The revision does not exist")
+	} else if err != nil {
 		return err
 	}
-	for _, r := range all {
-		if c.revisionGUID(a, r.App.Revision) == guid {
-			_, err := c.lattice.Rollback(c.r.Context(), a.App, r.App.Revision)
-			return err
-		}
+	env := map[string]*string{}
+	for name := range a.variables() {
+		env[name] = nil
 	}
-	return unprocessable("The revision does not exist")
-}
-
-func (c *call) pathDeployment() (cfApp, error) {
-	a, _, err := find(c, "Deployment", func(a cfApp) []string { return []string{c.deploymentGUID(a)} }, func(guid string) bool { return guid != "" && guid == c.r.PathValue("deployment") })
-	return a, err
-}
-
-// showDeployment answers when the rollout has ended or waits for the user. One that has failed is an
-// error, because there is no other place for the reason.
-func (c *call) showDeployment() (any, error) {
-	a, err := c.pathDeployment()
-	if err != nil {
-		return nil, err
+	for name, value := range (cfApp{appRecord{GroupEnv: a.GroupEnv}, &app.Status{App: r.App}}).variables() {
+		env[name] = &value
 	}
-	if now := a.status.App.Rollout; now == nil || now.Strategy == app.Recreate {
-		if err := c.waitStarted(a.App); err != nil {
-			return nil, err
-		}
-		return c.deploymentResource(a).body, nil
+	image, b := r.App.Image, c.buildWith(*a, r.App.Image)
+	if r.App.PinnedImage() != a.status.App.PinnedImage() { // its tag may have moved on
+		image = r.App.PinnedImage()
 	}
-	err = c.waitFor(a.App, func(st app.Status) (bool, error) {
-		a.status = &st
-		r := st.App.Rollout
-		if r != nil && r.State == app.RolloutFailed && r.Reason != "" {
-			return true, startError(r.Reason)
+	from, _ := c.packages.get(b.Package)
+	return c.record(a, func(rec *appRecord) {
+		ch := &rec.Change
+		ch.Image, ch.Pull, ch.Env, ch.Username, ch.Password = &image, image != r.App.Image, env, from.Username, from.Password
+		ch.Command, ch.Exec = nil, &[2][]string{r.App.Command, r.App.Args}
+		if b.Droplet != "" {
+			rec.Droplet, rec.Launcher = b.Droplet, b.Launcher
 		}
-		return r == nil || r.State != app.RolloutRunning, nil
 	})
+}
+
+func (c *call) pathDeployment() (cfApp, deploymentRecord, error) {
+	return find(c, "Deployment", c.deploymentsOf, func(d deploymentRecord) bool { return d.GUID == c.r.PathValue("deployment") })
+}
+
+// showDeployment answers when the rollout has ended or waits for the user. For cf, one that has failed
+// is an error, because it shows the reason in no other way.
+func (c *call) showDeployment() (any, error) {
+	a, d, err := c.pathDeployment()
+	if err == nil && d.reason(a) == "DEPLOYING" {
+		err = c.waitFor(a.App, func(st app.Status) (bool, error) {
+			a.status = &st
+			return d.reason(a) != "DEPLOYING", nil
+		})
+		if err == nil {
+			a, d, err = c.pathDeployment() // it may have been cancelled
+		}
+	}
 	if err != nil {
 		return nil, err
 	}
-	return c.deploymentResource(a).body, nil
+	if c.isCLI() && d.Outcome == "" {
+		if r := a.status.App.Rollout; d.isLatest(a) && r.State == app.RolloutFailed {
+			err = rolloutError(*r)
+		} else if d.reason(a) == "DEPLOYED" { // it asks for the instances next
+			err = c.waitStarted(a.status.App)
+		}
+	}
+	return c.deploymentResource(a, d).body, err
+}
+
+// saveDeployment adds or replaces the record of a deployment.
+func (c *call) saveDeployment(a cfApp, d deploymentRecord) error {
+	return c.record(&a, func(rec *appRecord) {
+		others := slices.DeleteFunc(slices.Clone(rec.Deployments), func(o deploymentRecord) bool { return o.GUID == d.GUID })
+		rec.Deployments = append(others[max(0, len(others)+1-keptDeployments):], d)
+	})
 }
 
 func (c *call) cancelDeployment() (any, error) {
-	a, err := c.pathDeployment()
-	if err == nil {
-		_, err = c.lattice.Rollback(c.r.Context(), a.App, 0)
+	a, d, err := c.pathDeployment()
+	if err != nil {
+		return nil, err
 	}
-	return nil, err
+	if d.value(a) != "ACTIVE" {
+		return nil, unprocessable("Cannot cancel a deployment with status: FINALIZED and reason: %s", d.reason(a))
+	}
+	if _, err := c.lattice.Rollback(c.r.Context(), a.App, 0); err != nil {
+		return nil, err
+	}
+	d.Outcome = "CANCELED"
+	return object{}, c.saveDeployment(a, d)
 }
 
 func (c *call) continueDeployment() (any, error) {
-	a, err := c.pathDeployment()
-	if err == nil {
-		_, err = c.lattice.Promote(c.r.Context(), a.App)
+	a, d, err := c.pathDeployment()
+	if err != nil {
+		return nil, err
 	}
-	return nil, err
+	if d.reason(a) != "PAUSED" {
+		return nil, unprocessable("Cannot continue a deployment with status: %s and reason: %s", d.value(a), d.reason(a))
+	}
+	if _, err := c.lattice.Promote(c.r.Context(), a.App); err != nil {
+		return nil, err
+	}
+	return object{}, c.saveDeployment(a, d)
 }

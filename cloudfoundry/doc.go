@@ -1,5 +1,6 @@
 // Package cloudfoundry serves Cloud Foundry's API, so that the cf command line and other clients
 // of it can be used with Lattice: the cloud controller (/v3), the login server (/uaa) and log cache.
+// It also has Diego's older Receptor API, see receptor.go.
 //
 // It only translates. Each request becomes calls of Lattice's own API, with the rights of the user
 // who made it. Lattice has no place for some things that these clients know, such as an app that was

@@ -14,7 +14,8 @@ func eventTypes(kind string) []string {
 		app.EventAppStarted: {"audit.app.start"}, app.EventAppStopped: {"audit.app.stop"}, app.EventAppRemoved: {"audit.app.delete-request"},
 		app.EventInstanceCrashed: {"app.crash", "audit.app.process.crash"}, app.EventInstanceRestarted: {"audit.app.process.terminate_instance"},
 		app.EventRolloutStarted: {"audit.app.deployment.create"}, app.EventRolloutFailed: {"audit.app.deployment.cancel"},
-		app.EventSessionOpened: {"audit.app.ssh-authorized"},
+		app.EventSessionOpened:   {"audit.app.ssh-authorized"},
+		app.EventInstanceRunning: {"audit.app.process.ready"}, app.EventInstanceReady: {"audit.app.process.ready"}, app.EventInstanceUnready: {"audit.app.process.not-ready"},
 	}[kind]
 }
 
@@ -29,7 +30,7 @@ func (c *call) listEvents() (any, error) {
 	}
 	byName := map[string]cfApp{}
 	for _, a := range apps {
-		if (!limited || slices.Contains(targets, a.GUID)) && c.matches("space_guids", c.spaceOf(a)) {
+		if (!limited || slices.Contains(targets, a.GUID)) && c.inSpace(c.spaceOf(a)) {
 			byName[a.App] = a
 		}
 	}
@@ -40,9 +41,16 @@ func (c *call) listEvents() (any, error) {
 		}
 	}
 	var all []resource
+	for _, a := range byName {
+		for _, e := range a.Edits {
+			if kind := "audit.app.update"; c.matches("types", kind) {
+				all = append(all, c.eventResource(a, app.Event{At: e.At, Actor: e.User, Index: app.NoIndex}, kind))
+			}
+		}
+	}
 	err = c.lattice.Events(c.r.Context(), query, false, func(e app.Event) error {
 		a, ok := byName[e.App]
-		if !ok {
+		if !ok || e.At.Before(a.CreatedAt) { // an earlier app had the name
 			return nil
 		}
 		for _, kind := range eventTypes(e.Kind) {
@@ -63,24 +71,36 @@ func (c *call) eventResource(a cfApp, e app.Event, kind string) resource {
 	if e.Actor == "" {
 		actor = object{"guid": a.GUID, "type": "app", "name": a.Name}
 	}
-	data := object{"reason": e.Message}
+	data := object{}
+	if e.Message != "" {
+		data["reason"] = e.Message
+	}
 	if e.Index != app.NoIndex {
 		data["index"] = e.Index
 	}
 	if kind == "app.crash" {
-		data["exit_description"] = e.Message
+		data["reason"], data["exit_description"] = "CRASHED", e.Message
 	}
 	space := c.spaceOf(a)
-	return c.newResource("audit_events", c.derive("event", itoa(e.Seq), kind), "", e.At, time.Time{}, metadata{}, nil, object{
+	return c.newResource("audit_events", c.derive("event", itoa(e.Seq), itoa(uint64(e.At.UnixNano())), kind), "", e.At, time.Time{}, metadata{}, nil, object{
 		"type": kind, "actor": actor, "target": object{"guid": a.GUID, "type": "app", "name": a.Name}, "data": data,
 		"space": object{"guid": space}, "organization": object{"guid": c.orgOf(space)},
 	})
 }
 
-// orgOf returns the organisation of a space.
-func (s *Server) orgOf(space string) string {
-	if rec, ok := s.spaces.get(space); ok {
-		return rec.Org
-	}
-	return s.derive("org", "")
+// keptEdits is how many edits of an app are remembered.
+const keptEdits = 20
+
+// An edit is the event of a change that Lattice doesn't see before the next start, or not at all.
+type edit struct {
+	At   time.Time
+	User string
+}
+
+// edit is record for a change that is among the app's events.
+func (c *call) edit(a *cfApp, change func(*appRecord)) error {
+	return c.record(a, func(rec *appRecord) {
+		change(rec)
+		rec.Edits = append(slices.Clone(rec.Edits[max(0, len(rec.Edits)+1-keptEdits):]), edit{time.Now(), c.who.Name})
+	})
 }

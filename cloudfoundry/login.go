@@ -4,7 +4,9 @@ import (
 	"bytes"
 	"encoding/base64"
 	"encoding/json"
+	"errors"
 	"net/http"
+	"net/url"
 	"strings"
 	"time"
 
@@ -42,7 +44,7 @@ func (s *Server) newToken(who api.LoginSession, cookie string) string {
 	claims, _ := json.Marshal(object{ // strings and numbers can always be encoded
 		"jti": s.derive("session", who.ExpiresAt.String()), "sub": s.derive("user", who.Name), "user_id": s.derive("user", who.Name),
 		"user_name": who.Name, "email": who.Name, "origin": "uaa", "client_id": "cf", "cid": "cf", "grant_type": "password",
-		"scope": scopes(who), "aud": []string{"cloud_controller", "openid", "cf"}, "zid": "uaa", "iat": time.Now().Unix(), "exp": who.ExpiresAt.Unix(),
+		"scope": scopes(who), "aud": []string{"cloud_controller", "openid", "cf"}, "zid": "uaa", "revocable": true, "iat": time.Now().Unix(), "exp": who.ExpiresAt.Unix(),
 	})
 	return jwtHeader + "." + base64.RawURLEncoding.EncodeToString(claims) + "." + base64.RawURLEncoding.EncodeToString([]byte(cookie))
 }
@@ -76,13 +78,12 @@ func (e *uaaError) Error() string { return e.Text }
 
 // issueToken logs a user in, or returns a new access token for the same session.
 func (c *call) issueToken() (any, error) {
-	if err := c.r.ParseForm(); err != nil {
-		return nil, &uaaError{http.StatusBadRequest, "invalid_request", err.Error()}
+	form, err := url.ParseQuery(string(c.body))
+	if err != nil {
+		return nil, &uaaError{http.StatusBadRequest, "invalid_request", "The body must be a URL-encoded form."}
 	}
-	form := c.r.PostForm
 	name, password := form.Get("username"), form.Get("password")
 	var cookie string
-	var err error
 	switch grant := form.Get("grant_type"); grant {
 	case "client_credentials":
 		if name, password = form.Get("client_id"), form.Get("client_secret"); name == "" {
@@ -92,15 +93,17 @@ func (c *call) issueToken() (any, error) {
 	case "password":
 		cookie, err = c.login(name, password)
 	case "refresh_token":
-		cookie, _ = sessionOf(jwtHeader + ".." + form.Get("refresh_token"))
+		cookie, _ = sessionOf(form.Get("refresh_token"))
 	default:
 		return nil, &uaaError{http.StatusBadRequest, "unsupported_grant_type", "Log in with a user name and password."}
+	}
+	if errors.Is(err, api.ErrTooManyRequests) {
+		return nil, &uaaError{http.StatusUnauthorized, "account_locked", err.Error()}
 	}
 	if err != nil {
 		return nil, &uaaError{http.StatusUnauthorized, "unauthorized", err.Error()}
 	}
-	refresh := base64.RawURLEncoding.EncodeToString([]byte(cookie))
-	as, err := c.clientWith(c.r, jwtHeader+".."+refresh)
+	as, err := c.clientWith(c.r, c.newToken(api.LoginSession{}, cookie))
 	var who api.LoginSession
 	if err == nil {
 		who, err = as.Session(c.r.Context())
@@ -108,24 +111,41 @@ func (c *call) issueToken() (any, error) {
 	if err != nil {
 		return nil, &uaaError{http.StatusUnauthorized, "invalid_token", "The session has ended: log in again."}
 	}
+	token := c.newToken(who, cookie)
 	return object{
-		"access_token": c.newToken(who, cookie), "refresh_token": refresh, "token_type": "bearer",
+		"access_token": token, "refresh_token": token, "token_type": "bearer",
 		"expires_in": int(time.Until(who.ExpiresAt).Seconds()), "scope": strings.Join(scopes(who), " "), "jti": c.derive("session", who.ExpiresAt.String()),
 	}, nil
 }
 
 func (c *call) userInfo() (any, error) {
-	who, err := c.lattice.Session(c.r.Context())
+	who := c.who
 	guid := c.derive("user", who.Name)
-	return object{"user_id": guid, "sub": guid, "user_name": who.Name, "name": who.Name, "email": who.Name, "email_verified": false}, err
+	return object{"user_id": guid, "sub": guid, "user_name": who.Name, "name": who.Name, "email": who.Name, "email_verified": false}, nil
 }
+
+// logout ends the session of the request.
+func (c *call) logout() (any, error) {
+	req, err := http.NewRequestWithContext(c.r.Context(), http.MethodDelete, "https://lattice/api/v1/session", nil)
+	if err != nil {
+		return nil, err
+	}
+	resp, err := c.loopback(c.r, accessToken(c.r)).RoundTrip(req)
+	if err != nil {
+		return nil, err
+	}
+	return object{}, resp.Body.Close()
+}
+
+// tokenPrefix is how the tokens of users begin.
+const tokenPrefix = "lat1."
 
 // login returns the cookie of a new session. The password can also be a token. Cloud Foundry
 // ignores the case of names.
 func (c *call) login(name, password string) (cookie string, err error) {
 	name = strings.ToLower(name)
 	in := api.LoginRequest{Name: name, Password: password}
-	if name == "admin" || strings.Count(password, ".") == 2 {
+	if name == "admin" || strings.HasPrefix(password, tokenPrefix) {
 		in = api.LoginRequest{Token: password}
 	}
 	body, err := json.Marshal(in)

@@ -2,7 +2,6 @@ package cloudfoundry
 
 import (
 	"encoding/base64"
-	"errors"
 	"slices"
 	"strconv"
 	"strings"
@@ -36,20 +35,26 @@ func (c *call) readLogs() (any, error) {
 	start, end := nanoseconds(q.Get("start_time"), 0), nanoseconds(q.Get("end_time"), 1<<62)
 	var lines []app.LogLine
 	for name, source := range c.logsOf(a) {
-		err = c.lattice.Logs(c.r.Context(), name, api.LogOptions{Lines: maxLogRead}, func(l app.LogLine) error {
-			if source == "STG" {
-				l.At = l.At.Add(-shownAfter)
+		var shift time.Duration
+		if source == "STG" {
+			shift = shownAfter
+		}
+		most := maxLogRead
+		if q.Get("descending") == "true" && !q.Has("end_time") {
+			most = limit
+		}
+		found, err := c.linesSince(name, time.Unix(0, start).Add(shift), most)
+		if ignoreNotFound(err) != nil { // finished tasks are deleted after a while
+			return nil, err
+		}
+		for _, l := range found {
+			l.At = l.At.Add(-shift)
+			if l.Source == app.SourceApp {
+				l.Source = source
 			}
 			if at := l.At.UnixNano(); at >= start && at < end {
-				if l.Source == app.SourceApp {
-					l.Source = source
-				}
 				lines = append(lines, l)
 			}
-			return nil
-		})
-		if err != nil && !errors.Is(err, app.ErrNotFound) { // finished tasks are deleted after a while
-			return nil, err
 		}
 	}
 	slices.SortStableFunc(lines, func(x, y app.LogLine) int { return x.At.Compare(y.At) })
@@ -58,9 +63,25 @@ func (c *call) readLogs() (any, error) {
 	}
 	batch := []object{}
 	for _, l := range lines[:min(limit, len(lines))] {
-		batch = append(batch, envelope(a.GUID, l))
+		batch = append(batch, envelope(a, l))
 	}
 	return object{"envelopes": object{"batch": batch}}, nil
+}
+
+// linesSince returns the newest lines of an app or task: enough to reach back to a time, but at most
+// most. Clients that follow a log ask four times a second, so it tries a few first.
+func (c *call) linesSince(name string, since time.Time, most int) ([]app.LogLine, error) {
+	for n := 100; ; n *= 10 {
+		var lines []app.LogLine
+		err := c.lattice.Logs(c.r.Context(), name, api.LogOptions{Lines: min(n, most)}, func(l app.LogLine) error {
+			lines = append(lines, l)
+			return nil
+		})
+		// Lines are in the order of their arrival, which is about that of their times.
+		if err != nil || n >= most || len(lines) < n || lines[0].At.Before(since.Add(-shownAfter)) {
+			return lines, err
+		}
+	}
 }
 
 // shownAfter is the age at which clients show a line, so that they can sort them. They stop reading
@@ -92,13 +113,13 @@ func nanoseconds(text string, otherwise int64) int64 {
 	return max(n, 0)
 }
 
-func envelope(guid string, l app.LogLine) object {
+func envelope(a cfApp, l app.LogLine) object {
 	stream := "OUT"
 	if l.Stream == app.Stderr {
 		stream = "ERR"
 	}
 	return object{
-		"timestamp": strconv.FormatInt(l.At.UnixNano(), 10), "source_id": guid, "instance_id": strconv.Itoa(max(l.Index, 0)),
-		"tags": object{"source_type": l.Source}, "log": object{"payload": base64.StdEncoding.EncodeToString([]byte(strings.TrimRight(l.Text, "\r\n"))), "type": stream},
+		"timestamp": strconv.FormatInt(l.At.UnixNano(), 10), "source_id": a.GUID, "instance_id": strconv.Itoa(max(l.Index, 0)),
+		"tags": object{"source_type": l.Source, "app_id": a.GUID, "app_name": a.Name}, "log": object{"payload": base64.StdEncoding.EncodeToString([]byte(strings.TrimRight(l.Text, "\r\n"))), "type": stream},
 	}
 }

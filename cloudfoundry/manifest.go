@@ -2,8 +2,8 @@ package cloudfoundry
 
 import (
 	"cmp"
-	"crypto/rand"
 	"encoding/json"
+	"errors"
 	"io"
 	"slices"
 	"strconv"
@@ -34,32 +34,33 @@ type manifestApp struct {
 	Metadata     metadata           `json:"metadata"`
 	Processes    []manifestProcess  `json:"processes"`
 	Sidecars     []yaml.Node        `json:"sidecars"`
+	Services     []yaml.Node        `json:"services"` // names, or objects
+	Features     map[string]bool    `json:"features"`
 }
 
 type manifestProcess struct {
-	Type              string  `json:"type"`
-	Command           *string `json:"command"`
-	Instances         *int    `json:"instances"`
-	Memory            string  `json:"memory"`
-	DiskQuota         string  `json:"disk_quota"`
-	Disk              string  `json:"disk-quota"`
-	Timeout           *int    `json:"timeout"`
-	CheckType         string  `json:"health-check-type"`
-	CheckEndpoint     string  `json:"health-check-http-endpoint"`
-	CheckTimeout      *int    `json:"health-check-invocation-timeout"`
-	CheckInterval     *int    `json:"health-check-interval"`
-	ReadinessType     string  `json:"readiness-health-check-type"`
-	ReadinessEndpoint string  `json:"readiness-health-check-http-endpoint"`
-	ReadinessTimeout  *int    `json:"readiness-health-check-invocation-timeout"`
-	ReadinessInterval *int    `json:"readiness-health-check-interval"`
+	Type              string    `json:"type"`
+	Command           yaml.Node `json:"command"` // null: that of the image
+	LogRate           string    `json:"log-rate-limit-per-second"`
+	Instances         *int      `json:"instances"`
+	Memory            string    `json:"memory"`
+	DiskQuota         string    `json:"disk_quota"`
+	Disk              string    `json:"disk-quota"`
+	Timeout           *int      `json:"timeout"`
+	CheckType         string    `json:"health-check-type"`
+	CheckEndpoint     string    `json:"health-check-http-endpoint"`
+	CheckTimeout      *int      `json:"health-check-invocation-timeout"`
+	CheckInterval     *int      `json:"health-check-interval"`
+	ReadinessType     string    `json:"readiness-health-check-type"`
+	ReadinessEndpoint string    `json:"readiness-health-check-http-endpoint"`
+	ReadinessTimeout  *int      `json:"readiness-health-check-invocation-timeout"`
+	ReadinessInterval *int      `json:"readiness-health-check-interval"`
 }
 
 type manifestRoute struct {
-	Route    string `json:"route"`
-	Protocol string `json:"protocol"`
-	Options  struct {
-		LoadBalancing string `json:"loadbalancing"`
-	} `json:"options"`
+	Route    string             `json:"route"`
+	Protocol string             `json:"protocol"`
+	Options  map[string]*string `json:"options"`
 }
 
 // parseManifest returns the apps of a manifest. Keys it doesn't know are ignored, as clients pass on
@@ -93,72 +94,101 @@ func parseManifest(data []byte) ([]manifestApp, error) {
 	return apps, nil
 }
 
-func (c *call) diffManifest() (any, error) { return object{"diff": []object{}}, nil }
+// diffManifest finds no differences. Clients then show the manifest as it is.
+func (c *call) diffManifest() (any, error) {
+	_, err := c.space(c.r.PathValue("guid"))
+	return object{"diff": []object{}}, err
+}
 
 func (c *call) applyManifest() (any, error) {
 	s, err := c.space(c.r.PathValue("guid"))
-	if err != nil {
+	wanted, err2 := parseManifest(c.body)
+	if err := cmp.Or(err, err2); err != nil {
 		return nil, err
 	}
-	data, err := io.ReadAll(c.r.Body)
-	if err != nil {
-		return nil, err
-	}
-	wanted, err := parseManifest(data)
-	if err != nil {
-		return nil, err
-	}
-	for _, m := range wanted { // before anything changes
-		if err := m.check(); err != nil {
+	var steps []func() error
+	for i, m := range wanted { // all are checked before anything changes
+		if slices.ContainsFunc(wanted[:i], func(o manifestApp) bool { return strings.EqualFold(o.Name, m.Name) }) {
+			return nil, unprocessable("The application '%s' is in the manifest twice.", m.Name)
+		}
+		step, err := c.planApp(s, m)
+		if e, ok := errors.AsType[*apiError](err); ok && e.status < 500 || errors.Is(err, app.ErrInvalid) {
+			return nil, unprocessable("For application '%s': %v", m.Name, err)
+		} else if err != nil {
 			return nil, err
 		}
+		steps = append(steps, step)
 	}
-	for _, m := range wanted {
-		if err := c.applyApp(s, m); err != nil {
+	for _, step := range steps {
+		if err := step(); err != nil {
 			return nil, err
 		}
 	}
 	return nil, nil
 }
 
-// check returns an error for what can't be supported.
-func (m manifestApp) check() error {
-	for _, p := range m.Processes {
-		if p.Type != "web" {
-			return unprocessable("%s: an app has one process here. Push the process %s as an app of its own, with --no-route.", m.Name, p.Type)
+// processes returns all settings for the web process; later ones win.
+func (m manifestApp) processes() []manifestProcess {
+	return append([]manifestProcess{m.manifestProcess}, m.Processes...)
+}
+
+// applyTo changes the record of an app, except for routes and services. now is the app before.
+func (m manifestApp) applyTo(rec *appRecord, now app.App) error {
+	if len(m.Sidecars) > 0 {
+		return unprocessable(noSidecars)
+	}
+	for _, p := range m.processes() {
+		if err := p.applyTo(&rec.Change, now); err != nil {
+			return err
 		}
 	}
-	if len(m.Sidecars) > 0 {
-		return unprocessable("%s: there are no sidecars here. Push them as apps of their own: apps of a space reach each other by name.", m.Name)
+	for name, on := range m.Features {
+		if name == "ssh" {
+			rec.NoSSH = !on
+		} else if on != (name == "revisions") {
+			return unprocessable("Changing the feature %s is not supported: remove it.", name)
+		}
 	}
-	_, err := m.change()
+	if m.Env != nil {
+		rec.Change.Env = mergeEnv(rec.Change.Env, m.Env)
+	}
+	rec.Metadata, rec.Stack, rec.Lifecycle = rec.Metadata.merge(m.Metadata), cmp.Or(m.Stack, rec.Stack), cmp.Or(m.Lifecycle, rec.Lifecycle)
+	if m.Docker != nil {
+		rec.Lifecycle = "docker"
+	}
+	if m.Buildpack != "" {
+		m.Buildpacks = []string{m.Buildpack}
+	}
+	if m.Buildpacks != nil {
+		rec.Buildpacks = with(with(m.Buildpacks, "default", false), "null", false)
+	}
+	_, err := builderIDs(rec.Buildpacks)
 	return err
 }
 
-// change returns what takes effect at the next start.
-func (m manifestApp) change() (appChange, error) {
-	ch := appChange{Env: m.Env}
-	for _, p := range append([]manifestProcess{m.manifestProcess}, m.Processes...) {
-		if p.Command != nil {
-			ch.Command = p.Command
-		}
-		for _, size := range []struct {
-			text string
-			to   **int
-		}{{p.Memory, &ch.MemoryMB}, {cmp.Or(p.Disk, p.DiskQuota), &ch.DiskMB}} {
-			if size.text == "" {
-				continue
-			}
-			mb, err := megabytes(size.text)
-			if err != nil {
-				return ch, err
-			}
-			*size.to = &mb
-		}
-		ch.setChecks(toHealthCheck(p.CheckType, p.CheckEndpoint, p.Timeout, p.CheckTimeout, p.CheckInterval),
-			toHealthCheck(p.ReadinessType, p.ReadinessEndpoint, nil, p.ReadinessTimeout, p.ReadinessInterval))
+func (p manifestProcess) applyTo(ch *appChange, now app.App) error {
+	if cmp.Or(p.Type, "web") != "web" {
+		return unprocessable(noProcesses)
 	}
-	return ch, nil
+	if command := p.Command.Value; yaml.IsNull(&p.Command) || command == "null" || command == "default" {
+		ch.Command = new("")
+	} else if command != "" {
+		ch.Command = &command
+	}
+	for to, text := range map[**int]string{&ch.MemoryMB: p.Memory, &ch.DiskMB: cmp.Or(p.Disk, p.DiskQuota)} {
+		if text == "" {
+			continue
+		}
+		mb, err := megabytes(text)
+		if err != nil {
+			return err
+		}
+		*to = &mb
+	}
+	set2(&ch.Instances, p.Instances)
+	ch.setChecks(now, toHealthCheck(p.CheckType, p.CheckEndpoint, p.Timeout, p.CheckTimeout, p.CheckInterval),
+		toHealthCheck(p.ReadinessType, p.ReadinessEndpoint, nil, p.ReadinessTimeout, p.ReadinessInterval))
+	return nil
 }
 
 // toHealthCheck returns nil if nothing is set.
@@ -169,7 +199,7 @@ func toHealthCheck(kind, endpoint string, start, timeout, interval *int) *health
 	if kind == "" && endpoint != "" {
 		kind = "http"
 	}
-	h := &healthCheck{Type: cmp.Or(kind, "port")}
+	h := &healthCheck{Type: kind}
 	h.Data.Endpoint, h.Data.Timeout, h.Data.InvocationTimeout, h.Data.Interval = endpoint, start, timeout, interval
 	return h
 }
@@ -187,130 +217,146 @@ func megabytes(text string) (int, error) {
 	return 0, unprocessable("%q is not a size: use a number with a unit, such as 512M or 1G", text)
 }
 
-// applyApp changes an app, which is created if necessary.
-func (c *call) applyApp(s spaceRecord, m manifestApp) error {
-	change, err := m.change()
-	if err != nil {
-		return err
-	}
+// planApp checks an app of a manifest, and returns a function that creates or changes it.
+func (c *call) planApp(s spaceRecord, m manifestApp) (func() error, error) {
 	all, err := c.allApps()
 	if err != nil {
-		return err
+		return nil, err
 	}
-	i := slices.IndexFunc(all, func(a cfApp) bool { return a.project() == s.Project && strings.EqualFold(a.Name, m.Name) })
-	var a cfApp
-	if i >= 0 {
-		a = all[i]
-	} else if a, err = c.newApp(m.Name, s, func(rec *appRecord) { rec.Change.Routing = &app.Routing{NoRoutes: true} }); err != nil {
-		return err
+	a, missing := first(all, "App", func(a cfApp) bool { return a.project() == s.Project && strings.EqualFold(a.Name, m.Name) })
+	if missing != nil {
+		a.appRecord = appRecord{Name: m.Name, App: app.JoinName(toLabel(m.Name), s.Project), Lifecycle: "buildpack", Change: appChange{Routing: &app.Routing{NoRoutes: true}}}
 	}
-	for _, p := range append([]manifestProcess{m.manifestProcess}, m.Processes...) {
-		if err := c.scale(&a, scaleRequest{Instances: p.Instances}); err != nil {
+	trial := a
+	if err := m.applyTo(&trial.appRecord, a.next()); err != nil {
+		return nil, err
+	}
+	routing, routes, err := c.planRoutes(s, a, m)
+	bindings, err2 := c.planBindings(s, m)
+	if err := cmp.Or(trial.check(), err, err2); err != nil {
+		return nil, err
+	}
+	if slices.ContainsFunc(m.processes(), func(p manifestProcess) bool { return p.LogRate != "" && !strings.HasPrefix(p.LogRate, "-1") }) {
+		c.warn(noLogRate)
+	}
+	return func() (err error) {
+		if missing != nil {
+			a, err = c.newApp(m.Name, s, func(rec *appRecord) { rec.Change.Routing = &routing })
+		} else if err = c.setRouting(&a, routing); err == nil {
+			err = c.scale(&a, scaleRequest{Instances: trial.Change.Instances})
+		}
+		for i := 0; i < len(routes) && err == nil; i++ {
+			err = c.saveRoute(routes[i])
+		}
+		for i := 0; i < len(bindings) && err == nil; i++ {
+			err = c.bind(&a, bindings[i].service, bindings[i].name)
+		}
+		if err != nil {
 			return err
 		}
-	}
-	if err := c.applyRoutes(&a, m); err != nil {
-		return err
-	}
-	return c.record(&a, func(rec *appRecord) {
-		merge(&rec.Change, change)
-		rec.Metadata = rec.Metadata.merge(m.Metadata)
-		switch {
-		case m.Docker != nil:
-			rec.Lifecycle = "docker"
-		case m.Lifecycle != "":
-			rec.Lifecycle = m.Lifecycle
-		}
-		if m.Buildpack != "" && m.Buildpack != "default" && m.Buildpack != "null" {
-			rec.Buildpacks = []string{m.Buildpack}
-		}
-		if m.Buildpacks != nil {
-			rec.Buildpacks = m.Buildpacks
-		}
-		rec.Stack = cmp.Or(m.Stack, rec.Stack)
-	})
-}
-
-// merge adds a change to one that waits already.
-func merge(into *appChange, ch appChange) {
-	if ch.Env != nil {
-		into.Env = mergeEnv(into.Env, ch.Env)
-	}
-	set2(&into.Command, ch.Command)
-	set2(&into.MemoryMB, ch.MemoryMB)
-	set2(&into.DiskMB, ch.DiskMB)
-	set2(&into.Check, ch.Check)
-	set2(&into.Readiness, ch.Readiness)
-	set2(&into.StartTimeout, ch.StartTimeout)
-}
-
-// applyRoutes adds the routes of a manifest to those the app has.
-func (c *call) applyRoutes(a *cfApp, m manifestApp) error {
-	routing := a.next().Routing
-	before := len(c.httpRoutes(a.next()))
-	switch {
-	case m.NoRoute:
-		routing.Routes, routing.PortRoutes, routing.NoRoutes = nil, nil, true
-	case len(m.Routes) > 0:
-		routes := c.httpRoutes(a.next())
-		for _, r := range m.Routes {
-			host, path, _ := strings.Cut(strings.TrimPrefix(strings.TrimPrefix(r.Route, "https://"), "http://"), "/")
-			route := app.Route{Host: strings.ToLower(host)}
-			if path != "" {
-				route.Path = "/" + path
+		return c.edit(&a, func(rec *appRecord) {
+			_ = m.applyTo(rec, a.next()) // it has worked for trial
+			if a.status != nil {
+				rec.Change.Instances = nil // done
 			}
-			if _, port, ok := strings.Cut(host, ":"); ok { // all domains lead to the same routers
-				external, err := strconv.Atoi(port)
-				if err != nil {
-					return unprocessable("The route %q has an invalid port.", r.Route)
-				}
-				if !slices.ContainsFunc(routing.PortRoutes, func(p app.PortRoute) bool { return p.ExternalPort == external }) {
-					routing.PortRoutes = append(slices.Clone(routing.PortRoutes), app.PortRoute{ExternalPort: external})
-				}
-				continue
-			}
-			route.Options = r.options()
-			routes = slices.DeleteFunc(routes, func(o app.Route) bool { return o.Host == route.Host && o.Path == route.Path })
-			routes = append(routes, route)
+		})
+	}, nil
+}
+
+// planRoutes returns the routing of an app with the routes of a manifest, and these routes.
+func (c *call) planRoutes(s spaceRecord, a cfApp, m manifestApp) (app.Routing, []routeRecord, error) {
+	next := a.next()
+	before, err := c.routesOf([]cfApp{a})
+	domains, err2 := c.allDomains()
+	if err := cmp.Or(err, err2); err != nil {
+		return app.Routing{}, nil, err
+	}
+	if m.NoRoute {
+		for _, r := range before {
+			next.Routing = c.withRoute(next, r.routeRecord, nil)
 		}
-		routing.Routes, routing.NoRoutes = routes, len(routes) == 0
-	case m.RandomRoute && before == 0:
-		routing.Routes, routing.NoRoutes = []app.Route{{Host: toLabel(a.Name) + "-" + strings.ToLower(rand.Text()[:6])}}, false
-	case m.DefaultRoute && before == 0:
-		routing.Routes, routing.NoRoutes = nil, false
-	default:
-		return nil
+		return next.Routing, nil, nil
 	}
-	return c.setRouting(a, routing)
+	if len(m.Routes)+len(before) == 0 && (m.RandomRoute || m.DefaultRoute) {
+		m.Routes = []manifestRoute{{Route: c.freeHost(s, a.Name, m.RandomRoute)}}
+	}
+	if len(m.Routes) > app.MaxRoutes {
+		return app.Routing{}, nil, unprocessable("An app can have %d routes.", app.MaxRoutes)
+	}
+	var added []routeRecord
+	for _, wanted := range m.Routes {
+		d, in, err := wanted.parse(domains)
+		if err != nil {
+			return app.Routing{}, nil, err
+		}
+		r, _, err := c.claimRoute(s, d, in)
+		if err != nil {
+			return app.Routing{}, nil, err
+		}
+		http2 := wanted.Protocol == "http2" || wanted.Protocol == "" && slices.ContainsFunc(before, func(o cfRoute) bool { return o.url() == r.url() && o.destinations[0].http2 })
+		next.Routing, added = c.withRoute(next, r, &destination{http2: http2}), append(added, r)
+	}
+	return next.Routing, added, nil
 }
 
-func (r manifestRoute) options() *app.RouteOptions {
-	var o app.RouteOptions
-	if r.Protocol == "http2" {
-		o.Protocol = app.ProtocolH2C
+// freeHost returns the host for an app without routes: NAME, NAME-SPACE if another space has that,
+// or a random one.
+func (c *call) freeHost(s spaceRecord, name string, random bool) string {
+	for _, host := range []string{toLabel(name), toLabel(name + "-" + s.Project)} {
+		if _, _, err := c.claimRoute(s, domainRecord{Name: c.cfg.Domain}, routeRequest{Host: host}); err == nil && !random {
+			return host
+		}
 	}
-	switch r.Options.LoadBalancing {
-	case "least-connection", "least-connections":
-		o.LoadBalancing = app.LeastConnections
-	}
-	if o.Protocol == "" && o.LoadBalancing == "" {
-		return nil
-	}
-	return &o
+	return app.TaskName(toLabel(name))
 }
 
-// setRouting changes the routes of an app at once, if it was ever started.
-func (c *call) setRouting(a *cfApp, routing app.Routing) error {
-	if a.status == nil {
-		return c.record(a, func(rec *appRecord) { rec.Change.Routing = &routing })
+func (r manifestRoute) parse(domains []domainRecord) (d domainRecord, in routeRequest, err error) {
+	text := r.Route
+	if _, rest, ok := strings.Cut(text, "://"); ok {
+		text = rest
 	}
-	next := a.status.App
-	next.Routing = routing
-	changed, err := c.lattice.UpdateApp(c.r.Context(), next, app.RolloutOptions{}, false)
-	if err == nil {
-		a.status.App = changed
+	host, path, _ := strings.Cut(text, "/")
+	host, port, tcp := strings.Cut(strings.ToLower(host), ":")
+	in.Path, in.Options = "/"+path, r.Options
+	if tcp {
+		d = domainRecord{Name: host, TCP: true}
+		in.Port, err = strconv.Atoi(port)
+	} else {
+		in.Host, d = splitHost(host, domains)
 	}
-	return err
+	if err != nil || host == "" {
+		err = unprocessable("The route %q must be HOST, HOST/PATH or HOST:PORT.", r.Route)
+	}
+	return d, in, err
+}
+
+// planBindings returns the bindings of a manifest, without their app.
+func (c *call) planBindings(s spaceRecord, m manifestApp) ([]binding, error) {
+	if len(m.Services) == 0 {
+		return nil, nil
+	}
+	services, err := c.bindable()
+	if err != nil {
+		return nil, err
+	}
+	var all []binding
+	for _, n := range m.Services {
+		var wanted struct {
+			Name    string `json:"name"`
+			Binding string `json:"binding_name"`
+		}
+		if wanted.Name = n.Value; wanted.Name == "" {
+			if err := yaml.DecodeKnown(&n, &wanted); err != nil {
+				return nil, err
+			}
+		}
+		x, err := first(services, "Service instance '"+wanted.Name+"'", func(x cfService) bool { return x.isNamed(wanted.Name, s.Project) })
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, binding{service: x, name: wanted.Binding})
+	}
+	return all, nil
 }
 
 // showManifest describes an app as a manifest that makes the same one.
@@ -342,9 +388,42 @@ func (c *call) showManifest() (any, error) {
 	if env := a.variables(); len(env) > 0 {
 		out["env"] = env
 	}
+	if r := next.Readiness; r != nil {
+		if out["readiness-health-check-type"] = showCheck(*r, 0)["type"]; r.Type == app.CheckHTTP {
+			out["readiness-health-check-http-endpoint"] = r.Path
+		}
+	}
+	if next.StartTimeout != 0 {
+		out["timeout"] = seconds(next.StartTimeout)
+	}
+	if a.Stack != "" {
+		out["stack"] = a.Stack
+	}
+	if len(a.Metadata.Labels)+len(a.Metadata.Annotations) > 0 {
+		out["metadata"] = a.Metadata
+	}
+	bindings, err := c.allBindings()
+	if err != nil {
+		return nil, err
+	}
+	var services []any
+	for _, b := range bindings {
+		if b.app.GUID == a.GUID && b.name == "" {
+			services = append(services, b.service.InstanceName())
+		} else if b.app.GUID == a.GUID {
+			services = append(services, object{"name": b.service.InstanceName(), "binding_name": b.name})
+		}
+	}
+	if services != nil {
+		out["services"] = services
+	}
 	list := []object{}
 	for _, r := range routes {
-		list = append(list, object{"route": r.url()})
+		route := object{"route": r.url(), "protocol": c.destinationBody(r, r.destinations[0])["protocol"]}
+		if r.Balance != "" {
+			route["options"] = object{"loadbalancing": r.Balance}
+		}
+		list = append(list, route)
 	}
 	if out["routes"] = list; len(list) == 0 {
 		delete(out, "routes")
@@ -355,5 +434,8 @@ func (c *call) showManifest() (any, error) {
 		return nil, err
 	}
 	data, err = yaml.FromJSON(data)
-	return plain{"application/x-yaml", data}, err
+	return stream{"application/x-yaml", func(w io.Writer) error {
+		_, err := w.Write(data)
+		return err
+	}}, err
 }

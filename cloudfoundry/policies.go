@@ -1,14 +1,13 @@
 package cloudfoundry
 
 import (
-	"maps"
-	"net/http"
+	"errors"
 	"slices"
 
 	"lattice/app"
 )
 
-// Apps of a space always reach each other. A network policy connects apps of different spaces.
+// Apps of a space always reach each other. A network policy connects apps of different spaces, on all ports.
 
 // policy is a network policy in a request or response.
 type policy struct {
@@ -44,63 +43,69 @@ func (c *call) setPolicies(connect bool) (any, error) {
 		if err != nil {
 			return nil, err
 		}
-		if from.project() == to.project() {
-			continue
+		d := p.Destination
+		if d.Protocol != "tcp" && d.Protocol != "udp" || d.Ports.Start < 1 || d.Ports.Start > d.Ports.End || d.Ports.End > 65535 {
+			return nil, unprocessable("A policy needs the protocol tcp or udp, and ports from 1 to 65535.")
 		}
-		if to.status == nil {
-			return nil, unprocessable("Start %s first.", to.Name)
-		}
-		if _, err := c.lattice.SetClient(c.r.Context(), to.App, app.ClientName(from.App), connect); err != nil {
+		if err := c.savePolicies(from, to, with(policiesBetween(from, to), p, connect)); err != nil {
 			return nil, err
 		}
 	}
 	return object{}, nil
 }
 
+// policiesBetween returns the policies from one app to another. Between spaces Lattice decides whether
+// there are any, because ltc changes that too.
+func policiesBetween(from, to cfApp) []policy {
+	all := slices.DeleteFunc(slices.Clone(to.Policies), func(p policy) bool { return p.Source.ID != from.GUID })
+	switch {
+	case from.project() == to.project():
+	case !slices.Contains(to.next().Clients, app.ClientName(from.App)):
+		return nil
+	case len(all) == 0:
+		var p policy
+		p.Source.ID, p.Destination.ID, p.Destination.Protocol, p.Destination.Ports.Start, p.Destination.Ports.End = from.GUID, to.GUID, "tcp", 1, 65535
+		return []policy{p}
+	}
+	return all
+}
+
+// savePolicies replaces the policies from one app to another.
+func (c *call) savePolicies(from, to cfApp, all []policy) error {
+	if routing := to.next().Routing; from.project() != to.project() {
+		routing.Clients = with(routing.Clients, app.ClientName(from.App), len(all) > 0)
+		if err := c.setRouting(&to, routing); err != nil {
+			return err
+		}
+	}
+	return c.record(&to, func(rec *appRecord) {
+		rec.Policies = append(slices.DeleteFunc(slices.Clone(rec.Policies), func(p policy) bool { return p.Source.ID == from.GUID }), all...)
+	})
+}
+
+// removePolicies removes those from an app, so that a later one of its name doesn't have them.
+func (c *call) removePolicies(from cfApp) error {
+	apps, err := c.allApps()
+	for _, to := range apps {
+		if len(policiesBetween(from, to)) > 0 {
+			err = errors.Join(err, c.savePolicies(from, to, nil))
+		}
+	}
+	return err
+}
+
 func (c *call) listPolicies() (any, error) {
 	apps, err := c.allApps()
-	if err != nil {
-		return nil, err
-	}
-	ids, limited := c.filter("id")
 	all := []policy{}
 	for _, to := range apps {
-		if to.status == nil {
+		if len(to.Policies)+len(to.next().Clients) == 0 {
 			continue
 		}
 		for _, from := range apps {
-			if !slices.Contains(to.status.App.Clients, app.ClientName(from.App)) || limited && !slices.Contains(ids, to.GUID) && !slices.Contains(ids, from.GUID) {
-				continue
+			if c.matches("id", from.GUID, to.GUID) && c.matches("source_id", from.GUID) && c.matches("dest_id", to.GUID) {
+				all = append(all, policiesBetween(from, to)...)
 			}
-			var p policy
-			p.Source.ID, p.Destination.ID, p.Destination.Protocol, p.Destination.Ports.Start, p.Destination.Ports.End = from.GUID, to.GUID, "tcp", 1, 65535
-			all = append(all, p)
 		}
 	}
-	return object{"total_policies": len(all), "policies": all}, nil
-}
-
-// unsupported returns a handler for what Lattice doesn't have, with what to use in its place.
-func unsupported(what string) func(*call) (any, error) {
-	return func(*call) (any, error) {
-		return nil, &apiError{http.StatusUnprocessableEntity, 10008, "CF-UnprocessableEntity", what}
-	}
-}
-
-const (
-	noServices = "There are no services here yet. Run the database as an app: apps of a space reach it by its name. Give its address and password to other apps with `cf set-env`."
-	noGroups   = "There are no security groups here. An admin limits where the apps of a space may connect to with `ltc projects egress`."
-	noSegments = "There are no isolation segments here. Choose the machines of an app with `ltc update APP --require`."
-)
-
-func (c *call) listBuildpacks() (any, error) {
-	var all []resource
-	names := append(slices.Sorted(maps.Keys(buildpackIDs())), binaryBuildpack)
-	for i, name := range names {
-		r := c.newResource("buildpacks", c.derive("buildpack", name), name, apiStart, apiStart, metadata{}, nil, object{
-			"state": "READY", "stack": defaultStack, "filename": buildpackIDs()[name], "position": i + 1, "enabled": true, "locked": true, "lifecycle": "buildpack",
-		})
-		all = append(all, r)
-	}
-	return c.list(all)
+	return object{"total_policies": len(all), "policies": all}, err
 }

@@ -2,9 +2,10 @@ package cloudfoundry
 
 import (
 	"cmp"
+	"encoding/json"
 	"net/http"
+	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"lattice/app"
@@ -43,19 +44,22 @@ type healthCheck struct {
 	} `json:"data"`
 }
 
-// check returns the check of Lattice.
-func (h healthCheck) check() app.Check {
-	check := app.Check{Type: app.CheckPort, Path: h.Data.Endpoint}
-	switch h.Type {
-	case "http":
-		check.Type, check.Path = app.CheckHTTP, cmp.Or(h.Data.Endpoint, "/")
-	case "process", "none":
-		check.Type = app.CheckNone
+// applyTo returns a check of Lattice with what h sets.
+func (h healthCheck) applyTo(check app.Check) app.Check {
+	kind := app.CheckType(h.Type) // Lattice refuses those that it doesn't know
+	if h.Type == "process" {
+		kind = app.CheckNone
 	}
-	if s := h.Data.InvocationTimeout; s != nil {
+	if kind != "" && kind != check.Type {
+		check = app.Check{Type: kind}
+	}
+	if check.Type == app.CheckHTTP {
+		check.Path = cmp.Or(h.Data.Endpoint, check.Path, "/")
+	}
+	if s := h.Data.InvocationTimeout; s != nil && check.Type != app.CheckNone {
 		check.Timeout = app.Duration(time.Duration(*s) * time.Second)
 	}
-	if s := h.Data.Interval; s != nil {
+	if s := h.Data.Interval; s != nil && check.Type != app.CheckNone {
 		check.Interval = app.Duration(time.Duration(*s) * time.Second)
 	}
 	return check
@@ -63,9 +67,7 @@ func (h healthCheck) check() app.Check {
 
 func showCheck(check app.Check, start app.Duration) object {
 	data := object{"invocation_timeout": seconds(check.Timeout), "interval": seconds(check.Interval)}
-	if start != 0 {
-		data["timeout"] = seconds(start)
-	}
+	data["timeout"] = seconds(start)
 	kind := "port"
 	switch check.Type {
 	case app.CheckHTTP:
@@ -90,61 +92,50 @@ func (c *call) processResource(a cfApp) resource {
 	if next.Readiness != nil {
 		readiness = showCheck(*next.Readiness, 0)
 	}
-	var command any
-	if text := startCommand(next); text != "" {
-		command = text
-	}
+	command := text(cmp.Or(startCommand(next), c.buildWith(a, next.Image).Command))
 	revision := ""
 	if a.status != nil {
 		revision = c.revisionGUID(a, a.status.App.Revision)
 	}
-	return c.newResource("processes", a.GUID, "", a.CreatedAt, a.UpdatedAt, metadata{}, map[string]string{
+	return c.newResource("processes", a.GUID, "", a.CreatedAt, a.UpdatedAt, a.ProcessMetadata, map[string]string{
 		"scale": "processes/" + a.GUID + "/actions/scale", "app": "apps/" + a.GUID, "space": "spaces/" + c.spaceOf(a), "stats": "processes/" + a.GUID + "/stats",
 	}, object{
-		"type": "web", "version": app.NewGUID(), "command": command, "user": next.User, "instances": next.Instances, "memory_in_mb": next.MemoryMB, "disk_in_mb": next.DiskMB,
+		"type": "web", "version": c.derive("version", a.GUID), "command": command, "user": next.User, "instances": next.Instances, "memory_in_mb": next.MemoryMB, "disk_in_mb": next.DiskMB,
 		"log_rate_limit_in_bytes_per_second": -1, "health_check": showCheck(next.Check, next.StartTimeout), "readiness_health_check": readiness,
 		"relationships": object{"app": to(a.GUID), "revision": to(revision)},
 	})
 }
 
-// startCommand returns the command as it was given, or "" for that of the image.
-func startCommand(a app.App) string {
-	if len(a.Command) == 3 && a.Command[0] == "/bin/sh" && a.Command[1] == "-c" {
-		return a.Command[2]
-	}
-	return strings.Join(append(append([]string{}, a.Command...), a.Args...), " ")
-}
-
 func (c *call) listProcesses() (any, error) {
-	var apps []cfApp
-	if c.r.PathValue("guid") != "" {
-		a, err := c.pathApp()
-		if err != nil {
-			return nil, err
-		}
-		apps = append(apps, a)
-	} else {
-		var err error
-		if apps, err = c.allApps(); err != nil {
-			return nil, err
-		}
+	apps, err := c.wantedApps()
+	if err != nil {
+		return nil, err
 	}
 	var all []resource
 	for _, a := range apps {
-		if !c.matches("app_guids", a.GUID) || !c.matches("space_guids", c.spaceOf(a)) || !c.matches("types", "web") {
+		if !c.matches("types", "web") {
 			continue
 		}
 		p := c.processResource(a)
 		if c.matches("embed", "process_instances") && c.r.URL.Query().Has("embed") {
-			embedded := []object{}
-			for _, in := range instances(a) {
-				embedded = append(embedded, object{"index": in.Index, "state": instanceState(in), "since": int(time.Since(in.Since).Seconds())})
-			}
-			p.body["process_instances"] = embedded
+			p.body["process_instances"] = instanceList(a)
 		}
 		all = append(all, p)
 	}
 	return c.list(all)
+}
+
+func instanceList(a cfApp) []object {
+	all := []object{}
+	for _, in := range instances(a) {
+		all = append(all, object{"index": in.Index, "state": instanceState(in), "since": int(time.Since(in.Since).Seconds())})
+	}
+	return all
+}
+
+func (c *call) listInstances() (any, error) {
+	a, err := c.pathProcess()
+	return object{"resources": instanceList(a), "links": c.selfLink()}, err
 }
 
 func (c *call) showProcess() (any, error) {
@@ -157,9 +148,10 @@ func (c *call) showProcess() (any, error) {
 
 func (c *call) changeProcess() (any, error) {
 	var in struct {
-		Command     *string      `json:"command"`
-		HealthCheck *healthCheck `json:"health_check"`
-		Readiness   *healthCheck `json:"readiness_health_check"`
+		Command     json.RawMessage `json:"command"` // null: that of the image
+		Metadata    metadata        `json:"metadata"`
+		HealthCheck *healthCheck    `json:"health_check"`
+		Readiness   *healthCheck    `json:"readiness_health_check"`
 	}
 	if err := c.decode(&in); err != nil {
 		return nil, err
@@ -168,11 +160,12 @@ func (c *call) changeProcess() (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	err = c.record(&a, func(rec *appRecord) {
+	err = c.edit(&a, func(rec *appRecord) {
 		if in.Command != nil {
-			rec.Change.Command = in.Command
+			rec.Change.Command = cmp.Or(toText(map[string]json.RawMessage{"": in.Command})[""], new(""))
 		}
-		rec.Change.setChecks(in.HealthCheck, in.Readiness)
+		rec.ProcessMetadata = rec.ProcessMetadata.merge(in.Metadata)
+		rec.Change.setChecks(a.next(), in.HealthCheck, in.Readiness)
 	})
 	if err != nil {
 		return nil, err
@@ -180,9 +173,9 @@ func (c *call) changeProcess() (any, error) {
 	return c.processResource(a).body, nil
 }
 
-func (ch *appChange) setChecks(health, readiness *healthCheck) {
+func (ch *appChange) setChecks(now app.App, health, readiness *healthCheck) {
 	if health != nil {
-		check := health.check()
+		check := health.applyTo(*cmp.Or(ch.Check, &now.Check))
 		ch.Check = &check
 		if s := health.Data.Timeout; s != nil {
 			start := app.Duration(time.Duration(*s) * time.Second)
@@ -190,7 +183,7 @@ func (ch *appChange) setChecks(health, readiness *healthCheck) {
 		}
 	}
 	if readiness != nil {
-		check := readiness.check()
+		check := readiness.applyTo(*cmp.Or(ch.Readiness, now.Readiness, &app.Check{Type: app.CheckNone}))
 		ch.Readiness = &check
 	}
 }
@@ -201,6 +194,7 @@ type scaleRequest struct {
 	Instances *int `json:"instances"`
 	MemoryMB  *int `json:"memory_in_mb"`
 	DiskMB    *int `json:"disk_in_mb"`
+	LogRate   *int `json:"log_rate_limit_in_bytes_per_second"`
 }
 
 func (c *call) scaleProcess() (any, error) {
@@ -210,7 +204,10 @@ func (c *call) scaleProcess() (any, error) {
 	}
 	a, err := c.pathProcess()
 	if err == nil {
-		err = c.scale(&a, in)
+		fromZero := a.state() == "STARTED" && a.status.App.Instances == 0
+		if err = c.scale(&a, in); err == nil && fromZero {
+			err = c.waitStarted(a.status.App)
+		}
 	}
 	if err != nil {
 		return nil, err
@@ -219,6 +216,9 @@ func (c *call) scaleProcess() (any, error) {
 }
 
 func (c *call) scale(a *cfApp, to scaleRequest) error {
+	if to.LogRate != nil && *to.LogRate >= 0 {
+		c.warn(noLogRate)
+	}
 	if to.Instances != nil && a.status != nil && *to.Instances != a.status.App.Instances {
 		changed, err := c.lattice.Scale(c.r.Context(), a.App, *to.Instances)
 		if err != nil {
@@ -245,12 +245,26 @@ func set2[T any](to **T, from *T) {
 	}
 }
 
-// instances returns the instances that belong to the wanted revision.
+// instances returns an instance for each index: that of the wanted revision, else the one that a rollout
+// hasn't reached yet, else one that is down.
 func instances(a cfApp) []app.Instance {
-	if a.status == nil || a.status.App.Stopped {
-		return nil
+	all := make([]app.Instance, a.next().Instances)
+	for i := range all {
+		all[i] = app.Instance{Index: i, Since: time.Now()}
 	}
-	return current(*a.status)
+	if a.state() == "STOPPED" {
+		return all
+	}
+	found := current(*a.status)
+	if r := a.status.App.Rollout; r != nil && r.Strategy != app.Recreate {
+		found = slices.Concat(a.status.Instances, found)
+	}
+	for _, in := range found {
+		if in.Index >= 0 && in.Index < len(all) && !in.Stopping && !in.Draining {
+			all[in.Index] = in
+		}
+	}
+	return all
 }
 
 func instanceState(in app.Instance) string {
@@ -285,7 +299,7 @@ func (c *call) showStats() (any, error) {
 		all = append(all, object{
 			"type": "web", "index": in.Index, "instance_guid": in.GUID, "state": state, "routable": in.State == app.Running && !in.Unready,
 			"host": cmp.Or(in.IP, in.Host), "instance_internal_ip": in.IP, "instance_ports": ports, "uptime": int(now.Sub(in.Since).Seconds()),
-			"mem_quota": int64(in.MemoryMB) << 20, "disk_quota": int64(in.DiskMB) << 20, "log_rate_limit": -1, "fds_quota": 16384, "isolation_segment": nil, "details": text(in.Reason),
+			"mem_quota": int64(in.MemoryMB) << 20, "disk_quota": int64(in.DiskMB) << 20, "log_rate_limit": -1, "fds_quota": app.DefaultOpenFiles, "isolation_segment": nil, "details": text(in.Reason),
 			"usage": object{"time": stamp(now), "cpu": in.CPUPercent / 100, "cpu_entitlement": in.CPUPercent / 100, "mem": in.MemoryBytes, "disk": in.DiskBytes, "log_rate": 0},
 		})
 	}

@@ -22,13 +22,22 @@ type Records interface {
 
 // tables has what only Cloud Foundry's clients know, by GUID.
 type tables struct {
-	orgs     table[orgRecord]
-	spaces   table[spaceRecord]
-	apps     table[appRecord]
-	packages table[packageRecord]
-	builds   table[buildRecord]
-	tasks    table[taskRecord]
-	unmapped table[routeRecord] // routes, also some that lead to an app meanwhile
+	orgs      table[orgRecord]
+	spaces    table[spaceRecord]
+	apps      table[appRecord]
+	packages  table[packageRecord]
+	builds    table[buildRecord]
+	tasks     table[taskRecord]
+	routes    table[routeRecord]
+	domains   table[domainRecord]
+	roles     table[roleRecord]
+	quotas    table[quotaRecord]
+	groups    table[securityGroup]
+	services  table[serviceRecord]
+	envGroups table[envGroup]    // running and staging
+	retired   table[string]      // the organisation of a deleted space, by project
+	diego     table[diegoRecord] // by app or task
+	fresh     table[freshDomain]
 }
 
 // load reads the tables.
@@ -43,9 +52,24 @@ func (s *Server) load() error {
 	s.packages.open("package", s, all)
 	s.builds.open("build", s, all)
 	s.tasks.open("task", s, all)
-	s.unmapped.open("route", s, all)
+	s.routes.open("route", s, all)
+	s.domains.open("domain", s, all)
+	s.roles.open("role", s, all)
+	s.quotas.open("quota", s, all)
+	s.groups.open("security-group", s, all)
+	s.services.open("service", s, all)
+	s.envGroups.open("environment", s, all)
+	s.retired.open("retired", s, all)
+	s.diego.open("diego", s, all)
+	s.fresh.open("fresh", s, all)
 	return nil
 }
+
+// Limits of a table.
+const (
+	maxRows     = 100_000
+	maxRowBytes = 2 << 20
+)
 
 // A table is a map that is also on disk. It is safe for concurrent use. Rows are values: callers
 // must not change the maps and lists in them.
@@ -82,12 +106,22 @@ func (t *table[T]) get(guid string) (T, bool) {
 }
 
 // all returns the rows in the order of their GUIDs.
-func (t *table[T]) all() []T {
+func (t *table[T]) all() []T { return t.where(func(T) bool { return true }) }
+
+// where is all for the rows that are wanted.
+func (t *table[T]) where(wanted func(T) bool) []T {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
-	rows := make([]T, 0, len(t.rows))
-	for _, guid := range slices.Sorted(maps.Keys(t.rows)) {
-		rows = append(rows, t.rows[guid])
+	var guids []string
+	for guid, row := range t.rows {
+		if wanted(row) {
+			guids = append(guids, guid)
+		}
+	}
+	slices.Sort(guids)
+	rows := make([]T, len(guids))
+	for i, guid := range guids {
+		rows[i] = t.rows[guid]
 	}
 	return rows
 }
@@ -101,6 +135,9 @@ func (t *table[T]) update(guid string, change func(*T) error) (T, error) {
 		return row, err
 	}
 	value, err := json.Marshal(row)
+	if _, exists := t.rows[guid]; len(value) > maxRowBytes || !exists && len(t.rows) >= maxRows {
+		return row, unprocessable("There can be %d records of the kind %s, with %d MiB each: delete some, or use fewer variables and annotations.", maxRows, strings.TrimSuffix(t.prefix, "/"), maxRowBytes>>20)
+	}
 	if err == nil {
 		err = t.store.PutRecord(t.prefix+guid, value)
 	}
@@ -126,6 +163,22 @@ func (t *table[T]) delete(guid string) error {
 		return err
 	}
 	delete(t.rows, guid)
+	return nil
+}
+
+// deleteWhere deletes the rows that are wanted.
+func (t *table[T]) deleteWhere(wanted func(T) bool) error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for guid, row := range t.rows {
+		if !wanted(row) {
+			continue
+		}
+		if err := t.store.DeleteRecord(t.prefix + guid); err != nil {
+			return err
+		}
+		delete(t.rows, guid)
+	}
 	return nil
 }
 
@@ -159,6 +212,7 @@ func mergeMap(into, change map[string]*string) map[string]*string {
 type orgRecord struct {
 	GUID      string
 	Name      string
+	Quota     string // GUID; empty: the default one
 	Metadata  metadata
 	CreatedAt time.Time
 }
@@ -169,6 +223,9 @@ type spaceRecord struct {
 	Name      string
 	Org       string // GUID
 	Project   string
+	Quota     string // GUID; empty: none
+	NoSSH     bool
+	Egress    string // the limit that security groups have set for the project, see egressText
 	Metadata  metadata
 	CreatedAt time.Time
 }
@@ -181,13 +238,23 @@ type appRecord struct {
 	Started    bool   // the Lattice app exists, unless somebody has removed it
 	CreatedAt  time.Time
 	UpdatedAt  time.Time
-	Lifecycle  string // docker, buildpack or cnb
+	Since      time.Time // when the Lattice app was created; another one of its name has nothing to do with this record
+	Pushed     bool      // made by a client, and not with ltc
+	Lifecycle  string    // docker, buildpack or cnb
 	Buildpacks []string
 	Stack      string
 	Droplet    string // GUID of the current one; empty: none
 	Tasks      int    // how many tasks it ever had
 	Metadata   metadata
 	Change     appChange // waits for the next start
+
+	Launcher        launcher // of Droplet
+	ProcessMetadata metadata
+	NoSSH           bool
+	GroupEnv        []string           // variables of the Lattice app that come from the running environment group
+	Policies        []policy           // that let other apps connect to it
+	Deployments     []deploymentRecord // the newest last
+	Edits           []edit             // the newest last
 }
 
 // An appChange is a change of an app that takes effect when it starts the next time. Nil fields
@@ -198,12 +265,14 @@ type appChange struct {
 	Username     string             `json:",omitempty"` // for the image's registry
 	Password     []byte             `json:",omitempty"` // encrypted
 	Command      *string            `json:",omitempty"` // for a shell; empty: that of the image
+	Exec         *[2][]string       `json:",omitempty"` // command and arguments of an earlier revision, unless Command is set
 	Env          map[string]*string `json:",omitempty"` // nil values remove a variable
 	MemoryMB     *int               `json:",omitempty"`
 	DiskMB       *int               `json:",omitempty"`
 	Check        *app.Check         `json:",omitempty"`
 	Readiness    *app.Check         `json:",omitempty"`
 	StartTimeout *app.Duration      `json:",omitempty"`
+	Bindings     map[string]*string `json:",omitempty"` // binding names by service; nil values unbind
 
 	// Until the first start, there is no Lattice app that these could change at once.
 	Instances *int         `json:",omitempty"`
@@ -216,7 +285,7 @@ func (c appChange) isEmpty() bool { return c.equal(appChange{}) }
 func (c appChange) equal(o appChange) bool { return reflect.DeepEqual(c, o) }
 
 // applyTo makes the change.
-func (c appChange) applyTo(a *app.App) {
+func (c appChange) applyTo(a *app.App, l launcher) {
 	set(&a.Image, c.Image)
 	set(&a.MemoryMB, c.MemoryMB)
 	set(&a.DiskMB, c.DiskMB)
@@ -227,10 +296,17 @@ func (c appChange) applyTo(a *app.App) {
 	if c.Readiness != nil {
 		a.Readiness = c.Readiness
 	}
+	if c.Exec != nil {
+		a.Command, a.Args = c.Exec[0], c.Exec[1]
+	}
 	if c.Command != nil {
-		a.Command = nil
-		if *c.Command != "" {
-			a.Command = []string{"/bin/sh", "-c", *c.Command}
+		a.Command, a.Args = l.command(*c.Command), nil
+	}
+	for _, service := range slices.Sorted(maps.Keys(c.Bindings)) {
+		if name := c.Bindings[service]; name == nil {
+			a.Unbind(service)
+		} else {
+			a.Bind(app.ServiceBinding{Service: service, Name: *name})
 		}
 	}
 	a.Env = maps.Clone(a.Env)
@@ -261,20 +337,26 @@ type packageRecord struct {
 	Username  string `json:",omitempty"`
 	Password  []byte `json:",omitempty"` // encrypted
 	State     string // AWAITING_UPLOAD or READY
+	Checksum  string `json:",omitempty"` // SHA-256 of the ZIP file
 	CreatedAt time.Time
 	Metadata  metadata
 }
 
 // A buildRecord is a build, and the droplet it made.
 type buildRecord struct {
-	GUID      string
-	App       string // GUID
-	Package   string // GUID
-	Droplet   string // GUID; empty: none yet
-	Task      string // of Lattice that builds the image; empty: there was nothing to build
-	Image     string // what the droplet is
-	State     string // STAGING, STAGED or FAILED
-	Error     string `json:",omitempty"`
-	CreatedAt time.Time
-	Metadata  metadata
+	GUID            string
+	App             string // GUID
+	Package         string // GUID; empty: the droplet was uploaded
+	Droplet         string // GUID; empty: none yet
+	Task            string // of Lattice that builds the image; empty: there was nothing to build
+	Image           string // what the droplet is
+	State           string // AWAITING_UPLOAD, STAGING, STAGED or FAILED
+	User            string // who asked for it
+	Launcher        launcher
+	Command         string // that the image has, if it is known
+	Buildpacks      []string
+	DropletMetadata metadata
+	Error           string `json:",omitempty"`
+	CreatedAt       time.Time
+	Metadata        metadata
 }

@@ -1,6 +1,7 @@
 package cloudfoundry
 
 import (
+	"cmp"
 	"net"
 	"net/http"
 	"strconv"
@@ -12,167 +13,241 @@ import (
 type route struct {
 	pattern string // for http.ServeMux
 	status  int    // of the answer if there is no error
+	access  access
 
-	// handle returns what is sent as JSON; nil: nothing. A plain is sent as it is.
+	// handle returns what is sent as JSON; nil: nothing. A stream is sent as it is.
 	handle func(*call) (any, error)
-
-	public bool // needs no login
-	upload bool // the body may have any size
 }
+
+// access is the role that a path needs at least. Handlers find only what is in the user's projects.
+type access int
+
+const (
+	admin  access = iota
+	editor        // changes apps, or reads their secrets
+	upload        // editor, with a large body that the handler reads itself
+	viewer
+	public // needs no login
+)
 
 // routes returns all paths. cloudfoundry.org documents them, apart from those of log cache.
 func routes() []route {
-	return []route{
-		{"GET /{$}", 200, (*call).root, true, false},
-		{"GET /v3", 200, (*call).rootV3, true, false},
-		{"GET /v3/info", 200, (*call).info, true, false},
+	return append(unsupportedRoutes(), []route{
+		{"GET /{$}", 200, public, (*call).root},
+		{"GET /v3", 200, public, (*call).rootV3},
+		{"GET /v3/info", 200, public, (*call).info},
+		{"GET /v3/jobs/{job}", 200, viewer, (*call).showJob},
 
-		{"GET /v3/jobs/{job}", 200, (*call).showJob, false, false},
+		{"GET /uaa/login", 200, public, loginPage},
+		{"GET /uaa/info", 200, public, loginPage},
+		{"POST /uaa/oauth/token", 200, public, (*call).issueToken},
+		{"GET /uaa/oauth/authorize", 302, editor, (*call).authorizeSSH},
+		{"GET /uaa/userinfo", 200, viewer, (*call).userInfo},
+		{"GET /uaa/Users", 200, viewer, (*call).findLoginUsers},
+		{"POST /uaa/Users", 201, admin, (*call).createLoginUser},
+		{"DELETE /uaa/Users/{guid}", 200, admin, (*call).deleteLoginUser},
+		{"DELETE /uaa/oauth/token/revoke/{token}", 200, public, (*call).logout},
 
-		{"GET /uaa/login", 200, loginPage, true, false},
-		{"GET /uaa/info", 200, loginPage, true, false},
-		{"POST /uaa/oauth/token", 200, (*call).issueToken, true, false},
-		{"GET /uaa/oauth/authorize", 302, (*call).authorizeSSH, false, false},
-		{"GET /uaa/userinfo", 200, (*call).userInfo, false, false},
+		{"GET /v3/users", 200, viewer, (*call).listUsers},
+		{"POST /v3/users", 201, admin, (*call).registerUser},
+		{"GET /v3/users/{guid}", 200, viewer, (*call).showUser},
+		{"DELETE /v3/users/{guid}", 202, admin, (*call).deleteUser},
 
-		{"GET /uaa/Users", 200, (*call).findLoginUsers, false, false},
-		{"POST /uaa/Users", 201, (*call).createLoginUser, false, false},
-		{"DELETE /uaa/Users/{guid}", 200, (*call).deleteLoginUser, false, false},
+		{"GET /v3/roles", 200, viewer, (*call).listRoles},
+		{"POST /v3/roles", 201, admin, (*call).createRole},
+		{"DELETE /v3/roles/{role}", 202, admin, (*call).deleteRole},
+		{"GET /v3/roles/{role}", 200, viewer, (*call).showRole},
 
-		{"GET /v3/users", 200, (*call).listUsers, false, false},
-		{"POST /v3/users", 201, (*call).registerUser, false, false},
-		{"GET /v3/users/{guid}", 200, (*call).showUser, false, false},
-		{"DELETE /v3/users/{guid}", 202, (*call).deleteUser, false, false},
-		{"GET /v3/roles", 200, (*call).listRoles, false, false},
-		{"POST /v3/roles", 201, (*call).createRole, false, false},
-		{"DELETE /v3/roles/{role}", 202, (*call).deleteRole, false, false},
+		{"GET /v3/organizations", 200, viewer, (*call).listOrgs},
+		{"POST /v3/organizations", 201, admin, (*call).createOrg},
+		{"GET /v3/organizations/{guid}", 200, viewer, (*call).showOrg},
+		{"PATCH /v3/organizations/{guid}", 200, admin, (*call).changeOrg},
+		{"DELETE /v3/organizations/{guid}", 202, admin, (*call).deleteOrg},
+		{"GET /v3/organizations/{guid}/relationships/default_isolation_segment", 200, viewer, (*call).noRelation},
+		{"GET /v3/organizations/{guid}/domains", 200, viewer, (*call).listDomains},
+		{"GET /v3/organizations/{guid}/users", 200, viewer, (*call).listUsers},
+		{"GET /v3/organizations/{guid}/domains/default", 200, viewer, (*call).showDomain},
+		{"GET /v3/organizations/{guid}/usage_summary", 200, viewer, (*call).showUsage},
 
-		{"GET /v3/organizations", 200, (*call).listOrgs, false, false},
-		{"POST /v3/organizations", 201, (*call).createOrg, false, false},
-		{"GET /v3/organizations/{guid}", 200, (*call).showOrg, false, false},
-		{"PATCH /v3/organizations/{guid}", 200, (*call).changeOrg, false, false},
-		{"DELETE /v3/organizations/{guid}", 202, (*call).deleteOrg, false, false},
-		{"GET /v3/spaces", 200, (*call).listSpaces, false, false},
-		{"POST /v3/spaces", 201, (*call).createSpace, false, false},
-		{"GET /v3/spaces/{guid}", 200, (*call).showSpace, false, false},
-		{"PATCH /v3/spaces/{guid}", 200, (*call).changeSpace, false, false},
-		{"DELETE /v3/spaces/{guid}", 202, (*call).deleteSpace, false, false},
-		{"POST /v3/spaces/{guid}/manifest_diff", 201, (*call).diffManifest, false, false},
-		{"POST /v3/spaces/{guid}/actions/apply_manifest", 202, (*call).applyManifest, false, false},
+		{"GET /v3/spaces", 200, viewer, (*call).listSpaces},
+		{"POST /v3/spaces", 201, admin, (*call).createSpace},
+		{"GET /v3/spaces/{guid}", 200, viewer, (*call).showSpace},
+		{"PATCH /v3/spaces/{guid}", 200, admin, (*call).changeSpace},
+		{"DELETE /v3/spaces/{guid}", 202, admin, (*call).deleteSpace},
+		{"POST /v3/spaces/{guid}/manifest_diff", 201, editor, (*call).diffManifest},
+		{"POST /v3/spaces/{guid}/actions/apply_manifest", 202, editor, (*call).applyManifest},
+		{"GET /v3/spaces/{guid}/relationships/isolation_segment", 200, viewer, (*call).noRelation},
+		{"DELETE /v3/spaces/{guid}/routes", 202, editor, (*call).deleteUnmapped},
+		{"GET /v3/spaces/{guid}/usage_summary", 200, viewer, (*call).showUsage},
+		{"GET /v3/spaces/{guid}/users", 200, viewer, (*call).listUsers},
+		{"GET /v3/spaces/{space}/features", 200, viewer, (*call).listFeatures},
+		{"GET /v3/spaces/{space}/features/{name}", 200, viewer, (*call).feature},
+		{"PATCH /v3/spaces/{space}/features/{name}", 200, admin, (*call).feature},
+		{"GET /v3/spaces/{guid}/running_security_groups", 200, viewer, (*call).listGroups},
+		{"GET /v3/spaces/{guid}/staging_security_groups", 200, viewer, (*call).listGroups},
 
-		{"GET /v3/apps", 200, (*call).listApps, false, false},
-		{"POST /v3/apps", 201, (*call).createApp, false, false},
-		{"GET /v3/apps/{guid}", 200, (*call).showApp, false, false},
-		{"PATCH /v3/apps/{guid}", 200, (*call).changeApp, false, false},
-		{"DELETE /v3/apps/{guid}", 202, (*call).deleteApp, false, false},
-		{"POST /v3/apps/{guid}/actions/start", 200, (*call).startApp, false, false},
-		{"POST /v3/apps/{guid}/actions/restart", 200, (*call).restartApp, false, false},
-		{"POST /v3/apps/{guid}/actions/stop", 200, (*call).stopApp, false, false},
-		{"GET /v3/apps/{guid}/env", 200, (*call).showEnv, false, false},
-		{"GET /v3/apps/{guid}/environment_variables", 200, (*call).showVariables, false, false},
-		{"PATCH /v3/apps/{guid}/environment_variables", 200, (*call).changeVariables, false, false},
-		{"GET /v3/apps/{guid}/packages", 200, (*call).listPackages, false, false},
-		{"GET /v3/apps/{guid}/droplets", 200, (*call).listDroplets, false, false},
-		{"GET /v3/apps/{guid}/builds", 200, (*call).listBuilds, false, false},
-		{"GET /v3/apps/{guid}/droplets/current", 200, (*call).showCurrentDroplet, false, false},
-		{"GET /v3/apps/{guid}/relationships/current_droplet", 200, (*call).showDropletRelation, false, false},
-		{"PATCH /v3/apps/{guid}/relationships/current_droplet", 200, (*call).setDroplet, false, false},
+		{"GET /v3/apps", 200, viewer, (*call).listApps},
+		{"POST /v3/apps", 201, editor, (*call).createApp},
+		{"GET /v3/apps/{guid}", 200, viewer, (*call).showApp},
+		{"PATCH /v3/apps/{guid}", 200, editor, (*call).changeApp},
+		{"DELETE /v3/apps/{guid}", 202, editor, (*call).deleteApp},
+		{"POST /v3/apps/{guid}/actions/start", 200, editor, (*call).startApp},
+		{"POST /v3/apps/{guid}/actions/restart", 200, editor, (*call).restartApp},
+		{"POST /v3/apps/{guid}/actions/stop", 200, editor, (*call).stopApp},
+		{"GET /v3/apps/{guid}/env", 200, editor, (*call).showEnv},
+		{"GET /v3/apps/{guid}/environment_variables", 200, editor, (*call).showVariables},
+		{"PATCH /v3/apps/{guid}/environment_variables", 200, editor, (*call).changeVariables},
+		{"GET /v3/apps/{guid}/packages", 200, viewer, (*call).listPackages},
+		{"GET /v3/apps/{guid}/droplets", 200, viewer, (*call).listDroplets},
+		{"GET /v3/apps/{guid}/builds", 200, viewer, (*call).listBuilds},
+		{"GET /v3/apps/{guid}/droplets/current", 200, viewer, (*call).showCurrentDroplet},
+		{"GET /v3/apps/{guid}/relationships/current_droplet", 200, viewer, (*call).showDropletRelation},
+		{"PATCH /v3/apps/{guid}/relationships/current_droplet", 200, editor, (*call).setDroplet},
+		{"GET /v3/apps/{guid}/processes", 200, viewer, (*call).listProcesses},
+		{"GET /v3/apps/{guid}/processes/{type}", 200, viewer, (*call).showProcess},
+		{"PATCH /v3/apps/{guid}/processes/{type}", 200, editor, (*call).changeProcess},
+		{"POST /v3/apps/{guid}/processes/{type}/actions/scale", 202, editor, (*call).scaleProcess},
+		{"GET /v3/apps/{guid}/processes/{type}/stats", 200, viewer, (*call).showStats},
+		{"DELETE /v3/apps/{guid}/processes/{type}/instances/{index}", 204, editor, (*call).restartInstance},
+		{"POST /v3/apps/{guid}/tasks", 202, editor, (*call).createTask},
+		{"GET /v3/apps/{guid}/tasks", 200, viewer, (*call).listTasks},
+		{"GET /v3/apps/{guid}/revisions", 200, viewer, (*call).listRevisions},
+		{"GET /v3/apps/{guid}/revisions/deployed", 200, viewer, (*call).listRevisions},
+		{"GET /v3/apps/{guid}/features/{name}", 200, viewer, (*call).feature},
+		{"PATCH /v3/apps/{guid}/features/{name}", 200, editor, (*call).feature},
+		{"GET /v3/apps/{guid}/ssh_enabled", 200, viewer, (*call).showSSHEnabled},
+		{"GET /v3/apps/{guid}/manifest", 200, editor, (*call).showManifest},
+		{"GET /v3/apps/{guid}/routes", 200, viewer, (*call).listRoutes},
+		{"GET /v3/apps/{guid}/features", 200, viewer, (*call).listFeatures},
+		{"GET /v3/apps/{guid}/permissions", 200, viewer, (*call).showPermissions},
 
-		{"GET /v3/processes", 200, (*call).listProcesses, false, false},
-		{"GET /v3/apps/{guid}/processes", 200, (*call).listProcesses, false, false},
-		{"GET /v3/apps/{guid}/processes/{type}", 200, (*call).showProcess, false, false},
-		{"GET /v3/processes/{guid}", 200, (*call).showProcess, false, false},
-		{"PATCH /v3/apps/{guid}/processes/{type}", 200, (*call).changeProcess, false, false},
-		{"PATCH /v3/processes/{guid}", 200, (*call).changeProcess, false, false},
-		{"POST /v3/apps/{guid}/processes/{type}/actions/scale", 202, (*call).scaleProcess, false, false},
-		{"POST /v3/processes/{guid}/actions/scale", 202, (*call).scaleProcess, false, false},
-		{"GET /v3/apps/{guid}/processes/{type}/stats", 200, (*call).showStats, false, false},
-		{"GET /v3/processes/{guid}/stats", 200, (*call).showStats, false, false},
-		{"GET /v3/processes/{guid}/sidecars", 200, (*call).emptyList, false, false},
-		{"GET /v3/apps/{guid}/sidecars", 200, (*call).emptyList, false, false},
-		{"DELETE /v3/apps/{guid}/processes/{type}/instances/{index}", 204, (*call).restartInstance, false, false},
-		{"DELETE /v3/processes/{guid}/instances/{index}", 204, (*call).restartInstance, false, false},
+		{"GET /v3/processes", 200, viewer, (*call).listProcesses},
+		{"GET /v3/processes/{guid}", 200, viewer, (*call).showProcess},
+		{"PATCH /v3/processes/{guid}", 200, editor, (*call).changeProcess},
+		{"POST /v3/processes/{guid}/actions/scale", 202, editor, (*call).scaleProcess},
+		{"GET /v3/processes/{guid}/stats", 200, viewer, (*call).showStats},
+		{"DELETE /v3/processes/{guid}/instances/{index}", 204, editor, (*call).restartInstance},
+		{"GET /v3/processes/{guid}/process_instances", 200, viewer, (*call).listInstances},
 
-		{"GET /v3/packages", 200, (*call).listPackages, false, false},
-		{"POST /v3/packages", 201, (*call).createPackage, false, false},
-		{"GET /v3/packages/{package}", 200, (*call).showPackage, false, false},
-		{"POST /v3/packages/{package}/upload", 200, (*call).uploadPackage, false, true},
-		{"POST /v3/resource_matches", 201, (*call).matchResources, false, false},
-		{"GET /v3/packages/{package}/droplets", 200, (*call).listDroplets, false, false},
-		{"GET /v3/builds", 200, (*call).listBuilds, false, false},
-		{"POST /v3/builds", 201, (*call).createBuild, false, false},
-		{"GET /v3/builds/{build}", 200, (*call).showBuild, false, false},
-		{"GET /v3/droplets", 200, (*call).listDroplets, false, false},
-		{"GET /v3/droplets/{droplet}", 200, (*call).showDroplet, false, false},
+		{"GET /v3/packages", 200, viewer, (*call).listPackages},
+		{"POST /v3/packages", 201, editor, (*call).createPackage},
+		{"GET /v3/packages/{package}", 200, viewer, (*call).showPackage},
+		{"POST /v3/packages/{package}/upload", 200, upload, (*call).uploadPackage},
+		{"GET /v3/packages/{package}/droplets", 200, viewer, (*call).listDroplets},
+		{"PATCH /v3/packages/{package}", 200, editor, (*call).changePackage},
+		{"DELETE /v3/packages/{package}", 202, editor, (*call).deletePackage},
+		{"GET /v3/packages/{package}/download", 200, editor, (*call).downloadPackage},
 
-		{"GET /v3/deployments", 200, (*call).listDeployments, false, false},
-		{"POST /v3/deployments", 201, (*call).createDeployment, false, false},
-		{"GET /v3/deployments/{deployment}", 200, (*call).showDeployment, false, false},
-		{"POST /v3/deployments/{deployment}/actions/cancel", 200, (*call).cancelDeployment, false, false},
-		{"POST /v3/deployments/{deployment}/actions/continue", 200, (*call).continueDeployment, false, false},
+		{"POST /v3/resource_matches", 201, upload, (*call).matchResources},
 
-		{"POST /v3/apps/{guid}/tasks", 202, (*call).createTask, false, false},
-		{"GET /v3/apps/{guid}/tasks", 200, (*call).listTasks, false, false},
-		{"GET /v3/tasks", 200, (*call).listTasks, false, false},
-		{"GET /v3/tasks/{task}", 200, (*call).showTask, false, false},
-		{"POST /v3/tasks/{task}/actions/cancel", 202, (*call).cancelTask, false, false},
-		{"PUT /v3/tasks/{task}/cancel", 202, (*call).cancelTask, false, false},
+		{"GET /v3/builds", 200, viewer, (*call).listBuilds},
+		{"POST /v3/builds", 201, editor, (*call).createBuild},
+		{"GET /v3/builds/{build}", 200, viewer, (*call).showBuild},
 
-		{"GET /v3/audit_events", 200, (*call).listEvents, false, false},
-		{"GET /v3/feature_flags", 200, (*call).listFlags, false, false},
-		{"GET /v3/feature_flags/{name}", 200, (*call).showFlag, false, false},
-		{"PATCH /v3/feature_flags/{name}", 200, (*call).setFlag, false, false},
-		{"GET /v3/apps/{guid}/revisions", 200, (*call).listRevisions, false, false},
-		{"GET /v3/apps/{guid}/revisions/deployed", 200, (*call).listDeployedRevisions, false, false},
-		{"GET /v3/apps/{guid}/features/{name}", 200, (*call).showAppFeature, false, false},
-		{"PATCH /v3/apps/{guid}/features/{name}", 200, (*call).setAppFeature, false, false},
-		{"GET /v3/apps/{guid}/ssh_enabled", 200, (*call).showSSHEnabled, false, false},
-		{"GET /v3/apps/{guid}/manifest", 200, (*call).showManifest, false, false},
-		{"GET /v3/organization_quotas", 200, (*call).listQuotas, false, false},
-		{"GET /v3/organization_quotas/{quota}", 200, (*call).showQuota, false, false},
-		{"GET /v3/space_quotas", 200, (*call).emptyList, false, false},
-		{"GET /v3/isolation_segments", 200, (*call).emptyList, false, false},
-		{"GET /v3/organizations/{guid}/relationships/default_isolation_segment", 200, (*call).noRelation, false, false},
-		{"GET /v3/spaces/{guid}/relationships/isolation_segment", 200, (*call).noRelation, false, false},
-		{"GET /v3/buildpacks", 200, (*call).listBuildpacks, false, false},
-		{"GET /v3/service_instances", 200, (*call).emptyList, false, false},
-		{"POST /v3/service_instances", 201, unsupported(noServices), false, false},
-		{"GET /v3/service_credential_bindings", 200, (*call).emptyList, false, false},
-		{"GET /v3/service_offerings", 200, (*call).emptyList, false, false},
-		{"GET /v3/service_plans", 200, unsupported(noServices), false, false},
-		{"GET /v3/service_brokers", 200, (*call).emptyList, false, false},
-		{"POST /v3/service_brokers", 202, unsupported(noServices), false, false},
-		{"GET /v3/security_groups", 200, (*call).emptyList, false, false},
-		{"POST /v3/security_groups", 201, unsupported(noGroups), false, false},
-		{"GET /v3/spaces/{guid}/running_security_groups", 200, (*call).emptyList, false, false},
-		{"GET /v3/spaces/{guid}/staging_security_groups", 200, (*call).emptyList, false, false},
-		{"POST /v3/isolation_segments", 201, unsupported(noSegments), false, false},
-		{"GET /networking/v1/external/policies", 200, (*call).listPolicies, false, false},
-		{"POST /networking/v1/external/policies", 200, (*call).addPolicies, false, false},
-		{"POST /networking/v1/external/policies/delete", 200, (*call).deletePolicies, false, false},
-		{"GET /v3/stacks", 200, (*call).listStacks, false, false},
+		{"GET /v3/droplets", 200, viewer, (*call).listDroplets},
+		{"GET /v3/droplets/{droplet}", 200, viewer, (*call).showDroplet},
+		{"POST /v3/droplets", 201, editor, (*call).createDroplet},
+		{"PATCH /v3/droplets/{droplet}", 200, editor, (*call).changeDroplet},
+		{"DELETE /v3/droplets/{droplet}", 202, editor, (*call).deleteDroplet},
+		{"POST /v3/droplets/{droplet}/upload", 202, upload, (*call).uploadDroplet},
 
-		{"GET /v3/apps/{guid}/routes", 200, (*call).listRoutes, false, false},
-		{"GET /v3/routes", 200, (*call).listRoutes, false, false},
-		{"POST /v3/routes", 201, (*call).createRoute, false, false},
-		{"GET /v3/routes/{route}", 200, (*call).showRoute, false, false},
-		{"DELETE /v3/routes/{route}", 202, (*call).deleteRoute, false, false},
-		{"GET /v3/routes/{route}/destinations", 200, (*call).showDestinations, false, false},
-		{"POST /v3/routes/{route}/destinations", 200, (*call).addDestinations, false, false},
-		{"PATCH /v3/routes/{route}/destinations", 200, (*call).replaceDestinations, false, false},
-		{"DELETE /v3/routes/{route}/destinations/{destination}", 204, (*call).removeDestination, false, false},
-		{"DELETE /v3/spaces/{guid}/routes", 202, (*call).deleteUnmapped, false, false},
-		{"GET /v3/service_route_bindings", 200, (*call).emptyList, false, false},
-		{"GET /v3/domains", 200, (*call).listDomains, false, false},
-		{"POST /v3/domains", 201, (*call).createDomain, false, false},
-		{"GET /v3/domains/{domain}", 200, (*call).showDomain, false, false},
-		{"DELETE /v3/domains/{domain}", 202, (*call).deleteDomain, false, false},
-		{"GET /v3/domains/{domain}/route_reservations", 200, (*call).showReservation, false, false},
-		{"GET /v3/organizations/{guid}/domains", 200, (*call).listDomains, false, false},
+		{"GET /v3/deployments", 200, viewer, (*call).listDeployments},
+		{"POST /v3/deployments", 201, editor, (*call).createDeployment},
+		{"GET /v3/deployments/{deployment}", 200, viewer, (*call).showDeployment},
+		{"POST /v3/deployments/{deployment}/actions/cancel", 200, editor, (*call).cancelDeployment},
+		{"POST /v3/deployments/{deployment}/actions/continue", 200, editor, (*call).continueDeployment},
 
-		{"GET /api/v1/info", 200, (*call).logCacheInfo, false, false},
-		{"GET /api/v1/read/{guid}", 200, (*call).readLogs, false, false},
-	}
+		{"GET /v3/tasks", 200, viewer, (*call).listTasks},
+		{"GET /v3/tasks/{task}", 200, viewer, (*call).showTask},
+		{"POST /v3/tasks/{task}/actions/cancel", 202, editor, (*call).cancelTask},
+		{"PUT /v3/tasks/{task}/cancel", 202, editor, (*call).cancelTask},
+
+		{"GET /v3/audit_events", 200, viewer, (*call).listEvents},
+
+		{"GET /v3/feature_flags", 200, viewer, (*call).listFlags},
+		{"GET /v3/feature_flags/{name}", 200, viewer, (*call).showFlag},
+		{"PATCH /v3/feature_flags/{name}", 200, admin, (*call).setFlag},
+
+		{"GET /v3/organization_quotas", 200, viewer, (*call).listQuotas},
+		{"GET /v3/organization_quotas/{quota}", 200, viewer, (*call).showQuota},
+		{"POST /v3/organization_quotas", 201, admin, (*call).setQuota},
+		{"PATCH /v3/organization_quotas/{quota}", 200, admin, (*call).setQuota},
+		{"DELETE /v3/organization_quotas/{quota}", 202, admin, (*call).deleteQuota},
+		{"POST /v3/organization_quotas/{quota}/relationships/organizations", 201, admin, (*call).applyQuota},
+
+		{"GET /v3/buildpacks", 200, viewer, (*call).listBuildpacks},
+		{"GET /v3/buildpacks/{buildpack}", 200, viewer, (*call).showBuildpack},
+
+		{"GET /networking/v1/external/policies", 200, viewer, (*call).listPolicies},
+		{"POST /networking/v1/external/policies", 200, editor, (*call).addPolicies},
+		{"POST /networking/v1/external/policies/delete", 200, editor, (*call).deletePolicies},
+
+		{"GET /v3/stacks", 200, viewer, (*call).listStacks},
+		{"GET /v3/stacks/{stack}", 200, viewer, (*call).showStack},
+
+		{"GET /v3/routes", 200, viewer, (*call).listRoutes},
+		{"POST /v3/routes", 201, editor, (*call).createRoute},
+		{"GET /v3/routes/{route}", 200, viewer, (*call).showRoute},
+		{"DELETE /v3/routes/{route}", 202, editor, (*call).deleteRoute},
+		{"GET /v3/routes/{route}/destinations", 200, viewer, (*call).showDestinations},
+		{"POST /v3/routes/{route}/destinations", 200, editor, (*call).changeDestinations},
+		{"PATCH /v3/routes/{route}/destinations", 200, editor, (*call).changeDestinations},
+		{"DELETE /v3/routes/{route}/destinations/{destination}", 204, editor, (*call).removeDestination},
+		{"PATCH /v3/routes/{route}", 200, editor, (*call).changeRoute},
+		{"PATCH /v3/routes/{route}/destinations/{destination}", 200, editor, (*call).changeDestination},
+
+		{"GET /v3/domains", 200, viewer, (*call).listDomains},
+		{"POST /v3/domains", 201, admin, (*call).createDomain},
+		{"GET /v3/domains/{domain}", 200, viewer, (*call).showDomain},
+		{"DELETE /v3/domains/{domain}", 202, admin, (*call).deleteDomain},
+		{"GET /v3/domains/{domain}/route_reservations", 200, viewer, (*call).showReservation},
+		{"PATCH /v3/domains/{domain}", 200, admin, (*call).changeDomain},
+
+		{"GET /api/v1/info", 200, viewer, (*call).logCacheInfo},
+		{"GET /api/v1/read/{guid}", 200, viewer, (*call).readLogs},
+
+		{"GET /v3/revisions/{revision}", 200, viewer, (*call).showRevision},
+		{"GET /v3/revisions/{revision}/environment_variables", 200, editor, (*call).showRevisionVariables},
+
+		{"GET /v3/environment_variable_groups/{name}", 200, editor, (*call).showEnvGroup},
+		{"PATCH /v3/environment_variable_groups/{name}", 200, admin, (*call).changeEnvGroup},
+
+		{"GET /routing/v1/router_groups", 200, viewer, (*call).listRouterGroups},
+
+		{"GET /v3/space_quotas", 200, viewer, (*call).listQuotas},
+		{"POST /v3/space_quotas", 201, admin, (*call).setQuota},
+		{"GET /v3/space_quotas/{quota}", 200, viewer, (*call).showQuota},
+		{"PATCH /v3/space_quotas/{quota}", 200, admin, (*call).setQuota},
+		{"DELETE /v3/space_quotas/{quota}", 202, admin, (*call).deleteQuota},
+		{"POST /v3/space_quotas/{quota}/relationships/spaces", 200, admin, (*call).applyQuota},
+		{"DELETE /v3/space_quotas/{quota}/relationships/spaces/{space}", 204, admin, (*call).unapplyQuota},
+
+		{"GET /v3/service_instances", 200, viewer, (*call).listServices},
+		{"POST /v3/service_instances", 201, editor, (*call).createService},
+		{"GET /v3/service_instances/{service}", 200, viewer, (*call).showService},
+		{"PATCH /v3/service_instances/{service}", 200, editor, (*call).changeService},
+		{"DELETE /v3/service_instances/{service}", 204, editor, (*call).deleteService},
+		{"GET /v3/service_instances/{service}/credentials", 200, editor, (*call).showCredentials},
+		{"GET /v3/service_instances/{service}/permissions", 200, viewer, (*call).showServicePermissions},
+		{"GET /v3/service_instances/{service}/relationships/shared_spaces", 200, viewer, (*call).showSharedSpaces},
+		{"GET /v3/service_instances/{service}/relationships/shared_spaces/usage_summary", 200, viewer, (*call).showSharedSpaces},
+
+		{"GET /v3/service_credential_bindings", 200, viewer, (*call).listBindings},
+		{"POST /v3/service_credential_bindings", 201, editor, (*call).createBinding},
+		{"GET /v3/service_credential_bindings/{binding}", 200, viewer, (*call).showBinding},
+		{"DELETE /v3/service_credential_bindings/{binding}", 204, editor, (*call).deleteBinding},
+		{"GET /v3/service_credential_bindings/{binding}/details", 200, editor, (*call).showBindingDetails},
+
+		{"GET /v3/security_groups", 200, viewer, (*call).listGroups},
+		{"POST /v3/security_groups", 201, admin, (*call).setGroup},
+		{"GET /v3/security_groups/{group}", 200, viewer, (*call).showGroup},
+		{"PATCH /v3/security_groups/{group}", 200, admin, (*call).setGroup},
+		{"DELETE /v3/security_groups/{group}", 202, admin, (*call).deleteGroup},
+		{"POST /v3/security_groups/{group}/relationships/running_spaces", 200, admin, (*call).bindGroup},
+		{"POST /v3/security_groups/{group}/relationships/staging_spaces", 200, admin, (*call).bindGroup},
+		{"DELETE /v3/security_groups/{group}/relationships/running_spaces/{space}", 204, admin, (*call).unbindGroup},
+		{"DELETE /v3/security_groups/{group}/relationships/staging_spaces/{space}", 204, admin, (*call).unbindGroup},
+	}...)
 }
 
 // apiVersion is the version of the cloud controller whose answers we give. Clients use it to decide
@@ -197,15 +272,17 @@ func (c *call) root() (any, error) {
 	return object{"links": object{
 		"self": link(""), "cloud_controller_v2": nil, "cloud_controller_v3": v3,
 		"network_policy_v0": nil, "network_policy_v1": link("/networking/v1/external"),
-		"login": link("/uaa"), "uaa": link("/uaa"), "credhub": nil, "routing": nil, "logging": nil,
+		"login": link("/uaa"), "uaa": link("/uaa"), "credhub": nil, "routing": link("/routing"), "logging": nil,
 		"log_cache": link(""), "log_stream": nil, "app_ssh": ssh,
 	}}, nil
 }
 
 func (c *call) rootV3() (any, error) {
-	links := object{"self": object{"href": c.url("/v3")}}
-	for _, kind := range []string{"organizations", "spaces", "apps", "processes", "packages", "builds", "droplets", "deployments", "routes", "domains"} {
-		links[kind] = object{"href": c.url("/v3/" + kind)}
+	links := c.selfLink()
+	for _, r := range routes() {
+		if kind, ok := strings.CutPrefix(r.pattern, "GET /v3/"); ok && !strings.Contains(kind, "/") {
+			links[kind] = object{"href": c.url("/v3/" + kind)}
+		}
 	}
 	return object{"links": links}, nil
 }
@@ -218,20 +295,29 @@ func (c *call) info() (any, error) {
 	}, nil
 }
 
-// doneJob is the start of the GUIDs of all jobs: what a request asks for is done when it's answered.
+// doneJob is the start of the GUIDs of jobs: except for droplet files, what a request asks for is done when it's answered.
 const doneJob = "done."
 
 func (c *call) showJob() (any, error) {
 	guid := c.r.PathValue("job")
-	operation, ok := strings.CutPrefix(guid, doneJob)
-	if !ok {
-		return nil, notFound("Job")
+	operation, done := strings.CutPrefix(guid, doneJob)
+	body := object{"operation": operation, "state": "COMPLETE", "errors": []object{}, "warnings": []object{}}
+	if !done { // the GUID is that of a droplet
+		_, b, err := c.pathDroplet(guid)
+		if err != nil {
+			return nil, cmp.Or(ignoreNotFound(err), notFound("Job"))
+		}
+		if b, err = c.follow(b, holdTime); err != nil {
+			return nil, err
+		}
+		if body["operation"] = "droplet.upload"; b.State == "FAILED" {
+			body["state"], body["errors"] = "FAILED", []object{{"code": 170001, "title": "CF-StagingError", "detail": b.Error}}
+		} else if b.State != "STAGED" {
+			body["state"] = "PROCESSING"
+		}
 	}
-	return c.newResource("jobs", guid, "", time.Now(), time.Time{}, metadata{}, nil, object{"operation": operation, "state": "COMPLETE", "errors": []object{}, "warnings": []object{}}).body, nil
+	return c.newResource("jobs", guid, "", time.Now(), time.Time{}, metadata{}, nil, body).body, nil
 }
-
-// emptyList answers for what apps don't have here.
-func (c *call) emptyList() (any, error) { return c.list(nil) }
 
 // errNoSession can't happen as long as a login sets a cookie.
 var errNoSession = &apiError{http.StatusInternalServerError, 10001, "UnknownError", "the login gave no session"}

@@ -1,83 +1,59 @@
 package cloudfoundry
 
 import (
+	"cmp"
+	"errors"
+	"reflect"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
 	"lattice/app"
 )
 
-// httpRoutes returns the routes of an app, also if it has only the default one.
-func (c *call) httpRoutes(a app.App) []app.Route {
-	switch {
-	case len(a.Routes) > 0:
-		return slices.Clone(a.Routes)
-	case a.NoRoutes:
-		return nil
-	}
-	return []app.Route{{Host: a.DefaultHost(0)}}
-}
-
-// hostsAndPaths returns URLs without their scheme.
-func hostsAndPaths(urls []string) []string {
-	var out []string
-	for _, u := range urls {
-		_, rest, _ := strings.Cut(u, "://")
-		out = append(out, rest)
-	}
-	return out
-}
-
-// allDomains returns the cluster's domain, and those that were added.
-func (c *call) allDomains() ([]string, error) {
-	info, err := c.lattice.Info(c.r.Context())
-	if err != nil {
-		return nil, err
-	}
-	more, err := c.lattice.Domains(c.r.Context())
-	return append([]string{info.Domain}, more...), err
-}
-
-func (c *call) domainResource(name string, n int) resource {
-	created := time.Unix(int64(n), 0) // the cluster's own is first
-	return c.newResource("domains", c.derive("domain", name), name, created, created, metadata{}, nil, object{
-		"internal": false, "router_group": nil, "supported_protocols": []string{"http"},
-		"relationships": object{"organization": to(""), "shared_organizations": object{"data": []object{}}},
-	})
-}
-
-func (c *call) listDomains() (any, error) {
-	names, err := c.allDomains()
-	if err != nil {
-		return nil, err
-	}
-	var all []resource
-	for i, name := range names {
-		all = append(all, c.domainResource(name, i))
-	}
-	return c.list(all)
-}
-
-// A cfRoute is a host and path, and the apps it leads to.
-type cfRoute struct {
-	routeRecord
-	apps    []cfApp
-	options *app.RouteOptions
-}
-
-// A routeRecord is a route that exists without leading to an app.
+// A routeRecord is a route, which also exists while it leads to no app. In Lattice it is an HTTP route,
+// a TCP route or an alias of each app that it leads to.
 type routeRecord struct {
 	Host, Domain, Path string
+	Port               int // of a TCP route
+	Internal           bool
+	Balance            string // round-robin or least-connection; empty: the default
 	Space              string // GUID
 	Metadata           metadata
 	CreatedAt          time.Time
 }
 
-func (r routeRecord) url() string { return strings.TrimPrefix(r.Host+".", ".") + r.Domain + r.Path }
+func (r routeRecord) hostname() string { return strings.TrimPrefix(r.Host+".", ".") + r.Domain }
+
+func (r routeRecord) url() string {
+	if r.Port != 0 {
+		return r.Domain + ":" + strconv.Itoa(r.Port)
+	}
+	return r.hostname() + r.Path
+}
 
 // routeGUID returns the GUID of a route, which follows from its URL.
-func (s *Server) routeGUID(r routeRecord) string { return s.derive("route", r.url()) }
+func (s *Server) routeGUID(r routeRecord) string {
+	if r.Port != 0 {
+		r.Domain = "" // all lead to the same routers
+	}
+	return s.derive("route", r.url())
+}
+
+// A cfRoute is a route with the apps that it leads to.
+type cfRoute struct {
+	routeRecord
+	destinations []destination
+}
+
+// httpRoutes returns a copy of the routes of an app, also if it has only the default one.
+func httpRoutes(a app.App) []app.Route {
+	if len(a.Routes) > 0 || a.NoRoutes {
+		return slices.Clone(a.Routes)
+	}
+	return []app.Route{{Host: a.DefaultHost(0)}}
+}
 
 // routesOf returns the routes of apps.
 func (c *call) routesOf(apps []cfApp) ([]cfRoute, error) {
@@ -86,14 +62,34 @@ func (c *call) routesOf(apps []cfApp) ([]cfRoute, error) {
 		return nil, err
 	}
 	var all []cfRoute
+	index := map[string]int{}
+	add := func(r routeRecord, d destination) {
+		r.Space, r.CreatedAt = c.spaceOf(d.app), d.app.CreatedAt
+		guid := c.routeGUID(r)
+		if stored, ok := c.routes.get(guid); ok && stored.Space == r.Space {
+			stored.Balance = r.Balance
+			r = stored
+		}
+		if _, ok := index[guid]; !ok {
+			index[guid], all = len(all), append(all, cfRoute{routeRecord: r})
+		}
+		all[index[guid]].destinations = append(all[index[guid]].destinations, d)
+	}
 	for _, a := range apps {
-		for _, r := range c.httpRoutes(a.next()) {
-			route := cfRoute{routeRecord: routeRecord{Path: r.Path, Space: c.spaceOf(a), CreatedAt: a.CreatedAt}, options: r.Options, apps: []cfApp{a}}
-			route.Host, route.Domain = splitHost(r.Host, domains)
-			if i := slices.IndexFunc(all, func(o cfRoute) bool { return o.url() == route.url() }); i >= 0 {
-				all[i].apps = append(all[i].apps, a)
-			} else {
-				all = append(all, route)
+		next := a.next()
+		for _, r := range httpRoutes(next) {
+			host, domain := splitHost(r.Host, domains)
+			o := cmp.Or(r.Options, &app.RouteOptions{})
+			add(routeRecord{Host: host, Domain: domain.Name, Path: r.Path, Balance: strings.TrimSuffix(string(o.LoadBalancing), "s")}, destination{a, r.Port, o.Protocol == app.ProtocolH2C})
+		}
+		for _, r := range next.PortRoutes {
+			if r.Protocol == app.TCP && r.SNI == "" {
+				add(routeRecord{Domain: c.tcpDomain(), Port: r.ExternalPort}, destination{app: a, port: r.Port})
+			}
+		}
+		for _, alias := range next.Aliases {
+			if host, domain := splitHost(alias, domains); domain.Internal {
+				add(routeRecord{Host: host, Domain: domain.Name, Internal: true}, destination{app: a})
 			}
 		}
 	}
@@ -103,82 +99,46 @@ func (c *call) routesOf(apps []cfApp) ([]cfRoute, error) {
 // allRoutes returns the routes in all spaces that the user has access to, also those without apps.
 func (c *call) allRoutes() ([]cfRoute, error) {
 	apps, err := c.allApps()
-	if err != nil {
+	all, err2 := c.routesOf(apps)
+	spaces, err3 := c.allSpaces()
+	if err := cmp.Or(err, err2, err3); err != nil {
 		return nil, err
 	}
-	all, err := c.routesOf(apps)
-	if err != nil {
-		return nil, err
+	mapped := map[string]bool{}
+	for _, r := range all {
+		mapped[c.routeGUID(r.routeRecord)] = true
 	}
-	spaces, err := c.allSpaces()
-	if err != nil {
-		return nil, err
-	}
-	for _, rec := range c.unmapped.all() {
-		if !slices.ContainsFunc(all, func(r cfRoute) bool { return r.url() == rec.url() }) && slices.ContainsFunc(spaces, func(s spaceRecord) bool { return s.GUID == rec.Space }) {
-			all = append(all, cfRoute{routeRecord: rec})
+	for _, r := range c.routes.all() {
+		if !mapped[c.routeGUID(r)] && slices.ContainsFunc(spaces, func(s spaceRecord) bool { return s.GUID == r.Space }) {
+			all = append(all, cfRoute{routeRecord: r})
 		}
 	}
 	return all, nil
 }
 
-func (c *call) pathRoute() (cfRoute, error) {
+func (c *call) route(guid string) (cfRoute, error) {
 	all, err := c.allRoutes()
 	if err != nil {
 		return cfRoute{}, err
 	}
-	for _, r := range all {
-		if c.routeGUID(r.routeRecord) == c.r.PathValue("route") {
-			return r, nil
-		}
-	}
-	return cfRoute{}, notFound("Route")
+	return first(all, "Route", func(r cfRoute) bool { return c.routeGUID(r.routeRecord) == guid })
 }
 
-// splitHost returns the domain of a host name, and what is in front of it. domains begins with that
-// of names without a dot.
-func splitHost(host string, domains []string) (label, domain string) {
-	if !strings.Contains(host, ".") {
-		return host, domains[0]
-	}
-	for _, d := range domains {
-		if rest, ok := strings.CutSuffix(host, "."+d); ok && len(d) > len(domain) {
-			label, domain = rest, d
-		}
-		if host == d {
-			return "", d
-		}
-	}
-	if domain == "" {
-		label, domain, _ = strings.Cut(host, ".")
-	}
-	return label, domain
-}
-
-func (c *call) destinations(r cfRoute) []object {
-	all, guid := []object{}, c.routeGUID(r.routeRecord)
-	for _, a := range r.apps {
-		protocol := "http1"
-		if r.options != nil && r.options.Protocol == app.ProtocolH2C {
-			protocol = "http2"
-		}
-		all = append(all, object{
-			"guid": c.derive("destination", guid, a.GUID), "app": object{"guid": a.GUID, "process": object{"type": "web"}}, "weight": nil, "port": nil, "protocol": protocol,
-			"created_at": stamp(a.CreatedAt), "updated_at": stamp(a.CreatedAt),
-		})
-	}
-	return all
-}
+func (c *call) pathRoute() (cfRoute, error) { return c.route(c.r.PathValue("route")) }
 
 func (c *call) routeResource(r cfRoute) resource {
-	guid, domain, options := c.routeGUID(r.routeRecord), c.derive("domain", r.Domain), object{}
-	if r.options != nil && r.options.LoadBalancing == app.LeastConnections {
-		options["loadbalancing"] = "least-connection"
-	}
-	return c.newResource("routes", guid, "", r.CreatedAt, time.Time{}, r.Metadata, map[string]string{"space": "spaces/" + r.Space, "destinations": "routes/" + guid + "/destinations", "domain": "domains/" + domain}, object{
-		"protocol": "http", "host": r.Host, "path": r.Path, "port": nil, "url": r.url(), "destinations": c.destinations(r), "options": options,
+	guid, domain := c.routeGUID(r.routeRecord), c.derive("domain", r.Domain)
+	body := object{
+		"protocol": "http", "host": r.Host, "path": r.Path, "port": nil, "url": r.url(), "destinations": c.destinationList(r), "options": object{},
 		"relationships": object{"space": to(r.Space), "domain": to(domain)},
-	})
+	}
+	if r.Balance != "" {
+		body["options"] = object{"loadbalancing": r.Balance}
+	}
+	if r.Port != 0 {
+		body["protocol"], body["port"] = "tcp", r.Port
+	}
+	return c.newResource("routes", guid, "", r.CreatedAt, time.Time{}, r.Metadata, map[string]string{"space": "spaces/" + r.Space, "destinations": "routes/" + guid + "/destinations", "domain": "domains/" + domain}, body)
 }
 
 func (c *call) listRoutes() (any, error) {
@@ -186,14 +146,21 @@ func (c *call) listRoutes() (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	wanted, byApp := c.filter("app_guids")
 	if guid := c.r.PathValue("guid"); guid != "" {
-		wanted, byApp = []string{guid}, true
+		if _, err := c.app(guid); err != nil {
+			return nil, err
+		}
+		c.query.Set("app_guids", guid)
 	}
 	var all []resource
 	for _, r := range routes {
-		leads := slices.ContainsFunc(r.apps, func(a cfApp) bool { return slices.Contains(wanted, a.GUID) })
-		if (leads || !byApp) && c.matches("hosts", r.Host) && c.matches("paths", r.Path) && c.matches("ports", "") && c.matches("space_guids", r.Space) && c.matches("domain_guids", c.derive("domain", r.Domain)) {
+		var apps []string
+		for _, d := range r.destinations {
+			apps = append(apps, d.app.GUID)
+		}
+		port := strconv.Itoa(r.Port)
+		if c.matches("app_guids", apps...) && c.matches("hosts", r.Host) && c.matches("paths", r.Path) && c.matches("ports", port, strings.TrimPrefix(port, "0")) &&
+			c.inSpace(r.Space) && c.matches("domain_guids", c.derive("domain", r.Domain)) && c.matches("service_instance_guids") {
 			all = append(all, c.routeResource(r))
 		}
 	}
@@ -205,164 +172,116 @@ func (c *call) showRoute() (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return c.routeResource(r).body, nil
+	return c.show(c.routeResource(r))
+}
+
+// setOptions applies the options of a request, in which null removes one.
+func (r *routeRecord) setOptions(options map[string]*string) error {
+	for name, value := range options {
+		r.Balance = strings.TrimSuffix(*cmp.Or(value, new("")), "s")
+		if name != "loadbalancing" || !slices.Contains([]string{"", "round-robin", "least-connection"}, r.Balance) {
+			return unprocessable("The only route option is loadbalancing, with round-robin or least-connection. `ltc update APP --route` has more.")
+		}
+	}
+	return nil
+}
+
+// A routeRequest creates or changes a route.
+type routeRequest struct {
+	Host, Path    string
+	Port          int
+	Options       map[string]*string
+	Metadata      metadata
+	Relationships struct{ Space, Domain ref }
 }
 
 func (c *call) createRoute() (any, error) {
-	var in struct {
-		Host          string   `json:"host"`
-		Path          string   `json:"path"`
-		Port          *int     `json:"port"`
-		Metadata      metadata `json:"metadata"`
-		Relationships struct {
-			Space  ref `json:"space"`
-			Domain ref `json:"domain"`
-		} `json:"relationships"`
-	}
+	var in routeRequest
 	if err := c.decode(&in); err != nil {
 		return nil, err
 	}
-	space, err := c.space(in.Relationships.Space.Data.GUID)
-	if err == nil {
-		err = c.checkRole("admin", "editor")
-	}
-	var domain string
-	if err == nil {
-		domain, err = c.domain(in.Relationships.Domain.Data.GUID)
-	}
-	if err != nil {
+	s, err := c.space(in.Relationships.Space.Data.GUID)
+	d, err2 := c.domain(in.Relationships.Domain.Data.GUID)
+	if err := cmp.Or(err, err2); err != nil {
 		return nil, err
 	}
-	if in.Port != nil {
-		return nil, unprocessable("TCP routes belong to apps here: put them into the manifest, or use `ltc update APP --tcp-route PORT`.")
+	anyPort := d.TCP && in.Port == 0
+	if anyPort {
+		in.Port = firstTCPPort
 	}
-	r := cfRoute{routeRecord: routeRecord{Host: strings.ToLower(in.Host), Domain: domain, Path: in.Path, Space: space.GUID, Metadata: in.Metadata, CreatedAt: time.Now()}}
-	if name := strings.TrimPrefix(r.Host, "*"); name != "" && !app.IsHostname(strings.TrimPrefix(name, ".")) {
-		return nil, unprocessable("Host must be either \"*\" or contain only alphanumeric characters, \"_\", or \"-\"")
+	r, exists, err := c.claimRoute(s, d, in)
+	for anyPort && (exists || errors.Is(err, app.ErrInvalid)) && in.Port < lastTCPPort {
+		in.Port++
+		r, exists, err = c.claimRoute(s, d, in)
 	}
-	all, err := c.allRoutes()
-	if err != nil {
+	switch {
+	case err != nil:
 		return nil, err
-	}
-	if slices.ContainsFunc(all, func(o cfRoute) bool { return o.url() == r.url() }) {
+	case exists:
 		return nil, unprocessable("Route already exists with host '%s' for domain '%s'.", r.Host, r.Domain)
 	}
-	return c.routeResource(r).body, c.unmapped.put(c.routeGUID(r.routeRecord), r.routeRecord)
+	return c.routeResource(cfRoute{routeRecord: r}).body, c.routes.put(c.routeGUID(r), r)
 }
 
-// latticeRoute returns the route as an app has it.
-func (c *call) latticeRoute(r cfRoute) (app.Route, error) {
-	domains, err := c.allDomains()
-	if err != nil {
-		return app.Route{}, err
+// claimRoute returns a route that a space has already, or one that it may have. It stores nothing. The
+// error is app.ErrInvalid if the route belongs to somebody else.
+func (c *call) claimRoute(s spaceRecord, d domainRecord, in routeRequest) (r routeRecord, exists bool, err error) {
+	r = routeRecord{Host: strings.ToLower(in.Host), Domain: d.Name, Path: strings.TrimRight(in.Path, "/"), Port: in.Port, Internal: d.Internal, Space: s.GUID, Metadata: in.Metadata, CreatedAt: time.Now()}
+	known, err := c.route(c.routeGUID(r))
+	if err == nil && known.Space == s.GUID {
+		r = known.routeRecord
+		err = r.setOptions(in.Options)
+		return r, true, err
 	}
-	host := strings.TrimPrefix(r.Host+".", ".") + r.Domain
-	if r.Domain == domains[0] && r.Host != "" && !strings.ContainsAny(r.Host, ".*") {
-		host = r.Host
-	}
-	return app.Route{Host: host, Path: r.Path, Options: r.options}, nil
-}
-
-func (c *call) showDestinations() (any, error) {
-	r, err := c.pathRoute()
-	if err != nil {
-		return nil, err
-	}
-	return c.destinationsBody(r), nil
-}
-
-func (c *call) destinationsBody(r cfRoute) object {
-	path := "/v3/routes/" + c.routeGUID(r.routeRecord)
-	return object{"destinations": c.destinations(r), "links": object{"self": object{"href": c.url(path + "/destinations")}, "route": object{"href": c.url(path)}}}
-}
-
-func (c *call) addDestinations() (any, error)     { return c.changeDestinations(false) }
-func (c *call) replaceDestinations() (any, error) { return c.changeDestinations(true) }
-
-// A destination is an app that a route leads to, in a request.
-type destination struct {
-	App struct {
-		GUID string `json:"guid"`
-	} `json:"app"`
-	Protocol string `json:"protocol"`
-}
-
-// changeDestinations lets a route lead to more apps, or to others.
-func (c *call) changeDestinations(replace bool) (any, error) {
-	var in struct {
-		Destinations []destination `json:"destinations"`
-	}
-	if err := c.decode(&in); err != nil {
-		return nil, err
-	}
-	r, err := c.pathRoute()
-	if err != nil {
-		return nil, err
-	}
-	for _, d := range in.Destinations {
-		a, err := c.app(d.App.GUID)
-		if err != nil {
-			return nil, unprocessable("App(s) with guid(s) %q do not exist or you do not have access.", d.App.GUID)
-		}
-		if slices.ContainsFunc(r.apps, func(o cfApp) bool { return o.GUID == a.GUID }) {
-			continue
-		}
-		route, err := c.latticeRoute(r)
-		if err != nil {
-			return nil, err
-		}
-		if d.Protocol == "http2" {
-			route.Options = &app.RouteOptions{Protocol: app.ProtocolH2C}
-		}
-		routing := a.next().Routing
-		routing.Routes, routing.NoRoutes = append(c.httpRoutes(a.next()), route), false
-		if err := c.setRouting(&a, routing); err != nil {
-			return nil, err
-		}
-		r.apps = append(r.apps, a)
-	}
-	if replace {
-		for _, a := range slices.Clone(r.apps) {
-			if !slices.ContainsFunc(in.Destinations, func(d destination) bool { return d.App.GUID == a.GUID }) {
-				if err := c.unmap(&r, a); err != nil {
-					return nil, err
-				}
-			}
-		}
-	}
-	return c.destinationsBody(r), nil
-}
-
-// unmap ends that a route leads to an app. The route stays.
-func (c *call) unmap(r *cfRoute, a cfApp) error {
-	domains, err := c.allDomains()
-	if err != nil {
-		return err
-	}
-	if err := c.unmapped.put(c.routeGUID(r.routeRecord), r.routeRecord); err != nil {
-		return err
-	}
-	routing := a.next().Routing
-	routing.Routes = slices.DeleteFunc(c.httpRoutes(a.next()), func(o app.Route) bool {
-		host, domain := splitHost(o.Host, domains)
-		return host == r.Host && domain == r.Domain && o.Path == r.Path
+	others := c.routes.where(func(o routeRecord) bool {
+		return o.Space != s.GUID && o.Port == r.Port && (r.Port != 0 || o.hostname() == r.hostname())
 	})
-	routing.NoRoutes = len(routing.Routes) == 0
-	r.apps = slices.DeleteFunc(r.apps, func(o cfApp) bool { return o.GUID == a.GUID })
-	return c.setRouting(&a, routing)
+	switch {
+	case ignoreNotFound(err) != nil:
+		return r, false, err
+	case err == nil || len(others) > 0:
+		return r, false, app.Invalid("The route %s belongs to another space: use another one.", r.url())
+	case d.Org != "" && d.Org != s.Org:
+		return r, false, unprocessable("Invalid domain. Domain '%s' is not available in this organization.", d.Name)
+	case d.TCP != (r.Port != 0), d.TCP && r.Host+r.Path != "":
+		return r, false, unprocessable("Routes of a TCP domain, such as %s, have a port and no host or path. Others have no port.", c.tcpDomain())
+	case d.Internal && r.Path != "":
+		return r, false, unprocessable("Paths are not supported for internal domains.")
+	}
+	if err := r.setOptions(in.Options); err != nil {
+		return r, false, err
+	}
+	// Lattice knows the apps that the user doesn't see, and what the project may use.
+	trial := app.App{Name: app.JoinName(app.TaskName("route"), s.Project), Spec: app.Spec{Image: anyImage}, Routing: app.Routing{NoRoutes: true}}
+	trial.Routing = c.withRoute(trial, r, &destination{})
+	_, err = c.lattice.DryRunCreate(c.r.Context(), trial)
+	return r, false, err
 }
 
-func (c *call) removeDestination() (any, error) {
+// saveRoute stores a route, unless another space has reserved it: apps of ltc can have it anyway.
+func (s *Server) saveRoute(r routeRecord) error {
+	if stored, ok := s.routes.get(s.routeGUID(r)); ok && (stored.Space != r.Space || reflect.DeepEqual(stored, r)) {
+		return nil
+	}
+	return s.routes.put(s.routeGUID(r), r)
+}
+
+func (c *call) changeRoute() (any, error) {
+	var in routeRequest
 	r, err := c.pathRoute()
-	if err != nil {
+	if err := cmp.Or(err, c.decode(&in)); err != nil {
 		return nil, err
 	}
-	for _, a := range r.apps {
-		if c.derive("destination", c.routeGUID(r.routeRecord), a.GUID) == c.r.PathValue("destination") {
-			return nil, c.unmap(&r, a)
+	if err := r.setOptions(in.Options); err != nil {
+		return nil, err
+	}
+	r.Metadata = r.Metadata.merge(in.Metadata)
+	for _, d := range r.destinations {
+		if err := c.mapRoute(r.routeRecord, d); err != nil {
+			return nil, err
 		}
 	}
-	return nil, unprocessable("Unable to unmap route from destination. Ensure the route has a destination with this guid.")
+	return c.routeResource(r).body, c.saveRoute(r.routeRecord)
 }
 
 func (c *call) deleteRoute() (any, error) {
@@ -370,98 +289,39 @@ func (c *call) deleteRoute() (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return nil, c.removeRoute(r)
+	return nil, c.removeRoutes(func(o cfRoute) bool { return o.url() == r.url() })
 }
 
-func (c *call) removeRoute(r cfRoute) error {
-	for _, a := range slices.Clone(r.apps) {
-		if err := c.unmap(&r, a); err != nil {
+// removeRoutes deletes the user's routes that are wanted.
+func (c *call) removeRoutes(wanted func(cfRoute) bool) error {
+	all, err := c.allRoutes()
+	if err != nil {
+		return err
+	}
+	for _, r := range all {
+		if !wanted(r) {
+			continue
+		}
+		for _, d := range r.destinations {
+			if err := c.unmapRoute(r.routeRecord, d.app.GUID); err != nil {
+				return err
+			}
+		}
+		if err := c.routes.deleteWhere(func(o routeRecord) bool { return o.Space == r.Space && o.url() == r.url() }); err != nil {
 			return err
 		}
 	}
-	if err := c.checkRole("admin", "editor"); err != nil {
-		return err
-	}
-	return c.unmapped.delete(c.routeGUID(r.routeRecord))
+	return nil
 }
 
 // deleteUnmapped deletes the routes of a space that lead to no app.
 func (c *call) deleteUnmapped() (any, error) {
-	if c.r.URL.Query().Get("unmapped") != "true" {
+	s, err := c.space(c.r.PathValue("guid"))
+	if err != nil {
+		return nil, err
+	}
+	if c.query.Get("unmapped") != "true" {
 		return nil, unprocessable("Mass delete not supported for mapped routes. Use 'unmapped=true' parameter to delete all unmapped routes.")
 	}
-	all, err := c.allRoutes()
-	if err != nil {
-		return nil, err
-	}
-	for _, r := range all {
-		if len(r.apps) == 0 && r.Space == c.r.PathValue("guid") {
-			if err := c.removeRoute(r); err != nil {
-				return nil, err
-			}
-		}
-	}
-	return nil, nil
-}
-
-// domain returns the name of the domain with a GUID.
-func (c *call) domain(guid string) (string, error) {
-	names, err := c.allDomains()
-	if err != nil {
-		return "", err
-	}
-	for _, name := range names {
-		if c.derive("domain", name) == guid {
-			return name, nil
-		}
-	}
-	return "", notFound("Domain")
-}
-
-func (c *call) showDomain() (any, error) {
-	name, err := c.domain(c.r.PathValue("domain"))
-	if err != nil {
-		return nil, err
-	}
-	return c.domainResource(name, 0).body, nil
-}
-
-func (c *call) createDomain() (any, error) {
-	var in struct {
-		Name string `json:"name"`
-	}
-	if err := c.decode(&in); err != nil {
-		return nil, err
-	}
-	names, err := c.allDomains()
-	if err != nil {
-		return nil, err
-	}
-	if slices.Contains(names, in.Name) {
-		return nil, unprocessable("The domain name \"%s\" is already in use", in.Name)
-	}
-	if err := c.lattice.AddDomain(c.r.Context(), in.Name); err != nil {
-		return nil, err
-	}
-	return c.domainResource(in.Name, len(names)).body, nil
-}
-
-func (c *call) deleteDomain() (any, error) {
-	name, err := c.domain(c.r.PathValue("domain"))
-	if err == nil {
-		err = c.lattice.RemoveDomain(c.r.Context(), name)
-	}
-	return nil, err
-}
-
-func (c *call) showReservation() (any, error) {
-	name, err := c.domain(c.r.PathValue("domain"))
-	if err != nil {
-		return nil, err
-	}
-	all, err := c.allRoutes()
-	q := c.r.URL.Query()
-	return object{"matching_route": slices.ContainsFunc(all, func(r cfRoute) bool {
-		return r.Domain == name && r.Host == q.Get("host") && r.Path == q.Get("path")
-	})}, err
+	return nil, c.removeRoutes(func(r cfRoute) bool { return len(r.destinations) == 0 && r.Space == s.GUID })
 }

@@ -7,15 +7,25 @@ import (
 	"io"
 	"log/slog"
 	"net/http"
+	"net/url"
+	"slices"
 	"strings"
+	"sync"
+	"time"
 
 	"lattice/api"
 	"lattice/api/client"
 	"lattice/app"
 )
 
-// maxBody is the maximum size of a request, in bytes, except for uploads.
-const maxBody = 10 << 20
+// Limits of requests.
+const (
+	maxBody       = 1 << 20  // bytes, except for uploads
+	maxPublicBody = 16 << 10 // bytes, without a login
+	maxMatchBody  = 64 << 20 // bytes in the list of an app's files, which isn't kept
+	bodyTimeout   = time.Minute
+	uploadTimeout = time.Hour
+)
 
 // Config configures the server. All fields are required unless
 // noted otherwise.
@@ -25,6 +35,10 @@ type Config struct {
 	Key     Key    // encrypts passwords in Records
 	Cluster string // ID of the cluster
 	Dir     string // folder for the source of apps; need not exist
+
+	Domain   string // of the cluster
+	Builder  string // image with the buildpacks
+	RunImage string // image below files that run as they are
 
 	SSH       *api.SSH // nil: there is no SSH port
 	MaxUpload int64    // maximum size of an app's source, in bytes
@@ -49,6 +63,7 @@ func New(cfg Config) (*Server, error) {
 	s.mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
 		s.respondError(w, r, &apiError{http.StatusNotFound, 10000, "CF-NotFound", "Unknown request"})
 	})
+	s.addReceptorRoutes()
 	return s, nil
 }
 
@@ -59,6 +74,12 @@ type Server struct {
 	tables
 	names guidNames
 	ssh   sshCodes
+
+	receptor http.ServeMux
+
+	// changing is held by requests that change something, so that names stay unique and no change
+	// of a list gets lost. See call.release.
+	changing sync.Mutex
 }
 
 // ServeHTTP answers requests for Cloud Foundry's API, and passes on all others.
@@ -78,7 +99,7 @@ func isOurs(r *http.Request) bool {
 	case path == "/api/v1/info": // both APIs have it
 		return isJWT(accessToken(r))
 	default:
-		for _, prefix := range []string{"/v3", "/uaa", "/networking", "/api/v1/read"} {
+		for _, prefix := range []string{"/v3", "/uaa", "/networking", "/routing", "/api/v1/read"} {
 			if rest, ok := strings.CutPrefix(path, prefix); ok && (rest == "" || rest[0] == '/') {
 				return true
 			}
@@ -90,47 +111,138 @@ func isOurs(r *http.Request) bool {
 // A call is a request with what its handler needs.
 type call struct {
 	*Server
-	r       *http.Request
-	w       http.ResponseWriter
-	lattice *client.Client // acts for the user who makes the request
+	r      *http.Request
+	w      http.ResponseWriter
+	body   []byte // nil for uploads
+	query  url.Values
+	asked  map[string]bool // parameters of query that the handler has looked at
+	locked bool            // it holds Server.changing
+
+	who     api.LoginSession // the user who makes the request
+	lattice *client.Client   // acts for that user
+}
+
+func (s *Server) newCall(w http.ResponseWriter, r *http.Request) *call {
+	return &call{Server: s, r: r, w: w, query: r.URL.Query(), asked: map[string]bool{}}
+}
+
+// handle checks the rights of the user with the token, and calls the handler.
+func (c *call) handle(to route, token string) (any, error) {
+	limit, timeout := int64(maxPublicBody), bodyTimeout
+	if to.access != public {
+		if err := c.authorize(to.access, token); err != nil {
+			return nil, err
+		}
+		limit = maxBody
+	}
+	if to.access == upload {
+		limit, timeout = c.cfg.MaxUpload, uploadTimeout
+	}
+	if c.r.Method == http.MethodGet || c.r.Method == http.MethodHead {
+		return to.handle(c)
+	}
+	c.r.Body = http.MaxBytesReader(c.w, c.r.Body, limit)
+	conn := http.NewResponseController(c.w)
+	_ = conn.SetReadDeadline(time.Now().Add(timeout)) // fails only if the client has gone
+	if to.access == upload {
+		return to.handle(c)
+	}
+	var err error
+	if c.body, err = io.ReadAll(c.r.Body); err != nil {
+		return nil, parseError(fmt.Errorf("the body is incomplete, or larger than %d KiB", limit>>10))
+	}
+	_ = conn.SetReadDeadline(time.Time{})
+	if to.access != public {
+		c.changing.Lock()
+		c.locked = true
+		defer c.release()
+	}
+	return to.handle(c)
+}
+
+// release lets other changes go on. Handlers call it before they wait for a registry or a container.
+func (c *call) release() {
+	if c.locked {
+		c.locked = false
+		c.changing.Unlock()
+	}
+}
+
+func (c *call) authorize(needed access, token string) (err error) {
+	if token == "" {
+		return &apiError{http.StatusUnauthorized, 10002, "CF-NotAuthenticated", "Authentication error"}
+	}
+	if c.lattice, err = c.clientWith(c.r, token); err != nil {
+		return err
+	}
+	if c.who, err = c.lattice.Session(c.r.Context()); err != nil {
+		return err
+	}
+	if !c.may(needed) {
+		return app.Forbidden("You are not authorized to perform the requested action: %s has the role %s.", c.who.Name, c.who.Role)
+	}
+	return nil
+}
+
+// may reports whether the user's role is sufficient.
+func (c *call) may(needed access) bool {
+	return c.who.Role == "admin" || needed == viewer || c.who.Role == "editor" && needed != admin
+}
+
+// hasProject reports whether the user has access to a project.
+func (c *call) hasProject(name string) bool {
+	return len(c.who.Projects) == 0 || slices.Contains(c.who.Projects, name)
+}
+
+// isCLI reports whether the client is cf, which may be installed as cf8 or the like.
+func (c *call) isCLI() bool { return strings.HasPrefix(c.r.UserAgent(), "cf") }
+
+// warn adds a sentence to the answer that clients show to the user.
+func (c *call) warn(format string, args ...any) {
+	const header = "X-Cf-Warnings"
+	all := c.w.Header().Get(header) + "," + url.QueryEscape(fmt.Sprintf(format, args...))
+	c.w.Header().Set(header, strings.TrimPrefix(all, ","))
+}
+
+// setJob names a job in the answer, for which clients wait. It is complete already.
+func (c *call) setJob() {
+	c.w.Header().Set("Location", c.url("/v3/jobs/"+doneJob+strings.ToLower(c.r.Method)))
 }
 
 func (s *Server) serve(w http.ResponseWriter, r *http.Request, to route) {
-	c := &call{Server: s, r: r, w: w}
-	var err error
-	if !to.public {
-		c.lattice, err = s.clientWith(r, accessToken(r))
-	}
-	var body any
-	if err == nil {
-		if !to.upload {
-			r.Body = http.MaxBytesReader(w, r.Body, maxBody)
-		}
-		body, err = to.handle(c)
-	}
+	c := s.newCall(w, r)
+	body, err := c.handle(to, accessToken(r))
 	if err != nil {
 		s.respondError(w, r, err)
 		return
 	}
+	if body == nil && to.status == http.StatusAccepted {
+		c.setJob()
+	}
+	c.respond(to.status, body)
+}
+
+// respond sends the result of a handler.
+func (c *call) respond(status int, body any) {
 	switch body := body.(type) {
 	case nil:
-		if to.status == http.StatusAccepted {
-			w.Header().Set("Location", c.url("/v3/jobs/"+doneJob+strings.ToLower(r.Method)))
+		c.w.WriteHeader(status)
+	case stream:
+		c.w.Header().Set("Content-Type", body.kind)
+		c.w.Header().Set("X-Content-Type-Options", "nosniff")
+		c.w.WriteHeader(status)
+		if body.write(c.w) != nil {
+			panic(http.ErrAbortHandler) // so that the client doesn't take it for complete
 		}
-		w.WriteHeader(to.status)
-	case plain:
-		w.Header().Set("Content-Type", body.kind)
-		w.WriteHeader(to.status)
-		_, _ = w.Write(body.text) // ignore errors: the client has gone
 	default:
-		writeJSON(w, to.status, body)
+		writeJSON(c.w, status, body)
 	}
 }
 
-// plain is an answer that isn't JSON.
-type plain struct {
-	kind string // media type
-	text []byte
+// A stream is an answer that isn't JSON.
+type stream struct {
+	kind  string // media type
+	write func(io.Writer) error
 }
 
 func writeJSON(w http.ResponseWriter, status int, v any) {
@@ -144,15 +256,14 @@ func writeJSON(w http.ResponseWriter, status int, v any) {
 
 // decode reads the JSON body into v. An empty body leaves it as it is.
 func (c *call) decode(v any) error {
-	err := json.NewDecoder(c.r.Body).Decode(v)
-	var big *http.MaxBytesError
-	switch {
-	case errors.As(err, &big):
-		return &apiError{http.StatusRequestEntityTooLarge, 10001, "CF-RequestTooLarge", fmt.Sprintf("The request is larger than %d MiB.", big.Limit>>20)}
-	case err != nil && !errors.Is(err, io.EOF):
-		return &apiError{http.StatusBadRequest, 1001, "CF-MessageParseError", "Request invalid due to parse error: " + err.Error()}
+	if err := json.Unmarshal(c.body, v); err != nil && len(c.body) > 0 {
+		return parseError(err)
 	}
 	return nil
+}
+
+func parseError(err error) error {
+	return &apiError{http.StatusBadRequest, 1001, "CF-MessageParseError", "Request invalid due to parse error: " + err.Error()}
 }
 
 // apiError is an error in Cloud Foundry's format. Its clients decide by the words in detail.
@@ -168,6 +279,19 @@ func (e *apiError) Error() string { return e.detail }
 // notFound returns the error for a missing resource, such as "App".
 func notFound(what string) error {
 	return &apiError{http.StatusNotFound, 10010, "CF-ResourceNotFound", what + " not found"}
+}
+
+func isNotFound(err error) bool {
+	var e *apiError
+	return errors.As(err, &e) && e.status == http.StatusNotFound || errors.Is(err, app.ErrNotFound)
+}
+
+// ignoreNotFound is for the deletion of what may be gone already.
+func ignoreNotFound(err error) error {
+	if isNotFound(err) {
+		return nil
+	}
+	return err
 }
 
 // unprocessable returns the error for a request that can't be fulfilled as it is.
@@ -187,7 +311,7 @@ func (s *Server) respondError(w http.ResponseWriter, r *http.Request, err error)
 	case errors.Is(err, app.ErrForbidden):
 		out = &apiError{http.StatusForbidden, 10003, "CF-NotAuthorized", err.Error()}
 	case errors.Is(err, app.ErrUnauthorized):
-		out = &apiError{http.StatusUnauthorized, 1000, "CF-InvalidAuthToken", "Log in again with `cf login`: " + err.Error()}
+		out = &apiError{http.StatusUnauthorized, 1000, "CF-InvalidAuthToken", "Your login has ended, or the token is not known here. Log in again with `cf login`."}
 	case errors.Is(err, app.ErrNotFound):
 		out = &apiError{http.StatusNotFound, 10010, "CF-ResourceNotFound", err.Error()}
 	case errors.Is(err, app.ErrInvalid), errors.Is(err, app.ErrExists), errors.Is(err, app.ErrConflict), errors.Is(err, app.ErrImageUnavailable):
@@ -199,6 +323,10 @@ func (s *Server) respondError(w http.ResponseWriter, r *http.Request, err error)
 	default:
 		s.cfg.Log.Error("request failed", "method", r.Method, "path", r.URL.Path, "err", err)
 		out = &apiError{http.StatusInternalServerError, 10001, "UnknownError", err.Error()}
+	}
+	if strings.HasPrefix(r.URL.Path, "/networking/") {
+		writeJSON(w, out.status, object{"error": out.detail})
+		return
 	}
 	writeJSON(w, out.status, object{"errors": []object{{"code": out.code, "title": out.title, "detail": out.detail}}})
 }

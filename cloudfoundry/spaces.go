@@ -2,6 +2,7 @@ package cloudfoundry
 
 import (
 	"cmp"
+	"errors"
 	"slices"
 	"strings"
 	"time"
@@ -15,13 +16,24 @@ import (
 
 const firstOrg = "lattice"
 
+// allOrgs returns the organisations in which the user has a space or a role.
 func (c *call) allOrgs() []orgRecord {
 	all := c.orgs.all()
 	first := c.derive("org", "")
 	if !slices.ContainsFunc(all, func(o orgRecord) bool { return o.GUID == first }) {
 		all = append(all, orgRecord{GUID: first, Name: firstOrg})
 	}
-	return all
+	if len(c.who.Projects) == 0 {
+		return all
+	}
+	own := map[string]bool{}
+	for _, project := range with(c.who.Projects, c.noProject(), false) {
+		own[c.projectSpace(project).Org] = true
+	}
+	for _, r := range c.roles.where(func(r roleRecord) bool { return r.User == c.who.Name }) {
+		own[r.Org] = true
+	}
+	return slices.DeleteFunc(all, func(o orgRecord) bool { return !own[o.GUID] })
 }
 
 func (c *call) org(guid string) (orgRecord, error) {
@@ -35,8 +47,8 @@ func (c *call) org(guid string) (orgRecord, error) {
 
 func (c *call) orgResource(o orgRecord) resource {
 	return c.newResource("organizations", o.GUID, o.Name, o.CreatedAt, time.Time{}, o.Metadata,
-		map[string]string{"domains": "organizations/" + o.GUID + "/domains", "quota": "organization_quotas/" + c.derive("quota")},
-		object{"suspended": false, "relationships": object{"quota": to(c.derive("quota"))}})
+		map[string]string{"domains": "organizations/" + o.GUID + "/domains", "default_domain": "organizations/" + o.GUID + "/domains/default", "quota": "organization_quotas/" + c.quotaOf(o)},
+		object{"suspended": false, "relationships": object{"quota": to(c.quotaOf(o))}})
 }
 
 func (c *call) listOrgs() (any, error) {
@@ -55,6 +67,7 @@ func (c *call) showOrg() (any, error) {
 // nameRequest creates or changes an organisation or space.
 type nameRequest struct {
 	Name          string   `json:"name"`
+	Suspended     bool     `json:"suspended"`
 	Metadata      metadata `json:"metadata"`
 	Relationships struct {
 		Organization ref `json:"organization"`
@@ -66,16 +79,19 @@ func (c *call) createOrg() (any, error) {
 	if err := c.decode(&in); err != nil {
 		return nil, err
 	}
-	if err := c.checkAdmin(); err != nil {
+	return c.saveOrg(orgRecord{GUID: app.NewGUID(), CreatedAt: time.Now()}, in)
+}
+
+func (c *call) saveOrg(o orgRecord, in nameRequest) (any, error) {
+	o.Name, o.Metadata = cmp.Or(in.Name, o.Name), o.Metadata.merge(in.Metadata)
+	switch err := checkName(o.Name); {
+	case err != nil:
 		return nil, err
+	case in.Suspended:
+		return nil, unprocessable("Suspending an organization is not supported. Remove the roles of its users instead.")
+	case slices.ContainsFunc(c.allOrgs(), func(x orgRecord) bool { return x.GUID != o.GUID && strings.EqualFold(x.Name, o.Name) }):
+		return nil, unprocessable("Organization '%s' already exists.", o.Name)
 	}
-	switch {
-	case in.Name == "":
-		return nil, unprocessable("Name can't be blank")
-	case slices.ContainsFunc(c.allOrgs(), func(o orgRecord) bool { return strings.EqualFold(o.Name, in.Name) }):
-		return nil, unprocessable("Organization '%s' already exists.", in.Name)
-	}
-	o := orgRecord{GUID: app.NewGUID(), Name: in.Name, Metadata: in.Metadata, CreatedAt: time.Now()}
 	return c.orgResource(o).body, c.orgs.put(o.GUID, o)
 }
 
@@ -85,21 +101,14 @@ func (c *call) changeOrg() (any, error) {
 		return nil, err
 	}
 	o, err := c.org(c.r.PathValue("guid"))
-	if err == nil {
-		err = c.checkAdmin()
-	}
 	if err != nil {
 		return nil, err
 	}
-	o.Name, o.Metadata = cmp.Or(in.Name, o.Name), o.Metadata.merge(in.Metadata)
-	return c.orgResource(o).body, c.orgs.put(o.GUID, o)
+	return c.saveOrg(o, in)
 }
 
 func (c *call) deleteOrg() (any, error) {
 	o, err := c.org(c.r.PathValue("guid"))
-	if err == nil {
-		err = c.checkAdmin()
-	}
 	if err != nil {
 		return nil, err
 	}
@@ -114,41 +123,54 @@ func (c *call) deleteOrg() (any, error) {
 			}
 		}
 	}
-	return nil, c.orgs.delete(o.GUID)
+	for _, d := range c.domains.where(func(d domainRecord) bool { return d.Org == o.GUID }) {
+		if err := c.removeDomain(d); err != nil {
+			return nil, err
+		}
+	}
+	return nil, errors.Join(
+		c.roles.deleteWhere(func(r roleRecord) bool { return r.Org == o.GUID }),
+		c.quotas.deleteWhere(func(q quotaRecord) bool { return q.Org == o.GUID }),
+		c.orgs.delete(o.GUID))
 }
 
 // allSpaces returns the spaces that the user has access to.
 func (c *call) allSpaces() ([]spaceRecord, error) {
-	who, err := c.lattice.Session(c.r.Context())
-	if err != nil {
-		return nil, err
-	}
 	projects, err := c.lattice.Projects(c.r.Context())
 	if err != nil {
 		return nil, err
 	}
-	names := append([]string{app.DefaultProject}, who.Projects...)
+	names := append([]string{app.DefaultProject}, c.who.Projects...)
 	for _, p := range projects {
 		names = append(names, p.Name)
 	}
-	known := map[string]spaceRecord{}
 	for _, s := range c.spaces.all() {
-		known[s.Project] = s
 		names = append(names, s.Project)
 	}
 	slices.Sort(names)
 	var all []spaceRecord
 	for _, name := range slices.Compact(names) {
-		if len(who.Projects) > 0 && !slices.Contains(who.Projects, name) {
-			continue
+		if c.hasProject(name) && name != c.noProject() {
+			all = append(all, c.projectSpace(name))
 		}
-		s, ok := known[name]
-		if !ok {
-			s = spaceRecord{GUID: c.derive("space", name), Name: name, Org: c.derive("org", ""), Project: name}
-		}
-		all = append(all, s)
 	}
 	return all, nil
+}
+
+// projectSpace returns the space that a project is. It doesn't check rights.
+func (s *Server) projectSpace(project string) spaceRecord {
+	if known := s.spaces.where(func(x spaceRecord) bool { return x.Project == project }); len(known) > 0 {
+		return known[0]
+	}
+	return spaceRecord{GUID: s.derive("space", project), Name: project, Org: s.derive("org", ""), Project: project}
+}
+
+// orgOf returns the organisation of a space.
+func (s *Server) orgOf(space string) string {
+	if rec, ok := s.spaces.get(space); ok {
+		return rec.Org
+	}
+	return s.derive("org", "")
 }
 
 func (c *call) space(guid string) (spaceRecord, error) {
@@ -167,7 +189,7 @@ func (c *call) space(guid string) (spaceRecord, error) {
 func (c *call) spaceResource(s spaceRecord) resource {
 	return c.newResource("spaces", s.GUID, s.Name, s.CreatedAt, time.Time{}, s.Metadata,
 		map[string]string{"organization": "organizations/" + s.Org, "features": "spaces/" + s.GUID + "/features", "apply_manifest": "spaces/" + s.GUID + "/actions/apply_manifest"},
-		object{"relationships": object{"organization": to(s.Org), "quota": to("")}})
+		object{"relationships": object{"organization": to(s.Org), "quota": to(s.Quota)}})
 }
 
 func (c *call) listSpaces() (any, error) {
@@ -186,15 +208,15 @@ func (c *call) listSpaces() (any, error) {
 
 func (c *call) showSpace() (any, error) {
 	s, err := c.space(c.r.PathValue("guid"))
-	return c.spaceResource(s).body, err
+	if err != nil {
+		return nil, err
+	}
+	return c.show(c.spaceResource(s))
 }
 
 func (c *call) createSpace() (any, error) {
 	var in nameRequest
 	if err := c.decode(&in); err != nil {
-		return nil, err
-	}
-	if err := c.checkAdmin(); err != nil {
 		return nil, err
 	}
 	o, err := c.org(in.Relationships.Organization.Data.GUID)
@@ -205,21 +227,34 @@ func (c *call) createSpace() (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	if in.Name == "" {
-		return nil, unprocessable("Name can't be blank")
+	s := spaceRecord{GUID: app.NewGUID(), Name: in.Name, Org: o.GUID, Metadata: in.Metadata, CreatedAt: time.Now()}
+	if err := c.checkSpaceName(s); err != nil {
+		return nil, err
 	}
 	taken := func(project string) bool {
+		if org, ok := c.retired.get(project); ok && org != o.GUID || project == c.noProject() {
+			return true // volumes, images and secrets of a deleted space stay
+		}
 		return slices.ContainsFunc(spaces, func(s spaceRecord) bool { return s.Project == project })
 	}
-	if slices.ContainsFunc(spaces, func(s spaceRecord) bool { return s.Org == o.GUID && strings.EqualFold(s.Name, in.Name) }) {
-		return nil, unprocessable("Name must be unique per organization")
-	}
-	project := freeName(in.Name, taken)
+	s.Project = freeName(in.Name, taken)
 	if taken(toLabel(in.Name)) { // by a space of another organisation
-		project = freeName(o.Name+"-"+in.Name, taken)
+		s.Project = freeName(o.Name+"-"+in.Name, taken)
 	}
-	s := spaceRecord{GUID: app.NewGUID(), Name: in.Name, Org: o.GUID, Project: project, Metadata: in.Metadata, CreatedAt: time.Now()}
-	return c.spaceResource(s).body, c.spaces.put(s.GUID, s)
+	if err := c.spaces.put(s.GUID, s); err != nil {
+		return nil, err
+	}
+	return c.spaceResource(s).body, c.applyGroups(c.allGroups(), []spaceRecord{s})
+}
+
+func (c *call) checkSpaceName(s spaceRecord) error {
+	spaces, err := c.allSpaces()
+	if slices.ContainsFunc(spaces, func(o spaceRecord) bool {
+		return o.GUID != s.GUID && o.Org == s.Org && strings.EqualFold(o.Name, s.Name)
+	}) {
+		return unprocessable("Name must be unique per organization")
+	}
+	return cmp.Or(err, checkName(s.Name))
 }
 
 func (c *call) changeSpace() (any, error) {
@@ -228,28 +263,25 @@ func (c *call) changeSpace() (any, error) {
 		return nil, err
 	}
 	s, err := c.space(c.r.PathValue("guid"))
-	if err == nil {
-		err = c.checkAdmin()
-	}
 	if err != nil {
 		return nil, err
 	}
 	s.Name, s.Metadata = cmp.Or(in.Name, s.Name), s.Metadata.merge(in.Metadata)
+	if err := c.checkSpaceName(s); err != nil {
+		return nil, err
+	}
 	return c.spaceResource(s).body, c.spaces.put(s.GUID, s)
 }
 
 func (c *call) deleteSpace() (any, error) {
 	s, err := c.space(c.r.PathValue("guid"))
-	if err == nil {
-		err = c.checkAdmin()
-	}
 	if err != nil {
 		return nil, err
 	}
 	return nil, c.removeSpace(s)
 }
 
-// removeSpace deletes a space with its apps.
+// removeSpace deletes a space with its apps, services, routes and roles.
 func (c *call) removeSpace(s spaceRecord) error {
 	apps, err := c.allApps()
 	if err != nil {
@@ -262,22 +294,26 @@ func (c *call) removeSpace(s spaceRecord) error {
 			}
 		}
 	}
-	return c.spaces.delete(s.GUID)
-}
-
-// checkAdmin returns an error unless the user is an admin.
-func (c *call) checkAdmin() error {
-	return c.checkRole("admin")
-}
-
-// checkRole returns an error unless the user has one of the roles. It is for changes that Lattice's
-// own API doesn't see.
-func (c *call) checkRole(roles ...string) error {
-	who, err := c.lattice.Session(c.r.Context())
-	if err == nil && !slices.Contains(roles, who.Role) {
-		err = api.Errorf(api.ErrForbidden, "You are not authorized to perform the requested action: %s has the role %s.", who.Name, who.Role)
+	services, err := c.allServices()
+	if err != nil {
+		return err
 	}
-	return err
+	for _, x := range services {
+		if x.project() == s.Project {
+			if err := c.removeService(x); err != nil {
+				return err
+			}
+		}
+	}
+	reset := api.ProjectChange{Disallow: app.Permissions(), Egress: &app.Egress{Allow: []app.EgressRule{{To: "any"}}}}
+	if _, err := c.lattice.ChangeProject(c.r.Context(), s.Project, reset); err != nil {
+		return err
+	}
+	err = errors.Join(c.removeRoles(s), c.unbindGroups(s), c.retired.put(s.Project, s.Org), c.routes.deleteWhere(func(r routeRecord) bool { return r.Space == s.GUID }))
+	if err != nil {
+		return err
+	}
+	return c.spaces.delete(s.GUID)
 }
 
 // toLabel returns a name of Lattice for one of Cloud Foundry, which can have any characters.

@@ -1,11 +1,15 @@
 package cloudfoundry
 
 import (
+	"context"
 	"crypto/rand"
 	"net/http"
 	"strings"
 	"sync"
 	"time"
+
+	"lattice/api/client"
+	"lattice/app"
 )
 
 // A client logs in to the SSH port with a code, and names the process that it wants: cf:GUID/INDEX.
@@ -23,11 +27,11 @@ type sshCodes struct {
 }
 
 type sshCode struct {
-	user string
+	user *client.Client // so that the code ends with the login
 	ends time.Time
 }
 
-func (s *sshCodes) create(user string) string {
+func (s *sshCodes) create(user *client.Client) string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := time.Now()
@@ -47,26 +51,54 @@ func (s *sshCodes) create(user string) string {
 // UserBySSHCode returns the user who got a code, which is used up.
 func (s *Server) UserBySSHCode(code string) (user string, ok bool) {
 	s.ssh.mu.Lock()
-	defer s.ssh.mu.Unlock()
 	c, ok := s.ssh.codes[code]
 	delete(s.ssh.codes, code)
-	return c.user, ok && time.Now().Before(c.ends)
+	s.ssh.mu.Unlock()
+	if !ok || time.Now().After(c.ends) {
+		return "", false
+	}
+	who, err := c.user.Session(context.Background())
+	return who.Name, err == nil
 }
 
 // AppBySSHUser returns the Lattice app that the name of an SSH user stands for, or the name itself if
-// no client of Cloud Foundry made it.
-func (s *Server) AppBySSHUser(name string) string {
+// no client of Cloud Foundry made it. The error is app.ErrForbidden if such a client has disabled ssh.
+func (s *Server) AppBySSHUser(name string) (string, error) {
 	guid, ok := strings.CutPrefix(name, sshUser)
 	if !ok {
-		return name
+		return name, nil
 	}
-	if rec, ok := s.apps.get(guid); ok {
-		return rec.App
+	rec, ok := s.apps.get(guid)
+	if !ok {
+		known, ok := s.names.m.Load(guid) // the client has just asked for it
+		if !ok {
+			return name, nil
+		}
+		rec.App = known.(string)
 	}
-	if known, ok := s.names.m.Load(guid); ok { // the client has just asked for it
-		return known.(string)
+	if reason := s.whyNoSSH(cfApp{appRecord: rec}); reason != "" {
+		return "", app.Forbidden("%s", reason)
 	}
-	return name
+	return rec.App, nil
+}
+
+// whyNoSSH returns "" if cf can open a session in the app.
+func (s *Server) whyNoSSH(a cfApp) string {
+	switch space := s.projectSpace(a.project()); {
+	case s.cfg.SSH == nil:
+		return "ssh is disabled globally"
+	case space.NoSSH:
+		return "ssh is disabled for space '" + space.Name + "'"
+	case a.NoSSH:
+		return "ssh is disabled for app"
+	}
+	return ""
+}
+
+func (c *call) showSSHEnabled() (any, error) {
+	a, err := c.pathApp()
+	reason := c.whyNoSSH(a)
+	return object{"enabled": reason == "", "reason": reason}, err
 }
 
 // authorizeSSH redirects to a URL of which the client only reads the code.
@@ -75,10 +107,6 @@ func (c *call) authorizeSSH() (any, error) {
 	if q.Get("client_id") != "ssh-proxy" || q.Get("response_type") != "code" {
 		return nil, &uaaError{http.StatusBadRequest, "invalid_client", "Only the client ssh-proxy can get a code."}
 	}
-	who, err := c.lattice.Session(c.r.Context())
-	if err != nil {
-		return nil, err
-	}
-	c.w.Header().Set("Location", c.url("/?code="+c.ssh.create(who.Name)))
+	c.w.Header().Set("Location", c.url("/?code="+c.ssh.create(c.lattice)))
 	return nil, nil
 }

@@ -2,6 +2,7 @@ package cloudfoundry
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -22,6 +23,7 @@ type taskRecord struct {
 	Name      string // as typed
 	Task      string // unique name of the Lattice task
 	Command   string
+	Droplet   string // GUID
 	MemoryMB  int
 	DiskMB    int
 	CreatedAt time.Time
@@ -30,7 +32,7 @@ type taskRecord struct {
 
 // tasksOf returns the tasks of an app, newest first.
 func (s *Server) tasksOf(a cfApp) []taskRecord {
-	all := slices.DeleteFunc(s.tasks.all(), func(t taskRecord) bool { return t.App != a.GUID })
+	all := s.tasks.where(func(t taskRecord) bool { return t.App == a.GUID })
 	slices.SortFunc(all, func(x, y taskRecord) int { return y.Number - x.Number })
 	return all
 }
@@ -38,13 +40,15 @@ func (s *Server) tasksOf(a cfApp) []taskRecord {
 // taskState returns the state of a task, and why it failed.
 func taskState(t app.Task) (state, reason string) {
 	switch {
-	case t.State == app.Completed && (t.Failed || t.Cancelled):
-		return "FAILED", cmp.Or(t.Reason, "task was cancelled")
+	case t.State == app.Completed && t.Cancelled:
+		return "FAILED", "task was cancelled"
+	case t.State == app.Completed && t.Failed:
+		return "FAILED", t.Reason
 	case t.State == app.Completed:
 		return "SUCCEEDED", ""
 	case t.Cancelled:
 		return "CANCELING", ""
-	case t.State == app.Pending:
+	case t.State == app.Pending && t.Reason != "": // else it is about to be placed
 		return "PENDING", ""
 	}
 	return "RUNNING", ""
@@ -53,9 +57,9 @@ func taskState(t app.Task) (state, reason string) {
 func (c *call) taskResource(t taskRecord, now app.Task) resource {
 	state, reason := taskState(now)
 	return c.newResource("tasks", t.GUID, t.Name, t.CreatedAt, cmp.Or(now.EndedAt, now.StartedAt), t.Metadata,
-		map[string]string{"app": "apps/" + t.App, "cancel": "tasks/" + t.GUID + "/actions/cancel", "droplet": "apps/" + t.App + "/droplets/current"}, object{
+		map[string]string{"app": "apps/" + t.App, "cancel": "tasks/" + t.GUID + "/actions/cancel", "droplet": "droplets/" + t.Droplet}, object{
 			"sequence_id": t.Number, "command": t.Command, "state": state, "memory_in_mb": t.MemoryMB, "disk_in_mb": t.DiskMB, "log_rate_limit_in_bytes_per_second": -1,
-			"user": nil, "result": object{"failure_reason": text(reason)}, "droplet_guid": "", "relationships": object{"app": to(t.App)},
+			"user": nil, "result": object{"failure_reason": text(reason)}, "droplet_guid": t.Droplet, "relationships": object{"app": to(t.App)},
 		})
 }
 
@@ -66,6 +70,8 @@ func (c *call) createTask() (any, error) {
 		MemoryMB int      `json:"memory_in_mb"`
 		DiskMB   int      `json:"disk_in_mb"`
 		Metadata metadata `json:"metadata"`
+		Droplet  string   `json:"droplet_guid"`
+		Template struct{ Process struct{ GUID string } }
 	}
 	if err := c.decode(&in); err != nil {
 		return nil, err
@@ -75,6 +81,18 @@ func (c *call) createTask() (any, error) {
 		return nil, err
 	}
 	next := a.next()
+	b := c.buildWith(a, next.Image)
+	if in.Droplet != "" {
+		if b, err = c.stagedDroplet(a, in.Droplet); err != nil {
+			return nil, err
+		}
+		next.Image = b.Image
+	} else if a.Change.Image == nil {
+		next.Image = next.PinnedImage() // its tag may have moved on
+	}
+	if in.Template.Process.GUID == a.GUID {
+		in.Command = cmp.Or(in.Command, startCommand(next), b.Command)
+	}
 	switch {
 	case next.Image == "":
 		return nil, unprocessable("Task must have a droplet. Assign current droplet to app.")
@@ -85,16 +103,25 @@ func (c *call) createTask() (any, error) {
 		return nil, err
 	}
 	t := taskRecord{
-		GUID: app.NewGUID(), App: a.GUID, Number: a.Tasks, Command: in.Command, CreatedAt: time.Now(), Metadata: in.Metadata,
+		GUID: app.NewGUID(), App: a.GUID, Number: a.Tasks, Command: in.Command, Droplet: b.Droplet, CreatedAt: time.Now(), Metadata: in.Metadata,
 		MemoryMB: cmp.Or(in.MemoryMB, next.MemoryMB), DiskMB: cmp.Or(in.DiskMB, next.DiskMB),
 	}
 	t.Name = cmp.Or(in.Name, fmt.Sprintf("%08x", t.CreatedAt.UnixNano()&0xffffffff))
 	short, project := app.SplitName(a.App)
-	t.Task = app.JoinName(toLabel(short+"-task-"+strconv.Itoa(t.Number)), project)
+	t.Task = app.JoinName(app.TaskName(short+"-task"), project)
 	spec := next.Spec
-	spec.Command, spec.Args = []string{"/bin/sh", "-c", in.Command}, nil
+	spec.Command, spec.Args = cmp.Or(b.Launcher, a.Launcher).command(in.Command), nil
+	if spec.Env, _, err = c.environment(a, false); err != nil {
+		return nil, err
+	}
+	from, _ := c.packages.get(b.Package)
+	ctx, err := c.withLogin(from.Username, from.Password)
+	if err != nil {
+		return nil, err
+	}
+	c.release()
 	spec.MemoryMB, spec.DiskMB, spec.Check, spec.Startup, spec.Readiness = t.MemoryMB, t.DiskMB, app.Check{Type: app.CheckNone}, nil, nil
-	now, err := c.lattice.CreateTask(c.r.Context(), app.Task{Name: t.Task, App: app.App{Name: t.Task, Spec: spec}, TaskOptions: app.TaskOptions{TTL: app.Duration(7 * 24 * time.Hour)}})
+	now, err := c.lattice.CreateTask(ctx, app.Task{Name: t.Task, App: app.App{Name: t.Task, Spec: spec}, TaskOptions: app.TaskOptions{TTL: app.Duration(7 * 24 * time.Hour)}})
 	if err != nil {
 		return nil, err
 	}
@@ -162,4 +189,24 @@ func (c *call) cancelTask() (any, error) {
 		return nil, err
 	}
 	return c.taskResource(t, now).body, nil
+}
+
+// awaitTask returns a task of Lattice when it has ended, or after hold at most.
+func (c *call) awaitTask(name string, hold time.Duration) (app.Task, error) {
+	t, err := c.lattice.Task(c.r.Context(), name)
+	if err == nil && t.State != app.Completed && hold > 0 {
+		c.release()
+		ctx, cancel := context.WithTimeout(c.r.Context(), hold)
+		defer cancel()
+		err = c.lattice.WatchTask(ctx, name, func(now app.Task) error {
+			if t = now; t.State == app.Completed {
+				return errDone
+			}
+			return nil
+		})
+		if err == errDone || ctx.Err() != nil {
+			err = nil
+		}
+	}
+	return t, err
 }

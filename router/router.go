@@ -45,6 +45,11 @@ type Options struct {
 	// ACMEChallenge handles requests under /.well-known/acme-challenge/. If it returns
 	// false the request goes to the app. nil: all of them do.
 	ACMEChallenge func(w http.ResponseWriter, req *http.Request) bool
+
+	// OwnHandler answers all requests for OwnHost, which is in lower case, whatever routes there
+	// are. https says whether the client used TLS. Empty: there is no such host.
+	OwnHost    string
+	OwnHandler func(w http.ResponseWriter, req *http.Request, https bool)
 }
 
 // A Router has what the servers in http1 and httpproxy share: the route table, the load
@@ -78,6 +83,15 @@ func (r *Router) HasHost(host string) bool {
 	var buf [maxHostLen]byte
 	t := r.table.Load()
 	return t.exactHosts.get(t.seed, normalizeHost(&buf, host)) != nil
+}
+
+// IsOwnHost reports whether a Host header names Options.OwnHost.
+func (r *Router) IsOwnHost(host string) bool {
+	if r.OwnHost == "" {
+		return false
+	}
+	var buf [maxHostLen]byte
+	return string(normalizeHost(&buf, host)) == r.OwnHost
 }
 
 // IsACMEChallenge reports whether a request for this path may be an ACME challenge, which

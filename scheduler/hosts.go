@@ -15,6 +15,8 @@ func (s *Scheduler) withFreeHosts(a app.App) (app.App, error) {
 		switch {
 		case host == "":
 			return a, nil
+		case len(a.Routes) > 0 && host == s.cfg.ReservedHost:
+			return a, app.Invalid("the host name %s belongs to Lattice itself: use another one", host)
 		case len(a.Routes) > 0:
 			return a, app.Invalid("the host name %s belongs to an app in another project: use another one, or remove that route first; 'ltc routes' lists the routes", host)
 		}
@@ -23,10 +25,13 @@ func (s *Scheduler) withFreeHosts(a app.App) (app.App, error) {
 	}
 }
 
-// hostConflict returns a host name of a that an app in another project has, or "".
+// hostConflict returns a host name of a that is reserved or that an app in another project has, or "".
 func (s *Scheduler) hostConflict(a app.App) string {
 	mine := map[string]bool{}
 	for _, h := range s.hostsOf(a) {
+		if h == s.cfg.ReservedHost {
+			return h
+		}
 		mine[h] = true
 	}
 	_, project := app.SplitName(a.Name)

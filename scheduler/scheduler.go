@@ -30,10 +30,11 @@ type Members func() (cells []app.Cell, changed <-chan struct{})
 
 // Config of a Scheduler. All functions but Members may be nil.
 type Config struct {
-	Store     Store
-	Members   Members
-	Domain    string            // of the cluster
-	Placement placement.Options // how to choose cells
+	Store        Store
+	Members      Members
+	Domain       string            // of the cluster
+	ReservedHost string            // a full host name that no app may have; empty: none
+	Placement    placement.Options // how to choose cells
 	// RestartGrace is how long after a start of the brain a missing cell counts as suspect
 	// instead of dead, and how long a task waits for its dead cell to return.
 	RestartGrace time.Duration

@@ -172,7 +172,7 @@ func openBrain(cfg config.BrainConfig, localCell, version string, log *slog.Logg
 		return nil, err
 	}
 	b.sched, err = scheduler.New(scheduler.Config{
-		Store: b.store, Members: b.cells, Domain: cfg.Domain, RestartGrace: restartGrace, Log: log.With("part", "scheduler"),
+		Store: b.store, Members: b.cells, Domain: cfg.Domain, ReservedHost: b.receptorHost(), RestartGrace: restartGrace, Log: log.With("part", "scheduler"),
 		RebalanceNewCells: cfg.Rebalance,
 		Placement:         placement.Options{Pack: cfg.Pack, MaxStarts: cfg.MaxStarts, MaxStartsPerCell: cfg.MaxStartsPerCell},
 		OpenRequests:      b.openRequests,
@@ -198,6 +198,7 @@ func openBrain(cfg config.BrainConfig, localCell, version string, log *slog.Logg
 	if b.drains, err = b.openLogDrains(dir); err != nil {
 		return nil, err
 	}
+	b.ingress.OwnHost, b.ingress.OwnHandler = b.receptorHost(), b.serveReceptor
 	b.ingress.OnUnreachable = b.emitUnreachable
 	if err = b.ingress.Open(dir, b.appsCA.Certificate, b.access); err != nil {
 		return nil, err
@@ -380,16 +381,19 @@ func (b *brain) serveAPI(ctx context.Context) error {
 		Events: b.journal, Routes: routesAPI{b}, CellRouters: routersAPI{b}, Doctor: doctorAPI{b}, Log: log, Done: streams,
 		Users: usersAPI{b.users, b.ca}, MetricsHistory: b.history, Web: web.Handler(),
 	})
-	if b.cfg.CloudFoundry {
+	if b.cfg.CloudFoundry || b.cfg.Receptor {
 		cf, err := cloudfoundry.New(cloudfoundry.Config{
 			API: handler, SSH: b.ssh.info(), Records: b.store, Key: b.storeKey, Cluster: b.store.ID(), Log: log,
 			Dir: filepath.Join(b.cfg.DataDir, "brain", "cloudfoundry"), MaxUpload: int64(b.cfg.MaxBuildSourceMB) << 20,
+			Domain: b.cfg.Domain, Builder: b.cfg.CFBuilder, RunImage: b.cfg.CFRunImage,
 		})
 		if err != nil {
 			return err
 		}
 		b.cloudFoundry.Store(cf)
-		handler = cf
+		if b.cfg.CloudFoundry {
+			handler = cf
+		}
 	}
 	srv := &http.Server{
 		Handler:           handler,

@@ -104,7 +104,10 @@ func (b *brain) serveSSH(ctx context.Context) error {
 // sshTarget is sshd.Config.FindTarget.
 func (b *brain) sshTarget(user, name string, index int) (app.Instance, error) {
 	if cf := b.cloudFoundry.Load(); cf != nil {
-		name = cf.AppBySSHUser(name)
+		var err error
+		if name, err = cf.AppBySSHUser(name); err != nil {
+			return app.Instance{}, err
+		}
 	}
 	var who server.Caller
 	if user != adminName {

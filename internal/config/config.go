@@ -48,8 +48,11 @@ type BrainConfig struct {
 	MaxStartsPerCell int  // the same limit for each cell
 	Rebalance        bool // move instances to cells that join
 
-	CloudFoundry     bool // also serve Cloud Foundry's API
-	MaxBuildSourceMB int  // size limit of an uploaded build context, compressed
+	CloudFoundry     bool   // also serve Cloud Foundry's API
+	CFBuilder        string // image with the buildpacks for cf push
+	CFRunImage       string // image below files that cf pushes as they are
+	Receptor         bool   // serve Diego's Receptor API
+	MaxBuildSourceMB int    // size limit of an uploaded build context, compressed
 
 	LogRetention         time.Duration // how long lines of apps are kept
 	LogAppMB, LogTotalMB int           // size limits of logs on disk, in MiB

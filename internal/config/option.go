@@ -64,6 +64,9 @@ func mainOptions() []option {
 		{key: "rebalance", roles: roleBrain | roleUp, defaultValue: false, usage: "when a cell joins, move instances to it, one at a time"},
 
 		{key: "cloudfoundry", roles: roleBrain | roleUp, defaultValue: true, usage: "also serve Cloud Foundry's API on the API's port, for the cf command line"},
+		{key: "cf-builder", roles: roleBrain | roleUp, defaultValue: "paketobuildpacks/builder-jammy-base", usage: "`image` with the buildpacks for cf push"},
+		{key: "cf-run-image", roles: roleBrain | roleUp, defaultValue: "paketobuildpacks/run-jammy-base", usage: "`image` on which cf push runs droplet files and apps with binary_buildpack"},
+		{key: "receptor", roles: roleBrain | roleUp, defaultValue: false, usage: "serve Diego's Receptor API at receptor.DOMAIN"},
 		{key: "max-build-source-mb", roles: roleBrain | roleUp, defaultValue: 2048, usage: "size limit in `MiB` of an uploaded build context, compressed"},
 
 		{key: "log-retention", roles: roleBrain | roleUp, defaultValue: "168h", usage: "`time` for which the logs of apps are kept"},

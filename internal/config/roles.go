@@ -72,6 +72,9 @@ func (r *reader) brain(common Common) BrainConfig {
 		Rebalance:        r.boolean("rebalance"),
 
 		CloudFoundry:     r.boolean("cloudfoundry"),
+		CFBuilder:        r.text("cf-builder"),
+		CFRunImage:       r.text("cf-run-image"),
+		Receptor:         r.boolean("receptor"),
 		MaxBuildSourceMB: r.number("max-build-source-mb", 1<<20),
 
 		LogRetention: r.duration("log-retention", time.Hour, 10*365*24*time.Hour), LogAppMB: r.numberFrom("log-app-mb", 1, math.MaxInt32), LogTotalMB: r.numberFrom("log-total-mb", 1, math.MaxInt32),

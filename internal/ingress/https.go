@@ -44,7 +44,7 @@ func (in *Ingress) acmeConfig(dir string) (*certs.ACME, error) {
 	return &certs.ACME{
 		URL: in.cfg.ACMEURL, Email: in.cfg.ACMEEmail, Roots: roots, Dir: dir,
 		HTTPPort: run.Port(in.httpLn), HTTPSPort: run.Port(in.https.ln),
-		HasRoute: func(host string) bool { return in.Router.HasHost(host) },
+		HasRoute: func(host string) bool { return in.Router.HasHost(host) || in.Router.IsOwnHost(host) },
 	}, nil
 }
 

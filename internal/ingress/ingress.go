@@ -52,6 +52,10 @@ type Ingress struct {
 	// OnUnreachable is passed to router.Options; it can be nil.
 	OnUnreachable func(b *app.Backend, times int)
 
+	// OwnHost and OwnHandler are passed to router.Options, too.
+	OwnHost    string
+	OwnHandler func(w http.ResponseWriter, r *http.Request, https bool)
+
 	leftOut []string // settings that can't be used
 
 	Note       string        // notes about ports for the user, or ""
@@ -81,6 +85,7 @@ func (in *Ingress) Open(dir string, own func(name string) (*tls.Certificate, err
 		in.openCertificates(dir, own)
 	}
 	o := router.Options{Log: in.log.With("part", "router"), TrustedProxies: in.cfg.TrustedProxies, ProxyProtocol: in.cfg.ProxyProtocol, OnUnreachable: in.OnUnreachable, Ports: in.RouterPorts()}
+	o.OwnHost, o.OwnHandler = in.OwnHost, in.OwnHandler
 	if in.https.ln != nil {
 		o.ACMEChallenge = in.https.certs.Challenge
 	}

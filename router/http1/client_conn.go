@@ -229,10 +229,10 @@ func (l *eventLoop) checkRequest(c *clientConn, errResp *router.ErrorResponse) {
 	l.forwardRequest(c, errResp)
 }
 
-// needsNetHTTP reports whether only net/http can serve the request: ACME challenges
-// and routes to instances that speak HTTP/2.
+// needsNetHTTP reports whether only net/http can serve the request: ACME challenges,
+// the router's own host, and routes to instances that speak HTTP/2.
 func (c *clientConn) needsNetHTTP() bool {
-	if c.router.IsACMEChallenge(unsafeString(c.req.Target)) {
+	if c.router.IsACMEChallenge(unsafeString(c.req.Target)) || c.router.IsOwnHost(unsafeString(c.req.Host)) {
 		return true
 	}
 	p := c.proxyReq.Policy

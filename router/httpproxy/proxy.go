@@ -43,6 +43,10 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	}
 	r.CountRequest()
 	pr := &request{Request: r.NewRequest(r.Now()), proxy: p, in: req}
+	if r.IsOwnHost(req.Host) {
+		r.OwnHandler(w, req, requestHeader{pr}.IsHTTPS())
+		return
+	}
 	defer pr.logAccess()
 	if errResp := pr.assignOrWait(); errResp != nil {
 		pr.respondError(w, errResp)

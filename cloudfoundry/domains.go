@@ -1,0 +1,207 @@
+package cloudfoundry
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"lattice/app"
+)
+
+// internalDomain is for routes that only other apps can use. They are aliases in Lattice.
+const internalDomain = "apps.internal"
+
+// A domainRecord is a domain. Those that always exist, or were added with ltc, needn't be stored.
+type domainRecord struct {
+	Name      string
+	Internal  bool
+	TCP       bool
+	Org       string // GUID of its owner; empty: it is shared
+	Metadata  metadata
+	CreatedAt time.Time
+}
+
+// builtInDomains returns the default domain of each kind of route. Clients use the oldest of all.
+func (s *Server) builtInDomains() []domainRecord {
+	return []domainRecord{
+		{Name: s.cfg.Domain, CreatedAt: apiStart},
+		{Name: internalDomain, Internal: true, CreatedAt: apiStart.Add(1)},
+		{Name: s.tcpDomain(), TCP: true, CreatedAt: apiStart.Add(2)},
+	}
+}
+
+func (s *Server) tcpDomain() string { return "tcp." + s.cfg.Domain }
+
+// allDomains returns the domains of all organisations, the cluster's own first.
+func (c *call) allDomains() ([]domainRecord, error) {
+	added, err := c.lattice.Domains(c.r.Context())
+	all := c.builtInDomains()
+	for _, name := range added {
+		all = append(all, domainRecord{Name: name, CreatedAt: apiStart.Add(3)})
+	}
+	all = append(all, c.domains.where(func(d domainRecord) bool { return d.Internal || d.TCP })...)
+	var unique []domainRecord
+	for _, d := range all {
+		if stored, ok := c.domains.get(c.derive("domain", d.Name)); ok {
+			d = stored
+		}
+		if !slices.ContainsFunc(unique, func(o domainRecord) bool { return o.Name == d.Name }) {
+			unique = append(unique, d)
+		}
+	}
+	return unique, err
+}
+
+func (c *call) visibleDomains() ([]domainRecord, error) {
+	all, err := c.allDomains()
+	return slices.DeleteFunc(all, func(d domainRecord) bool {
+		_, hidden := c.org(d.Org)
+		return d.Org != "" && hidden != nil
+	}), err
+}
+
+// splitHost returns the longest domain of a host name, and what is in front of it. domains begins with
+// that of names without a dot. Lattice also has routes in domains that nobody has added.
+func splitHost(host string, domains []domainRecord) (label string, domain domainRecord) {
+	if !strings.Contains(host, ".") {
+		return host, domains[0]
+	}
+	for _, d := range domains {
+		if rest, ok := strings.CutSuffix("."+host, "."+d.Name); ok && !d.TCP && len(d.Name) > len(domain.Name) {
+			label, domain = strings.TrimPrefix(rest, "."), d
+		}
+	}
+	if domain.Name == "" {
+		label, domain.Name, _ = strings.Cut(host, ".")
+	}
+	return label, domain
+}
+
+func (c *call) domainResource(d domainRecord) resource {
+	guid := c.derive("domain", d.Name)
+	body := object{
+		"internal": d.Internal, "router_group": nil, "supported_protocols": []string{"http"},
+		"relationships": object{"organization": to(d.Org), "shared_organizations": toMany(nil)},
+	}
+	if d.TCP {
+		body["router_group"], body["supported_protocols"] = object{"guid": routerGroup}, []string{"tcp"}
+	}
+	return c.newResource("domains", guid, d.Name, d.CreatedAt, time.Time{}, d.Metadata, map[string]string{"route_reservations": "domains/" + guid + "/route_reservations"}, body)
+}
+
+func (c *call) listDomains() (any, error) {
+	domains, err := c.visibleDomains()
+	if err != nil {
+		return nil, err
+	}
+	var all []resource
+	for _, d := range domains {
+		if org := c.r.PathValue("guid"); (org == "" || d.Org == "" || d.Org == org) && c.matches("organization_guids", d.Org) {
+			all = append(all, c.domainResource(d))
+		}
+	}
+	return c.list(all)
+}
+
+func (c *call) domain(guid string) (domainRecord, error) {
+	all, err := c.visibleDomains()
+	if err != nil {
+		return domainRecord{}, err
+	}
+	return first(all, "Domain", func(d domainRecord) bool { return c.derive("domain", d.Name) == guid })
+}
+
+// showDomain answers with the one in the path, or else with the default domain.
+func (c *call) showDomain() (any, error) {
+	d, err := c.domain(cmp.Or(c.r.PathValue("domain"), c.derive("domain", c.cfg.Domain)))
+	return c.domainResource(d).body, err
+}
+
+func (c *call) createDomain() (any, error) {
+	var in struct {
+		nameRequest
+		Internal    bool
+		RouterGroup struct{ GUID string } `json:"router_group"`
+	}
+	all, err := c.allDomains()
+	if err := cmp.Or(err, c.decode(&in)); err != nil {
+		return nil, err
+	}
+	d := domainRecord{strings.ToLower(in.Name), in.Internal, in.RouterGroup.GUID != "", in.Relationships.Organization.Data.GUID, in.Metadata, time.Now()}
+	switch _, err := c.org(d.Org); {
+	case d.Org != "" && err != nil:
+		return nil, err
+	case !app.IsHostname(d.Name) || !strings.Contains(d.Name, "."):
+		return nil, unprocessable("Name must be a domain, such as example.com")
+	case d.Internal && d.TCP:
+		return nil, unprocessable("Internal domains cannot be associated to a router group.")
+	case slices.ContainsFunc(all, func(o domainRecord) bool { return o.Name == d.Name }):
+		return nil, unprocessable("The domain name %q is already in use", d.Name)
+	case !d.Internal && !d.TCP:
+		if err := c.lattice.AddDomain(c.r.Context(), d.Name); err != nil {
+			return nil, err
+		}
+	}
+	return c.domainResource(d).body, c.domains.put(c.derive("domain", d.Name), d)
+}
+
+func (c *call) changeDomain() (any, error) {
+	var in struct{ Metadata metadata }
+	d, err := c.domain(c.r.PathValue("domain"))
+	if err := cmp.Or(err, c.decode(&in)); err != nil {
+		return nil, err
+	}
+	d.Metadata = d.Metadata.merge(in.Metadata)
+	return c.domainResource(d).body, c.domains.put(c.derive("domain", d.Name), d)
+}
+
+func (c *call) deleteDomain() (any, error) {
+	d, err := c.domain(c.r.PathValue("domain"))
+	if err != nil {
+		return nil, err
+	}
+	if slices.ContainsFunc(c.builtInDomains(), func(o domainRecord) bool { return o.Name == d.Name }) {
+		return nil, unprocessable("The domain %s is part of the cluster, and can't be deleted.", d.Name)
+	}
+	return nil, c.removeDomain(d)
+}
+
+// removeDomain deletes a domain with its routes.
+func (c *call) removeDomain(d domainRecord) error {
+	if err := c.removeRoutes(func(r cfRoute) bool { return r.Domain == d.Name }); err != nil {
+		return err
+	}
+	if err := ignoreNotFound(c.lattice.RemoveDomain(c.r.Context(), d.Name)); err != nil {
+		return err
+	}
+	return c.domains.delete(c.derive("domain", d.Name))
+}
+
+func (c *call) showReservation() (any, error) {
+	d, err := c.domain(c.r.PathValue("domain"))
+	if err != nil {
+		return nil, err
+	}
+	port, _ := strconv.Atoi(c.query.Get("port")) // 0: none
+	guid := c.routeGUID(routeRecord{Host: strings.ToLower(c.query.Get("host")), Domain: d.Name, Path: c.query.Get("path"), Port: port})
+	_, stored := c.routes.get(guid)
+	_, err = c.route(guid)
+	return object{"matching_route": stored || err == nil}, ignoreNotFound(err)
+}
+
+// The only router group: all routers have all TCP routes. Its GUID is that of the Lattice of 2015.
+const (
+	routerGroup               = "bad25cff-9332-48a6-8603-b619858e7992"
+	routerGroupName           = "default-tcp"
+	firstTCPPort, lastTCPPort = 1024, 1123 // for routes whose user names none
+)
+
+func (c *call) listRouterGroups() (any, error) {
+	if !c.matches("name", routerGroupName) {
+		return []object{}, nil
+	}
+	return []object{{"guid": routerGroup, "name": routerGroupName, "type": "tcp", "reservable_ports": fmt.Sprintf("%d-%d", firstTCPPort, lastTCPPort)}}, nil
+}

@@ -1,0 +1,270 @@
+package cloudfoundry
+
+import (
+	"archive/tar"
+	"cmp"
+	"compress/gzip"
+	"io"
+	"os"
+	"path"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"time"
+
+	"lattice/app"
+	"lattice/internal/yaml"
+)
+
+// A droplet is an image. It is part of the record of its build.
+
+func (c *call) dropletResource(a cfApp, b buildRecord) resource {
+	body := object{
+		"state": b.State, "error": text(b.Error), "lifecycle": object{"type": a.Lifecycle, "data": object{}}, "execution_metadata": "", "process_types": object{"web": b.Command},
+		"checksum": nil, "buildpacks": nil, "stack": nil, "image": b.Image, "relationships": object{"app": to(b.App)},
+	}
+	if b.State == "STAGING" {
+		body["state"] = "PROCESSING_UPLOAD"
+	}
+	if _, digest, built := strings.Cut(b.Image, "@sha256:"); built && a.Lifecycle != "docker" {
+		packs := []object{}
+		for _, name := range b.Buildpacks {
+			packs = append(packs, object{"name": name, "buildpack_name": cmp.Or(buildpackIDs()[name], name), "detect_output": nil, "version": nil})
+		}
+		body["checksum"], body["buildpacks"], body["stack"] = object{"type": "sha256", "value": digest}, packs, cmp.Or(a.Stack, defaultStack)
+	}
+	links := map[string]string{"app": "apps/" + b.App, "assign_current_droplet": "apps/" + b.App + "/relationships/current_droplet"}
+	if b.Package != "" {
+		links["package"] = "packages/" + b.Package
+	} else {
+		links["upload"] = "droplets/" + b.Droplet + "/upload"
+	}
+	return c.newResource("droplets", b.Droplet, "", b.CreatedAt, time.Time{}, b.DropletMetadata, links, body)
+}
+
+func (c *call) listDroplets() (any, error) {
+	apps, err := c.wantedApps()
+	if err != nil {
+		return nil, err
+	}
+	inPath := c.r.PathValue("package")
+	var all []resource
+	for _, a := range apps {
+		for _, b := range c.buildsOf(a) {
+			if b, err = c.follow(b, 0); err != nil {
+				return nil, err
+			}
+			if b.Droplet != "" && c.matches("current", strconv.FormatBool(b.Droplet == c.dropletOf(a))) && (inPath == "" || inPath == b.Package) && c.matches("states", b.State) && c.matches("package_guids", b.Package) {
+				all = append(all, c.dropletResource(a, b))
+			}
+		}
+	}
+	return c.list(all)
+}
+
+func (c *call) pathDroplet(guid string) (cfApp, buildRecord, error) {
+	return find(c, "Droplet", c.buildsOf, func(b buildRecord) bool { return b.Droplet != "" && b.Droplet == guid })
+}
+
+func (c *call) showDroplet() (any, error) {
+	a, b, err := c.pathDroplet(c.r.PathValue("droplet"))
+	if err == nil {
+		b, err = c.follow(b, holdTime)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return c.dropletResource(a, b).body, nil
+}
+
+func (c *call) currentDroplet() (cfApp, buildRecord, error) {
+	a, err := c.pathApp()
+	if err != nil {
+		return a, buildRecord{}, err
+	}
+	for _, b := range c.buildsOf(a) {
+		if b.Droplet != "" && b.Droplet == c.dropletOf(a) {
+			return a, b, nil
+		}
+	}
+	return a, buildRecord{}, notFound("Droplet")
+}
+
+func (c *call) showCurrentDroplet() (any, error) {
+	a, b, err := c.currentDroplet()
+	if err != nil {
+		return nil, err
+	}
+	return c.dropletResource(a, b).body, nil
+}
+
+func (c *call) showDropletRelation() (any, error) {
+	a, b, err := c.currentDroplet()
+	if err != nil {
+		return nil, err
+	}
+	return c.dropletRelation(a, b.Droplet), nil
+}
+
+func (c *call) dropletRelation(a cfApp, droplet string) object {
+	out := to(droplet)
+	out["links"] = object{"self": object{"href": c.url("/v3/apps/" + a.GUID + "/relationships/current_droplet")}, "related": object{"href": c.url("/v3/apps/" + a.GUID + "/droplets/current")}}
+	return out
+}
+
+func (c *call) setDroplet() (any, error) {
+	var in ref
+	if err := c.decode(&in); err != nil {
+		return nil, err
+	}
+	a, err := c.pathApp()
+	if err == nil {
+		err = c.useDroplet(&a, in.Data.GUID)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return c.dropletRelation(a, in.Data.GUID), nil
+}
+
+func (c *call) stagedDroplet(a cfApp, guid string) (buildRecord, error) {
+	return first(c.buildsOf(a), "Droplet", func(b buildRecord) bool { return b.Droplet == guid && b.State == "STAGED" })
+}
+
+// useDroplet makes a droplet the image of the next start.
+func (c *call) useDroplet(a *cfApp, guid string) error {
+	b, err := c.stagedDroplet(*a, guid)
+	if err != nil {
+		return unprocessable("Unable to assign current droplet. Ensure the droplet exists and belongs to this app.")
+	}
+	if _, recorded := c.builds.get(b.GUID); !recorded { // it stands for the image that the app has
+		return nil
+	}
+	from, _ := c.packages.get(b.Package)
+	command := startCommand(a.next())
+	return c.record(a, func(rec *appRecord) {
+		if rec.Launcher != b.Launcher {
+			rec.Launcher, rec.Change.Command = b.Launcher, &command
+		}
+		rec.Droplet, rec.Change.Image, rec.Change.Pull = guid, &b.Image, true
+		rec.Change.Username, rec.Change.Password = from.Username, from.Password
+		if from.Type == "docker" {
+			rec.Lifecycle = "docker"
+		}
+	})
+}
+
+// createDroplet adds one that waits for its file, or a copy of another.
+func (c *call) createDroplet() (any, error) {
+	var in struct {
+		ProcessTypes  map[string]string `json:"process_types"`
+		Relationships struct{ App ref }
+	}
+	if err := c.decode(&in); err != nil {
+		return nil, err
+	}
+	a, err := c.app(in.Relationships.App.Data.GUID)
+	b := buildRecord{State: "AWAITING_UPLOAD", Command: in.ProcessTypes["web"]}
+	if err == nil && c.query.Has("source_guid") {
+		if _, b, err = c.pathDroplet(c.query.Get("source_guid")); err == nil && b.State != "STAGED" {
+			err = unprocessable("Source droplet is not staged.")
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	b.GUID, b.Droplet, b.App, b.Package, b.Task, b.User, b.CreatedAt = app.NewGUID(), app.NewGUID(), a.GUID, "", "", c.who.Name, time.Now()
+	if err := c.builds.put(b.GUID, b); err != nil {
+		return nil, err
+	}
+	return c.dropletResource(a, b).body, c.removeBuilds(a.GUID, keptBuilds)
+}
+
+func (c *call) changeDroplet() (any, error) {
+	var in struct{ Metadata metadata }
+	a, b, err := c.pathDroplet(c.r.PathValue("droplet"))
+	if err := cmp.Or(err, c.decode(&in)); err != nil {
+		return nil, err
+	}
+	b, err = c.updateBuild(b.GUID, func(b *buildRecord) { b.DropletMetadata = b.DropletMetadata.merge(in.Metadata) })
+	return c.dropletResource(a, b).body, err
+}
+
+func (c *call) deleteDroplet() (any, error) {
+	a, b, err := c.pathDroplet(c.r.PathValue("droplet"))
+	if err != nil {
+		return nil, err
+	}
+	if b.Droplet == c.dropletOf(a) {
+		return nil, unprocessable("The droplet is the current one of %s: assign another one first.", a.Name)
+	}
+	return nil, c.builds.delete(b.GUID)
+}
+
+// uploadDroplet builds an image of a droplet file of Cloud Foundry. The job of the answer is that build.
+func (c *call) uploadDroplet() (any, error) {
+	a, b, err := c.pathDroplet(c.r.PathValue("droplet"))
+	if err != nil {
+		return nil, err
+	}
+	if b.State != "AWAITING_UPLOAD" {
+		return nil, unprocessable("Droplet may be uploaded only once. Create a new droplet to upload bits.")
+	}
+	name := filepath.Join(c.cfg.Dir, app.NewGUID()+".tgz")
+	if _, err := c.receiveBits(name); err != nil {
+		return nil, err
+	}
+	defer os.Remove(name)
+	f, err := os.Open(name)
+	if err != nil {
+		return nil, err
+	}
+	command, err := dropletCommand(f)
+	if err == nil {
+		_, err = f.Seek(0, io.SeekStart)
+	}
+	if err != nil {
+		f.Close()
+		return nil, err
+	}
+	b.State, b.Launcher, b.Command = "STAGING", launchProfile, cmp.Or(b.Command, command)
+	base := stackImage(a.Stack, c.cfg.RunImage)
+	if strings.HasPrefix(a.Stack, "cflinuxfs") { // droplets need the libraries that they were built with
+		base = "cloudfoundry/" + a.Stack
+	}
+	if err := c.startBuild(&b, a, app.Build{Inline: dockerfile(base, "/home/vcap", b)}, f); err != nil {
+		return nil, err
+	}
+	c.w.Header().Set("Location", c.url("/v3/jobs/"+b.Droplet))
+	return c.dropletResource(a, b).body, c.builds.put(b.GUID, b)
+}
+
+// dropletCommand returns the start command in a droplet file, or "" if it has none.
+func dropletCommand(r io.Reader) (string, error) {
+	invalid := unprocessable("The file is not a droplet: that is a gzipped tar file with a folder named app. For a file from `ltc export-droplet`, use `ltc import-droplet`.")
+	gz, err := gzip.NewReader(r)
+	if err != nil {
+		return "", invalid
+	}
+	var info struct {
+		Command string `json:"start_command"`
+	}
+	files, hasApp := tar.NewReader(io.LimitReader(gz, app.DefaultBuildDiskMB<<20)), false
+	for {
+		h, err := files.Next()
+		if err == io.EOF && hasApp {
+			return info.Command, nil
+		} else if err != nil {
+			return "", invalid
+		}
+		name := path.Clean(h.Name)
+		if hasApp = hasApp || strings.HasPrefix(name, "app/"); name != "staging_info.yml" {
+			continue
+		}
+		data, err := io.ReadAll(io.LimitReader(files, maxInfoBytes))
+		docs, yamlErr := yaml.Documents(data)
+		if err != nil || yamlErr != nil || len(docs) > 0 && yaml.DecodeKnown(docs[0], &info) != nil {
+			return "", unprocessable("The file staging_info.yml in the droplet is not valid YAML.")
+		}
+	}
+}

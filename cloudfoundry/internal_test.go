@@ -1,0 +1,80 @@
+package cloudfoundry
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+
+	"lattice/app"
+)
+
+// Patterns returns the methods and paths of the API.
+func Patterns() []string {
+	var all []string
+	for _, r := range routes() {
+		all = append(all, r.pattern)
+	}
+	return all
+}
+
+func TestSelector(t *testing.T) {
+	labels := map[string]*string{"env": new("prod"), "x.io/tier": new("web")}
+	for text, want := range map[string]bool{
+		"env": true, "!env": false, "!old": true, "env=prod": true, "env==dev": false, "env!=dev": true, "old!=x": true,
+		"x.io/tier in (db, web),env": true, "env notin (dev,prod)": false, "env,old": false,
+	} {
+		if s, err := parseSelector(text); err != nil || s.matches(labels) != want {
+			t.Errorf("%s: got %+v, %v, want it to be %v", text, s, err, want)
+		}
+	}
+	for _, text := range []string{"a in (", "!a=b", ",", "a b"} {
+		if _, err := parseSelector(text); err == nil {
+			t.Errorf("%s is accepted", text)
+		}
+	}
+}
+
+func TestReceptorNeedsTLSFromOtherMachines(t *testing.T) {
+	var s Server
+	s.addReceptorRoutes()
+	for https, want := range map[bool]int{false: http.StatusForbidden, true: http.StatusUnauthorized} {
+		w := httptest.NewRecorder()
+		if s.ServeReceptor(w, httptest.NewRequest("GET", "/v1/cells", nil), https); w.Code != want {
+			t.Errorf("https %v: got %d, want %d", https, w.Code, want)
+		}
+	}
+}
+
+func FuzzCommand(f *testing.F) {
+	for _, text := range []string{"", "./app -port=80", "exit 1", "A=1 ./app $PORT", "/bin/echo 'a  b'", "/bin/sh -c x"} {
+		f.Add(text)
+	}
+	f.Fuzz(func(t *testing.T, text string) {
+		for _, l := range []launcher{launchPlain, launchCNB, launchProfile} {
+			if got := startCommand(app.App{Spec: app.Spec{Command: l.command(text)}}); got != text {
+				t.Errorf("launcher %q: got %q, want %q", l, got, text)
+			}
+		}
+	})
+}
+
+// FuzzParsers looks for input that makes one of them panic.
+func FuzzParsers(f *testing.F) {
+	for _, text := range []string{"applications: [{name: a, memory: 1G, command: null, routes: [{route: 'a.b:1/c'}]}]", "a in (b),!c", "10.0.0.0/8", jwtHeader + ".."} {
+		f.Add(text)
+	}
+	f.Fuzz(func(t *testing.T, text string) {
+		apps, _ := parseManifest([]byte(text))
+		for _, m := range apps {
+			m.applyTo(&appRecord{}, app.App{})
+			for _, r := range m.Routes {
+				r.parse([]domainRecord{{Name: "b"}})
+			}
+		}
+		parseSelector(text)
+		sessionOf(text)
+		dropletCommand(strings.NewReader(text))
+		securityRule{Protocol: "all", Destination: text}.egress()
+	})
+}

@@ -1,0 +1,242 @@
+package cloudfoundry
+
+import (
+	"archive/zip"
+	"cmp"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"io"
+	"io/fs"
+	"mime/multipart"
+	"net/http"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"lattice/app"
+	"lattice/internal/atomicfile"
+)
+
+// packagesOf returns the packages of an app, newest first. One that was made with ltc has what
+// Cloud Foundry's clients expect: a package and a build for its image.
+func (c *call) packagesOf(a cfApp) []packageRecord {
+	all := c.packages.where(func(p packageRecord) bool { return p.App == a.GUID })
+	slices.SortFunc(all, func(x, y packageRecord) int { return y.CreatedAt.Compare(x.CreatedAt) })
+	if len(all) == 0 && a.status != nil {
+		all = append(all, packageRecord{GUID: c.derive("package", a.GUID), App: a.GUID, Type: "docker", Image: a.status.App.Image, State: "READY", CreatedAt: a.CreatedAt})
+	}
+	return all
+}
+
+func (c *call) packageResource(p packageRecord) resource {
+	data := object{"error": nil, "checksum": object{"type": "sha256", "value": text(p.Checksum)}}
+	if p.Type == "docker" {
+		data = object{"image": p.Image, "username": nil, "password": nil}
+		if p.Username != "" {
+			data["username"], data["password"] = p.Username, "***"
+		}
+	}
+	return c.newResource("packages", p.GUID, "", p.CreatedAt, time.Time{}, p.Metadata, map[string]string{"app": "apps/" + p.App, "upload": "packages/" + p.GUID + "/upload", "download": "packages/" + p.GUID + "/download"},
+		object{"type": p.Type, "data": data, "state": p.State, "relationships": object{"app": to(p.App)}})
+}
+
+func (c *call) listPackages() (any, error) {
+	apps, err := c.wantedApps()
+	if err != nil {
+		return nil, err
+	}
+	var all []resource
+	for _, a := range apps {
+		for _, p := range c.packagesOf(a) {
+			if c.matches("states", p.State) && c.matches("types", p.Type) {
+				all = append(all, c.packageResource(p))
+			}
+		}
+	}
+	return c.list(all)
+}
+
+func (c *call) createPackage() (any, error) {
+	var in struct {
+		Type string `json:"type"`
+		Data struct {
+			Image    string `json:"image"`
+			Username string `json:"username"`
+			Password string `json:"password"`
+		} `json:"data"`
+		Metadata      metadata `json:"metadata"`
+		Relationships struct {
+			App ref `json:"app"`
+		} `json:"relationships"`
+	}
+	if err := c.decode(&in); err != nil {
+		return nil, err
+	}
+	a, err := c.app(in.Relationships.App.Data.GUID)
+	if err != nil {
+		return nil, err
+	}
+	switch {
+	case c.query.Has("source_guid"):
+		return c.copyPackage(c.query.Get("source_guid"), a)
+	case in.Type == "docker" && in.Data.Image == "":
+		return nil, unprocessable("Data Image required")
+	case in.Type != "docker" && in.Type != "bits":
+		return nil, unprocessable("Type must be one of 'bits, docker'")
+	}
+	p := packageRecord{GUID: app.NewGUID(), App: a.GUID, Type: in.Type, Image: in.Data.Image, Username: in.Data.Username, State: "READY", CreatedAt: time.Now(), Metadata: in.Metadata}
+	if p.Type == "bits" {
+		p.State = "AWAITING_UPLOAD"
+	}
+	if p.Username != "" {
+		p.Password = c.cfg.Key.Encrypt([]byte(in.Data.Password), p.Username)
+	}
+	if err := c.packages.put(p.GUID, p); err != nil {
+		return nil, err
+	}
+	return c.packageResource(p).body, c.removeBuilds(a.GUID, keptBuilds)
+}
+
+func (c *call) pathPackage(guid string) (cfApp, packageRecord, error) {
+	return find(c, "Package", c.packagesOf, func(p packageRecord) bool { return p.GUID == guid })
+}
+
+func (c *call) showPackage() (any, error) {
+	_, p, err := c.pathPackage(c.r.PathValue("package"))
+	if err != nil {
+		return nil, err
+	}
+	return c.packageResource(p).body, nil
+}
+
+// sourceFile returns the path of a package's source, a ZIP file.
+func (s *Server) sourceFile(guid string) string { return filepath.Join(s.cfg.Dir, guid+".zip") }
+
+func (c *call) changePackage() (any, error) {
+	var in struct{ Metadata metadata }
+	_, p, err := c.pathPackage(c.r.PathValue("package"))
+	if err := cmp.Or(err, c.decode(&in)); err != nil {
+		return nil, err
+	}
+	p.Metadata = p.Metadata.merge(in.Metadata)
+	return c.packageResource(p).body, c.packages.put(p.GUID, p)
+}
+
+func (c *call) deletePackage() (any, error) {
+	_, p, err := c.pathPackage(c.r.PathValue("package"))
+	if err != nil {
+		return nil, err
+	}
+	return nil, c.removePackage(p.GUID)
+}
+
+func (s *Server) removePackage(guid string) error {
+	if err := os.Remove(s.sourceFile(guid)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return s.packages.delete(guid)
+}
+
+func (c *call) copyPackage(guid string, a cfApp) (any, error) {
+	_, p, err := c.pathPackage(guid)
+	if err != nil {
+		return nil, err
+	}
+	p.GUID, p.App, p.CreatedAt = app.NewGUID(), a.GUID, time.Now()
+	if p.Type == "bits" {
+		if err := os.Link(c.sourceFile(guid), c.sourceFile(p.GUID)); err != nil {
+			return nil, sourceError(err)
+		}
+	}
+	if err := c.packages.put(p.GUID, p); err != nil {
+		return nil, err
+	}
+	return c.packageResource(p).body, c.removeBuilds(a.GUID, keptBuilds)
+}
+
+// sourceError explains why the file of a package is missing.
+func sourceError(err error) error {
+	if errors.Is(err, fs.ErrNotExist) {
+		return unprocessable("The package has no files: they were never uploaded, or the brain was restored from a backup. Push the app again.")
+	}
+	return err
+}
+
+func (c *call) downloadPackage() (any, error) {
+	_, p, err := c.pathPackage(c.r.PathValue("package"))
+	if err != nil {
+		return nil, err
+	}
+	f, err := os.Open(c.sourceFile(p.GUID))
+	if err != nil {
+		return nil, sourceError(err)
+	}
+	return stream{"application/zip", func(w io.Writer) error {
+		defer f.Close()
+		_, err := io.Copy(w, f)
+		return err
+	}}, nil
+}
+
+// matchResources tells the client that it must send all files.
+func (c *call) matchResources() (any, error) {
+	_, err := io.Copy(io.Discard, io.LimitReader(c.r.Body, maxMatchBody))
+	return object{"resources": []object{}}, err
+}
+
+// uploadPackage stores the source of an app, so that it can be built again.
+func (c *call) uploadPackage() (any, error) {
+	_, p, err := c.pathPackage(c.r.PathValue("package"))
+	switch {
+	case err != nil:
+		return nil, err
+	case p.Type != "bits":
+		return nil, unprocessable("Package type must be bits.")
+	case p.State == "READY":
+		return nil, unprocessable("Bits may be uploaded only once. Create a new package to upload different bits.")
+	}
+	file := c.sourceFile(p.GUID)
+	checksum, err := c.receiveBits(file)
+	if err != nil {
+		return nil, err
+	}
+	z, err := zip.OpenReader(file)
+	if err != nil {
+		return nil, errors.Join(unprocessable("The bits are not a ZIP file: %v", err), os.Remove(file))
+	}
+	z.Close()
+	p, err = c.packages.update(p.GUID, func(p *packageRecord) error {
+		if p.GUID == "" { // deleted meanwhile
+			return errors.Join(notFound("Package"), os.Remove(file))
+		}
+		p.State, p.Checksum = "READY", checksum
+		return nil
+	})
+	return c.packageResource(p).body, err
+}
+
+// receiveBits writes the field "bits" of an upload to a file in Config.Dir, and returns its SHA-256.
+func (c *call) receiveBits(file string) (string, error) {
+	parts, err := c.r.MultipartReader()
+	var part *multipart.Part
+	for err == nil && (part == nil || part.FormName() != "bits") {
+		part, err = parts.NextPart()
+	}
+	if err != nil {
+		return "", unprocessable("Upload must include bits")
+	}
+	if err := os.MkdirAll(c.cfg.Dir, 0o700); err != nil {
+		return "", err
+	}
+	sum := sha256.New()
+	err = atomicfile.Write(file, 0o600, func(w io.Writer) error {
+		_, err := io.Copy(io.MultiWriter(w, sum), part)
+		return err
+	})
+	if big, ok := errors.AsType[*http.MaxBytesError](err); ok {
+		err = unprocessable("The files have more than %d MiB: exclude some in .cfignore, or start the brain with a larger --max-build-source-mb.", big.Limit>>20)
+	}
+	return hex.EncodeToString(sum.Sum(nil)), err
+}

@@ -1,0 +1,314 @@
+package cloudfoundry
+
+import (
+	"cmp"
+	"errors"
+	"maps"
+	"net"
+	"net/http"
+	"net/netip"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"lattice/api"
+	"lattice/app"
+	"lattice/internal/manifest"
+)
+
+// Diego's Receptor API, as the Lattice of 2015 had it. A desired LRP is an app, and an actual LRP an
+// instance.
+
+func receptorRoutes() []route {
+	return []route{
+		{"GET /v1/desired_lrps", 200, viewer, (*call).listDesired},
+		{"POST /v1/desired_lrps", 201, editor, (*call).createDesired},
+		{"GET /v1/desired_lrps/{process}", 200, viewer, (*call).showDesired},
+		{"PUT /v1/desired_lrps/{process}", 204, editor, (*call).changeDesired},
+		{"DELETE /v1/desired_lrps/{process}", 204, editor, (*call).deleteDesired},
+		{"GET /v1/actual_lrps", 200, viewer, (*call).listActual},
+		{"GET /v1/actual_lrps/{process}", 200, viewer, (*call).listActual},
+		{"GET /v1/actual_lrps/{process}/index/{index}", 200, viewer, (*call).showActual},
+		{"DELETE /v1/actual_lrps/{process}/index/{index}", 204, editor, (*call).killActual},
+		{"GET /v1/tasks", 200, viewer, (*call).listDiegoTasks},
+		{"POST /v1/tasks", 201, editor, (*call).createDiegoTask},
+		{"GET /v1/tasks/{task}", 200, viewer, (*call).showDiegoTask},
+		{"POST /v1/tasks/{task}/cancel", 200, editor, (*call).cancelDiegoTask},
+		{"DELETE /v1/tasks/{task}", 200, editor, (*call).deleteDiegoTask},
+		{"GET /v1/cells", 200, viewer, (*call).listCells},
+		{"GET /v1/domains", 200, viewer, (*call).listFresh},
+		{"PUT /v1/domains/{domain}", 204, editor, (*call).markFresh},
+		{"GET /v1/events", 200, viewer, (*call).streamLRPs},
+		{"GET /v1/version", 200, viewer, (*call).showVersion},
+	}
+}
+
+func (s *Server) addReceptorRoutes() {
+	for _, to := range receptorRoutes() {
+		s.receptor.HandleFunc(to.pattern, func(w http.ResponseWriter, r *http.Request) {
+			_, token, _ := r.BasicAuth()
+			c := s.newCall(w, r)
+			if body, err := c.handle(to, cmp.Or(token, accessToken(r))); err != nil {
+				status, name := receptorError(r, err)
+				writeJSON(w, status, object{"name": name, "message": err.Error()})
+			} else {
+				c.respond(to.status, body)
+			}
+		})
+	}
+}
+
+// ServeReceptor answers a request for Diego's Receptor API. https says whether the client used TLS:
+// without it, only this machine gets an answer.
+func (s *Server) ServeReceptor(w http.ResponseWriter, r *http.Request, https bool) {
+	switch {
+	case !https && !isLocal(r):
+		writeJSON(w, http.StatusForbidden, object{"name": "Unauthorized", "message": "plain HTTP only works on the brain's own machine: use https"})
+	case r.Header.Get("Origin") != "": // browsers remember passwords, and send them for any page
+		writeJSON(w, http.StatusForbidden, object{"name": "Unauthorized", "message": "web pages can't use this API"})
+	default:
+		s.receptor.ServeHTTP(w, r)
+	}
+}
+
+// isLocal reports whether a request comes from this machine, and not through a proxy on it.
+func isLocal(r *http.Request) bool {
+	peer, err := netip.ParseAddrPort(r.RemoteAddr)
+	if err != nil || r.Header.Get("X-Forwarded-For")+r.Header.Get("Forwarded") != "" {
+		return false
+	}
+	own, _ := r.Context().Value(http.LocalAddrContextKey).(*net.TCPAddr)
+	return peer.Addr().IsLoopback() || own != nil && own.AddrPort().Addr().Unmap() == peer.Addr().Unmap()
+}
+
+// receptorError returns the status code and the name that Receptor has for an error.
+func receptorError(r *http.Request, err error) (status int, name string) {
+	missing, exists, invalid, conflict := "DesiredLRPNotFound", "DesiredLRPAlreadyExists", "InvalidLRP", "ResourceConflict"
+	switch {
+	case strings.Contains(r.Pattern, "/tasks"):
+		missing, exists, invalid = "TaskNotFound", "TaskGuidAlreadyExists", "InvalidTask"
+		if r.Method == http.MethodDelete {
+			conflict = "TaskNotDeletable"
+		}
+	case strings.Contains(r.Pattern, "/actual_lrps"):
+		missing, invalid = "ActualLRPIndexNotFound", "InvalidRequest"
+	case strings.Contains(r.Pattern, "/domains"):
+		invalid = "InvalidDomain"
+	}
+	if e, ok := errors.AsType[*apiError](err); ok {
+		status = e.status
+	}
+	switch {
+	case status == http.StatusUnauthorized, errors.Is(err, app.ErrUnauthorized) && !errors.Is(err, app.ErrForbidden):
+		return http.StatusUnauthorized, "Unauthorized"
+	case errors.Is(err, app.ErrForbidden):
+		return http.StatusForbidden, "Unauthorized"
+	case status == http.StatusBadRequest:
+		return status, "InvalidJSON"
+	case isNotFound(err):
+		return http.StatusNotFound, missing
+	case errors.Is(err, app.ErrExists):
+		return http.StatusConflict, exists
+	case errors.Is(err, app.ErrConflict):
+		return http.StatusConflict, conflict
+	case status == http.StatusUnprocessableEntity, errors.Is(err, app.ErrInvalid), errors.Is(err, app.ErrImageUnavailable):
+		return http.StatusBadRequest, invalid
+	}
+	return http.StatusInternalServerError, "UnknownError"
+}
+
+// A diegoRecord is what only clients of Receptor know of an app or task.
+type diegoRecord struct {
+	Name       string
+	Since      time.Time // when the app or task was created
+	Domain     string
+	Annotation string
+}
+
+const maxAnnotation = 10 << 10 // bytes
+
+func (r diegoRecord) check() error {
+	if checkName(r.Domain) != nil || len(r.Annotation) > maxAnnotation {
+		return app.Invalid("a domain is required, and the annotation can have %d bytes", maxAnnotation)
+	}
+	return nil
+}
+
+// diegoOf returns the record of an app or task. Without one it is in the given domain.
+func (s *Server) diegoOf(name string, since time.Time, domain string) diegoRecord {
+	if r, ok := s.diego.get(name); ok && r.Since.Equal(since) {
+		return r
+	}
+	return diegoRecord{Name: name, Since: since, Domain: domain}
+}
+
+// addDiego stores a record, and deletes those of the user's apps and tasks that are gone.
+func (c *call) addDiego(r diegoRecord) error {
+	now := time.Now()
+	apps, err := c.lattice.Apps(c.r.Context())
+	tasks, err2 := c.lattice.Tasks(c.r.Context())
+	if err := cmp.Or(c.diego.put(r.Name, r), err, err2); err != nil {
+		return err
+	}
+	exists := map[string]bool{}
+	for _, st := range apps {
+		exists[st.App.Name] = true
+	}
+	for _, t := range tasks {
+		exists[t.Name] = true
+	}
+	return c.diego.deleteWhere(func(o diegoRecord) bool {
+		_, project := app.SplitName(o.Name)
+		return c.hasProject(project) && !exists[o.Name] && o.Since.Before(now)
+	})
+}
+
+// containerFields returns what desired LRPs and tasks have in common.
+func containerFields(a app.App, r diegoRecord) object {
+	env := []object{}
+	for _, name := range slices.Sorted(maps.Keys(a.Env)) {
+		env = append(env, object{"name": name, "value": a.Env[name]})
+	}
+	run := object{"path": "", "args": append([]string{}, a.Args...), "dir": a.Dir, "user": a.User, "env": []object{}, "resource_limits": object{}}
+	if len(a.Command) > 0 {
+		run["path"], run["args"] = a.Command[0], slices.Concat(a.Command, a.Args)[1:]
+	}
+	return object{
+		"domain": r.Domain, "annotation": r.Annotation, "rootfs": rootFS(a.Image), "env": env, "action": object{"run": run}, "memory_mb": a.MemoryMB, "disk_mb": a.DiskMB,
+		"cpu_weight": a.CPUWeight, "privileged": a.Privileged, "log_guid": a.Name, "log_source": app.SourceApp, "metrics_guid": a.Name,
+	}
+}
+
+// rootFS returns an image as docker://[HOST]/NAME[#TAG].
+func rootFS(image string) string {
+	if i := strings.LastIndexAny(image, ":/"); i >= 0 && image[i] == ':' && !strings.Contains(image, "@") {
+		image = image[:i] + "#" + image[i+1:]
+	}
+	if host, _, ok := strings.Cut(image, "/"); !ok || !strings.ContainsAny(host, ".:") && host != "localhost" {
+		image = "/" + image
+	}
+	return "docker://" + image
+}
+
+// defaultDiegoDomain has what was made with ltc.
+const defaultDiegoDomain = "lattice"
+
+func (c *call) diegoTask(t app.Task) object {
+	body := containerFields(t.App, c.diegoOf(t.Name, t.CreatedAt, defaultDiegoDomain))
+	maps.Copy(body, object{
+		"task_guid": t.Name, "result_file": t.ResultFile, "completion_callback_url": t.CallbackURL, "cell_id": t.Cell(), "created_at": t.CreatedAt.UnixNano(),
+		"state": t.State, "failed": t.Failed, "failure_reason": "", "result": t.Result,
+	})
+	if state, reason := taskState(t); state == "FAILED" {
+		body["failed"], body["failure_reason"] = true, reason
+	}
+	return body
+}
+
+func (c *call) listDiegoTasks() (any, error) {
+	tasks, err := c.lattice.Tasks(c.r.Context())
+	all := []object{}
+	for _, t := range tasks {
+		if body := c.diegoTask(t); c.matches("domain", body["domain"].(string), "") {
+			all = append(all, body)
+		}
+	}
+	return all, err
+}
+
+func (c *call) showDiegoTask() (any, error) {
+	t, err := c.lattice.Task(c.r.Context(), c.r.PathValue("task"))
+	return c.diegoTask(t), err
+}
+
+func (c *call) createDiegoTask() (any, error) {
+	var r diegoRecord
+	if err := c.decode(&r); err != nil {
+		return nil, err
+	}
+	t, _, err := manifest.ParseReceptorTask(c.body)
+	if err := cmp.Or(err, r.check()); err != nil {
+		return nil, app.Invalid("%v", err)
+	}
+	if t.Name == "" {
+		return nil, app.Invalid("task_guid is missing: it becomes the task's name")
+	}
+	c.release()
+	if t, err = c.lattice.CreateTask(c.r.Context(), t); err != nil {
+		return nil, err
+	}
+	r.Name, r.Since = t.Name, t.CreatedAt
+	return nil, c.addDiego(r)
+}
+
+func (c *call) cancelDiegoTask() (any, error) {
+	_, err := c.lattice.CancelTask(c.r.Context(), c.r.PathValue("task"))
+	return nil, err
+}
+
+func (c *call) deleteDiegoTask() (any, error) {
+	name := c.r.PathValue("task")
+	if t, err := c.lattice.Task(c.r.Context(), name); err != nil || t.State != app.Completed {
+		return nil, cmp.Or(err, api.Errorf(app.ErrConflict, "the task %s hasn't completed: cancel it first", name))
+	}
+	if err := c.lattice.DeleteTask(c.r.Context(), name); err != nil {
+		return nil, err
+	}
+	return nil, c.diego.delete(name)
+}
+
+func (c *call) listCells() (any, error) {
+	cells, err := c.lattice.Cells(c.r.Context())
+	all := []object{}
+	for _, cell := range cells {
+		if cell.State == app.CellAlive {
+			all = append(all, object{
+				"cell_id": cell.ID, "zone": cell.Zone, "rootfs_providers": object{"docker": []string{}},
+				"capacity": object{"memory_mb": cell.Capacity.MemoryMB, "disk_mb": cell.Capacity.DiskMB, "containers": cell.Capacity.Containers},
+			})
+		}
+	}
+	return all, err
+}
+
+func (c *call) showVersion() (any, error) {
+	info, err := c.lattice.Info(c.r.Context())
+	return object{"lattice_release": info.Version, "ltc": info.Version, "receptor": info.Version}, err
+}
+
+// A freshDomain is one whose desired state a user has declared complete. Nothing depends on that here:
+// it always is.
+type freshDomain struct {
+	Name, User string
+	Until      time.Time // zero: for ever
+}
+
+func (d freshDomain) expired() bool { return !d.Until.IsZero() && time.Now().After(d.Until) }
+
+func (c *call) listFresh() (any, error) {
+	all := []string{cfDiegoDomain, defaultDiegoDomain}
+	for _, d := range c.fresh.all() {
+		if !d.expired() && (len(c.who.Projects) == 0 || d.User == c.who.Name) {
+			all = with(all, d.Name, true)
+		}
+	}
+	return all, nil
+}
+
+func (c *call) markFresh() (any, error) {
+	d := freshDomain{Name: c.r.PathValue("domain"), User: c.who.Name}
+	if text := c.r.Header.Get("Cache-Control"); text != "" {
+		seconds, err := strconv.ParseUint(strings.TrimPrefix(text, "max-age="), 10, 32)
+		if err != nil {
+			return nil, app.Invalid("Cache-Control must be max-age=SECONDS")
+		}
+		if seconds > 0 {
+			d.Until = time.Now().Add(time.Duration(seconds) * time.Second)
+		}
+	}
+	if err := cmp.Or(checkName(d.Name), c.fresh.deleteWhere(freshDomain.expired)); err != nil {
+		return nil, err
+	}
+	return nil, c.fresh.put(c.derive("fresh", d.User, d.Name), d)
+}

@@ -1,0 +1,310 @@
+package cloudfoundry
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"lattice/app"
+)
+
+// A service instance is a service of Lattice, and always user-provided.
+
+// A serviceRecord is what only clients know of a service.
+type serviceRecord struct {
+	Drain     []byte // encrypted URL to which bound apps send their logs; nil: none
+	Keys      []serviceKey
+	Metadata  metadata
+	CreatedAt time.Time
+}
+
+// A serviceKey is another name under which users can read the credentials of a service.
+type serviceKey struct {
+	GUID, Name string
+	CreatedAt  time.Time
+}
+
+type cfService struct {
+	app.Service // without credentials
+	serviceRecord
+	implicit bool // it is an app, which becomes a service when it is bound
+}
+
+func (s cfService) project() string {
+	_, project := app.SplitName(s.Name)
+	return project
+}
+
+// shortName is its name in the project.
+func (s cfService) shortName() string {
+	name, _ := app.SplitName(s.Name)
+	return name
+}
+
+func (s cfService) isNamed(name, project string) bool {
+	return s.project() == project && strings.EqualFold(s.InstanceName(), name)
+}
+
+func (c *call) allServices() ([]cfService, error) {
+	services, err := c.lattice.Services(c.r.Context())
+	var all []cfService
+	for _, s := range services {
+		rec, _ := c.services.get(s.GUID())
+		rec.CreatedAt = cmp.Or(rec.CreatedAt, s.ChangedAt)
+		all = append(all, cfService{Service: s, serviceRecord: rec})
+	}
+	return all, err
+}
+
+// bindable returns the services, and the apps whose name no service has.
+func (c *call) bindable() ([]cfService, error) {
+	services, err := c.allServices()
+	apps, err2 := c.allApps()
+	all := services
+	for _, a := range apps {
+		if a.status != nil && !slices.ContainsFunc(services, func(s cfService) bool { return s.Name == a.App || s.isNamed(a.Name, a.project()) }) {
+			s := cfService{Service: app.Service{Name: a.App}, serviceRecord: serviceRecord{CreatedAt: a.CreatedAt}, implicit: true}
+			s.App, s.DisplayName = s.shortName(), a.Name
+			all = append(all, s)
+		}
+	}
+	return all, cmp.Or(err, err2)
+}
+
+// service returns one of bindable.
+func (c *call) service(guid string) (cfService, error) {
+	all, err := c.bindable()
+	if err != nil {
+		return cfService{}, err
+	}
+	return first(all, "Service instance", func(s cfService) bool { return s.GUID() == guid })
+}
+
+// pathService returns a service that exists.
+func (c *call) pathService() (cfService, error) {
+	s, err := c.service(c.r.PathValue("service"))
+	if s.implicit {
+		err = notFound("Service instance")
+	}
+	return s, err
+}
+
+func lastOperation(at time.Time) object {
+	return object{"type": "create", "state": "succeeded", "description": "Operation succeeded", "created_at": stamp(at), "updated_at": stamp(at)}
+}
+
+func (c *call) serviceResource(s cfService) resource {
+	guid, space := s.GUID(), c.projectSpace(s.project()).GUID
+	var drain any
+	if url, err := c.cfg.Key.Decrypt(s.Drain, guid); s.Drain != nil && err == nil {
+		drain = app.LogDrain{LogReceiver: app.LogReceiver{URL: string(url)}}.Hidden().URL
+	}
+	return c.newResource("service_instances", guid, s.InstanceName(), s.CreatedAt, s.ChangedAt, s.Metadata, map[string]string{
+		"space": "spaces/" + space, "credentials": "service_instances/" + guid + "/credentials",
+		"service_credential_bindings": "service_credential_bindings?service_instance_guids=" + guid, "service_route_bindings": "service_route_bindings?service_instance_guids=" + guid,
+	}, object{
+		"type": "user-provided", "tags": append([]string{}, s.Tags...), "syslog_drain_url": drain, "route_service_url": nil,
+		"last_operation": lastOperation(s.CreatedAt), "relationships": object{"space": to(space)},
+	})
+}
+
+func (c *call) listServices() (any, error) {
+	get := c.allServices
+	// `cf bind-service` looks up the name, and must find apps too. `cf service`, with which scripts ask
+	// whether a service exists, also wants to know its plan.
+	if c.isCLI() && c.query.Has("names") && !c.query.Has("fields[service_plan]") {
+		get = c.bindable
+	}
+	services, err := get()
+	if err != nil {
+		return nil, err
+	}
+	var all []resource
+	for _, s := range services {
+		if c.inSpace(c.projectSpace(s.project()).GUID) && c.matches("type", "user-provided") && c.matches("service_plan_guids") && c.matches("service_plan_names") {
+			all = append(all, c.serviceResource(s))
+		}
+	}
+	return c.list(all)
+}
+
+func (c *call) showService() (any, error) {
+	s, err := c.pathService()
+	if err != nil {
+		return nil, err
+	}
+	return c.show(c.serviceResource(s))
+}
+
+func (c *call) showCredentials() (any, error) {
+	s, err := c.pathService()
+	if err == nil {
+		s.Service, err = c.lattice.Service(c.r.Context(), s.Name)
+	}
+	return s.AllCredentials(), err
+}
+
+func (c *call) showServicePermissions() (any, error) {
+	_, err := c.pathService()
+	return object{"read": true, "manage": c.may(editor)}, err
+}
+
+func (c *call) showSharedSpaces() (any, error) {
+	_, err := c.pathService()
+	return object{"data": []object{}, "usage_summary": []object{}, "links": c.selfLink()}, err
+}
+
+// A serviceRequest creates or changes a service. Nil fields change nothing.
+type serviceRequest struct {
+	Type, Name    string
+	Credentials   map[string]json.RawMessage
+	Tags          []string
+	Drain         *string `json:"syslog_drain_url"`
+	RouteService  string  `json:"route_service_url"`
+	Metadata      metadata
+	Relationships struct{ Space ref }
+}
+
+func (c *call) createService() (any, error) {
+	var in serviceRequest
+	if err := c.decode(&in); err != nil {
+		return nil, err
+	}
+	if in.Type != "user-provided" {
+		return nil, unprocessable(noBrokers)
+	}
+	space, err := c.space(in.Relationships.Space.Data.GUID)
+	all, err2 := c.allServices()
+	if err := cmp.Or(err, err2, checkName(in.Name)); err != nil {
+		return nil, err
+	}
+	name := freeName(in.Name, func(name string) bool {
+		return slices.ContainsFunc(all, func(s cfService) bool { return s.Name == app.JoinName(name, space.Project) })
+	})
+	return c.saveService(cfService{Service: app.Service{Name: app.JoinName(name, space.Project)}, serviceRecord: serviceRecord{CreatedAt: time.Now()}}, in)
+}
+
+func (c *call) changeService() (any, error) {
+	var in serviceRequest
+	s, err := c.pathService()
+	if err == nil {
+		s.Service, err = c.lattice.Service(c.r.Context(), s.Name)
+	}
+	if err := cmp.Or(err, c.decode(&in)); err != nil {
+		return nil, err
+	}
+	return c.saveService(s, in)
+}
+
+// saveService stores s, which has its credentials, with the changes of a request.
+func (c *call) saveService(s cfService, in serviceRequest) (any, error) {
+	all, err := c.allServices()
+	s.DisplayName, s.Metadata = cmp.Or(in.Name, s.DisplayName), s.Metadata.merge(in.Metadata)
+	switch err := cmp.Or(err, checkName(s.InstanceName())); {
+	case err != nil:
+		return nil, err
+	case in.RouteService != "":
+		return nil, unprocessable(noRouteServices)
+	case slices.ContainsFunc(all, func(o cfService) bool { return o.Name != s.Name && o.isNamed(s.InstanceName(), s.project()) }):
+		return nil, unprocessable("The service instance name is taken: %s.", s.InstanceName())
+	}
+	if in.Credentials != nil {
+		s.Credentials = in.Credentials
+	}
+	if in.Tags != nil {
+		s.Tags = in.Tags
+	}
+	if in.Drain != nil && *in.Drain == "" {
+		s.Drain = nil
+	} else if in.Drain != nil {
+		if _, err := c.lattice.PutLogDrain(c.r.Context(), s.logDrain(*in.Drain, nil), true); err != nil {
+			return nil, err
+		}
+		s.Drain = c.cfg.Key.Encrypt([]byte(*in.Drain), s.GUID())
+	}
+	change, err := c.lattice.SetService(c.r.Context(), s.Name, s.ServiceSpec)
+	if err == nil {
+		err = c.services.put(s.GUID(), s.serviceRecord)
+	}
+	if err == nil && in.Drain != nil {
+		err = c.syncDrain(s)
+	}
+	if len(change.Apps) > 0 {
+		c.warn("The instances of %s are being replaced, a few at a time: there is no need to restage.", strings.Join(change.Apps, " and "))
+	}
+	return c.serviceResource(s).body, err
+}
+
+func (s cfService) logDrain(url string, apps []string) app.LogDrain {
+	return app.LogDrain{Name: app.JoinName("service-"+s.GUID()[:8], s.project()), Apps: apps, LogReceiver: app.LogReceiver{URL: url}}
+}
+
+// syncDrain lets the log drain of a service have the apps that are bound to it.
+func (c *call) syncDrain(s cfService) error {
+	bindings, err := c.allBindings()
+	if err != nil {
+		return err
+	}
+	var apps []string
+	for _, b := range bindings {
+		if b.service.Name == s.Name && !b.isKey() {
+			apps = append(apps, b.app.App)
+		}
+	}
+	if s.Drain == nil || apps == nil { // a drain without apps would be for all
+		return ignoreNotFound(c.lattice.RemoveLogDrain(c.r.Context(), s.logDrain("", nil).Name))
+	}
+	url, err := c.cfg.Key.Decrypt(s.Drain, s.GUID())
+	if err == nil {
+		_, err = c.lattice.PutLogDrain(c.r.Context(), s.logDrain(string(url), apps), false)
+	}
+	return err
+}
+
+func (c *call) deleteService() (any, error) {
+	s, err := c.service(c.r.PathValue("service"))
+	if err != nil || s.implicit {
+		return nil, err
+	}
+	return nil, c.removeService(s)
+}
+
+// removeService deletes a service with its bindings. Apps that still run with it get new containers
+// first, because they couldn't start again without it.
+func (c *call) removeService(s cfService) error {
+	apps, err := c.allApps()
+	if err != nil {
+		return err
+	}
+	name := s.shortName()
+	var changing []string
+	for _, a := range apps {
+		if _, waits := a.Change.Bindings[name]; waits && a.project() == s.project() {
+			if err := c.edit(&a, func(rec *appRecord) {
+				rec.Change.Bindings = mergeEnv(rec.Change.Bindings, map[string]*string{name: nil})
+			}); err != nil {
+				return err
+			}
+		}
+		if a.status != nil && slices.Contains(s.UsedBy, a.App) {
+			a.status.App.Unbind(name)
+			if _, err := c.lattice.UpdateApp(c.r.Context(), a.status.App, app.RolloutOptions{}, false); err != nil {
+				return err
+			}
+			c.warn("The instances of %s had the service, and are replaced.", a.Name)
+			changing = append(changing, a.App)
+		}
+	}
+	for _, name := range changing {
+		if err := c.waitFor(name, func(st app.Status) (bool, error) { return st.App.Rollout == nil || st.App.Rollout.Ended(), nil }); err != nil {
+			return err
+		}
+	}
+	if err := c.lattice.RemoveService(c.r.Context(), s.Name); err != nil {
+		return err
+	}
+	return errors.Join(c.syncDrain(s), c.services.delete(s.GUID()))
+}

@@ -1,0 +1,279 @@
+package cloudfoundry
+
+import (
+	"archive/tar"
+	"archive/zip"
+	"cmp"
+	"compress/gzip"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"maps"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"lattice/api/client"
+	"lattice/app"
+)
+
+// maxInfoBytes is how much is read of a file with a start command.
+const maxInfoBytes = 32 << 10
+
+// buildpackIDs returns what the names of Cloud Foundry's buildpacks are in the builder.
+func buildpackIDs() map[string]string {
+	return map[string]string{
+		"java_buildpack": "paketo-buildpacks/java", "nodejs_buildpack": "paketo-buildpacks/nodejs", "python_buildpack": "paketo-buildpacks/python",
+		"go_buildpack": "paketo-buildpacks/go", "ruby_buildpack": "paketo-buildpacks/ruby", "php_buildpack": "paketo-buildpacks/php",
+		"dotnet_core_buildpack": "paketo-buildpacks/dotnet-core", "staticfile_buildpack": "paketo-buildpacks/web-servers", "nginx_buildpack": "paketo-buildpacks/web-servers",
+	}
+}
+
+// binaryBuildpack runs the files as they are.
+const binaryBuildpack = "binary_buildpack"
+
+// stage starts the build of a package's source.
+func (c *call) stage(b *buildRecord, a cfApp, from lifecycle) error {
+	env, err := c.groupVariables("staging")
+	if err != nil {
+		return err
+	}
+	maps.Copy(env, a.variables())
+	if b.Buildpacks = a.Buildpacks; from.Data.Buildpacks != nil {
+		b.Buildpacks = from.Data.Buildpacks
+	}
+	ids, err := builderIDs(b.Buildpacks)
+	if err != nil {
+		return err
+	}
+	source, err := zip.OpenReader(c.sourceFile(b.Package))
+	if err != nil {
+		return sourceError(err)
+	}
+	stack := cmp.Or(from.Data.Stack, a.Stack)
+	var build app.Build
+	switch {
+	case len(ids) == 0 && len(b.Buildpacks) > 0:
+		if b.Command = procfileCommand(source); hasFile(source, ".profile") || hasFile(source, ".profile.d") {
+			b.Launcher = launchProfile
+		}
+		build.Inline = dockerfile(stackImage(stack, c.cfg.RunImage), "/home/vcap/app", *b)
+	case len(ids) == 0 && hasFile(source, "Dockerfile"):
+	default:
+		if hasFile(source, "Staticfile") || slices.Contains(b.Buildpacks, "staticfile_buildpack") { // Paketo wants to be told
+			env["BP_WEB_SERVER"], env["BP_WEB_SERVER_ROOT"] = cmp.Or(env["BP_WEB_SERVER"], "nginx"), cmp.Or(env["BP_WEB_SERVER_ROOT"], fileValue(source, "Staticfile", "root"), ".")
+		}
+		b.Launcher, b.Command = launchCNB, procfileCommand(source)
+		build = app.Build{Builder: stackImage(stack, c.cfg.Builder), Buildpacks: ids, Args: env}
+	}
+	r, w := io.Pipe()
+	go func() { // ends when r is closed
+		defer source.Close()
+		w.CloseWithError(writeSource(w, source, build.Inline != ""))
+	}()
+	return c.startBuild(b, a, build, r)
+}
+
+// builderIDs returns the IDs that buildpacks have in a builder. binaryBuildpack needs none.
+func builderIDs(packs []string) ([]string, error) {
+	var ids []string
+	for _, name := range with(packs, binaryBuildpack, false) {
+		id := cmp.Or(buildpackIDs()[name], name)
+		if m := paketoImage.FindStringSubmatch(name); m != nil {
+			id = "paketo-buildpacks/" + m[1]
+		}
+		if strings.Contains(id, "://") {
+			return nil, unprocessable("Buildpacks from a URL are not supported. Use a name from `cf buildpacks`, or the ID of a Cloud Native Buildpack in the builder.")
+		}
+		ids = append(ids, id)
+	}
+	return ids, nil
+}
+
+var paketoImage = regexp.MustCompile(`^docker://(?:docker\.io/|gcr\.io/)?paketo-?buildpacks/([\w-]+)(?::latest)?$`)
+
+// stackImage returns the image that the user has named as a stack, or else the usual one.
+func stackImage(stack, usual string) string {
+	if strings.ContainsAny(stack, "/:") {
+		return strings.TrimPrefix(stack, "docker://")
+	}
+	return usual
+}
+
+// dockerfile returns one that puts the source into a folder, for the user that apps have in Cloud
+// Foundry. It runs nothing, so that any image will do.
+func dockerfile(base, dir string, b buildRecord) string {
+	command, _ := json.Marshal(append([]string{}, b.Launcher.command(b.Command)...)) // strings can always be encoded
+	return fmt.Sprintf(`FROM %s
+COPY --chown=2000:2000 . %s
+WORKDIR /home/vcap/app
+USER 2000:2000
+ENV HOME=/home/vcap/app USER=vcap DEPS_DIR=/home/vcap/deps LANG=en_US.UTF-8
+ENTRYPOINT []
+CMD %s
+`, base, dir, command)
+}
+
+func procfileCommand(source fs.FS) string { return fileValue(source, "Procfile", "web") }
+
+// fileValue returns the rest of the line "KEY: " in a file, or "" if there is none.
+func fileValue(source fs.FS, name, key string) string {
+	f, err := source.Open(name)
+	if err != nil {
+		return ""
+	}
+	defer f.Close()
+	data, _ := io.ReadAll(io.LimitReader(f, maxInfoBytes)) // the build fails if it is damaged
+	for line := range strings.Lines(string(data)) {
+		if value, ok := strings.CutPrefix(line, key+":"); ok {
+			return strings.TrimSpace(value)
+		}
+	}
+	return ""
+}
+
+// startBuild starts the task of b. It closes source, a gzipped tar file, which it sends in the background.
+func (c *call) startBuild(b *buildRecord, a cfApp, build app.Build, source io.ReadCloser) error {
+	name, project := app.SplitName(a.App)
+	build.Image, build.Source = app.ClusterImagePrefix+project+"/"+name, "cf push"
+	c.release()
+	t, err := c.lattice.CreateBuild(c.r.Context(), app.BuildRequest{Project: project, Build: build})
+	if err != nil {
+		source.Close()
+		return err
+	}
+	b.Task, b.Image = t.Name, build.Image
+	go c.sendSource(c.lattice, t.Name, source)
+	return nil
+}
+
+func hasFile(z *zip.ReadCloser, name string) bool {
+	return slices.ContainsFunc(z.File, func(f *zip.File) bool { return path.Clean(f.Name) == name })
+}
+
+// sendSource sends the source of a build as soon as its container runs, and closes it. Why it
+// failed is in the build's log.
+func (s *Server) sendSource(as *client.Client, task string, source io.ReadCloser) {
+	defer source.Close()
+	ctx, cancel := context.WithTimeout(context.Background(), app.DefaultBuildTimeout)
+	defer cancel()
+	if err := as.UploadSource(ctx, task, source); err != nil {
+		s.cfg.Log.Warn("can't send the source of a build", "build", task, "err", err)
+		_, err = as.CancelTask(ctx, task)
+		if err != nil && !errors.Is(err, app.ErrConflict) && !errors.Is(err, app.ErrNotFound) {
+			s.cfg.Log.Warn("can't cancel a build without source", "build", task, "err", err)
+		}
+	}
+}
+
+// writeSource converts a ZIP file to a gzipped tar file. With everything, no .dockerignore applies.
+func writeSource(w io.Writer, source *zip.ReadCloser, everything bool) error {
+	gz, _ := gzip.NewWriterLevel(w, gzip.BestSpeed) // the level is valid
+	out := tar.NewWriter(gz)
+	for _, f := range source.File {
+		name := path.Clean("/" + f.Name)[1:]
+		if name == "" || everything && name == ".dockerignore" {
+			continue
+		}
+		if err := copyFile(out, f, name); err != nil {
+			return fmt.Errorf("%s: %w", name, err)
+		}
+	}
+	return errors.Join(out.Close(), gz.Close())
+}
+
+func copyFile(out *tar.Writer, f *zip.File, name string) error {
+	mode := f.Mode()
+	h := &tar.Header{Typeflag: tar.TypeReg, Name: name, Mode: int64(mode.Perm() | 0o600), ModTime: f.Modified, Size: int64(f.UncompressedSize64)}
+	content, err := f.Open()
+	if err != nil {
+		return err
+	}
+	defer content.Close()
+	switch {
+	case mode.IsDir():
+		h.Typeflag, h.Size, h.Name, h.Mode = tar.TypeDir, 0, name+"/", h.Mode|0o700
+	case mode&fs.ModeSymlink != 0:
+		target, err := io.ReadAll(io.LimitReader(content, 4096))
+		if err != nil {
+			return err
+		}
+		h.Typeflag, h.Size, h.Linkname = tar.TypeSymlink, 0, string(target)
+	}
+	if err := out.WriteHeader(h); err != nil || h.Typeflag != tar.TypeReg {
+		return err
+	}
+	_, err = io.Copy(out, content)
+	return err
+}
+
+// follow returns a build as it is when it has ended, or after hold at most.
+func (c *call) follow(b buildRecord, hold time.Duration) (buildRecord, error) {
+	if b.State != "STAGING" {
+		return b, nil
+	}
+	t, err := c.awaitTask(b.Task, hold)
+	if isNotFound(err) {
+		t = app.Task{Failed: true, Reason: "the build was deleted"}
+	} else if err != nil || t.State != app.Completed {
+		return b, err
+	}
+	return c.updateBuild(b.GUID, func(now *buildRecord) {
+		var result app.BuildResult
+		_ = json.Unmarshal([]byte(t.Result), &result) // there is none if the build was cancelled
+		if t.Failed || result.Digest == "" {
+			now.State, now.Error = "FAILED", "StagingError - "+cmp.Or(result.Error, t.Reason, "the build gave no image")
+			return
+		}
+		now.State, now.Droplet, now.Image = "STAGED", cmp.Or(now.Droplet, app.NewGUID()), b.Image+"@"+result.Digest
+	})
+}
+
+func (s *Server) updateBuild(guid string, change func(*buildRecord)) (buildRecord, error) {
+	return s.builds.update(guid, func(b *buildRecord) error {
+		if b.GUID == "" {
+			return notFound("Build")
+		}
+		change(b)
+		return nil
+	})
+}
+
+func (c *call) buildpacks() []resource {
+	var all []resource
+	for i, name := range append([]string{binaryBuildpack}, slices.Sorted(maps.Keys(buildpackIDs()))...) {
+		if c.matches("stacks", defaultStack) && c.matches("lifecycle", "buildpack") {
+			all = append(all, c.newResource("buildpacks", c.derive("buildpack", name), name, apiStart, apiStart, metadata{}, nil, object{
+				"state": "READY", "stack": defaultStack, "filename": buildpackIDs()[name], "position": i + 1, "enabled": true, "locked": true, "lifecycle": "buildpack",
+			}))
+		}
+	}
+	return all
+}
+
+func (c *call) listBuildpacks() (any, error) { return c.list(c.buildpacks()) }
+
+func (c *call) showBuildpack() (any, error) {
+	r, err := first(c.buildpacks(), "Buildpack", func(r resource) bool { return r.guid == c.r.PathValue("buildpack") })
+	return r.body, err
+}
+
+func (c *call) stacks() []resource {
+	if !c.matches("default", "true") {
+		return nil
+	}
+	return []resource{c.newResource("stacks", c.derive("stack"), defaultStack, apiStart, apiStart, metadata{}, nil,
+		object{"description": c.cfg.Builder, "state": "ACTIVE", "build_rootfs_image": c.cfg.Builder, "run_rootfs_image": c.cfg.RunImage, "default": true})}
+}
+
+func (c *call) listStacks() (any, error) { return c.list(c.stacks()) }
+
+func (c *call) showStack() (any, error) {
+	r, err := first(c.stacks(), "Stack", func(r resource) bool { return r.guid == c.r.PathValue("stack") })
+	return r.body, err
+}

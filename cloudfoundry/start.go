@@ -1,0 +1,167 @@
+package cloudfoundry
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"time"
+
+	"lattice/app"
+)
+
+func (c *call) startApp() (any, error)   { return c.run(false) }
+func (c *call) restartApp() (any, error) { return c.run(true) }
+
+func (c *call) run(restart bool) (any, error) {
+	a, err := c.pathApp()
+	if err == nil {
+		err = c.start(&a, app.RolloutOptions{Strategy: app.Recreate}, restart)
+	}
+	if err == nil {
+		err = c.waitStarted(a.status.App)
+	}
+	if err == nil {
+		a, err = c.pathApp()
+	}
+	if err != nil {
+		return nil, err
+	}
+	return c.appResource(a).body, nil
+}
+
+// start makes the changes that wait, and starts the app. One that runs is changed only if restart
+// is set.
+func (c *call) start(a *cfApp, how app.RolloutOptions, restart bool) error {
+	if a.state() == "STARTED" && !restart {
+		return nil
+	}
+	next := a.next()
+	if next.Image == "" {
+		return unprocessable("Assign a droplet before starting this app.")
+	}
+	fromGroup := a.GroupEnv
+	var err error
+	if a.Pushed || restart { // else what was made with ltc stays as its files describe it
+		if next.Env, fromGroup, err = c.environment(*a, restart); err != nil {
+			return err
+		}
+	}
+	ctx, err := c.withLogin(a.Change.Username, a.Change.Password)
+	if err != nil {
+		return err
+	}
+	if a.status == nil || a.Change.Pull {
+		c.release()
+	}
+	if a.status == nil {
+		next.Ports = a.portsFor(next.Routing)
+		next, err = c.lattice.CreateApp(ctx, next)
+	} else if !next.Spec.Equal(a.status.App.Spec) || !a.Change.isEmpty() {
+		next, err = c.lattice.UpdateApp(ctx, next, how, a.Change.Pull)
+	}
+	if err == nil && next.Stopped {
+		next, err = c.lattice.SetStopped(ctx, a.App, false)
+	}
+	if err != nil {
+		return err
+	}
+	done := a.Change
+	a.status = &app.Status{App: next}
+	return c.record(a, func(rec *appRecord) {
+		rec.Started, rec.Since, rec.GroupEnv = true, next.CreatedAt, fromGroup
+		if rec.Change.equal(done) { // nothing was added meanwhile
+			rec.Change = appChange{}
+		}
+	})
+}
+
+// withLogin returns the context of the request with the login for an image's registry, if there is one.
+func (c *call) withLogin(username string, encrypted []byte) (context.Context, error) {
+	if username == "" {
+		return c.r.Context(), nil
+	}
+	password, err := c.cfg.Key.Decrypt(encrypted, username)
+	return app.WithPullCredentials(c.r.Context(), app.PullCredentials{Username: username, Password: string(password)}), err
+}
+
+func (c *call) stopApp() (any, error) {
+	a, err := c.pathApp()
+	if err == nil && a.status != nil && !a.status.App.Stopped {
+		a.status.App, err = c.lattice.SetStopped(c.r.Context(), a.App, true)
+	}
+	if err == nil && a.status != nil { // else a start right after this would keep the containers
+		err = c.waitFor(a.App, func(st app.Status) (bool, error) { return len(st.Instances) == 0, nil })
+	}
+	if err != nil {
+		return nil, err
+	}
+	return c.appResource(a).body, nil
+}
+
+// holdTime is how long an answer waits for something to happen. Clients ask again every 3 seconds,
+// so an answer that waits saves them that time. Proxies in between cut off slow answers.
+const holdTime = 25 * time.Second
+
+// waitFor calls done with the state of a Lattice app until it returns true, an error, or holdTime
+// has passed.
+func (c *call) waitFor(name string, done func(app.Status) (bool, error)) error {
+	c.release()
+	ctx, cancel := context.WithTimeout(c.r.Context(), holdTime)
+	defer cancel()
+	var result error
+	err := c.lattice.WatchApp(ctx, name, func(st app.Status) error {
+		ready, err := done(st)
+		if ready || err != nil {
+			result = err
+			return errDone
+		}
+		return nil
+	})
+	if err == errDone || ctx.Err() != nil && c.r.Context().Err() == nil {
+		return result
+	}
+	return err
+}
+
+// errDone ends a stream.
+var errDone = errors.New("done")
+
+// waitStarted returns when an instance of the app runs, or an error if it doesn't start.
+func (c *call) waitStarted(a app.App) error {
+	return c.waitFor(a.Name, func(st app.Status) (bool, error) {
+		if r := st.App.Rollout; r != nil && r.State == app.RolloutFailed && r.To == a.Revision {
+			return true, rolloutError(*r)
+		}
+		crashed, reason := 0, ""
+		for _, in := range current(st) {
+			if in.State == app.Running || in.Cause == app.CauseRoom && len(st.Instances) == len(current(st)) { // clients show why it waits
+				return true, nil
+			}
+			if in.State == app.Crashed && in.Crashes > 1 {
+				crashed++
+				reason = in.Reason
+			}
+		}
+		if crashed > 0 && crashed == st.App.DesiredInstances() {
+			return true, startError(reason)
+		}
+		return st.App.DesiredInstances() == 0, nil
+	})
+}
+
+func rolloutError(r app.Rollout) error {
+	return startError(fmt.Sprintf("%s. It is back at revision %d, without the changes.", r.Reason, r.From))
+}
+
+func startError(reason string) error {
+	return &apiError{http.StatusUnprocessableEntity, 170015, "CF-RunnerError", "The app doesn't start: " + reason}
+}
+
+// current returns the instances of the wanted revision that aren't about to stop.
+func current(st app.Status) []app.Instance {
+	return slices.DeleteFunc(slices.Clone(st.Instances), func(in app.Instance) bool {
+		return in.Stopping || in.Draining || in.Revision != st.App.Revision && in.State != app.Unclaimed
+	})
+}
