@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	readAhead  = 16      // blocks that a scan reads at once
+	readAhead  = 32      // blocks that a scan reads at once
 	batchBytes = 1 << 20 // of the lines that a reader gets at once, by entrySize
 
 	// maxSortBytes limits the lines that wait for earlier ones. Beyond it, only

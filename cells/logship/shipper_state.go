@@ -141,8 +141,8 @@ func (s *shipperState) readBatch(batch []app.LogLine) (_ []app.LogLine, from []*
 		if len(batch) == n {
 			continue
 		}
-		for _, l := range batch[n:] {
-			size += len(l.Text) + lineOverhead
+		for i := n; i < len(batch); i++ {
+			size += len(batch[i].Text) + lineOverhead
 		}
 		from, ends = append(from, t), append(ends, len(batch))
 		s.enqueue(t)

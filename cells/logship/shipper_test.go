@@ -375,3 +375,18 @@ func BenchmarkShipper(b *testing.B) {
 	}
 	b.ReportMetric(float64(b.N*n)/b.Elapsed().Seconds(), "lines/s")
 }
+
+// However much of one log waits, the line of another is in the next batch.
+func TestFloodDoesNotDelayOthers(t *testing.T) {
+	root, b := t.TempDir(), newBrain(t)
+	for guid, n := range map[string]int{"flood": 5000, "quiet": 1} {
+		w := open(t, filepath.Join(root, guid), 0).LineWriter(app.Stdout, app.SourceApp)
+		if err := w.Add(time.Now(), []byte(strings.Repeat(strings.Repeat("x", 1000)+"\n", n))); err != nil {
+			t.Fatal(err)
+		}
+	}
+	ship(t, root, b)
+	if i := slices.IndexFunc(await(t, b, "quiet", 1), func(l app.LogLine) bool { return l.GUID == "quiet" }); i > 500 {
+		t.Errorf("the line arrived after %d others", i)
+	}
+}

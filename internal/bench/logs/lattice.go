@@ -70,6 +70,7 @@ func (l *lattice) ship(*result) error {
 	for i := 0; err == nil && i < *bursts; i++ {
 		before := cpuSeconds(l.proc.Process.Pid, logger)
 		err = errors.Join(os.Link(burstFile(l.shared, i), burstFile(l.shared, i)+".now"), waitUntil("all lines have arrived", func() bool {
+			time.Sleep(time.Second) // asking costs the brain CPU time, too
 			out, _ := output(*binary, "logs", "shop", "--no-follow", "-n", "1", "--source", "APP", "-o", "json")
 			return strings.Contains(out, fmt.Sprintf(`"seq":%d,`, (i+1)*burstLines))
 		}))
