@@ -218,7 +218,7 @@ func (p *shimPool) startShim(ctx context.Context, name string) (*sharedShim, err
 	cmd := exec.Command(p.program, "-namespace", namespace, "-id", id, "-address", p.server.address)
 	cmd.Dir, cmd.ExtraFiles = p.dir, []*os.File{socket}
 	cmd.Env = append(os.Environ(), "TTRPC_ADDRESS="+p.server.events, "GOMAXPROCS=1") // saves memory
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // Ctrl-C only ends lattice
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}                            // Ctrl-C only ends lattice
 	if err := cmd.Start(); err != nil {
 		return nil, err
 	}
