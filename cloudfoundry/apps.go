@@ -326,6 +326,7 @@ func (c *call) removeApp(a cfApp) error {
 		if err := ignoreNotFound(c.lattice.RemoveApp(c.r.Context(), a.App, false)); err != nil {
 			return err
 		}
+		c.recordDeletion(a)
 	}
 	running, err := c.lattice.Tasks(c.r.Context())
 	if err != nil {
@@ -354,7 +355,7 @@ func (c *call) removeApp(a cfApp) error {
 // forgetApp deletes the records and the source of an app.
 func (s *Server) forgetApp(guid string) error {
 	s.names.m.Delete(guid)
-	return errors.Join(s.apps.delete(guid), s.removeBuilds(guid, 0), s.tasks.deleteWhere(func(t taskRecord) bool { return t.App == guid }))
+	return errors.Join(s.apps.delete(guid), s.refusals.delete(guid), s.removeBuilds(guid, 0), s.tasks.deleteWhere(func(t taskRecord) bool { return t.App == guid }))
 }
 
 // forgetOthers deletes what is left of earlier apps with the same name, which were removed with ltc.

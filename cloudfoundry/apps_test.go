@@ -145,3 +145,67 @@ func TestSecurityGroups(t *testing.T) {
 	p.send(p.Ready.Token, allowAll, `{"globally_enabled":{"running":true}}`)
 	expect("own[public]")
 }
+
+func TestMetadata(t *testing.T) {
+	p, ctx := newPlatform(t), t.Context()
+	p.Create("other", 0, app.Spec{})
+	db, a := p.newService(p.space, "db", "{}"), p.push(p.space, "web", "instances: 0, services: [db]")
+	_, _, err := p.cf.ServiceCredentialBindings.Create(ctx, resource.NewServiceCredentialBindingCreateKey(db.GUID, "key"))
+	check(t, err)
+	task := try(p.cf.Tasks.Create(ctx, a.GUID, resource.NewTaskCreateWithCommand("/getenv"))).or(t)
+	d := try(p.cf.Deployments.Create(ctx, resource.NewDeploymentCreate(a.GUID))).or(t)
+	r := try(p.cf.Revisions.ListForAppAll(ctx, a.GUID, nil)).or(t)[0]
+	for _, m := range []*resource.Metadata{
+		{Labels: map[string]*string{"a": new("1"), "b": new("2")}},
+		{Labels: map[string]*string{"b": nil}, Annotations: map[string]*string{"c": new("3")}},
+	} {
+		try(p.cf.Tasks.Update(ctx, task.GUID, &resource.TaskUpdate{Metadata: m})).or(t)
+		try(p.cf.Deployments.Update(ctx, d.GUID, &resource.DeploymentUpdate{Metadata: m})).or(t)
+		try(p.cf.Revisions.Update(ctx, r.GUID, &resource.RevisionUpdate{Metadata: m})).or(t)
+		for _, b := range try(p.cf.Builds.ListAll(ctx, nil)).or(t) {
+			try(p.cf.Builds.Update(ctx, b.GUID, &resource.BuildUpdate{Metadata: m})).or(t)
+		}
+		for _, b := range try(p.cf.ServiceCredentialBindings.ListAll(ctx, nil)).or(t) {
+			try(p.cf.ServiceCredentialBindings.Update(ctx, b.GUID, &resource.ServiceCredentialBindingUpdate{Metadata: m})).or(t)
+		}
+	}
+	for path, want := range map[string]int{"tasks": 1, "deployments": 1, "apps/" + a.GUID + "/revisions": 1, "builds": 2, "service_credential_bindings": 2} {
+		if _, text := p.send(p.Ready.Token, "GET /v3/"+path+"?label_selector=a", ""); strings.Count(text, `{"labels":{"a":"1"},"annotations":{"c":"3"}}`) != want {
+			t.Errorf("%s: got %s, want %d with the metadata", path, text, want)
+		}
+	}
+}
+
+func TestManifestDiff(t *testing.T) {
+	p := newPlatform(t)
+	p.newService(p.space, "db", "{}")
+	const pushed = "instances: 0, timeout: 90, health-check-http-endpoint: /up, health-check-interval: 7, env: {A: 1, my_env: old}, services: [db], " +
+		"metadata: {labels: {env: dev}}, routes: [{route: 'https://WWW.lattice.test/', protocol: http2, options: {loadbalancing: round-robin}}]"
+	p.push(p.space, "web", pushed)
+	for fields, want := range map[string]string{
+		pushed: "",
+		"memory: 32MB, default-route: true, unknown: 1": "",
+		"memory: 1G":                             `{"op":"replace","path":"/memory","value":"1024M","was":"32M"}`,
+		"processes: [{type: web, instances: 2}]": `{"op":"replace","path":"/processes/0/instances","value":2,"was":0}`,
+		"command: null":                          `{"op":"remove","path":"/command","was":"/getenv"}`,
+		"env: {B: b}":                            `{"op":"add","path":"/env/B","value":"b"}`,
+		"env: {my_env: new}":                     `{"op":"add","path":"/env","value":{"my_env":"new"}}`,
+		"metadata: {labels: {env: prod}}":        `{"op":"add","path":"/metadata/labels","value":{"env":"prod"}}`,
+		"services: [cache, db]":                  `{"op":"add","path":"/services/0","value":"cache"}`,
+		"routes: [{route: a.test}]":              `{"op":"add","path":"/routes/0","value":{"route":"a.test"}}`,
+	} {
+		want = `{"diff":[` + strings.ReplaceAll(want, `"path":"`, `"path":"/applications/0`) + "]}\n"
+		if _, got := p.send(p.Ready.Token, "POST /v3/spaces/"+p.space+"/manifest_diff", "applications: [{name: web, "+fields+"}]"); got != want {
+			t.Errorf("%s: got %s, want %s", fields, got, want)
+		}
+	}
+	_, shop := p.newSpace("shop")
+	for space, want := range map[string]string{
+		p.space: "[{replace /applications/0/env/A 1 2}]",
+		shop:    "[{add /applications/0/env/A  2} {add /applications/0/name  web}]",
+	} {
+		if got := try(p.cf.Manifests.ManifestDiff(t.Context(), space, "applications: [{name: web, env: {A: 2}}]")).or(t); fmt.Sprint(got.Diff) != want {
+			t.Errorf("got %v, want %s", got.Diff, want)
+		}
+	}
+}

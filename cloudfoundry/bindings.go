@@ -1,6 +1,8 @@
 package cloudfoundry
 
 import (
+	"cmp"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -14,6 +16,7 @@ type binding struct {
 	service    cfService
 	app        cfApp
 	createdAt  time.Time
+	metadata   metadata
 }
 
 func (b binding) isKey() bool { return b.app.GUID == "" }
@@ -35,14 +38,14 @@ func (c *call) allBindings() ([]binding, error) {
 	for _, s := range services {
 		byName[s.Name] = s
 		for _, k := range s.Keys {
-			all = append(all, binding{guid: k.GUID, name: k.Name, service: s, createdAt: k.CreatedAt})
+			all = append(all, binding{guid: k.GUID, name: k.Name, service: s, createdAt: k.CreatedAt, metadata: k.Metadata})
 		}
 	}
 	apps, err := c.allApps()
 	for _, a := range apps {
 		for _, b := range a.next().Services {
 			if s, ok := byName[app.JoinName(b.Service, a.project())]; ok {
-				all = append(all, binding{s.BindingGUID(a.App), b.Name, s, a, s.CreatedAt})
+				all = append(all, binding{s.BindingGUID(a.App), b.Name, s, a, s.CreatedAt, a.BindingMetadata[b.Service]})
 			}
 		}
 	}
@@ -55,7 +58,7 @@ func (c *call) bindingResource(b binding) resource {
 	if !b.isKey() {
 		related["app"], links["app"] = to(b.app.GUID), "apps/"+b.app.GUID
 	}
-	return c.newResource("service_credential_bindings", b.guid, b.name, b.createdAt, time.Time{}, metadata{}, links,
+	return c.newResource("service_credential_bindings", b.guid, b.name, b.createdAt, time.Time{}, b.metadata, links,
 		object{"name": nil, "type": b.kind(), "last_operation": lastOperation(b.createdAt), "relationships": related})
 }
 
@@ -103,6 +106,7 @@ func (c *call) createBinding() (any, error) {
 	var in struct {
 		Type, Name    string
 		Parameters    object
+		Metadata      metadata
 		Relationships struct {
 			App     ref
 			Service ref `json:"service_instance"`
@@ -118,7 +122,7 @@ func (c *call) createBinding() (any, error) {
 	case len(in.Parameters) > 0:
 		return nil, unprocessable("Binding parameters are not supported for user-provided service instances")
 	case in.Type == "key":
-		return c.createKey(s, in.Name)
+		return c.createKey(s, in.Name, in.Metadata)
 	}
 	a, err := c.app(in.Relationships.App.Data.GUID)
 	switch {
@@ -129,10 +133,39 @@ func (c *call) createBinding() (any, error) {
 	case slices.ContainsFunc(a.next().Services, func(b app.ServiceBinding) bool { return b.Service == s.shortName() }):
 		return nil, unprocessable("The app is already bound to the service instance")
 	}
-	return c.bindingResource(binding{s.BindingGUID(a.App), in.Name, s, a, s.CreatedAt}).body, c.bind(&a, s, in.Name)
+	if err := c.bind(&a, s, in.Name); err != nil {
+		return nil, err
+	}
+	b := binding{s.BindingGUID(a.App), in.Name, s, a, s.CreatedAt, in.Metadata}
+	return c.bindingResource(b).body, c.saveBindingMetadata(b)
 }
 
-func (c *call) createKey(s cfService, name string) (any, error) {
+func (c *call) changeBinding() (any, error) {
+	var in struct{ Metadata metadata }
+	b, err := c.pathBinding()
+	if err := cmp.Or(err, c.decode(&in)); err != nil {
+		return nil, err
+	}
+	b.metadata = b.metadata.merge(in.Metadata)
+	return c.bindingResource(b).body, c.saveBindingMetadata(b)
+}
+
+func (c *call) saveBindingMetadata(b binding) error {
+	s := b.service
+	if i := slices.IndexFunc(s.Keys, func(k serviceKey) bool { return k.GUID == b.guid }); i >= 0 {
+		s.Keys = slices.Clone(s.Keys)
+		s.Keys[i].Metadata = b.metadata
+		return c.services.put(s.GUID(), s.serviceRecord)
+	}
+	return c.record(&b.app, func(rec *appRecord) {
+		all := map[string]metadata{}
+		maps.Copy(all, rec.BindingMetadata)
+		all[s.shortName()] = b.metadata
+		rec.BindingMetadata = all
+	})
+}
+
+func (c *call) createKey(s cfService, name string, m metadata) (any, error) {
 	switch err := checkName(name); {
 	case err != nil:
 		return nil, err
@@ -141,9 +174,9 @@ func (c *call) createKey(s cfService, name string) (any, error) {
 	case slices.ContainsFunc(s.Keys, func(k serviceKey) bool { return strings.EqualFold(k.Name, name) }):
 		return nil, unprocessable("The binding name is invalid. Key binding names must be unique. The service instance already has a key binding with name '%s'.", name)
 	}
-	k := serviceKey{app.NewGUID(), name, time.Now()}
-	s.Keys = with(s.Keys, k, true)
-	return c.bindingResource(binding{guid: k.GUID, name: name, service: s, createdAt: k.CreatedAt}).body, c.services.put(s.GUID(), s.serviceRecord)
+	k := serviceKey{app.NewGUID(), name, time.Now(), m}
+	s.Keys = append(slices.Clone(s.Keys), k)
+	return c.bindingResource(binding{guid: k.GUID, name: name, service: s, createdAt: k.CreatedAt, metadata: m}).body, c.services.put(s.GUID(), s.serviceRecord)
 }
 
 func (c *call) bind(a *cfApp, s cfService, name string) error {
@@ -159,6 +192,10 @@ func (c *call) bind(a *cfApp, s cfService, name string) error {
 func (c *call) setBinding(a *cfApp, s cfService, name *string) error {
 	err := c.edit(a, func(rec *appRecord) {
 		rec.Change.Bindings = mergeEnv(rec.Change.Bindings, map[string]*string{s.shortName(): name})
+		if name == nil {
+			rec.BindingMetadata = maps.Clone(rec.BindingMetadata)
+			delete(rec.BindingMetadata, s.shortName())
+		}
 	})
 	if err != nil || s.Drain == nil {
 		return err

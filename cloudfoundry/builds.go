@@ -17,7 +17,7 @@ func (c *call) buildsOf(a cfApp) []buildRecord {
 	all := c.builds.where(func(b buildRecord) bool { return b.App == a.GUID })
 	slices.SortFunc(all, func(x, y buildRecord) int { return y.CreatedAt.Compare(x.CreatedAt) })
 	if a.Droplet == "" && a.status != nil {
-		all = append(all, buildRecord{GUID: c.derive("build", a.GUID), App: a.GUID, Package: c.derive("package", a.GUID), Droplet: c.derive("droplet", a.GUID), Image: a.status.App.Image, State: "STAGED", CreatedAt: a.CreatedAt})
+		all = append(all, buildRecord{GUID: c.derive("build", a.GUID), App: a.GUID, Package: c.derive("package", a.GUID), Droplet: c.derive("droplet", a.GUID), Image: a.status.App.Image, State: "STAGED", CreatedAt: a.CreatedAt, Metadata: a.BuildMetadata})
 	}
 	return all
 }
@@ -147,8 +147,33 @@ func (c *call) createBuild() (any, error) {
 	return c.buildResource(a, b).body, c.removeBuilds(a.GUID, keptBuilds)
 }
 
+func (c *call) pathBuild() (cfApp, buildRecord, error) {
+	return find(c, "Build", c.buildsOf, func(b buildRecord) bool { return b.GUID == c.r.PathValue("build") })
+}
+
+func (c *call) changeBuild() (any, error) {
+	var in struct {
+		Metadata metadata
+		State    string
+	}
+	a, b, err := c.pathBuild()
+	if err := cmp.Or(err, c.decode(&in)); err != nil {
+		return nil, err
+	}
+	switch {
+	case in.State != "":
+		return nil, unprocessable("Setting the state of a build is not supported. Send only its metadata.")
+	case b.GUID == c.derive("build", a.GUID):
+		b.Metadata = b.Metadata.merge(in.Metadata)
+		err = c.record(&a, func(rec *appRecord) { rec.BuildMetadata = b.Metadata })
+	default:
+		b, err = c.updateBuild(b.GUID, func(b *buildRecord) { b.Metadata = b.Metadata.merge(in.Metadata) })
+	}
+	return c.buildResource(a, b).body, err
+}
+
 func (c *call) showBuild() (any, error) {
-	a, b, err := find(c, "Build", c.buildsOf, func(b buildRecord) bool { return b.GUID == c.r.PathValue("build") })
+	a, b, err := c.pathBuild()
 	if err != nil {
 		return nil, err
 	}

@@ -211,9 +211,24 @@ func (c *call) showDeployment() (any, error) {
 // saveDeployment adds or replaces the record of a deployment.
 func (c *call) saveDeployment(a cfApp, d deploymentRecord) error {
 	return c.record(&a, func(rec *appRecord) {
-		others := slices.DeleteFunc(slices.Clone(rec.Deployments), func(o deploymentRecord) bool { return o.GUID == d.GUID })
-		rec.Deployments = append(others[max(0, len(others)+1-keptDeployments):], d)
+		all := slices.Clone(rec.Deployments)
+		if i := slices.IndexFunc(all, func(o deploymentRecord) bool { return o.GUID == d.GUID }); i >= 0 {
+			all[i] = d
+		} else {
+			all = append(all, d)
+		}
+		rec.Deployments = all[max(0, len(all)-keptDeployments):]
 	})
+}
+
+func (c *call) changeDeployment() (any, error) {
+	var in struct{ Metadata metadata }
+	a, d, err := c.pathDeployment()
+	if err := cmp.Or(err, c.decode(&in)); err != nil {
+		return nil, err
+	}
+	d.Metadata = d.Metadata.merge(in.Metadata)
+	return c.deploymentResource(a, d).body, c.saveDeployment(a, d)
 }
 
 func (c *call) cancelDeployment() (any, error) {

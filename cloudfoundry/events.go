@@ -42,6 +42,12 @@ func (c *call) listEvents() (any, error) {
 	}
 	var all []resource
 	for _, a := range byName {
+		refusals, _ := c.refusals.get(a.GUID)
+		for _, at := range refusals {
+			if kind := "audit.app.ssh-unauthorized"; c.matches("types", kind) {
+				all = append(all, c.eventResource(a, app.Event{At: at, Index: app.NoIndex, Message: "ssh is disabled"}, kind))
+			}
+		}
 		for _, e := range a.Edits {
 			if kind := "audit.app.update"; c.matches("types", kind) {
 				all = append(all, c.eventResource(a, app.Event{At: e.At, Actor: e.User, Index: app.NoIndex}, kind))

@@ -1,6 +1,7 @@
 package cloudfoundry
 
 import (
+	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -46,6 +47,22 @@ func TestReceptorNeedsTLSFromOtherMachines(t *testing.T) {
 	}
 }
 
+func TestBuildUsage(t *testing.T) {
+	for want, task := range map[string]app.Task{
+		"[STAGING_STARTED]":                                 {},
+		"[STAGING_STARTED STAGING_STOPPED]":                 {State: app.Completed, Failed: true},
+		"[STAGING_STARTED STAGING_STOPPED BUILDPACK_SETgo]": {State: app.Completed},
+	} {
+		var got []string
+		for _, e := range buildUsage(usageApp{}, buildRecord{Task: "build", Buildpacks: []string{"go"}}, task) {
+			got = append(got, e.state+e.buildpack)
+		}
+		if fmt.Sprint(got) != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+}
+
 func FuzzCommand(f *testing.F) {
 	for _, text := range []string{"", "./app -port=80", "exit 1", "A=1 ./app $PORT", "/bin/echo 'a  b'", "/bin/sh -c x"} {
 		f.Add(text)
@@ -68,12 +85,14 @@ func FuzzParsers(f *testing.F) {
 		apps, _ := parseManifest([]byte(text))
 		for _, m := range apps {
 			m.applyTo(&appRecord{}, app.App{})
+			new(manifestDiff).app("", m, appState{})
 			for _, r := range m.Routes {
 				r.parse([]domainRecord{{Name: "b"}})
 			}
 		}
 		parseSelector(text)
 		sessionOf(text)
+		usageTime(text)
 		dropletCommand(strings.NewReader(text))
 		securityRule{Protocol: "all", Destination: text}.egress()
 	})

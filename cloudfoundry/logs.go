@@ -33,7 +33,10 @@ func (c *call) readLogs() (any, error) {
 	}
 	limit = min(limit, maxLogLines)
 	start, end := nanoseconds(q.Get("start_time"), 0), nanoseconds(q.Get("end_time"), 1<<62)
-	var lines []app.LogLine
+	lines, err := c.sessionLines(a, start, end)
+	if err != nil {
+		return nil, err
+	}
 	for name, source := range c.logsOf(a) {
 		var shift time.Duration
 		if source == "STG" {
@@ -66,6 +69,26 @@ func (c *call) readLogs() (any, error) {
 		batch = append(batch, envelope(a, l))
 	}
 	return object{"envelopes": object{"batch": batch}}, nil
+}
+
+// maxSessionLines is how many of an app's newest session events are in its log.
+const maxSessionLines = 100
+
+// sessionLines returns a line for each start and end of a session in an app, between two times of log cache.
+func (c *call) sessionLines(a cfApp, start, end int64) ([]app.LogLine, error) {
+	if a.status == nil {
+		return nil, nil
+	}
+	texts := map[string]string{app.EventSessionOpened: "Successful remote access by ", app.EventSessionClosed: "Remote access ended for "}
+	start = max(start, a.CreatedAt.UnixNano()) // an earlier app may have had the name
+	var lines []app.LogLine
+	err := c.lattice.Events(c.r.Context(), app.EventQuery{App: a.App, Kind: "session", Limit: maxSessionLines}, false, func(e app.Event) error {
+		if at := e.At.UnixNano(); texts[e.Kind] != "" && at >= start && at < end {
+			lines = append(lines, app.LogLine{At: e.At, Index: e.Index, Source: "SSH", Text: texts[e.Kind] + e.Actor})
+		}
+		return nil
+	})
+	return lines, err
 }
 
 // linesSince returns the newest lines of an app or task: enough to reach back to a time, but at most

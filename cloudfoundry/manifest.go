@@ -94,12 +94,6 @@ func parseManifest(data []byte) ([]manifestApp, error) {
 	return apps, nil
 }
 
-// diffManifest finds no differences. Clients then show the manifest as it is.
-func (c *call) diffManifest() (any, error) {
-	_, err := c.space(c.r.PathValue("guid"))
-	return object{"diff": []object{}}, err
-}
-
 func (c *call) applyManifest() (any, error) {
 	s, err := c.space(c.r.PathValue("guid"))
 	wanted, err2 := parseManifest(c.body)
@@ -170,11 +164,7 @@ func (p manifestProcess) applyTo(ch *appChange, now app.App) error {
 	if cmp.Or(p.Type, "web") != "web" {
 		return unprocessable(noProcesses)
 	}
-	if command := p.Command.Value; yaml.IsNull(&p.Command) || command == "null" || command == "default" {
-		ch.Command = new("")
-	} else if command != "" {
-		ch.Command = &command
-	}
+	ch.Command = cmp.Or(p.command(), ch.Command)
 	for to, text := range map[**int]string{&ch.MemoryMB: p.Memory, &ch.DiskMB: cmp.Or(p.Disk, p.DiskQuota)} {
 		if text == "" {
 			continue
@@ -188,6 +178,17 @@ func (p manifestProcess) applyTo(ch *appChange, now app.App) error {
 	set2(&ch.Instances, p.Instances)
 	ch.setChecks(now, toHealthCheck(p.CheckType, p.CheckEndpoint, p.Timeout, p.CheckTimeout, p.CheckInterval),
 		toHealthCheck(p.ReadinessType, p.ReadinessEndpoint, nil, p.ReadinessTimeout, p.ReadinessInterval))
+	return nil
+}
+
+// command returns nil if p sets none, and "" for that of the image.
+func (p manifestProcess) command() *string {
+	switch command := p.Command.Value; {
+	case yaml.IsNull(&p.Command) || command == "null" || command == "default":
+		return new("")
+	case command != "":
+		return &command
+	}
 	return nil
 }
 
@@ -310,12 +311,15 @@ func (c *call) freeHost(s spaceRecord, name string, random bool) string {
 	return app.TaskName(toLabel(name))
 }
 
-func (r manifestRoute) parse(domains []domainRecord) (d domainRecord, in routeRequest, err error) {
-	text := r.Route
-	if _, rest, ok := strings.Cut(text, "://"); ok {
-		text = rest
+func (r manifestRoute) withoutScheme() string {
+	if _, rest, ok := strings.Cut(r.Route, "://"); ok {
+		return rest
 	}
-	host, path, _ := strings.Cut(text, "/")
+	return r.Route
+}
+
+func (r manifestRoute) parse(domains []domainRecord) (d domainRecord, in routeRequest, err error) {
+	host, path, _ := strings.Cut(r.withoutScheme(), "/")
 	host, port, tcp := strings.Cut(strings.ToLower(host), ":")
 	in.Path, in.Options = "/"+path, r.Options
 	if tcp {
@@ -330,6 +334,19 @@ func (r manifestRoute) parse(domains []domainRecord) (d domainRecord, in routeRe
 	return d, in, err
 }
 
+type manifestService struct {
+	Name    string `json:"name"`
+	Binding string `json:"binding_name"`
+}
+
+// parseService parses a name or an object.
+func parseService(n yaml.Node) (s manifestService, err error) {
+	if s.Name = n.Value; s.Name == "" {
+		err = yaml.DecodeKnown(&n, &s)
+	}
+	return s, err
+}
+
 // planBindings returns the bindings of a manifest, without their app.
 func (c *call) planBindings(s spaceRecord, m manifestApp) ([]binding, error) {
 	if len(m.Services) == 0 {
@@ -341,14 +358,9 @@ func (c *call) planBindings(s spaceRecord, m manifestApp) ([]binding, error) {
 	}
 	var all []binding
 	for _, n := range m.Services {
-		var wanted struct {
-			Name    string `json:"name"`
-			Binding string `json:"binding_name"`
-		}
-		if wanted.Name = n.Value; wanted.Name == "" {
-			if err := yaml.DecodeKnown(&n, &wanted); err != nil {
-				return nil, err
-			}
+		wanted, err := parseService(n)
+		if err != nil {
+			return nil, err
 		}
 		x, err := first(services, "Service instance '"+wanted.Name+"'", func(x cfService) bool { return x.isNamed(wanted.Name, s.Project) })
 		if err != nil {

@@ -38,6 +38,8 @@ type tables struct {
 	retired   table[string]      // the organisation of a deleted space, by project
 	diego     table[diegoRecord] // by app or task
 	fresh     table[freshDomain]
+	refusals  table[[]time.Time] // of SSH logins, by app; the newest last
+	deleted   table[usageApp]
 }
 
 // load reads the tables.
@@ -62,6 +64,8 @@ func (s *Server) load() error {
 	s.retired.open("retired", s, all)
 	s.diego.open("diego", s, all)
 	s.fresh.open("fresh", s, all)
+	s.refusals.open("ssh-refusals", s, all)
+	s.deleted.open("deleted-app", s, all)
 	return nil
 }
 
@@ -255,6 +259,10 @@ type appRecord struct {
 	Policies        []policy           // that let other apps connect to it
 	Deployments     []deploymentRecord // the newest last
 	Edits           []edit             // the newest last
+
+	BuildMetadata    metadata // of the build that stands for an image from ltc
+	RevisionMetadata map[uint64]metadata
+	BindingMetadata  map[string]metadata // by service
 }
 
 // An appChange is a change of an app that takes effect when it starts the next time. Nil fields

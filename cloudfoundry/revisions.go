@@ -31,7 +31,7 @@ func (c *call) buildWith(a cfApp, image string) buildRecord {
 
 func (c *call) revisionResource(a cfApp, r app.Revision) resource {
 	guid := c.revisionGUID(a, r.App.Revision)
-	return c.newResource("revisions", guid, "", r.At, time.Time{}, metadata{}, map[string]string{"app": "apps/" + a.GUID, "environment_variables": "revisions/" + guid + "/environment_variables"}, object{
+	return c.newResource("revisions", guid, "", r.At, time.Time{}, a.RevisionMetadata[r.App.Revision], map[string]string{"app": "apps/" + a.GUID, "environment_variables": "revisions/" + guid + "/environment_variables"}, object{
 		"version": r.App.Revision, "description": r.Cause, "deployable": true, "droplet": object{"guid": text(c.buildWith(a, r.App.Image).Droplet)}, "sidecars": []object{},
 		"processes": object{"web": object{"command": text(startCommand(r.App))}}, "relationships": object{"app": to(a.GUID)},
 	})
@@ -76,6 +76,25 @@ func (c *call) pathRevision() (cfApp, app.Revision, error) {
 
 func (c *call) showRevision() (any, error) {
 	a, r, err := c.pathRevision()
+	return c.revisionResource(a, r).body, err
+}
+
+func (c *call) changeRevision() (any, error) {
+	var in struct{ Metadata metadata }
+	a, r, err := c.pathRevision()
+	if err := cmp.Or(err, c.decode(&in)); err != nil {
+		return nil, err
+	}
+	revisions, err := c.revisionsOf(a)
+	if err != nil {
+		return nil, err
+	}
+	kept := map[uint64]metadata{} // without the revisions that Lattice has deleted
+	for _, o := range revisions {
+		kept[o.App.Revision] = a.RevisionMetadata[o.App.Revision]
+	}
+	kept[r.App.Revision] = kept[r.App.Revision].merge(in.Metadata)
+	err = c.record(&a, func(rec *appRecord) { rec.RevisionMetadata = kept })
 	return c.revisionResource(a, r).body, err
 }
 

@@ -143,6 +143,7 @@ func routes() []route {
 		{"GET /v3/builds", 200, viewer, (*call).listBuilds},
 		{"POST /v3/builds", 201, editor, (*call).createBuild},
 		{"GET /v3/builds/{build}", 200, viewer, (*call).showBuild},
+		{"PATCH /v3/builds/{build}", 200, editor, (*call).changeBuild},
 
 		{"GET /v3/droplets", 200, viewer, (*call).listDroplets},
 		{"GET /v3/droplets/{droplet}", 200, viewer, (*call).showDroplet},
@@ -154,15 +155,19 @@ func routes() []route {
 		{"GET /v3/deployments", 200, viewer, (*call).listDeployments},
 		{"POST /v3/deployments", 201, editor, (*call).createDeployment},
 		{"GET /v3/deployments/{deployment}", 200, viewer, (*call).showDeployment},
+		{"PATCH /v3/deployments/{deployment}", 200, editor, (*call).changeDeployment},
 		{"POST /v3/deployments/{deployment}/actions/cancel", 200, editor, (*call).cancelDeployment},
 		{"POST /v3/deployments/{deployment}/actions/continue", 200, editor, (*call).continueDeployment},
 
 		{"GET /v3/tasks", 200, viewer, (*call).listTasks},
 		{"GET /v3/tasks/{task}", 200, viewer, (*call).showTask},
+		{"PATCH /v3/tasks/{task}", 200, editor, (*call).changeTask},
 		{"POST /v3/tasks/{task}/actions/cancel", 202, editor, (*call).cancelTask},
 		{"PUT /v3/tasks/{task}/cancel", 202, editor, (*call).cancelTask},
 
 		{"GET /v3/audit_events", 200, viewer, (*call).listEvents},
+		{"GET /v3/app_usage_events", 200, admin, (*call).listUsageEvents},
+		{"GET /v3/app_usage_events/{event}", 200, admin, (*call).showUsageEvent},
 
 		{"GET /v3/feature_flags", 200, viewer, (*call).listFlags},
 		{"GET /v3/feature_flags/{name}", 200, viewer, (*call).showFlag},
@@ -207,6 +212,7 @@ func routes() []route {
 		{"GET /api/v1/read/{guid}", 200, viewer, (*call).readLogs},
 
 		{"GET /v3/revisions/{revision}", 200, viewer, (*call).showRevision},
+		{"PATCH /v3/revisions/{revision}", 200, editor, (*call).changeRevision},
 		{"GET /v3/revisions/{revision}/environment_variables", 200, editor, (*call).showRevisionVariables},
 
 		{"GET /v3/environment_variable_groups/{name}", 200, editor, (*call).showEnvGroup},
@@ -235,6 +241,7 @@ func routes() []route {
 		{"GET /v3/service_credential_bindings", 200, viewer, (*call).listBindings},
 		{"POST /v3/service_credential_bindings", 201, editor, (*call).createBinding},
 		{"GET /v3/service_credential_bindings/{binding}", 200, viewer, (*call).showBinding},
+		{"PATCH /v3/service_credential_bindings/{binding}", 200, editor, (*call).changeBinding},
 		{"DELETE /v3/service_credential_bindings/{binding}", 204, editor, (*call).deleteBinding},
 		{"GET /v3/service_credential_bindings/{binding}/details", 200, editor, (*call).showBindingDetails},
 

@@ -25,6 +25,7 @@ type serviceRecord struct {
 type serviceKey struct {
 	GUID, Name string
 	CreatedAt  time.Time
+	Metadata   metadata
 }
 
 type cfService struct {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -15,9 +16,10 @@ import (
 // A client logs in to the SSH port with a code, and names the process that it wants: cf:GUID/INDEX.
 
 const (
-	sshCodeTTL  = time.Minute
-	maxSSHCodes = 1000
-	sshUser     = "cf:"
+	sshCodeTTL   = time.Minute
+	maxSSHCodes  = 1000
+	keptRefusals = 20 // for each app
+	sshUser      = "cf:"
 )
 
 // sshCodes are passwords for a single login. They are safe for concurrent use.
@@ -77,9 +79,21 @@ func (s *Server) AppBySSHUser(name string) (string, error) {
 		rec.App = known.(string)
 	}
 	if reason := s.whyNoSSH(cfApp{appRecord: rec}); reason != "" {
+		s.recordRefusal(guid)
 		return "", app.Forbidden("%s", reason)
 	}
 	return rec.App, nil
+}
+
+// recordRefusal adds a refused login to the events of an app.
+func (s *Server) recordRefusal(guid string) {
+	_, err := s.refusals.update(guid, func(all *[]time.Time) error {
+		*all = append(slices.Clone((*all)[max(0, len(*all)+1-keptRefusals):]), time.Now())
+		return nil
+	})
+	if err != nil {
+		s.cfg.Log.Warn("can't record a refused SSH login", "app", guid, "err", err)
+	}
 }
 
 // whyNoSSH returns "" if cf can open a session in the app.

@@ -180,6 +180,16 @@ func (c *call) showTask() (any, error) {
 	return c.taskResource(t, now).body, nil
 }
 
+func (c *call) changeTask() (any, error) {
+	var in struct{ Metadata metadata }
+	t, now, err := c.pathTask()
+	if err := cmp.Or(err, c.decode(&in)); err != nil {
+		return nil, err
+	}
+	t.Metadata = t.Metadata.merge(in.Metadata)
+	return c.taskResource(t, now).body, c.tasks.put(t.GUID, t)
+}
+
 func (c *call) cancelTask() (any, error) {
 	t, now, err := c.pathTask()
 	if err == nil {

@@ -14,7 +14,7 @@ const (
 	noProcesses     = "Processes besides web are not supported. Push them as apps of their own, with --no-route."
 	noBuildpacks    = "Changing buildpacks and stacks is not supported. Put Cloud Native Buildpacks into a builder, and use it with `cf push -s IMAGE`."
 	noDownload      = "Downloading droplets is not supported: they are images here. Use `ltc export-droplet`."
-	noUsageEvents   = "Usage events are not supported. Use /v3/audit_events or `ltc events`."
+	noUsageEvents   = "Usage events of services, and purging those of apps, are not supported. Use /v3/audit_events or `ltc events`."
 	noPasswords     = "Changing passwords with cf is not supported. An admin can use `ltc user passwd`."
 	noLogRate       = "Log rate limits are not supported, and are ignored."
 )
@@ -50,7 +50,7 @@ func unsupportedRoutes() []route {
 			"POST /v3/stacks", "PATCH /v3/stacks/{stack}", "DELETE /v3/stacks/{stack}",
 		},
 		noDownload:    {"GET /v3/droplets/{droplet}/download"},
-		noUsageEvents: {"GET /v3/app_usage_events", "GET /v3/service_usage_events"},
+		noUsageEvents: {"POST /v3/app_usage_events/actions/destructively_purge_all_and_reseed", "GET /v3/service_usage_events"},
 		noPasswords:   {"PUT /uaa/Users/{guid}/password"},
 	} {
 		for _, pattern := range patterns {
