@@ -4,6 +4,7 @@ import (
 	"iter"
 	"reflect"
 	"slices"
+	"time"
 
 	"lattice/app"
 	"lattice/internal/changes"
@@ -18,8 +19,9 @@ type index struct {
 
 	reportedByApp map[string]map[reportKey]*app.Instance
 
-	globalApps   map[string]bool // apps with Scale.Global
-	unprovenApps map[string]bool // apps with AppStatus.Unproven
+	globalApps      map[string]bool      // apps with Scale.Global
+	unprovenApps    map[string]bool      // apps with AppStatus.Unproven
+	provenCheckedAt map[string]time.Time // when those were last checked, unless they have changed since
 
 	// Not yet known to the planner:
 
@@ -38,7 +40,7 @@ type reportKey struct{ cell, id string }
 
 func newIndex() index {
 	return index{placementsByApp: map[string]map[string]bool{}, placementsByCell: map[string]map[string]bool{},
-		reportedByApp: map[string]map[reportKey]*app.Instance{}, globalApps: map[string]bool{}, unprovenApps: map[string]bool{}, changedApps: map[string]bool{}, changedCells: map[string]bool{}, usageByCell: map[string]cellUsage{}}
+		reportedByApp: map[string]map[reportKey]*app.Instance{}, globalApps: map[string]bool{}, unprovenApps: map[string]bool{}, provenCheckedAt: map[string]time.Time{}, changedApps: map[string]bool{}, changedCells: map[string]bool{}, usageByCell: map[string]cellUsage{}}
 }
 
 // putNested sets m[of][key].
@@ -180,6 +182,7 @@ func (s *Scheduler) reportedInstance(p app.Placement) (app.Instance, bool) {
 // markAppChanged records that an app, its placements or its instances have changed.
 func (s *Scheduler) markAppChanged(name string) {
 	s.index.changedApps[name] = true
+	delete(s.index.provenCheckedAt, name)
 	s.publishRoutes(name)
 }
 

@@ -12,6 +12,10 @@ func (s *Scheduler) recordProven(now time.Time) error {
 	var c app.StoreChange
 	s.mu.Lock()
 	for name := range s.index.unprovenApps {
+		if now.Sub(s.index.provenCheckedAt[name]) < maxPlanInterval/2 {
+			continue
+		}
+		s.index.provenCheckedAt[name] = now
 		if s.isProven(name, now) {
 			a := s.apps[name]
 			a.Unproven = false
@@ -22,20 +26,13 @@ func (s *Scheduler) recordProven(now time.Time) error {
 	return s.commit(c)
 }
 
-// isProven reports whether an instance of an app has been healthy for app.StableTime, or has just
-// completed. It runs for each new app in each plan, so it copies no instances. The caller holds s.mu.
+// isProven reports whether an instance of an app has been healthy for app.StableTime, or has
+// completed. The caller holds s.mu.
 func (s *Scheduler) isProven(name string, now time.Time) bool {
-	longAgo := now.Add(-app.StableTime)
-	for _, in := range s.index.reportedByApp[name] {
-		if in.State == app.Running && !in.Since.After(longAgo) && !in.Stray && in.Task == nil {
+	for p := range s.placementsOf(name) {
+		in, _ := s.reportedInstance(p)
+		if p.Ended != nil && p.Ended.Succeeded() || in.State == app.Running && now.Sub(in.Since) >= app.StableTime {
 			return true
-		}
-	}
-	if s.index.changedApps[name] {
-		for p := range s.placementsOf(name) {
-			if p.Ended != nil && p.Ended.Succeeded() {
-				return true
-			}
 		}
 	}
 	return false
