@@ -121,6 +121,15 @@ func TestDefaults(t *testing.T) {
 	}
 }
 
+func TestStateDirOfTheUser(t *testing.T) {
+	for given, want := range map[string]string{"/run/mine": "/run/mine/????????", "/run/mine/0123abcd": "/run/mine/0123abcd"} {
+		got, err := cell(t, write(t, "lattice.yaml", ""), "--state-dir", given)
+		if ok, _ := filepath.Match(want, got.StateDir); !ok || err != nil {
+			t.Errorf("%s: got %s, %v, want %s", given, got.StateDir, err, want)
+		}
+	}
+}
+
 func TestStateDirFollowsDataDir(t *testing.T) {
 	a, errA := config.Up(parsed(t, config.AddUpFlags, "--data-dir", "/a"), "")
 	b, errB := config.Up(parsed(t, config.AddUpFlags, "--data-dir", "/b"), "")

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"errors"
 	"fmt"
@@ -32,14 +33,24 @@ const (
 	maxCertificateLife = 365 * 24 * time.Hour
 )
 
+// stateDir returns the folder of an installation in dir. Its name, eight
+// hexadecimal digits, also names the installation's interfaces and cgroups, and
+// `lattice down` deletes it. If dir has such a name, it is that folder.
+func stateDir(dir, dataDir string) string {
+	if name := filepath.Base(dir); len(name) == 8 && strings.Trim(name, "0123456789abcdef") == "" {
+		return dir
+	}
+	hash := sha256.Sum256([]byte(dataDir))
+	return filepath.Join(dir, fmt.Sprintf("%x", hash[:4]))
+}
+
 func (r *reader) common() Common {
 	c := Common{
 		DataDir: r.dir("data-dir"),
 		Gossip:  r.listenAddr("gossip", false),
 	}
-	if c.StateDir = r.dir("state-dir"); c.StateDir == "" {
-		hash := sha256.Sum256([]byte(c.DataDir))
-		c.StateDir = fmt.Sprintf("/run/lattice/%x", hash[:4])
+	given := r.dir("state-dir")
+	if c.StateDir = stateDir(cmp.Or(given, "/run/lattice"), c.DataDir); given == "" {
 		r.setDetected("state-dir", c.StateDir)
 	}
 	c.Advertise = r.advertise(c.Gossip)
