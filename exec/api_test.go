@@ -296,8 +296,8 @@ func TestConnectionsThroughTheAPI(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	go func() {
-		for {
+	all.Go(func() {
+		for range 5 {
 			_, b, err := l.Receive()
 			var m app.SessionControl
 			if err != nil || json.Unmarshal(b, &m) != nil || m.Accepted == nil {
@@ -305,7 +305,7 @@ func TestConnectionsThroughTheAPI(t *testing.T) {
 			}
 			all.Go(func() { c.carried(t, app.SessionRequest{Kind: app.SessionAccept, ConnID: m.Accepted.ConnID}, data) })
 		}
-	}()
+	})
 	for range 5 {
 		conn, err := net.Dial("tcp", net.JoinHostPort("127.0.0.1", big.NewInt(int64(o.Port)).String()))
 		if err != nil {
