@@ -168,7 +168,7 @@ func (in *instance) start(ctx context.Context) error {
 	in.healthyAt = time.Time{}
 	in.updateStatus(func(v *app.Instance) {
 		v.State, v.Since, v.RetryAt, v.Unready = app.Claimed, time.Now().UTC(), time.Time{}, false
-		v.Listeners, v.ClosedPorts = nil, nil
+		v.Listeners, v.ClosedPorts, in.listenersAt = nil, nil, time.Time{}
 	})
 	progress := func(p app.PullProgress) { in.updateStatus(func(v *app.Instance) { v.Pull = &p }) }
 	img, err := cfg.Runtime.Pull(ctx, a.PinnedImage(), progress)
