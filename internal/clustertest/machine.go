@@ -88,10 +88,16 @@ func listen(t testing.TB, ip string) net.Listener {
 	return ln
 }
 
+// givenPorts has the addresses that freePort has returned: the kernel may offer one again.
+var givenPorts sync.Map
+
 // freePort returns a port that stays free, because nothing else uses the IP.
 func freePort(t testing.TB, ip string) int {
 	ln := listen(t, ip)
 	defer ln.Close()
+	if _, given := givenPorts.LoadOrStore(ln.Addr().String(), true); given {
+		return freePort(t, ip)
+	}
 	return ln.Addr().(*net.TCPAddr).Port
 }
 
