@@ -119,6 +119,7 @@ func mayImport() map[string]string {
 		"internal/changes":    "",
 		"internal/keyfile":    "",
 		"internal/notify":     "",
+		"internal/porttest":   "",
 		"internal/ratelimit":  "",
 		"internal/salvage":    "",
 		"internal/sockets":    "",

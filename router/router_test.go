@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/internal/porttest"
 	"lattice/router"
 	"lattice/router/httpproxy"
 )
@@ -35,12 +36,7 @@ func addr(s *httptest.Server) string { return s.Listener.Addr().String() }
 // refusingAddr returns an address that refuses connections.
 func refusingAddr(t testing.TB) string {
 	t.Helper()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer ln.Close()
-	return ln.Addr().String()
+	return fmt.Sprint("127.0.0.1:", porttest.Reserve(t))
 }
 
 // tableFor returns a table that routes name.lab to instances at addrs.

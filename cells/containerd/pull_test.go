@@ -24,6 +24,7 @@ import (
 
 	"lattice/app"
 	"lattice/cells"
+	"lattice/internal/porttest"
 )
 
 // registry starts Debian's docker-registry on loopback. It returns host:port
@@ -162,14 +163,7 @@ func TestPullErrors(t *testing.T) {
 		t.Cleanup(s.Close)
 		return strings.TrimPrefix(s.URL, "http://")
 	}
-	closed, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	nobody := closed.Addr().String()
-	if err := closed.Close(); err != nil {
-		t.Fatal(err)
-	}
+	nobody := fmt.Sprint("127.0.0.1:", porttest.Reserve(t))
 
 	r := open(t, config(t))
 	tests := []struct{ name, ref, want string }{

@@ -26,6 +26,7 @@ import (
 
 	"lattice/app"
 	"lattice/cells/layerpeer"
+	"lattice/internal/porttest"
 )
 
 // A ca is the CA of a cluster.
@@ -154,11 +155,7 @@ func TestClient(t *testing.T) {
 	digest := digestOf(content)
 	full := func() map[string][]byte { return map[string][]byte{digest: content} }
 	stranger := newCA(t)
-	gone, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	gone.Close()
+	gone := fmt.Sprint("127.0.0.1:", porttest.Reserve(t))
 
 	for _, tt := range []struct {
 		name  string
@@ -171,7 +168,7 @@ func TestClient(t *testing.T) {
 		}, true},
 		{"the first cell is down, the second has the layer", func() (*layerStore, string) {
 			s := &layerStore{layers: full()}
-			return s, gone.Addr().String() + "," + serve(t, s, cluster.trust("a", members))
+			return s, gone + "," + serve(t, s, cluster.trust("a", members))
 		}, true},
 		{"the cell no longer has the layer", func() (*layerStore, string) {
 			s := &layerStore{}

@@ -11,6 +11,8 @@ import (
 	"net/netip"
 	"syscall"
 	"testing"
+
+	"lattice/internal/porttest"
 )
 
 // newProxy returns a proxy on a free loopback port that forwards to the given
@@ -114,10 +116,7 @@ func TestProxyResets(t *testing.T) {
 		t.Errorf("%d connections are still counted", n)
 	}
 
-	gone, err := net.Listen("tcp4", "127.0.0.1:0")
-	check(t, err)
-	gone.Close()
-	p = newProxy(t, gone.Addr().(*net.TCPAddr).AddrPort())
+	p = newProxy(t, netip.AddrPortFrom(netip.MustParseAddr("127.0.0.1"), uint16(porttest.Reserve(t))))
 	d, err := net.Dial("tcp4", proxyAddr(p))
 	if err == nil { // otherwise it was reset immediately
 		defer d.Close()

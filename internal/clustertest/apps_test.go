@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -192,7 +193,12 @@ func TestFailedCreateCanBeRepeated(t *testing.T) {
 		_, err := c.CreateApp(t.Context(), app.App{Name: "web", Spec: app.Spec{Image: clustertest.Image, Command: command}, Scale: app.Scale{Instances: 1}})
 		return err
 	}
-	if err := create("exit", "1", "typo"); err != nil {
+	var first sync.Once // lines of later attempts could arrive after the app was replaced
+	c.Program("fail", func(p *clustertest.Process) int {
+		first.Do(func() { p.Println("typo") })
+		return 1
+	})
+	if err := create("fail"); err != nil {
 		t.Fatal(err)
 	}
 	c.Wait("it has crashed", func() bool { return hasLine(t, c, "web", "typo") && c.Status("web").Instances[0].Crashes > 0 })

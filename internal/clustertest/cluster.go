@@ -39,6 +39,7 @@ import (
 	"lattice/internal/brain"
 	"lattice/internal/cell"
 	"lattice/internal/config"
+	"lattice/internal/porttest"
 )
 
 // Image is an image in the cluster's registry. Its containers run the Program
@@ -47,19 +48,9 @@ const Image = "cluster/test"
 
 const domain = "lattice.test"
 
-// stateTimeout is how long Wait waits. It only matters when a test fails.
+// stateTimeout is how long Wait waits, and how long a node may take to start or stop. It only
+// matters when a test fails.
 const stateTimeout = time.Minute
-
-// containerPort is the port that Image exposes. It is free on this host, because
-// a program that listens on all addresses would occupy it.
-var containerPort = sync.OnceValue(func() int {
-	ln, err := net.Listen("tcp", ":0")
-	if err != nil {
-		panic(err)
-	}
-	defer ln.Close()
-	return ln.Addr().(*net.TCPAddr).Port
-})
 
 // A Cluster is a brain with its cells. The embedded client is an admin's.
 type Cluster struct {
@@ -67,24 +58,13 @@ type Cluster struct {
 	Brain *Node
 	Ready brain.Ready
 
-	t        testing.TB
-	output   *testOutput // ends after the nodes
-	cfg      config.BrainConfig
-	network  *network
-	nodes    []*Node
-	programs sync.Map // Program by name
-}
-
-// A Node is a machine with a process, which is either a brain or a cell.
-type Node struct {
-	t       testing.TB
-	machine *machine
-	host    *host // nil for a brain without a cell
-
-	HTTP, HTTPS string // addresses of its router; empty: none
-	DataDir     string
-	run         func(ctx context.Context, ready func()) error
-	stop        func() // waits until the process has ended; nil: it never ran
+	t         testing.TB
+	output    *testOutput // ends after the nodes
+	cfg       config.BrainConfig
+	network   *network
+	imagePort int // that Image exposes
+	nodes     []*Node
+	programs  sync.Map // Program by name
 }
 
 // New starts a brain. flags are added to those of `lattice brain`.
@@ -123,7 +103,7 @@ func NewWithCell(t testing.TB, flags ...string) *Cluster {
 // newCluster returns a cluster with the machine of its brain.
 func newCluster(t testing.TB) (*Cluster, *pflag.FlagSet) {
 	t.Helper()
-	c := &Cluster{t: t, output: newTestOutput(t), network: newNetwork(t)}
+	c := &Cluster{t: t, output: newTestOutput(t), network: newNetwork(t), imagePort: porttest.Reserve(t)}
 	t.TempDir() // removed after the nodes have stopped
 	t.Cleanup(c.stop)
 	c.Program("serve", serve)
@@ -135,7 +115,7 @@ func newCluster(t testing.TB) (*Cluster, *pflag.FlagSet) {
 }
 
 func (c *Cluster) newHost(m *machine) *host {
-	return &host{machine: m, programs: &c.programs, images: map[string]cells.Image{}, containers: map[string]*container{}}
+	return &host{t: c.t, machine: m, programs: &c.programs, images: map[string]cells.Image{}, containers: map[string]*container{}}
 }
 
 func (c *Cluster) startBrain(run func(ctx context.Context, ready func(brain.Ready)) error) {
@@ -152,13 +132,13 @@ func (c *Cluster) startBrain(run func(ctx context.Context, ready func(brain.Read
 
 func (c *Cluster) brainFlags() []string {
 	m := c.Brain.machine
-	return append(c.Brain.routerFlags(), "--network", m.net.prefix+".0.0/16", "--api", m.addr(freePort(c.t, m.ip)), "--ssh", m.addr(freePort(c.t, m.ip)), "--domain", domain)
+	return append(c.Brain.routerFlags(), "--network", m.net.prefix+".0.0/16", "--api", m.addr(porttest.Reserve(c.t)), "--ssh", m.addr(porttest.Reserve(c.t)), "--domain", domain)
 }
 
 // routerFlags chooses the ports of the node's router.
 func (n *Node) routerFlags() []string {
 	m := n.machine
-	n.HTTP, n.HTTPS = m.addr(freePort(n.t, m.ip)), m.addr(freePort(n.t, m.ip))
+	n.HTTP, n.HTTPS = m.addr(porttest.Reserve(n.t)), m.addr(porttest.Reserve(n.t))
 	return []string{"--http", n.HTTP, "--https", n.HTTPS}
 }
 
@@ -263,7 +243,7 @@ func (c *Cluster) PushImage(image, token string) error {
 		return err
 	}
 	img, err := mutate.ConfigFile(empty.Image, &v1.ConfigFile{
-		OS: "linux", Config: v1.Config{Cmd: []string{"serve"}, ExposedPorts: map[string]struct{}{fmt.Sprintf("%d/tcp", containerPort()): {}}},
+		OS: "linux", Config: v1.Config{Cmd: []string{"serve"}, ExposedPorts: map[string]struct{}{fmt.Sprintf("%d/tcp", c.imagePort): {}}},
 	})
 	if err != nil {
 		return err
@@ -303,49 +283,6 @@ func (c *Cluster) AddCell(id string, flags ...string) *Node {
 	c.WaitAlive(id)
 	return n
 }
-
-// Start starts the node's process, and its machine if it was powered off. It
-// returns when the process is ready.
-func (n *Node) Start() {
-	n.t.Helper()
-	n.machine.setOff(false)
-	n.machine.setCut(false)
-	ctx, cancel := context.WithCancel(context.Background())
-	ready, ended := make(chan struct{}), make(chan error, 1)
-	go func() { ended <- n.run(ctx, sync.OnceFunc(func() { close(ready) })) }()
-	n.stop = sync.OnceFunc(func() {
-		cancel()
-		if err := <-ended; err != nil {
-			n.t.Errorf("a node failed: %v", err)
-		}
-		n.machine.setOff(true)
-	})
-	select {
-	case <-ready:
-	case err := <-ended:
-		n.t.Fatalf("a node didn't start: %v", err)
-	}
-}
-
-// Stop stops the node's process in order. Containers keep running.
-func (n *Node) Stop() { n.stop() }
-
-// PowerOff switches the machine off: its containers are gone, and nobody is
-// told.
-func (n *Node) PowerOff() {
-	n.Disconnect()
-	if n.host != nil {
-		n.host.powerOff()
-	}
-	n.stop()
-}
-
-// Disconnect cuts the machine's network. Its router and containers still reach
-// each other.
-func (n *Node) Disconnect() { n.machine.setCut(true) }
-
-// Reconnect restores the machine's network.
-func (n *Node) Reconnect() { n.machine.setCut(false) }
 
 // SetTunnels says whether the tunnels between machines work. At first they don't,
 // as if a firewall closed their port, and routers use host ports.

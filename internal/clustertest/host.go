@@ -15,6 +15,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"testing"
 	"time"
 
 	"github.com/google/go-containerregistry/pkg/name"
@@ -26,6 +27,7 @@ import (
 	"lattice/exec/exectest"
 	"lattice/internal/cell"
 	"lattice/internal/config"
+	"lattice/internal/porttest"
 )
 
 // A host runs the containers of a cell as goroutines, each with a loopback
@@ -33,6 +35,7 @@ import (
 // on this machine.
 type host struct {
 	exectest.Local
+	t        testing.TB
 	machine  *machine
 	programs *sync.Map // Program by name
 
@@ -282,12 +285,7 @@ func (h *host) Reserve(guid, _ string, ports []int) (cells.Lease, error) {
 	h.leases++
 	l := cells.Lease{GUID: guid, IP: ip}
 	for _, port := range ports {
-		ln, err := net.Listen("tcp", h.machine.addr(0))
-		if err != nil {
-			return l, err
-		}
-		l.Ports = append(l.Ports, app.PortMapping{Container: port, Host: ln.Addr().(*net.TCPAddr).Port})
-		ln.Close()
+		l.Ports = append(l.Ports, app.PortMapping{Container: port, Host: porttest.Reserve(h.t)})
 	}
 	return l, nil
 }

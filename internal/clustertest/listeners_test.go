@@ -2,23 +2,14 @@ package clustertest_test
 
 import (
 	"fmt"
-	"net"
 	"net/http"
 	"testing"
 	"time"
 
 	"lattice/app"
 	"lattice/internal/clustertest"
+	"lattice/internal/porttest"
 )
-
-func freePort(t *testing.T) int {
-	ln, err := net.Listen("tcp", ":0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer ln.Close()
-	return ln.Addr().(*net.TCPAddr).Port
-}
 
 // TestClosedPort checks that a port on which an app should listen and doesn't is reported, until
 // it does.
@@ -45,11 +36,11 @@ func TestClosedPort(t *testing.T) {
 		<-p.Stopped
 		return 0
 	})
-	port := freePort(t)
+	port := porttest.Reserve(t)
 	if _, err := c.CreateApp(t.Context(), app.App{Name: "deaf", Spec: app.Spec{Image: clustertest.Image, Ports: []int{port}, Command: []string{"sleep"}, StartTimeout: app.Duration(time.Second)}, Scale: app.Scale{Instances: 1}}); err != nil {
 		t.Fatal(err)
 	}
-	c.Create("web", 1, app.Spec{Ports: []int{freePort(t), freePort(t)}, Command: []string{"half"}})
+	c.Create("web", 1, app.Spec{Ports: []int{porttest.Reserve(t), porttest.Reserve(t)}, Command: []string{"half"}})
 	instance := func() app.Instance { return c.Status("web").Instances[0] }
 	c.Wait("the closed port is reported", func() bool {
 		in := instance()

@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"sync"
 	"testing"
+
+	"lattice/internal/porttest"
 )
 
 // A machine is a loopback address with a network connection that can be cut.
@@ -64,8 +66,8 @@ func (n *network) add(t testing.TB) *machine {
 	subnet := n.prefix + "." + strconv.Itoa(len(n.machines)+1)
 	m := &machine{net: n, ip: subnet + ".1", bind: subnet + ".2", conns: map[net.Conn]bool{}}
 	n.machines = append(n.machines, m)
-	streams := listen(t, m.ip)
-	m.gossip = streams.Addr().(*net.TCPAddr).Port
+	m.gossip = porttest.Reserve(t)
+	streams := listen(t, m.addr(m.gossip))
 	packets, err := net.ListenPacket("udp", m.addr(m.gossip))
 	if err != nil {
 		t.Fatal(err)
@@ -78,27 +80,13 @@ func (n *network) add(t testing.TB) *machine {
 	return m
 }
 
-// listen opens a free port.
-func listen(t testing.TB, ip string) net.Listener {
+func listen(t testing.TB, addr string) net.Listener {
 	t.Helper()
-	ln, err := net.Listen("tcp", net.JoinHostPort(ip, "0"))
+	ln, err := net.Listen("tcp", addr)
 	if err != nil {
 		t.Fatal(err)
 	}
 	return ln
-}
-
-// givenPorts has the addresses that freePort has returned: the kernel may offer one again.
-var givenPorts sync.Map
-
-// freePort returns a port that stays free, because nothing else uses the IP.
-func freePort(t testing.TB, ip string) int {
-	ln := listen(t, ip)
-	defer ln.Close()
-	if _, given := givenPorts.LoadOrStore(ln.Addr().String(), true); given {
-		return freePort(t, ip)
-	}
-	return ln.Addr().(*net.TCPAddr).Port
 }
 
 func (m *machine) addr(port int) string { return net.JoinHostPort(m.ip, strconv.Itoa(port)) }
@@ -173,7 +161,7 @@ func (n *network) sends(bind string) bool {
 // connect opens a port at which the machine reaches an address of another one.
 func (m *machine) connect(t testing.TB, other *machine, addr string) (at string) {
 	t.Helper()
-	ln := listen(t, m.ip)
+	ln := listen(t, m.addr(0))
 	m.net.mu.Lock()
 	defer m.net.mu.Unlock()
 	m.net.open = append(m.net.open, ln)

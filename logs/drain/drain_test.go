@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/internal/porttest"
 	"lattice/logs"
 	"lattice/logs/drain"
 	"lattice/logs/logstest"
@@ -68,7 +69,7 @@ func TestSyslog(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
-			port := freePort(t)
+			port := porttest.Reserve(t)
 			kind := "imtcp"
 			if tt.scheme == "syslog-udp" {
 				kind = "imudp"
@@ -124,7 +125,7 @@ func TestSyslog(t *testing.T) {
 // A receiver that is killed and comes back gets every line, and maybe some twice.
 func TestSyslogServerIsKilled(t *testing.T) {
 	t.Parallel()
-	port := freePort(t)
+	port := porttest.Reserve(t)
 	server := newRsyslog(t, "", fmt.Sprintf("module(load=\"imtcp\")\ninput(type=\"imtcp\" address=\"127.0.0.1\" port=\"%d\")", port))
 	log := logstest.Open(t)
 	d := start(t, app.LogDrain{Name: "x", LogReceiver: app.LogReceiver{URL: fmt.Sprintf("syslog://127.0.0.1:%d", port)}}, log, drain.State{})
@@ -183,7 +184,7 @@ func TestSyslogServerVanishes(t *testing.T) {
 		}
 	}
 	run("ip link set lo up")
-	port := freePort(t)
+	port := porttest.Reserve(t)
 	server := newRsyslog(t, "", fmt.Sprintf("module(load=\"imtcp\")\ninput(type=\"imtcp\" address=\"127.0.0.1\" port=\"%d\")", port))
 	server.start()
 	log := logstest.Open(t)

@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/internal/porttest"
 	"lattice/logs/drain"
 )
 
@@ -54,24 +55,6 @@ func readFile(t *testing.T, path string) string {
 		t.Fatal(err)
 	}
 	return string(text)
-}
-
-// freePort returns a port that is free for TCP and UDP.
-func freePort(t *testing.T) int {
-	t.Helper()
-	for {
-		ln, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
-		port := ln.Addr().(*net.TCPAddr).Port
-		udp, err := net.ListenPacket("udp", ln.Addr().String())
-		ln.Close()
-		if err == nil {
-			udp.Close()
-			return port
-		}
-	}
 }
 
 // rsyslog is Debian's syslog server. It writes what it receives to a file.
@@ -143,7 +126,7 @@ func startCollector(t *testing.T) *collector {
 	if _, err := os.Stat(program); err != nil {
 		t.Skip("build/collector is missing: run make test-deps")
 	}
-	otlp, loki := fmt.Sprintf("127.0.0.1:%d", freePort(t)), fmt.Sprintf("127.0.0.1:%d", freePort(t))
+	otlp, loki := fmt.Sprintf("127.0.0.1:%d", porttest.Reserve(t)), fmt.Sprintf("127.0.0.1:%d", porttest.Reserve(t))
 	cmd := exec.Command(program, otlp, loki)
 	cmd.Stderr = t.Output()
 	out, err := cmd.StdoutPipe()

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"lattice/app"
+	"lattice/internal/porttest"
 	"lattice/internal/sockets"
 )
 
@@ -61,7 +62,7 @@ func TestPortsInUseHere(t *testing.T) {
 	defer v6.Close()
 	p := New(Config{Host: netip.MustParseAddr("127.0.9.1")})
 	runTCPProxy(t, p)
-	r := app.PortRoute{ExternalPort: unusedPort(t)}
+	r := app.PortRoute{ExternalPort: porttest.Reserve(t)}
 	p.Set(tcpApp(r))
 	waitUntil(t, "the route listens", func() bool {
 		conn, err := net.Dial("tcp", fmt.Sprint("127.0.9.1:", r.ExternalPort))

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/internal/porttest"
 	"lattice/router"
 )
 
@@ -59,7 +60,7 @@ func sniApp(name string, port int, addr string) *app.Status {
 
 func TestTCPRoutingBySNI(t *testing.T) {
 	p := startTCPProxy(t)
-	port := unusedPort(t)
+	port := porttest.Reserve(t)
 	for _, name := range []string{"a.lab", "b.lab", "*.c.lab"} {
 		p.Set(sniApp(name, port, startTLSServer(t, name)))
 	}
@@ -184,7 +185,7 @@ func TestTCPAccessEntries(t *testing.T) {
 	p := New(Config{Host: netip.MustParseAddr("127.0.0.1"), OnConnectionClosed: func(a *router.AccessEntry) { told <- a }})
 	runTCPProxy(t, p)
 	addr := startTCPServer(t, upperCaseAfterEOF)
-	port := unusedPort(t)
+	port := porttest.Reserve(t)
 	p.Set(tcpApp(app.PortRoute{ExternalPort: port}, addr))
 	conn := dialRoute(t, port)
 	_, _ = io.WriteString(conn, "hello")

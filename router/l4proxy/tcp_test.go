@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/binary"
 	"io"
-	"math/rand/v2"
 	"net"
 	"net/netip"
 	"strconv"
@@ -13,6 +12,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/internal/porttest"
 )
 
 const testTimeout = 30 * time.Second
@@ -36,21 +36,6 @@ func startTCPServer(t *testing.T, serve func(*net.TCPConn)) (addr string) {
 		}
 	}()
 	return ln.Addr().String()
-}
-
-// unusedPort returns a port that was free a moment ago. It isn't one that the kernel gives
-// to listeners on port 0, such as those of the instances.
-func unusedPort(t *testing.T) int {
-	t.Helper()
-	for range 1000 {
-		port := 10_000 + rand.IntN(20_000)
-		if ln, err := net.Listen("tcp", net.JoinHostPort("127.0.0.1", strconv.Itoa(port))); err == nil {
-			ln.Close()
-			return port
-		}
-	}
-	t.Fatal("no port is free")
-	return 0
 }
 
 // tcpApp returns an app "db" with a route and an instance at each address.
@@ -124,12 +109,9 @@ func upperCaseAfterEOF(conn *net.TCPConn) {
 }
 
 func TestTCPHalfClose(t *testing.T) {
-	r := app.PortRoute{ExternalPort: unusedPort(t)}
+	r := app.PortRoute{ExternalPort: porttest.Reserve(t)}
 	p := startTCPProxy(t)
-	gone := unusedPort(t) // its instance takes no connection
-	for gone == r.ExternalPort {
-		gone = unusedPort(t)
-	}
+	gone := porttest.Reserve(t) // its instance takes no connection
 	p.Set(tcpApp(r, "127.0.0.1:"+strconv.Itoa(gone), startTCPServer(t, upperCaseAfterEOF)))
 	for range 4 {
 		c := dialRoute(t, r.ExternalPort)
@@ -152,7 +134,7 @@ func TestTCPHalfClose(t *testing.T) {
 // TestTCPLeastConnections also checks that connections to a draining instance are counted
 // until they are closed.
 func TestTCPLeastConnections(t *testing.T) {
-	r := app.PortRoute{ExternalPort: unusedPort(t)}
+	r := app.PortRoute{ExternalPort: porttest.Reserve(t)}
 	p := startTCPProxy(t)
 	a, b := startTCPServer(t, upperCaseAfterEOF), startTCPServer(t, upperCaseAfterEOF)
 	both := tcpApp(r, a, b)
@@ -192,7 +174,7 @@ func TestTCPLeastConnections(t *testing.T) {
 }
 
 func TestTCPIdleTimeout(t *testing.T) {
-	r := app.PortRoute{ExternalPort: unusedPort(t), IdleTimeout: app.Duration(200 * time.Millisecond)}
+	r := app.PortRoute{ExternalPort: porttest.Reserve(t), IdleTimeout: app.Duration(200 * time.Millisecond)}
 	p := startTCPProxy(t)
 	p.Set(tcpApp(r, startTCPServer(t, upperCaseAfterEOF)))
 	c := dialRoute(t, r.ExternalPort)
@@ -203,7 +185,7 @@ func TestTCPIdleTimeout(t *testing.T) {
 }
 
 func TestTCPProxyHeader(t *testing.T) {
-	r := app.PortRoute{ExternalPort: unusedPort(t), ProxyProtocol: true}
+	r := app.PortRoute{ExternalPort: porttest.Reserve(t), ProxyProtocol: true}
 	p := startTCPProxy(t)
 	p.Set(tcpApp(r, startTCPServer(t, func(c *net.TCPConn) {
 		defer c.Close()

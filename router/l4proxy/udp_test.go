@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/internal/porttest"
 )
 
 // startUDPServer answers each packet with name and the packet. It returns its port.
@@ -84,7 +85,7 @@ func dialUDP(t *testing.T, to string, port int) *net.UDPConn {
 func TestUDP(t *testing.T) {
 	port := startUDPServer(t, "127.0.7.1:0", "a")
 	startUDPServer(t, netip.AddrPortFrom(netip.MustParseAddr("127.0.7.2"), uint16(port)).String(), "b")
-	r := app.PortRoute{ExternalPort: unusedPort(t), Port: port, Protocol: app.UDP}
+	r := app.PortRoute{ExternalPort: porttest.Reserve(t), Port: port, Protocol: app.UDP}
 	p := startUDPProxy(t, "127.0.7.3", "127.0.7.4")
 	both := udpApp(r, "127.0.7.1", "127.0.7.2")
 	p.Set(both)
@@ -121,7 +122,7 @@ func TestUDP(t *testing.T) {
 // the first is closed.
 func TestUDPRefused(t *testing.T) {
 	port := startUDPServer(t, "127.0.7.5:0", "a")
-	r := app.PortRoute{ExternalPort: unusedPort(t), Port: port, Protocol: app.UDP}
+	r := app.PortRoute{ExternalPort: porttest.Reserve(t), Port: port, Protocol: app.UDP}
 	p := startUDPProxy(t, "127.0.7.6")
 	p.Set(udpApp(r, "127.0.7.7", "127.0.7.5", "127.0.7.8"))
 	for range 8 {
@@ -133,7 +134,7 @@ func TestUDPRefused(t *testing.T) {
 
 // TestUDPLimit checks that a new client takes the place of the one that has been idle the longest.
 func TestUDPLimit(t *testing.T) {
-	r := app.PortRoute{ExternalPort: unusedPort(t), Port: startUDPServer(t, "127.0.7.11:0", "a"), Protocol: app.UDP}
+	r := app.PortRoute{ExternalPort: porttest.Reserve(t), Port: startUDPServer(t, "127.0.7.11:0", "a"), Protocol: app.UDP}
 	p := New(Config{Host: netip.MustParseAddr("127.0.7.12"), Local: func(string) bool { return true }})
 	p.sessions.limit = 2
 	runTCPProxy(t, p)
@@ -148,7 +149,7 @@ func TestUDPLimit(t *testing.T) {
 }
 
 func TestUDPIdleTimeout(t *testing.T) {
-	r := app.PortRoute{ExternalPort: unusedPort(t), Port: startUDPServer(t, "127.0.7.9:0", "a"), Protocol: app.UDP, IdleTimeout: app.Duration(200 * time.Millisecond)}
+	r := app.PortRoute{ExternalPort: porttest.Reserve(t), Port: startUDPServer(t, "127.0.7.9:0", "a"), Protocol: app.UDP, IdleTimeout: app.Duration(200 * time.Millisecond)}
 	p := startUDPProxy(t, "127.0.7.10")
 	p.Set(udpApp(r, "127.0.7.9"))
 	conn := dialUDP(t, "127.0.7.10", r.ExternalPort)

@@ -1,0 +1,83 @@
+package clustertest
+
+import (
+	"context"
+	"runtime/pprof"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+)
+
+// A Node is a machine with a process, which is either a brain or a cell.
+type Node struct {
+	t       testing.TB
+	machine *machine
+	host    *host // nil for a brain without a cell
+
+	HTTP, HTTPS string // addresses of its router; empty: none
+	DataDir     string
+	run         func(ctx context.Context, ready func()) error
+	stop        func() // waits until the process has ended; nil: it never ran
+}
+
+// Start starts the node's process, and its machine if it was powered off. It
+// returns when the process is ready.
+func (n *Node) Start() {
+	n.t.Helper()
+	n.machine.setOff(false)
+	n.machine.setCut(false)
+	ctx, cancel := context.WithCancel(context.Background())
+	ready, ended := make(chan struct{}), make(chan struct{})
+	var err error
+	go func() {
+		defer close(ended)
+		err = n.run(ctx, sync.OnceFunc(func() { close(ready) }))
+	}()
+	n.stop = sync.OnceFunc(func() {
+		cancel()
+		select {
+		case <-ended:
+			if err != nil {
+				n.t.Errorf("a node failed: %v", err)
+			}
+		case <-time.After(stateTimeout):
+			n.t.Errorf("a node didn't stop within %v:\n%s", stateTimeout, stacks())
+		}
+		n.machine.setOff(true)
+	})
+	select {
+	case <-ready:
+	case <-ended:
+		n.t.Fatalf("a node didn't start: %v", err)
+	case <-time.After(stateTimeout):
+		n.t.Fatalf("a node didn't start within %v:\n%s", stateTimeout, stacks())
+	}
+}
+
+// stacks returns the stacks of all goroutines.
+func stacks() string {
+	var b strings.Builder
+	_ = pprof.Lookup("goroutine").WriteTo(&b, 1) // a Builder takes everything
+	return b.String()
+}
+
+// Stop stops the node's process in order. Containers keep running.
+func (n *Node) Stop() { n.stop() }
+
+// PowerOff switches the machine off: its containers are gone, and nobody is
+// told.
+func (n *Node) PowerOff() {
+	n.Disconnect()
+	if n.host != nil {
+		n.host.powerOff()
+	}
+	n.stop()
+}
+
+// Disconnect cuts the machine's network. Its router and containers still reach
+// each other.
+func (n *Node) Disconnect() { n.machine.setCut(true) }
+
+// Reconnect restores the machine's network.
+func (n *Node) Reconnect() { n.machine.setCut(false) }
