@@ -34,7 +34,7 @@ func (in *instance) monitorHealth(ctx context.Context) error {
 
 func (in *instance) waitUntilHealthy(ctx context.Context, a app.App) error {
 	limit := startTimeout(a)
-	deadline := time.Now().Add(limit)
+	began := time.Now()
 	c, most := startupCheck(a)
 	reported := ""
 	for d := nextStartupDelay(0, most); ; d = nextStartupDelay(d, most) {
@@ -42,10 +42,10 @@ func (in *instance) waitUntilHealthy(ctx context.Context, a app.App) error {
 		if err == nil {
 			return nil
 		}
-		if time.Now().After(deadline) {
+		if time.Since(began) > limit {
 			return &causedError{fmt.Errorf("not healthy within %s: %w", limit, in.explainFailure(ctx, c, err)), app.CauseStartTimeout}
 		}
-		if d == most { // it takes long enough for the user to notice
+		if time.Since(began) >= most { // it takes long enough for the user to notice
 			if why := in.explainFailure(ctx, c, err).Error(); why != reported {
 				reported = why
 				in.updateStatus(func(v *app.Instance) { v.Reason, v.Cause = "not healthy yet: "+reported, app.CauseStarting })

@@ -10,10 +10,10 @@ import (
 
 // When instances are probed.
 const (
-	firstProbeDelay = 2 * time.Millisecond // after the process started; the delay then doubles
-	maxProbes       = 64                   // that start at the same time on one cell
-	maxExecProbes   = 8                    // the same for checks of type command, which start a process each
-	slowProbeTime   = time.Second          // a probe that takes longer releases its slot, since it only waits
+	firstProbeDelay = time.Millisecond // after the process started; the delay then grows
+	maxProbes       = 64               // that start at the same time on one cell
+	maxExecProbes   = 8                // the same for checks of type command, which start a process each
+	slowProbeTime   = time.Second      // a probe that takes longer releases its slot, since it only waits
 
 	commandStartupInterval = time.Second      // of a starting instance, for checks of type command, whatever their own interval
 	unreadyNotice          = 30 * time.Second // a starting instance that isn't ready by then is worth an event
@@ -21,12 +21,12 @@ const (
 )
 
 // nextStartupDelay returns the delay before the next probe of a starting
-// instance: it doubles from firstProbeDelay up to most.
+// instance: it grows by half each time, from firstProbeDelay up to most.
 func nextStartupDelay(last, most time.Duration) time.Duration {
 	if last == 0 {
 		return min(firstProbeDelay, most)
 	}
-	return min(2*last, most)
+	return min(last+last/2, most)
 }
 
 // probeInterval returns the interval of the check, or usual if it has none.

@@ -18,6 +18,7 @@ const (
 	reportInterval    = 10 * time.Second       // when nothing has changed
 	reportPauseFactor = 4                      // the pause after a report is this many times its duration, so that reports take at most a fifth of the time
 	maxReportPause    = 500 * time.Millisecond // even if reports take longer
+	busyReportPause   = 250 * time.Millisecond // while containers wait for their turn to start
 	maxReportWait     = 3 * time.Second        // for a report that must not be missed
 )
 
@@ -56,6 +57,18 @@ func (a *Agent) report(ctx context.Context) {
 		wait.Reset()
 		a.reported.Notify()
 		backoff.Sleep(ctx, reportPause(time.Since(start)))
+		a.yieldToStarts(ctx)
+	}
+}
+
+// yieldToStarts waits while all start slots are in use, but no longer than busyReportPause.
+// Else, with many instances, the reports and what follows from them take a fifth of the CPU time.
+func (a *Agent) yieldToStarts(ctx context.Context) {
+	select {
+	case a.startSlots <- struct{}{}:
+		<-a.startSlots
+	case <-time.After(busyReportPause):
+	case <-ctx.Done():
 	}
 }
 

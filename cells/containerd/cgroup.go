@@ -2,6 +2,7 @@ package containerd
 
 import (
 	"bufio"
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -9,6 +10,9 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"time"
+
+	"lattice/internal/backoff"
 
 	"golang.org/x/sys/unix"
 )
@@ -16,6 +20,9 @@ import (
 const (
 	cgroupMount = "/sys/fs/cgroup"
 	cgroupRoot  = "lattice" // parent of all cgroups that lattice creates
+
+	prewarmInterval = 5 * time.Millisecond // shorter than a grace period
+	prewarmMoves    = 8                    // until runc has come that far
 )
 
 // cgroupV2 reports whether the host only uses cgroups v2 (the unified
@@ -102,4 +109,35 @@ func removeCgroupDirs(dir string) error {
 		}
 	}
 	return errors.Join(errs...)
+}
+
+// prewarmCgroups moves this process to the cgroup that it's in already, again and
+// again for a moment. After a pause, the first move of any process waits 10 to
+// 30 ms for an RCU grace period, and those that follow soon don't. So the wait is
+// over by the time runc moves a new container.
+func (r *Runtime) prewarmCgroups(ctx context.Context) {
+	if !r.prewarming.TryLock() {
+		return
+	}
+	defer r.prewarming.Unlock()
+	own, _ := os.ReadFile("/proc/self/cgroup")
+	dir, ok := cgroupDir(string(own), cgroupV2())
+	for i := 0; ok && i < prewarmMoves; i++ { // after an error, runc just has to wait
+		ok = os.WriteFile(filepath.Join(dir, "cgroup.procs"), []byte("0"), 0) == nil && backoff.Sleep(ctx, prewarmInterval)
+	}
+}
+
+// cgroupDir returns the folder of a process's cgroup, given its /proc/PID/cgroup.
+// With cgroups v1, it is that of the pids controller.
+func cgroupDir(list string, v2 bool) (dir string, ok bool) {
+	controller := "pids"
+	if v2 {
+		controller = ""
+	}
+	for line := range strings.SplitSeq(list, "\n") {
+		if f := strings.SplitN(line, ":", 3); len(f) == 3 && f[1] == controller && !strings.HasPrefix(f[2], "/..") { // else it's outside of our namespace
+			return filepath.Join(cgroupMount, controller, f[2]), true
+		}
+	}
+	return "", false
 }

@@ -64,6 +64,7 @@ type Runtime struct {
 	ids     *idRanges
 	sockets registrySockets
 
+	prewarming  sync.Mutex // held by prewarmCgroups
 	unpacking   sync.Mutex // held while lattice-builder is unpacked
 	volumeLocks sync.Map   // by folder: *sync.Mutex, held while a volume is prepared
 }

@@ -146,3 +146,22 @@ func TestSharedMemory(t *testing.T) {
 		}
 	}
 }
+
+func TestCgroupDir(t *testing.T) {
+	const hybrid = "3:cpu,cpuacct:/\n2:pids:/system.slice/a:b.service\n0::/user.slice\n"
+	for _, tt := range []struct {
+		list string
+		v2   bool
+		want string
+	}{
+		{hybrid, false, "/sys/fs/cgroup/pids/system.slice/a:b.service"},
+		{hybrid, true, "/sys/fs/cgroup/user.slice"},
+		{"0::/\n", false, ""},
+		{"0::/../other\n", true, ""},
+		{"", true, ""},
+	} {
+		if got, ok := cgroupDir(tt.list, tt.v2); got != tt.want || ok != (tt.want != "") {
+			t.Errorf("cgroupDir(%q, %t) = %q, %t; want %q", tt.list, tt.v2, got, ok, tt.want)
+		}
+	}
+}

@@ -48,7 +48,7 @@ func runTests(m *testing.M) int {
 		name, pkg, tags, ldflags, cgo string
 	}{
 		{"runc", "github.com/opencontainers/runc", "seccomp netgo osusergo runc_nocriu", "-s -w -extldflags -static", "1"},
-		{"containerd-shim-runc-v2", "github.com/containerd/containerd/v2/cmd/containerd-shim-runc-v2", "no_grpc", "-s -w", "0"},
+		{"containerd-shim-runc-v2", "lattice/cells/shim", "no_grpc", "-s -w", "0"},
 		{"lattice-logger", "./testdata/logger", "", "-s -w", "0"},
 		{"lattice-helper", "lattice/cells/helper", "", "-s -w", "0"},
 		{"lattice-netd", "lattice/cells/netd", "", "-s -w", "0"},

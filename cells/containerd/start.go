@@ -47,6 +47,7 @@ const (
 // Start creates the container and returns once its process is running.
 func (r *Runtime) Start(ctx context.Context, s cells.Spec) (err error) {
 	ctx = r.context(ctx)
+	go r.prewarmCgroups(ctx)
 	p := newStartTiming(r.cfg.Log, s)
 	img, err := r.loadImage(ctx, s.Image)
 	if err != nil {

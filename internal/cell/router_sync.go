@@ -242,7 +242,7 @@ func (rs *routerSync) applyInstances(all []app.Instance) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
 	for id, in := range here {
-		if !reflect.DeepEqual(app.Status{Instances: []app.Instance{in}}.RouteConfig(), app.Status{Instances: []app.Instance{rs.local[id]}}.RouteConfig()) {
+		if !changed[in.App] && !reflect.DeepEqual(app.Status{Instances: []app.Instance{in}}.RouteConfig(), app.Status{Instances: []app.Instance{rs.local[id]}}.RouteConfig()) {
 			changed[in.App] = true
 		}
 	}
@@ -258,7 +258,7 @@ func (rs *routerSync) applyInstances(all []app.Instance) {
 			rs.setApp(a)
 		}
 	}
-	if len(rs.apps) > 0 {
+	if len(rs.apps) > 0 && rs.ingress != nil {
 		rs.swapTable()
 	} else {
 		rs.network.changed.Notify()

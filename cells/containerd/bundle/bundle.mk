@@ -22,9 +22,9 @@ $(BUNDLE_BIN)/runc: go.sum | build-deps
 	@CGO_ENABLED=1 $(BUILD) -tags "seccomp netgo osusergo runc_nocriu" -ldflags "-s -w -extldflags -static" -o $@ github.com/opencontainers/runc
 
 # As containerd builds it itself: without gRPC it is half as large.
-$(BUNDLE_BIN)/containerd-shim-runc-v2: go.sum
+$(BUNDLE_BIN)/containerd-shim-runc-v2: go.sum $(wildcard cells/shim/*.go)
 	@echo "building $(@F)"
-	@CGO_ENABLED=0 $(BUILD) -tags no_grpc -ldflags "-s -w" -o $@ github.com/containerd/containerd/v2/cmd/containerd-shim-runc-v2
+	@CGO_ENABLED=0 $(BUILD) -tags no_grpc -ldflags "-s -w" -o $@ ./cells/shim
 
 $(BUNDLE_BIN)/lattice-logger: go.sum $(wildcard app/*.go cells/logship/*.go cells/logger/*.go)
 	@echo "building $(@F)"
