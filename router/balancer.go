@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"maps"
 	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -22,9 +23,9 @@ type Balancer struct {
 
 	retries, connectFailures, ejections atomic.Uint64 // counts since the start
 
-	mu        sync.Mutex // guards the fields below
-	upstreams map[app.Backend]*Upstream
-	draining  map[*Upstream]bool // no longer in a route, but with open requests
+	mu        sync.Mutex             // guards the fields below
+	upstreams map[string][]*Upstream // by Backend.Instance
+	draining  map[*Upstream]bool     // no longer in a route, but with open requests
 }
 
 // NewBalancer returns a Balancer without instances. log and onUnreachable may be nil; see
@@ -36,7 +37,7 @@ func NewBalancer(log *slog.Logger, onUnreachable func(b *app.Backend, times int)
 	if onUnreachable == nil {
 		onUnreachable = func(*app.Backend, int) {}
 	}
-	return &Balancer{log: log, onUnreachable: onUnreachable, startedAt: time.Now(), upstreams: map[app.Backend]*Upstream{}, draining: map[*Upstream]bool{}}
+	return &Balancer{log: log, onUnreachable: onUnreachable, startedAt: time.Now(), upstreams: map[string][]*Upstream{}, draining: map[*Upstream]bool{}}
 }
 
 // Now returns the time since the balancer was created.
@@ -48,15 +49,23 @@ func (b *Balancer) Retain(backends []*app.Backend) []*Upstream {
 	defer b.mu.Unlock()
 	ups := make([]*Upstream, len(backends))
 	for i, backend := range backends {
-		up := b.upstreams[*backend]
-		if up == nil {
-			up = &Upstream{backend: backend, addedAt: b.Now()}
-			b.upstreams[*backend] = up
-		}
-		up.refs++
-		ups[i] = up
+		ups[i] = b.upstreamOf(backend)
+		ups[i].refs++
 	}
 	return ups
+}
+
+// upstreamOf returns the upstream of a backend, and adds it if necessary. The caller holds b.mu.
+func (b *Balancer) upstreamOf(backend *app.Backend) *Upstream {
+	known := b.upstreams[backend.Instance]
+	for _, up := range known {
+		if *up.backend == *backend {
+			return up
+		}
+	}
+	up := &Upstream{backend: backend, addedAt: b.Now()}
+	b.upstreams[backend.Instance] = append(known, up)
+	return up
 }
 
 // Release is called with the upstreams of removed routes. It returns those that no other
@@ -66,7 +75,10 @@ func (b *Balancer) Release(ups []*Upstream) (unused []*Upstream) {
 	defer b.mu.Unlock()
 	for _, up := range ups {
 		if up.refs--; up.refs == 0 {
-			delete(b.upstreams, *up.backend)
+			id := up.backend.Instance
+			if b.upstreams[id] = slices.DeleteFunc(b.upstreams[id], func(u *Upstream) bool { return u == up }); len(b.upstreams[id]) == 0 {
+				delete(b.upstreams, id)
+			}
 			up.Removed.Store(true)
 			b.draining[up] = true
 			unused = append(unused, up)
@@ -87,7 +99,7 @@ func (b *Balancer) OpenRequests(instance string) (open app.OpenRequests) {
 			open = open.Add(up.openRequests())
 		}
 	}
-	for _, up := range b.upstreams {
+	for _, up := range b.upstreams[instance] {
 		add(up)
 	}
 	for up := range b.draining {
@@ -115,8 +127,10 @@ func (b *Balancer) Statuses() []app.BackendStatus {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	all := make([]app.BackendStatus, 0, len(b.upstreams))
-	for _, up := range b.upstreams {
-		all = append(all, up.Status())
+	for _, ups := range b.upstreams {
+		for _, up := range ups {
+			all = append(all, up.Status())
+		}
 	}
 	return all
 }

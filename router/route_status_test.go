@@ -1,7 +1,9 @@
 package router
 
 import (
+	"maps"
 	"reflect"
+	"slices"
 	"testing"
 
 	"lattice/app"
@@ -19,7 +21,7 @@ func TestRouteStatuses(t *testing.T) {
 			},
 		},
 	}, "lab.test", nil))
-	for _, up := range r.upstreams {
+	for _, up := range slices.Concat(slices.Collect(maps.Values(r.upstreams))...) {
 		up.inFlight.Store(3)
 		up.connectFailed(r.Now())
 	}

@@ -103,7 +103,7 @@ func (r *Router) IsACMEChallenge(path string) bool {
 // CloseIdle closes all idle connections to instances.
 func (r *Router) CloseIdle() {
 	r.Balancer.mu.Lock()
-	all := slices.Collect(maps.Values(r.upstreams))
+	all := slices.Concat(slices.Collect(maps.Values(r.upstreams))...)
 	r.Balancer.mu.Unlock()
 	for _, up := range all {
 		up.closeIdle()

@@ -160,7 +160,7 @@ func (b *TableBuilder) rebuildRoute(host, path, name string) {
 
 // fingerprint returns a hash of everything that appRoutes depends on.
 func (b *TableBuilder) fingerprint(s *app.Status) uint64 {
-	f := fingerprinter{buf: make([]byte, 0, 512)}
+	f := fingerprinter{buf: make([]byte, 0, 512+160*len(s.Instances))}
 	f.number(len(s.App.Ports))
 	for _, p := range s.App.Ports {
 		f.number(p)
