@@ -116,11 +116,14 @@ func (b *fakeBackend) InstanceCounts() map[string]app.InstanceCount {
 func (b *fakeBackend) Cells() []app.Cell                                      { return b.cells() }
 func (b *fakeBackend) Strays() []app.Instance                                 { return b.strays() }
 func (b *fakeBackend) DesiredState(cell string) (app.CellDesiredState, error) { return b.work(cell) }
-func (b *fakeBackend) Report(r app.CellReport) error                          { return b.report(r) }
-func (b *fakeBackend) Append(lines []app.LogLine) error                       { b.appendLogs(lines); return nil }
-func (b *fakeBackend) Cursors(guids []string) map[string]uint64               { return b.cursors(guids) }
-func (b *fakeBackend) Has(string) bool                                        { return false }
-func (b *fakeBackend) Last() uint64                                           { return 1 }
+func (b *fakeBackend) Report(r app.CellReport) error {
+	r.Instances = slices.Clone(r.Instances)
+	return b.report(r)
+}
+func (b *fakeBackend) Append(lines []app.LogLine) error         { b.appendLogs(lines); return nil }
+func (b *fakeBackend) Cursors(guids []string) map[string]uint64 { return b.cursors(guids) }
+func (b *fakeBackend) Has(string) bool                          { return false }
+func (b *fakeBackend) Last() uint64                             { return 1 }
 func (b *fakeBackend) Search(context.Context, app.LogQuery, int, func([]app.LogLine) error) error {
 	return nil
 }

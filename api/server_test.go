@@ -23,7 +23,7 @@ func TestCallsReachBackend(t *testing.T) {
 	at := time.Date(2026, 1, 2, 3, 4, 5, 6, time.UTC)
 	status := app.Status{App: app.App{Name: "web", Spec: app.Spec{Env: map[string]string{"A": "<&>"}}}, Instances: []app.Instance{}, URLs: []string{"http://web.example.com"}}
 	lines := []app.LogLine{{App: "web", GUID: "g", Seq: 1, At: at, Stream: app.Stdout, Source: app.SourceApp, Text: "a\tb\\n"}}
-	work := app.CellDesiredState{StoreID: "s", Revision: 7, Assignments: []app.Assignment{{ID: "p", App: status.App}}}
+	work := app.CellDesiredState{StoreID: "s", Assignments: []app.Assignment{{ID: "p", App: status.App}}}
 	var got []any
 	b := start(t, &fakeBackend{
 		create:   func(a app.App) (app.App, error) { got = append(got, a); a.Revision = 9; return a, nil },

@@ -117,26 +117,25 @@ func TestSlowWatcherGetsNewest(t *testing.T) {
 }
 
 func TestWatchDesiredState(t *testing.T) {
-	var revision, assigned atomic.Uint64
+	var assigned atomic.Uint64
 	var looks atomic.Int64
 	bk := &fakeBackend{work: func(cell string) (app.CellDesiredState, error) {
 		if cell != "c" {
 			return app.CellDesiredState{}, fmt.Errorf("the cell %q: %w", cell, app.ErrNotFound)
 		}
 		defer looks.Add(1)
-		return app.CellDesiredState{StoreID: "s", Revision: revision.Load(), Assignments: make([]app.Assignment, assigned.Load())}, nil
+		return app.CellDesiredState{StoreID: "s", Assignments: make([]app.Assignment, assigned.Load())}, nil
 	}}
 	b := start(t, bk)
 	ctx := contextWithin(t, 20*time.Second)
 	var got []string
 	err := b.cell.WatchDesiredState(ctx, "c", func(w app.CellDesiredState) error {
-		got = append(got, fmt.Sprint(w.Revision, " ", len(w.Assignments)))
+		got = append(got, fmt.Sprint(len(w.Assignments)))
 		if len(got) == 3 {
 			return io.EOF
 		}
-		seen := looks.Load() // of the revision alone a cell wants to know nothing
-		revision.Add(1)
-		bk.notifyChanged()
+		seen := looks.Load()
+		bk.notifyChanged() // the same state isn't sent again
 		for looks.Load() == seen {
 			runtime.Gosched()
 		}
@@ -144,7 +143,7 @@ func TestWatchDesiredState(t *testing.T) {
 		bk.notifyChanged()
 		return nil
 	})
-	if want := []string{"0 0", "1 1", "2 2"}; err != io.EOF || !reflect.DeepEqual(got, want) {
+	if want := []string{"0", "1", "2"}; err != io.EOF || !reflect.DeepEqual(got, want) {
 		t.Errorf("got %q and %v, want %q", got, err, want)
 	}
 	if err := b.client(t, "", b.asCell(t, "other")).WatchDesiredState(ctx, "other", nil); !errors.Is(err, app.ErrNotFound) {

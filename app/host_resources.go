@@ -2,7 +2,6 @@ package app
 
 import (
 	"path"
-	"reflect"
 	"slices"
 	"strconv"
 	"strings"
@@ -16,7 +15,9 @@ type HostResources struct {
 }
 
 // Equal reports whether r and o are the same.
-func (r HostResources) Equal(o HostResources) bool { return reflect.DeepEqual(r, o) }
+func (r HostResources) Equal(o HostResources) bool {
+	return slices.Equal(r.Paths, o.Paths) && slices.Equal(r.Devices, o.Devices) && r.Network == o.Network
+}
 
 // AllowedPath returns the entry of r.Paths that lets an app use a path of the host, without
 // its :ro, or "" if there is none. An entry that is only for reading doesn't count if write

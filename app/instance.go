@@ -79,9 +79,8 @@ type Assignment struct {
 // its containers with it. It is always complete, so losing or repeating one
 // does no harm.
 type CellDesiredState struct {
-	StoreID       string       `json:"store"`    // ID of the brain's store; the cell only stops instances assigned by the same store
-	Revision      uint64       `json:"revision"` // increases while the brain runs
-	Domain        string       `json:"domain"`   // of the cluster, for VCAP_APPLICATION
+	StoreID       string       `json:"store"`  // ID of the brain's store; the cell only stops instances assigned by the same store
+	Domain        string       `json:"domain"` // of the cluster, for VCAP_APPLICATION
 	Assignments   []Assignment `json:"assigned"`
 	Tasks         []Assignment `json:"tasks,omitempty"`   // task attempts; separate, so that cells too old to know tasks don't run them as apps
 	DiscardStrays []string     `json:"discard,omitempty"` // IDs of strays that a user wants to stop
@@ -91,6 +90,8 @@ type CellDesiredState struct {
 	PruneImages *ImagePrune `json:"prune,omitempty"` // the latest request; nil: none recently
 
 	Network *CellNetwork `json:"network,omitempty"` // nil: the cell is in no private network
+
+	ReportInterval Duration `json:"report_interval,omitempty"` // see the function; 0: MinReportInterval
 }
 
 // A CellNetwork is a cell's part of the private network.
@@ -216,22 +217,8 @@ type CellReport struct {
 
 	// Checksum identifies Instances apart from their usage. While it stays the same, a cell may send
 	// Usage instead of Instances, in the same order. The API's client sets both.
-	Checksum string          `json:"checksum,omitempty"`
-	Usage    []InstanceUsage `json:"usage,omitempty"`
-}
-
-// InstanceUsage has the fields of an Instance that differ in almost every report.
-type InstanceUsage struct {
-	MemoryBytes int64   `json:"mem,omitempty"`
-	CPUPercent  float64 `json:"cpu,omitempty"`
-	DiskBytes   int64   `json:"disk,omitempty"`
-}
-
-// SwapUsage sets the usage of an instance, and returns what it was.
-func (in *Instance) SwapUsage(u InstanceUsage) InstanceUsage {
-	old := InstanceUsage{in.MemoryBytes, in.CPUPercent, in.DiskBytes}
-	in.MemoryBytes, in.CPUPercent, in.DiskBytes = u.MemoryBytes, u.CPUPercent, u.DiskBytes
-	return old
+	Checksum string    `json:"checksum,omitempty"`
+	Usage    UsageList `json:"usage,omitempty"`
 }
 
 // CellState is the brain's view of a cell's health.

@@ -15,12 +15,12 @@ import (
 )
 
 // Report replaces the last report of a cell. The error is app.ErrConflict if r only has the usage
-// of instances, and those aren't the ones of the last report.
+// of instances, and those aren't the ones of the last report. It doesn't keep the slice r.Instances.
 func (s *Scheduler) Report(r app.CellReport) error {
 	byApp := func(a, b app.Instance) int {
 		return cmp.Or(strings.Compare(a.App, b.App), cmp.Compare(a.Index, b.Index), strings.Compare(a.ID, b.ID))
 	}
-	r.Instances = slices.Clone(r.Instances) // without the spare capacity that a decoder leaves
+	r.Instances = slices.Clone(r.Instances)
 	if !slices.IsSortedFunc(r.Instances, byApp) {
 		slices.SortFunc(r.Instances, byApp)
 		r.Checksum = "" // the usage would be in another order
@@ -29,9 +29,9 @@ func (s *Scheduler) Report(r app.CellReport) error {
 	defer s.mu.Unlock()
 	before, heard := s.reports[r.Cell]
 	before.Cell = r.Cell
-	matters := false
+	matters, whole := false, len(r.Usage) == 0
 	switch {
-	case len(r.Usage) == 0:
+	case whole:
 		matters = s.applyReport(before, r)
 	case r.Checksum != before.Checksum || len(r.Usage) != len(before.Instances):
 		return fmt.Errorf("the instances of cell %q were %w: send the whole report", r.Cell, app.ErrConflict)
@@ -40,7 +40,9 @@ func (s *Scheduler) Report(r app.CellReport) error {
 		r.Instances, r.Usage = before.Instances, nil
 	}
 	s.index.imagesChanged = s.index.imagesChanged || !slices.Equal(before.Images, r.Images)
-	s.emitLimited(s.reportDiffer.diff(before.Instances, r.Instances, func(id string) bool { return s.isNewInstance(id, heard) }, time.Now()))
+	if whole || len(s.reportDiffer.unstableSince) > 0 { // those become stable with time alone
+		s.emitLimited(s.reportDiffer.diff(before.Instances, r.Instances, func(id string) bool { return s.isNewInstance(id, heard) }, time.Now()))
+	}
 	r.HostStatus = withClockSkew(r.HostStatus, time.Now())
 	s.emitLimited(newWarnings(before, r))
 	s.reports[r.Cell] = r

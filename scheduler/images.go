@@ -31,6 +31,5 @@ func (s *Scheduler) PruneImages(unused time.Duration) {
 	for cell := range s.knownCells {
 		s.notifyCell(cell)
 	}
-	s.stateRevision++
 	s.changed.Notify()
 }

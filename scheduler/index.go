@@ -21,7 +21,7 @@ type index struct {
 
 	globalApps      map[string]bool      // apps with Scale.Global
 	unprovenApps    map[string]bool      // apps with AppStatus.Unproven
-	provenCheckedAt map[string]time.Time // when those were last checked, unless they have changed since
+	nextProvenCheck map[string]time.Time // when to check those again, unless they change
 
 	// Not yet known to the planner:
 
@@ -40,7 +40,7 @@ type reportKey struct{ cell, id string }
 
 func newIndex() index {
 	return index{placementsByApp: map[string]map[string]bool{}, placementsByCell: map[string]map[string]bool{},
-		reportedByApp: map[string]map[reportKey]*app.Instance{}, globalApps: map[string]bool{}, unprovenApps: map[string]bool{}, provenCheckedAt: map[string]time.Time{}, changedApps: map[string]bool{}, changedCells: map[string]bool{}, usageByCell: map[string]cellUsage{}}
+		reportedByApp: map[string]map[reportKey]*app.Instance{}, globalApps: map[string]bool{}, unprovenApps: map[string]bool{}, nextProvenCheck: map[string]time.Time{}, changedApps: map[string]bool{}, changedCells: map[string]bool{}, usageByCell: map[string]cellUsage{}}
 }
 
 // putNested sets m[of][key].
@@ -104,8 +104,8 @@ func (s *Scheduler) placementsIn(ids map[string]bool) iter.Seq[app.Placement] {
 func (s *Scheduler) applyReport(before, after app.CellReport) (matters bool) {
 	for i := range after.Instances {
 		is := &after.Instances[i]
-		key := reportKey{after.Cell, is.ID}
-		was := s.index.reportedByApp[is.App][key]
+		was := s.index.reportedByApp[is.App][reportKey{after.Cell, is.ID}]
+		s.internStrings(is, was)
 		switch {
 		case was == nil || !samePlanInput(*was, *is):
 			matters = true
@@ -113,7 +113,7 @@ func (s *Scheduler) applyReport(before, after app.CellReport) (matters bool) {
 		default:
 			s.publishDifference(was, is)
 		}
-		putNested(s.index.reportedByApp, is.App, key, is)
+		putNested(s.index.reportedByApp, is.App, reportKey{after.Cell, is.ID}, is)
 	}
 	for i := range before.Instances {
 		was := &before.Instances[i]
@@ -127,6 +127,20 @@ func (s *Scheduler) applyReport(before, after app.CellReport) (matters bool) {
 		s.markCellChanged(after.Cell)
 	}
 	return matters
+}
+
+// internStrings makes a reported instance share memory with its last report, or with its placement
+// if was is nil.
+func (s *Scheduler) internStrings(is, was *app.Instance) {
+	if was == nil {
+		p := s.placements[is.ID]
+		was = &app.Instance{ID: p.ID, App: p.App, Cell: p.Cell}
+	}
+	for _, pair := range [][2]*string{{&is.ID, &was.ID}, {&is.App, &was.App}, {&is.Cell, &was.Cell}, {&is.GUID, &was.GUID}, {&is.IP, &was.IP}, {&is.Host, &was.Host}} {
+		if *pair[0] == *pair[1] {
+			*pair[0] = *pair[1]
+		}
+	}
 }
 
 // applyUsage sets the usage of each of a cell's reported instances.
@@ -145,16 +159,17 @@ func (s *Scheduler) applyUsage(instances []app.Instance, usage []app.InstanceUsa
 // publishDifference publishes the difference between two reports of an instance that are the
 // same for a plan.
 func (s *Scheduler) publishDifference(was, is *app.Instance) {
-	usage := *is
-	usage.MemoryBytes, usage.CPUPercent, usage.DiskBytes = was.MemoryBytes, was.CPUPercent, was.DiskBytes
+	before := app.InstanceUsage{MemoryBytes: was.MemoryBytes, CPUPercent: was.CPUPercent, DiskBytes: was.DiskBytes}
+	now := is.SwapUsage(before) // to compare the rest without a copy
+	defer is.SwapUsage(now)
 	switch {
 	case is.Task != nil:
 		s.changes.Publish(changes.Task, is.App)
 	case !sameRouteInput(was, is):
 		s.publishRoutes(is.App)
-	case !reflect.DeepEqual(was, &usage):
+	case !reflect.DeepEqual(was, is):
 		s.changes.Publish(changes.App, is.App)
-	case usage.MemoryBytes != is.MemoryBytes || usage.CPUPercent != is.CPUPercent || usage.DiskBytes != is.DiskBytes:
+	case now != before:
 		s.changes.Publish(changes.Usage, is.App)
 	}
 }
@@ -182,7 +197,7 @@ func (s *Scheduler) reportedInstance(p app.Placement) (app.Instance, bool) {
 // markAppChanged records that an app, its placements or its instances have changed.
 func (s *Scheduler) markAppChanged(name string) {
 	s.index.changedApps[name] = true
-	delete(s.index.provenCheckedAt, name)
+	delete(s.index.nextProvenCheck, name)
 	s.publishRoutes(name)
 }
 

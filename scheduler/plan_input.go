@@ -11,12 +11,13 @@ import (
 )
 
 // updatePlanner gives the planner everything that has changed since the last call, and
-// returns all cells and tasks. The caller holds s.writeMu.
+// returns all cells, valid until the next call, and tasks. The caller holds s.writeMu.
 func (s *Scheduler) updatePlanner(cells []app.Cell, now time.Time) ([]app.Cell, []placement.Task) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.updateCells(cells)
-	cells = s.allCells(cells)
+	s.planCells = s.completeCells(append(s.planCells[:0], cells...))
+	cells = s.planCells
 	s.planner.SetCells(cells, s.drains)
 	s.updateDraining()
 	for name := range s.index.changedApps {
@@ -198,11 +199,15 @@ func sameCell(a, b app.Cell) bool {
 // other may not have noticed the start yet, so it is suspect until Config.RestartGrace is
 // over. The caller holds s.mu.
 func (s *Scheduler) allCells(cells []app.Cell) []app.Cell {
-	known := make(map[string]bool, len(cells))
-	for _, c := range cells {
+	return s.completeCells(slices.Clone(cells))
+}
+
+// completeCells is allCells in place.
+func (s *Scheduler) completeCells(all []app.Cell) []app.Cell {
+	known := make(map[string]bool, len(all))
+	for _, c := range all {
 		known[c.ID] = true
 	}
-	all := slices.Clone(cells)
 	for cell := range s.cellsInUse() {
 		if known[cell] {
 			continue

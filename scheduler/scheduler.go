@@ -84,8 +84,9 @@ type Scheduler struct {
 	changed       notify.Broadcast
 	changes       changes.Publisher
 
-	writeMu sync.Mutex         // held while planning and while a change is written and applied; locked before mu
-	planner *placement.Planner // guarded by writeMu
+	writeMu   sync.Mutex         // held while planning and while a change is written and applied; locked before mu
+	planner   *placement.Planner // guarded by writeMu
+	planCells []app.Cell         // the same; reused by each plan
 
 	mu            sync.Mutex // guards the fields below; never held during a write to the store
 	apps          map[string]app.App
@@ -113,7 +114,6 @@ type Scheduler struct {
 	reports       map[string]app.CellReport  // by cell, instances in order
 	discardStrays map[string]map[string]bool // strays that cells should stop, by cell and ID
 	knownCells    map[string]app.Cell        // as last seen, including dead ones that are still needed
-	stateRevision uint64                     // app.CellDesiredState.Revision
 
 	unplaceableEvents map[string]unplaceableEvent // by app
 	reportDiffer      reportDiffer
@@ -181,15 +181,20 @@ func (s *Scheduler) Run(ctx context.Context) error {
 	if err := s.assignAddresses(); err != nil {
 		return err
 	}
+	cells, membersChanged := s.cfg.Members()
 	for {
 		start := time.Now()
-		cells, membersChanged := s.cfg.Members()
+		select {
+		case <-membersChanged:
+			cells, membersChanged = s.cfg.Members()
+		default:
+		}
 		minDelay := drainCheckInterval
 		if err := s.planAndCommit(cells); err != nil {
 			minDelay = writeRetryDelay
 			s.cfg.Log.Error("cannot write placements, retrying", "err", err)
 		}
-		throttlePlanning(ctx, time.Since(start))
+		throttlePlanning(ctx, time.Since(start)+s.cellUpdateTime())
 		select {
 		case <-ctx.Done():
 			return nil
@@ -197,8 +202,18 @@ func (s *Scheduler) Run(ctx context.Context) error {
 		case <-membersChanged:
 		case <-s.nextDeadline(start, minDelay):
 		case <-tick.C:
+			cells, membersChanged = s.cfg.Members()
 		}
 	}
+}
+
+// cellUpdateTime estimates the CPU time that follows from the last plan: each cell that it has
+// changed gets its whole desired state, and answers with reports.
+func (s *Scheduler) cellUpdateTime() time.Duration {
+	const perCell = 250 * time.Microsecond
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return time.Duration(len(s.index.changedCells)) * perCell
 }
 
 // throttlePlanning pauses so that planning takes at most a fifth of a core. All changes in
@@ -323,7 +338,7 @@ func (s *Scheduler) applyCommitted(c app.StoreChange) {
 		delete(s.specs, k)
 	}
 	for _, a := range c.PutApps {
-		onlyProven := s.index.unprovenApps[a.Name] && !a.Unproven && reflect.DeepEqual(forCells(s.apps[a.Name]), forCells(a))
+		onlyProven := s.index.unprovenApps[a.Name] && !a.Unproven && reflect.DeepEqual(proven(s.apps[a.Name]), a)
 		s.apps[a.Name] = a
 		s.addresses[a.Address] = a.Name
 		if delete(s.index.globalApps, a.Name); a.Global {
@@ -332,10 +347,11 @@ func (s *Scheduler) applyCommitted(c app.StoreChange) {
 		if delete(s.index.unprovenApps, a.Name); a.Unproven {
 			s.index.unprovenApps[a.Name] = true
 		}
-		s.markAppChanged(a.Name)
-		if onlyProven {
+		if onlyProven { // which concerns neither plans nor routers
+			s.changes.Publish(changes.App, a.Name)
 			continue
 		}
+		s.markAppChanged(a.Name)
 		for p := range s.placementsOf(a.Name) {
 			s.notifyCell(p.Cell) // fields that are in force at once have changed
 		}
@@ -367,7 +383,6 @@ func (s *Scheduler) applyCommitted(c app.StoreChange) {
 		}
 		s.projects[p.Name] = p
 	}
-	s.stateRevision++
 	s.changed.Notify()
 }
 

@@ -249,8 +249,8 @@ func forCells(a app.App) app.App {
 func (s *Scheduler) DesiredState(cell string) (app.CellDesiredState, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	w := app.CellDesiredState{StoreID: s.cfg.Store.ID(), Revision: s.stateRevision, Domain: s.cfg.Domain, Assignments: []app.Assignment{},
-		Tasks:         s.taskAssignments(cell),
+	w := app.CellDesiredState{StoreID: s.cfg.Store.ID(), Domain: s.cfg.Domain, Assignments: []app.Assignment{},
+		Tasks: s.taskAssignments(cell), ReportInterval: app.Duration(app.ReportInterval(len(s.knownCells))),
 		DiscardStrays: slices.Sorted(maps.Keys(s.discardStrays[cell])), DeleteVolumes: s.volumesToDelete(cell), PruneImages: s.imagePrune, Network: s.cellNetwork(cell)}
 	placed := slices.SortedFunc(s.placementsOn(cell), func(a, b app.Placement) int {
 		return cmp.Or(strings.Compare(a.App, b.App), cmp.Compare(a.Index, b.Index), strings.Compare(a.ID, b.ID))

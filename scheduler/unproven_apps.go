@@ -12,30 +12,37 @@ func (s *Scheduler) recordProven(now time.Time) error {
 	var c app.StoreChange
 	s.mu.Lock()
 	for name := range s.index.unprovenApps {
-		if now.Sub(s.index.provenCheckedAt[name]) < maxPlanInterval/2 {
+		if now.Before(s.index.nextProvenCheck[name]) {
 			continue
 		}
-		s.index.provenCheckedAt[name] = now
-		if s.isProven(name, now) {
-			a := s.apps[name]
-			a.Unproven = false
-			c.PutApps = append(c.PutApps, a)
+		at := s.earliestProven(name, now)
+		s.index.nextProvenCheck[name] = at
+		if !at.After(now) {
+			c.PutApps = append(c.PutApps, proven(s.apps[name]))
 		}
 	}
 	s.mu.Unlock()
 	return s.commit(c)
 }
 
-// isProven reports whether an instance of an app has been healthy for app.StableTime, or has
-// completed. The caller holds s.mu.
-func (s *Scheduler) isProven(name string, now time.Time) bool {
+func proven(a app.App) app.App {
+	a.Unproven = false
+	return a
+}
+
+// earliestProven returns when an instance of an app can have been healthy for app.StableTime at the
+// earliest, or now if one has completed. The caller holds s.mu.
+func (s *Scheduler) earliestProven(name string, now time.Time) time.Time {
+	since := now
 	for p := range s.placementsOf(name) {
-		in, _ := s.reportedInstance(p)
-		if p.Ended != nil && p.Ended.Succeeded() || in.State == app.Running && now.Sub(in.Since) >= app.StableTime {
-			return true
+		if p.Ended != nil && p.Ended.Succeeded() {
+			return now
+		}
+		if in, _ := s.reportedInstance(p); in.State == app.Running && in.Since.Before(since) {
+			since = in.Since
 		}
 	}
-	return false
+	return since.Add(app.StableTime)
 }
 
 // failedToStart reports whether an app is new and fails, so that whoever created it probably tries

@@ -109,7 +109,7 @@ func New(cfg Config) (*Client, error) {
 			TLSHandshakeTimeout: 10 * time.Second,
 			Protocols:           protocols,
 			MaxIdleConnsPerHost: 4,
-			IdleConnTimeout:     time.Minute,
+			IdleConnTimeout:     app.MaxReportInterval + 5*time.Second, // no longer, because each costs the brain 40 KB
 			DisableCompression:  true,
 		},
 		// The brain never redirects, and the token must not be sent to
@@ -190,6 +190,9 @@ func (c *Client) doStreaming(ctx context.Context, method, path, kind string, bod
 	if kind != "" {
 		req.Header.Set("Content-Type", kind)
 	}
+	if kind == "application/json" && req.ContentLength > maxJSONRecord {
+		req.Body = smallRecords{req.Body}
+	}
 	if c.token != "" {
 		req.Header.Set("Authorization", "Bearer "+c.token)
 	}
@@ -203,6 +206,17 @@ func (c *Client) doStreaming(ctx context.Context, method, path, kind string, bod
 	}
 	defer resp.Body.Close()
 	return nil, c.responseError(resp)
+}
+
+// maxJSONRecord limits the TLS records of JSON requests, in bytes. For as long as a connection is open,
+// the brain keeps a buffer of twice its largest record, and each cell has a connection for its reports.
+const maxJSONRecord = 3 << 10
+
+// smallRecords is a request body of which each read becomes a record.
+type smallRecords struct{ io.ReadCloser }
+
+func (r smallRecords) Read(p []byte) (int, error) {
+	return r.ReadCloser.Read(p[:min(len(p), maxJSONRecord)])
 }
 
 // responseError returns the error described by an unsuccessful response.

@@ -1,7 +1,6 @@
 package server
 
 import (
-	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -60,7 +59,18 @@ func readStrict(c *gin.Context, v any) error {
 
 // readLenient decodes one JSON value from a cell into v.
 func readLenient(c *gin.Context, v any) error {
-	return withBody(c, maxCellBody, func(r io.Reader) error { return decode(json.NewDecoder(r), v) })
+	return withBody(c, maxCellBody, func(r io.Reader) error {
+		b := getBuffer()
+		defer putBuffer(b)
+		_, err := b.ReadFrom(r)
+		if err == nil {
+			err = json.Unmarshal(b.Bytes(), v)
+		}
+		if err != nil {
+			return decodeError(err, v)
+		}
+		return nil
+	})
 }
 
 func decode(dec *json.Decoder, v any) error {
@@ -136,8 +146,9 @@ func (s *server) writeJSON(c *gin.Context, status int, v any) {
 	if mustRedact(c) {
 		v = redact(v)
 	}
-	var b bytes.Buffer
-	enc := json.NewEncoder(&b)
+	b := getBuffer()
+	defer putBuffer(b)
+	enc := json.NewEncoder(b)
 	enc.SetEscapeHTML(false) // the output is never embedded in HTML, and people read it
 	if err := enc.Encode(v); err != nil {
 		panic(fmt.Sprintf("encode %T: %v", v, err)) // our own types can always be encoded

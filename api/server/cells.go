@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"net/http"
+	"sync"
 	"time"
 
 	"github.com/gin-gonic/gin"
@@ -22,6 +23,7 @@ type Cells interface {
 	// DesiredState returns ErrNotFound if no such cell has joined.
 	DesiredState(cell string) (app.CellDesiredState, error)
 
+	// It must not keep the slice r.Instances.
 	Report(r app.CellReport) error
 
 	// Drain moves the cell's instances to other cells, at most maxInFlight
@@ -102,19 +104,24 @@ func (s *server) watchDesiredState(c *gin.Context) {
 	watch(s, c, watchSource[app.CellDesiredState]{
 		changed:  feed.Changed,
 		get:      func() (app.CellDesiredState, error) { return s.cfg.Cells.DesiredState(id) },
-		compared: withoutRevision,
 		interval: desiredStateInterval,
 	})
 }
 
-// withoutRevision returns what matters to a cell: a new Revision alone doesn't.
-func withoutRevision(d app.CellDesiredState) app.CellDesiredState {
-	d.Revision = 0
-	return d
-}
+// instanceBuffers has slices of zero values to decode reports into.
+var instanceBuffers = sync.Pool{New: func() any { return new([]app.Instance) }}
 
 func (s *server) acceptReport(c *gin.Context) {
 	var r app.CellReport
+	if c.Request.Method == http.MethodPost { // else there are no instances
+		reused := instanceBuffers.Get().(*[]app.Instance)
+		r.Instances = *reused
+		defer func() {
+			clear(r.Instances[:cap(r.Instances)])
+			*reused = r.Instances[:0]
+			instanceBuffers.Put(reused)
+		}()
+	}
 	err := readLenient(c, &r)
 	if err == nil && r.Cell != c.Param("id") {
 		err = app.Invalid("the report of cell %.100q was sent to the path of cell %.100q", r.Cell, c.Param("id"))

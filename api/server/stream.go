@@ -35,8 +35,9 @@ type stream struct {
 	heartbeatInterval time.Duration
 	cancel            context.CancelCauseFunc // cancels the handler's context
 
-	mu             sync.Mutex // guards buf, failed and heartbeatTimer; held during writes, which can take long
+	mu             sync.Mutex // guards this group; held during writes, which can take long
 	buf            bytes.Buffer
+	checksum       uint64 // for sendIfNew; the last desired state of each cell would take much memory
 	failed         bool
 	heartbeatTimer *time.Timer
 
@@ -160,7 +161,9 @@ func (s *stream) flush() error {
 		s.cancel(err)
 		return err
 	}
-	s.heartbeatTimer.Reset(s.heartbeatInterval)
+	// Rounded, so that the heartbeats of many streams wake the brain only once.
+	now := time.Now()
+	s.heartbeatTimer.Reset(now.Add(s.heartbeatInterval).Truncate(s.heartbeatInterval / 16).Sub(now))
 	return nil
 }
 
@@ -202,20 +205,23 @@ func (s *stream) shortenDeadline() {
 type watchSource[T any] struct {
 	changed  func() <-chan struct{} // closed at the next change, maybe of another value
 	get      func() (T, error)
-	compared func(T) T     // returns a value without what is no reason to send it again; nil: all of it counts
 	interval time.Duration // minimum time between updates, to limit the cost of many changes
 }
 
-// checksum tells values apart. Keeping the last desired state of each cell
-// instead would take much of the brain's memory.
-func (src watchSource[T]) checksum(v T) uint64 {
-	if src.compared != nil {
-		v = src.compared(v)
+// sendIfNew sends v, unless it is the same as at the last call.
+func (s *stream) sendIfNew(v any) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	defer func() { s.buf = bytes.Buffer{} }()
+	if err := s.write(&s.buf, s.redacted(v)); err != nil {
+		return err
 	}
-	var h maphash.Hash
-	h.SetSeed(checksumSeed)
-	_ = json.NewEncoder(&h).Encode(v) // send reports what can't be encoded
-	return h.Sum64()
+	sum := maphash.Bytes(checksumSeed, s.buf.Bytes())
+	if sum == s.checksum {
+		return nil
+	}
+	s.checksum = sum
+	return s.flush()
 }
 
 var checksumSeed = maphash.MakeSeed()
@@ -233,13 +239,9 @@ func watch[T any](s *server, c *gin.Context, src watchSource[T]) {
 		return
 	}
 	s.stream(c, func(ctx context.Context, out *stream) error {
-		var sent uint64
 		for began := time.Now(); ; {
-			if sum := src.checksum(v); sum != sent {
-				if err := send(out, v); err != nil {
-					return err
-				}
-				sent = sum
+			if err := out.sendIfNew(v); err != nil {
+				return err
 			}
 			v = *new(T)
 			// Expensive values are updated less often, so that many changes

@@ -9,6 +9,7 @@ import (
 	"runtime"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"lattice/app"
@@ -104,9 +105,11 @@ const (
 
 // An Agent supervises the instances of one cell.
 type Agent struct {
-	cfg           Config
-	records       recordStore
-	prober        *prober
+	cfg            Config
+	records        recordStore
+	prober         *prober
+	reportInterval atomic.Int64 // time.Duration, as the brain asks for
+
 	startSlots    chan struct{} // one token per container that is being started
 	retrySlots    chan struct{} // one token per start that is likely to fail, see acquireStartSlot
 	diskScanSlots chan struct{} // one token per container whose files are being counted
@@ -326,6 +329,7 @@ func (a *Agent) reconcile(ctx context.Context, w app.CellDesiredState) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.domain = w.Domain
+	a.reportInterval.Store(int64(w.ReportInterval))
 	a.volumeClaims.setToDelete(w.DeleteVolumes)
 	a.requestPrune(w.PruneImages)
 	wanted := make(map[string]bool, len(w.Assignments))

@@ -15,7 +15,6 @@ import (
 
 // How often the cell reports to the brain.
 const (
-	reportInterval    = 10 * time.Second       // when nothing has changed
 	reportPauseFactor = 4                      // the pause after a report is this many times its duration, so that reports take at most a fifth of the time
 	maxReportPause    = 500 * time.Millisecond // even if reports take longer
 	busyReportPause   = 250 * time.Millisecond // while containers wait for their turn to start
@@ -37,14 +36,12 @@ func (a *Agent) changed() {
 // one.
 func (a *Agent) report(ctx context.Context) {
 	wait := backoff.Backoff{First: minRetryDelay, Longest: maxRetryDelay}
-	tick := time.NewTicker(reportInterval)
-	defer tick.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-a.reportNeeded:
-		case <-tick.C:
+		case <-time.After(jitter(max(app.MinReportInterval, time.Duration(a.reportInterval.Load())))):
 		}
 		start := time.Now()
 		err := a.cfg.Brain.SendReport(ctx, app.CellReport{Cell: a.cfg.ID, Instances: a.Instances(), Strays: a.strays(), Images: a.reportedImages(), HostStatus: a.hostStatus(), Volumes: a.volumeClaims.list(), Tunnel: a.cfg.PrivateNetwork.Tunnel(), HostResources: a.cfg.HostResources()})

@@ -107,7 +107,7 @@ func (s standIn) image(t *testing.T, layer v1.Layer) v1.Image {
 func standInLayer(t *testing.T) v1.Layer {
 	t.Helper()
 	program := filepath.Join(t.TempDir(), "standin")
-	build := exec.Command("go", "build", "-o", program, "./testdata/standin")
+	build := exec.Command("go", "build", "-trimpath", "-o", program, "./testdata/standin")
 	build.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("build standin: %v\n%s", err, out)

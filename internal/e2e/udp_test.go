@@ -22,7 +22,7 @@ import (
 func dnsImage(t *testing.T) v1.Image {
 	t.Helper()
 	program := filepath.Join(t.TempDir(), "dnsd")
-	build := exec.Command("go", "build", "-o", program, "./testdata/dnsd")
+	build := exec.Command("go", "build", "-trimpath", "-o", program, "./testdata/dnsd")
 	build.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)

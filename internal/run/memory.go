@@ -15,7 +15,7 @@ import (
 const (
 	trimInterval  = 5 * time.Second
 	trimThreshold = 8 << 20  // bytes of free heap
-	maxGarbage    = 32 << 20 // bytes, see gcPercent
+	maxGarbage    = 24 << 20 // bytes, see gcPercent
 )
 
 // TrimMemory returns unused memory to the kernel: regularly the free heap left
@@ -52,11 +52,11 @@ func TrimMemory(ctx context.Context) error {
 }
 
 // gcPercent lets a heap with so many live bytes grow by maxGarbage until the
-// next collection, but by a fifth at least, and to twice its size at most. If
-// more than that was allocated in the last trimInterval, it may grow as much, so
-// that bursts aren't slowed down.
+// next collection, but by 15 % at least, and to twice its size at most. If more
+// than that was allocated in the last trimInterval, it may grow as much, up to
+// half its size: that keeps bursts quick, and leaves it less fragmented than doubling.
 func gcPercent(live, recent uint64) int {
-	return int(min(max(100*max(maxGarbage, recent)/max(live, 1), 20), 100))
+	return int(min(max(100*max(maxGarbage, min(recent, live/2))/max(live, 1), 15), 100))
 }
 
 // trimExecutable releases the mapped pages of the executable. Those that are

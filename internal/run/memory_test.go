@@ -28,3 +28,14 @@ func TestTrimExecutable(t *testing.T) {
 		t.Errorf("%d kB of files were in memory, %d are still", before, after)
 	}
 }
+
+func TestGCPercent(t *testing.T) {
+	for _, tt := range []struct {
+		liveMB, recentMB uint64
+		want             int
+	}{{0, 0, 100}, {10, 500, 100}, {100, 1, 24}, {100, 40, 40}, {100, 500, 50}, {1000, 1, 15}} {
+		if got := gcPercent(tt.liveMB<<20, tt.recentMB<<20); got != tt.want {
+			t.Errorf("%+v: got %d", tt, got)
+		}
+	}
+}

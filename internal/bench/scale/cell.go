@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"lattice/api"
@@ -23,7 +24,6 @@ import (
 const (
 	startTime   = 200 * time.Millisecond // of a container
 	crashPause  = 100 * time.Millisecond
-	reportEvery = 10 * time.Second      // also without changes, like a real cell
 	reportPause = 50 * time.Millisecond // between two reports
 )
 
@@ -114,7 +114,8 @@ type cell struct {
 	cert     *tls.Certificate
 	client   *client.Client
 
-	dirty notify.Signal // there is something to report
+	dirty          notify.Signal // there is something to report
+	reportInterval atomic.Int64  // time.Duration
 
 	mu        sync.Mutex // guards what follows
 	instances map[string]*app.Instance
@@ -184,6 +185,7 @@ func (c *cell) follow(ctx context.Context, stream func() error) {
 func (c *cell) applyDesiredState(w app.CellDesiredState) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	c.reportInterval.Store(int64(w.ReportInterval))
 	wanted := make(map[string]bool, len(w.Assignments))
 	for _, as := range w.Assignments {
 		if wanted[as.ID] = true; c.instances[as.ID] == nil {
@@ -240,18 +242,18 @@ func (c *cell) crash() {
 
 // report sends reports to the brain after each change, and at intervals.
 func (c *cell) report(ctx context.Context) {
-	tick := time.NewTicker(reportEvery - rand.N(reportEvery/5)) // so that cells don't report at the same time
-	defer tick.Stop()
+	began := time.Now().Add(-rand.N(time.Hour)) // so that the cells' reports are spread evenly
 	for ctx.Err() == nil {
 		if err := c.client.SendReport(ctx, c.whole()); err != nil && ctx.Err() == nil {
 			backoff.Sleep(ctx, time.Second)
 			c.dirty.Notify()
 		}
 		backoff.Sleep(ctx, reportPause)
+		every := max(app.MinReportInterval, time.Duration(c.reportInterval.Load()))
 		select {
 		case <-ctx.Done():
 		case <-c.dirty:
-		case <-tick.C:
+		case <-time.After(every - time.Since(began)%every):
 		}
 	}
 }

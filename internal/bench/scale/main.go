@@ -1,7 +1,7 @@
 // Command scale measures one brain with a thousand simulated cells. Each cell joins, has its
-// own certificate, and uses the same streams and reports as a real one, over mTLS. Only the
-// containers and the gossip are simulated: a thousand gossiping members would use more of the
-// machine than everything else. The last line of the output is a JSON object.
+// own certificate, follows its desired state and sends reports like a real one, over mTLS. It
+// has no containers or logs, and neither gossips nor follows the routes: a thousand of those
+// would use more of the machine than everything else. The last line of the output is a JSON object.
 //
 // The brain runs in its own process with its real store, and is measured through the kernel's
 // accounting. All cells share another process.
@@ -67,7 +67,8 @@ type result struct {
 	JoinS      float64 `json:"join_s"`
 	PlaceS     float64 `json:"place_and_report_s"` // from the first create until all are reported as running
 	RSSMB      float64 `json:"rss_mb"`
-	IdleCPU    float64 `json:"idle_cpu_percent"`  // of one core
+	IdleCPU    float64 `json:"idle_cpu_percent"` // of one core, with 20 requests a second
+	QuietCPU   float64 `json:"no_requests_cpu_percent"`
 	ChurnCPU   float64 `json:"churn_cpu_percent"` // while 1 % of the instances crash each minute
 	IdleP99    float64 `json:"idle_api_p99_ms"`
 	ChurnP99   float64 `json:"churn_api_p99_ms"`
@@ -171,6 +172,7 @@ func (b *bench) steps(ctx context.Context) error {
 		if have == step {
 			r.Instances, r.PlaceS, r.RSSMB = have, place, m.rss
 			r.IdleCPU, r.IdleP99, r.ChurnCPU, r.ChurnP99 = m.idle.cpu, m.idle.p99, m.churn.cpu, m.churn.p99
+			b.measureQuiet()
 			if err := b.lose(ctx, have); err != nil {
 				return err
 			}
@@ -232,6 +234,14 @@ func (b *bench) watch(ctx context.Context, have int) (load, error) {
 	used := b.brain.cpu() - cpu
 	slices.Sort(took)
 	return load{100 * used.Seconds() / time.Since(start).Seconds(), float64(took[len(took)*99/100].Microseconds()) / 1000}, nil
+}
+
+// measureQuiet measures a period in which only the cells talk to the brain.
+func (b *bench) measureQuiet() {
+	start, cpu := time.Now(), b.brain.cpu()
+	time.Sleep(b.window)
+	b.result.QuietCPU = 100 * (b.brain.cpu() - cpu).Seconds() / time.Since(start).Seconds()
+	fmt.Printf("without requests of users: %.1f %% of a core\n", b.result.QuietCPU)
 }
 
 // lose kills a cell and waits until its instances run elsewhere.
