@@ -8,13 +8,14 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
 
-	"lattice/internal/backoff"
-
 	"golang.org/x/sys/unix"
+
+	"lattice/internal/backoff"
 )
 
 const (
@@ -122,7 +123,8 @@ func (r *Runtime) prewarmCgroups(ctx context.Context) {
 	defer r.prewarming.Unlock()
 	own, _ := os.ReadFile("/proc/self/cgroup")
 	dir, ok := cgroupDir(string(own), cgroupV2())
-	for i := 0; ok && i < prewarmMoves; i++ { // after an error, runc just has to wait
+	ok = ok && cgroupHasProcess(dir, os.Getpid()) // in a container, the mount may have another root than our namespace
+	for i := 0; ok && i < prewarmMoves; i++ {     // after an error, runc just has to wait
 		ok = os.WriteFile(filepath.Join(dir, "cgroup.procs"), []byte("0"), 0) == nil && backoff.Sleep(ctx, prewarmInterval)
 	}
 }
@@ -140,4 +142,10 @@ func cgroupDir(list string, v2 bool) (dir string, ok bool) {
 		}
 	}
 	return "", false
+}
+
+// cgroupHasProcess reports whether a process is in the cgroup with the folder dir.
+func cgroupHasProcess(dir string, pid int) bool {
+	pids, err := os.ReadFile(filepath.Join(dir, "cgroup.procs"))
+	return err == nil && slices.Contains(strings.Fields(string(pids)), strconv.Itoa(pid))
 }

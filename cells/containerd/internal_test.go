@@ -1,6 +1,8 @@
 package containerd
 
 import (
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -162,6 +164,18 @@ func TestCgroupDir(t *testing.T) {
 	} {
 		if got, ok := cgroupDir(tt.list, tt.v2); got != tt.want || ok != (tt.want != "") {
 			t.Errorf("cgroupDir(%q, %t) = %q, %t; want %q", tt.list, tt.v2, got, ok, tt.want)
+		}
+	}
+}
+
+func TestCgroupHasProcess(t *testing.T) {
+	dir := t.TempDir()
+	if err := os.WriteFile(filepath.Join(dir, "cgroup.procs"), []byte("0\n123\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for pid, want := range map[int]bool{123: true, 12: false} {
+		if got := cgroupHasProcess(dir, pid); got != want {
+			t.Errorf("process %d: got %t, want %t", pid, got, want)
 		}
 	}
 }
