@@ -2,7 +2,7 @@ package api
 
 import (
 	"net/url"
-	"regexp"
+	"regexp/syntax"
 	"strconv"
 	"time"
 
@@ -15,6 +15,10 @@ const LogPositionHeader = "Lattice-Log-Position"
 
 // maxLogFilterBytes limits a filter as query parameters.
 const maxLogFilterBytes = 8 << 10
+
+// maxGrepInstructions limits a compiled regular expression. Matching can take a step for each
+// instruction and byte, and can't be cancelled within a line.
+const maxGrepInstructions = 10_000
 
 // LogOptions select log lines.
 type LogOptions struct {
@@ -70,8 +74,8 @@ func ParseLogFilter(v url.Values) (f app.LogFilter, err error) {
 		return f, app.Invalid("the time range ends before it begins: swap since and until")
 	}
 	f.Grep, f.Sources = v.Get("grep"), v["source"]
-	if _, err := regexp.Compile(f.Grep); err != nil {
-		return f, app.Invalid(`%v; to find a special character, put \ before it`, err)
+	if err := checkGrep(f.Grep); err != nil {
+		return f, err
 	}
 	for _, text := range v["index"] {
 		i, err := strconv.Atoi(text)
@@ -95,4 +99,16 @@ func ParseLogFilter(v url.Values) (f app.LogFilter, err error) {
 		f.Where = append(f.Where, w)
 	}
 	return f, nil
+}
+
+// checkGrep returns app.ErrInvalid for a regular expression that is malformed or too large.
+func checkGrep(expr string) error {
+	tree, err := syntax.Parse(expr, syntax.Perl)
+	if err != nil {
+		return app.Invalid(`%v; to find a special character, put \ before it`, err)
+	}
+	if prog, err := syntax.Compile(tree.Simplify()); err != nil || len(prog.Inst) > maxGrepInstructions {
+		return app.Invalid("the regular expression is too complex: shorten it, or use smaller counts in {}")
+	}
+	return nil
 }

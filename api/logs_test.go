@@ -3,6 +3,7 @@ package api_test
 import (
 	"errors"
 	"net/url"
+	"strings"
 	"testing"
 
 	"lattice/api"
@@ -25,4 +26,18 @@ func FuzzParseLogFilter(f *testing.F) {
 			t.Errorf("got %s, want %s; %v", got, sent.Encode(), err)
 		}
 	})
+}
+
+func TestGrepIsLimited(t *testing.T) {
+	for expr, want := range map[string]error{
+		"":                              nil,
+		"a.{0,1000}b":                   nil,
+		strings.Repeat("a", 8000):       nil,
+		strings.Repeat(".{0,1000}", 20): app.ErrInvalid,
+		"(":                             app.ErrInvalid,
+	} {
+		if _, err := api.ParseLogFilter(url.Values{"grep": {expr}}); !errors.Is(err, want) {
+			t.Errorf("%.30q: got %v, want %v", expr, err, want)
+		}
+	}
 }
