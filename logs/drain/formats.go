@@ -41,13 +41,14 @@ var otlpFormat = httpFormat{contentType: "application/x-protobuf", compressed: t
 
 func encodeOTLP(lines []app.LogLine) ([]byte, error) {
 	req := &collector.ExportLogsServiceRequest{}
-	byGUID := map[string]*otlp.ScopeLogs{}
+	type origin struct{ app, guid string } // notices about missing lines have no GUID
+	byOrigin := map[origin]*otlp.ScopeLogs{}
 	for _, l := range lines {
-		to := byGUID[l.GUID]
+		to := byOrigin[origin{l.App, l.GUID}]
 		if to == nil {
 			name, project := app.SplitName(l.App)
 			to = &otlp.ScopeLogs{Scope: &common.InstrumentationScope{Name: "lattice"}}
-			byGUID[l.GUID] = to
+			byOrigin[origin{l.App, l.GUID}] = to
 			req.ResourceLogs = append(req.ResourceLogs, &otlp.ResourceLogs{ScopeLogs: []*otlp.ScopeLogs{to}, Resource: &resource.Resource{Attributes: []*common.KeyValue{
 				attribute("service.name", name), attribute("service.namespace", project), attribute("service.instance.id", l.GUID),
 				{Key: "lattice.instance", Value: &common.AnyValue{Value: &common.AnyValue_IntValue{IntValue: int64(l.Index)}}},
@@ -70,7 +71,7 @@ func attribute(key, value string) *common.KeyValue {
 	return &common.KeyValue{Key: key, Value: textValue(value)}
 }
 
-// textValue returns text as a string, or as bytes if it isn't UTF-8, which protobuf refuses.
+// textValue returns text as a string. It replaces invalid UTF-8, which protobuf refuses.
 func textValue(text string) *common.AnyValue {
 	return &common.AnyValue{Value: &common.AnyValue_StringValue{StringValue: strings.ToValidUTF8(text, "\uFFFD")}}
 }

@@ -145,6 +145,10 @@ func (h *httpReceiver) quote(response string) string {
 	if u, err := url.Parse(h.url); err == nil {
 		password, _ := u.User.Password()
 		secrets = append(secrets, u.RequestURI(), u.Path, u.RawQuery, password)
+		secrets = append(secrets, strings.Split(u.Path, "/")...)
+		for _, values := range u.Query() {
+			secrets = append(secrets, values...)
+		}
 	}
 	for _, values := range h.header {
 		for _, v := range values {

@@ -192,6 +192,9 @@ func (s *syslogReceiver) write(ctx context.Context, lines []app.LogLine) error {
 	}
 	for i, l := range lines {
 		bytes += len(l.Text)
+		if s.newline { // the rest of the text could pose as a message of another app
+			l.Text = strings.ReplaceAll(l.Text, "\n", " ")
+		}
 		message = appendMessage(message[:0], l)
 		switch {
 		case s.network == "udp":
