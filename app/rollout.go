@@ -12,6 +12,15 @@ const (
 	Canary   Strategy = "canary"   // like Rolling, but pause after the first instance until promoted
 )
 
+// Caveat returns a clause to append to a description of s if old and new instances of a
+// may be unable to run side by side, or "".
+func (s Strategy) Caveat(a *App) string {
+	if s != Recreate && (len(a.NamedVolumes()) > 0 || a.HostNetwork) {
+		return ", but an old instance stops first if the new one needs its volume or ports"
+	}
+	return ""
+}
+
 // RolloutOptions configure a rollout.
 type RolloutOptions struct {
 	Strategy    Strategy `json:"strategy,omitempty"`      // empty: Rolling

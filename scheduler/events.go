@@ -27,7 +27,7 @@ func (s *Scheduler) emitAppEvent(ctx context.Context, kind, name, format string,
 // emitRolloutStarted emits an event if an app has a rollout to its current revision.
 func (s *Scheduler) emitRolloutStarted(ctx context.Context, a app.App) {
 	if r := a.Rollout; r != nil && r.To == a.Revision && !r.Ended() {
-		s.emitAppEvent(ctx, app.EventRolloutStarted, a.Name, "%s update of %d instances from revision %d to %d", r.Strategy, a.DesiredInstances(), r.From, r.To)
+		s.emitAppEvent(ctx, app.EventRolloutStarted, a.Name, "%s update of %d instances from revision %d to %d%s", r.Strategy, a.DesiredInstances(), r.From, r.To, r.Strategy.Caveat(&a))
 	}
 }
 

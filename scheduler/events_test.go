@@ -183,3 +183,16 @@ func TestChangedFieldsHideValues(t *testing.T) {
 		t.Errorf("got %q", got)
 	}
 }
+
+func TestRolloutEventSaysWhatStopsFirst(t *testing.T) {
+	var got string
+	s := &Scheduler{cfg: Config{EmitEvent: func(e app.Event) { got = e.Message }}}
+	for _, volumes := range [][]app.Volume{nil, {{Source: "data", Path: "/data"}}} {
+		a := app.App{Name: "db", Spec: app.Spec{Volumes: volumes}}
+		a.Revision, a.Rollout = 2, &app.Rollout{From: 1, To: 2, State: app.RolloutRunning}
+		s.emitRolloutStarted(t.Context(), a)
+		if strings.Contains(got, "stops first") != (volumes != nil) {
+			t.Errorf("with the volumes %v: got %q", volumes, got)
+		}
+	}
+}

@@ -242,8 +242,5 @@ func strategyText(a app.App) string {
 	if o.MaxInFlight > 0 && o.Strategy != app.Recreate {
 		text += fmt.Sprintf(", at most %d at a time", o.MaxInFlight)
 	}
-	if o.Strategy != app.Recreate && (len(a.NamedVolumes()) > 0 || a.HostNetwork) {
-		text += ", but an old instance stops first if the new one needs its volume or ports"
-	}
-	return text
+	return text + o.Strategy.Caveat(&a)
 }
