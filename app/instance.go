@@ -91,7 +91,7 @@ type CellDesiredState struct {
 
 	Network *CellNetwork `json:"network,omitempty"` // nil: the cell is in no private network
 
-	ReportInterval Duration `json:"report_interval,omitempty"` // see the function; 0: MinReportInterval
+	ReportInterval Duration `json:"report_interval,omitempty"` // while only usage changes; 0: MinReportInterval
 }
 
 // A CellNetwork is a cell's part of the private network.

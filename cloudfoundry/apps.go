@@ -168,7 +168,7 @@ func (c *call) showApp() (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return c.show(c.appResource(a))
+	return c.withIncluded(c.appResource(a))
 }
 
 // lifecycle says how an app's packages become droplets.
@@ -383,5 +383,5 @@ func (a cfApp) check() error {
 
 func (c *call) showPermissions() (any, error) {
 	_, err := c.pathApp()
-	return object{"read_basic_data": true, "read_sensitive_data": c.may(editor)}, err
+	return object{"read_basic_data": true, "read_sensitive_data": c.hasRole(editor)}, err
 }

@@ -90,7 +90,7 @@ func (c *call) showBinding() (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return c.show(c.bindingResource(b))
+	return c.withIncluded(c.bindingResource(b))
 }
 
 func (c *call) showBindingDetails() (any, error) {

@@ -53,8 +53,8 @@ func (s *Server) removeBuilds(guid string, keep int) error {
 	return errs
 }
 
-// find returns what the user has access to: the result of of for the first app that has any.
-func find[T any](c *call, what string, of func(cfApp) []T, is func(T) bool) (cfApp, T, error) {
+// findInApps returns the first matching resource of the user's apps, and its app.
+func findInApps[T any](c *call, what string, of func(cfApp) []T, is func(T) bool) (cfApp, T, error) {
 	apps, err := c.allApps()
 	for _, a := range apps {
 		for _, v := range of(a) {
@@ -148,7 +148,7 @@ func (c *call) createBuild() (any, error) {
 }
 
 func (c *call) pathBuild() (cfApp, buildRecord, error) {
-	return find(c, "Build", c.buildsOf, func(b buildRecord) bool { return b.GUID == c.r.PathValue("build") })
+	return findInApps(c, "Build", c.buildsOf, func(b buildRecord) bool { return b.GUID == c.r.PathValue("build") })
 }
 
 func (c *call) changeBuild() (any, error) {

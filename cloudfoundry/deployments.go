@@ -179,7 +179,7 @@ func (c *call) useRevision(a *cfApp, guid string) error {
 }
 
 func (c *call) pathDeployment() (cfApp, deploymentRecord, error) {
-	return find(c, "Deployment", c.deploymentsOf, func(d deploymentRecord) bool { return d.GUID == c.r.PathValue("deployment") })
+	return findInApps(c, "Deployment", c.deploymentsOf, func(d deploymentRecord) bool { return d.GUID == c.r.PathValue("deployment") })
 }
 
 // showDeployment answers when the rollout has ended or waits for the user. For cf, one that has failed

@@ -63,7 +63,7 @@ func (c *call) listDroplets() (any, error) {
 }
 
 func (c *call) pathDroplet(guid string) (cfApp, buildRecord, error) {
-	return find(c, "Droplet", c.buildsOf, func(b buildRecord) bool { return b.Droplet != "" && b.Droplet == guid })
+	return findInApps(c, "Droplet", c.buildsOf, func(b buildRecord) bool { return b.Droplet != "" && b.Droplet == guid })
 }
 
 func (c *call) showDroplet() (any, error) {

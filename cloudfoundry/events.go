@@ -103,7 +103,7 @@ type edit struct {
 	User string
 }
 
-// edit is record for a change that is among the app's events.
+// edit is like record, and also adds the change to the app's events.
 func (c *call) edit(a *cfApp, change func(*appRecord)) error {
 	return c.record(a, func(rec *appRecord) {
 		change(rec)

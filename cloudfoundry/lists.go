@@ -205,8 +205,10 @@ func (s selector) matches(labels map[string]*string) bool {
 	return true
 }
 
-// show returns a single resource, with those that the query wants to have included.
-func (c *call) show(r resource) (any, error) { return r.body, c.include(r.body, []object{r.body}) }
+// withIncluded returns a single resource, with those that the query wants to have included.
+func (c *call) withIncluded(r resource) (any, error) {
+	return r.body, c.include(r.body, []object{r.body})
+}
 
 // include adds to an answer the resources that its own are related to, if the query asks for them, as
 // in include=space.organization or fields[space].

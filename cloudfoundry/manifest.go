@@ -175,7 +175,7 @@ func (p manifestProcess) applyTo(ch *appChange, now app.App) error {
 		}
 		*to = &mb
 	}
-	set2(&ch.Instances, p.Instances)
+	override(&ch.Instances, p.Instances)
 	ch.setChecks(now, toHealthCheck(p.CheckType, p.CheckEndpoint, p.Timeout, p.CheckTimeout, p.CheckInterval),
 		toHealthCheck(p.ReadinessType, p.ReadinessEndpoint, nil, p.ReadinessTimeout, p.ReadinessInterval))
 	return nil

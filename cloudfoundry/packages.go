@@ -100,7 +100,7 @@ func (c *call) createPackage() (any, error) {
 }
 
 func (c *call) pathPackage(guid string) (cfApp, packageRecord, error) {
-	return find(c, "Package", c.packagesOf, func(p packageRecord) bool { return p.GUID == guid })
+	return findInApps(c, "Package", c.packagesOf, func(p packageRecord) bool { return p.GUID == guid })
 }
 
 func (c *call) showPackage() (any, error) {

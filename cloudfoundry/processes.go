@@ -233,13 +233,14 @@ func (c *call) scale(a *cfApp, to scaleRequest) error {
 		return nil
 	}
 	return c.record(a, func(rec *appRecord) {
-		set2(&rec.Change.Instances, to.Instances)
-		set2(&rec.Change.MemoryMB, to.MemoryMB)
-		set2(&rec.Change.DiskMB, to.DiskMB)
+		override(&rec.Change.Instances, to.Instances)
+		override(&rec.Change.MemoryMB, to.MemoryMB)
+		override(&rec.Change.DiskMB, to.DiskMB)
 	})
 }
 
-func set2[T any](to **T, from *T) {
+// override replaces an optional value, unless from is nil.
+func override[T any](to **T, from *T) {
 	if from != nil {
 		*to = from
 	}

@@ -198,7 +198,7 @@ func (c *call) showRole() (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return c.show(c.roleResource(r))
+	return c.withIncluded(c.roleResource(r))
 }
 
 func (c *call) createRole() (any, error) {

@@ -172,7 +172,7 @@ func (c *call) showRoute() (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return c.show(c.routeResource(r))
+	return c.withIncluded(c.routeResource(r))
 }
 
 // setOptions applies the options of a request, in which null removes one.

@@ -138,7 +138,7 @@ func (s *Server) allGroups() []securityGroup {
 
 // visibleGroups returns the groups of the user's spaces, without other spaces. Admins see all.
 func (c *call) visibleGroups() ([]securityGroup, error) {
-	if c.may(admin) {
+	if c.hasRole(admin) {
 		return c.allGroups(), nil
 	}
 	spaces, err := c.allSpaces()

@@ -178,14 +178,14 @@ func (c *call) authorize(needed access, token string) (err error) {
 	if c.who, err = c.lattice.Session(c.r.Context()); err != nil {
 		return err
 	}
-	if !c.may(needed) {
+	if !c.hasRole(needed) {
 		return app.Forbidden("You are not authorized to perform the requested action: %s has the role %s.", c.who.Name, c.who.Role)
 	}
 	return nil
 }
 
-// may reports whether the user's role is sufficient.
-func (c *call) may(needed access) bool {
+// hasRole reports whether the user's role is sufficient.
+func (c *call) hasRole(needed access) bool {
 	return c.who.Role == "admin" || needed == viewer || c.who.Role == "editor" && needed != admin
 }
 

@@ -137,7 +137,7 @@ func (c *call) showService() (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return c.show(c.serviceResource(s))
+	return c.withIncluded(c.serviceResource(s))
 }
 
 func (c *call) showCredentials() (any, error) {
@@ -150,7 +150,7 @@ func (c *call) showCredentials() (any, error) {
 
 func (c *call) showServicePermissions() (any, error) {
 	_, err := c.pathService()
-	return object{"read": true, "manage": c.may(editor)}, err
+	return object{"read": true, "manage": c.hasRole(editor)}, err
 }
 
 func (c *call) showSharedSpaces() (any, error) {

@@ -211,7 +211,7 @@ func (c *call) showSpace() (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return c.show(c.spaceResource(s))
+	return c.withIncluded(c.spaceResource(s))
 }
 
 func (c *call) createSpace() (any, error) {

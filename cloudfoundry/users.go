@@ -9,10 +9,10 @@ import (
 	"lattice/app"
 )
 
-// allUsers returns the users, with the holder of the admin token. Others than admins see themselves
-// only.
+// allUsers returns the users, with the holder of the admin token. Users who aren't admins only
+// see themselves.
 func (c *call) allUsers() ([]api.UserStatus, error) {
-	if !c.may(admin) {
+	if !c.hasRole(admin) {
 		return []api.UserStatus{{Name: c.who.Name, Role: c.who.Role, Projects: c.who.Projects}}, nil
 	}
 	users, err := c.lattice.Users(c.r.Context())

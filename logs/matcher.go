@@ -164,7 +164,7 @@ func (m *matcher) each(b *builder, wanted func(*entry) bool, fn func(*entry)) er
 				}
 			}
 			if next[l.index] < start {
-				next[l.index] = start + find(text[start:], l.text)
+				next[l.index] = start + indexOrEnd(text[start:], l.text)
 			}
 			return next[l.index] < end
 		})
@@ -180,9 +180,9 @@ func (m *matcher) each(b *builder, wanted func(*entry) bool, fn func(*entry)) er
 	})
 }
 
-// find returns the index of sub in text, or len(text). Unlike bytes.Index, which
+// indexOrEnd returns the index of sub in text, or len(text). Unlike bytes.Index, which
 // looks for the first byte of sub, it looks for the one that is rarest in a sample.
-func find(text, sub []byte) int {
+func indexOrEnd(text, sub []byte) int {
 	sample := text[:min(len(text), 2048)]
 	if i := bytes.Index(sample, sub); i >= 0 {
 		return i

@@ -204,7 +204,7 @@ func (sc *scan) load(s *span) (entries []entry, err error) {
 	defer sc.store.builders.Put(b)
 	err = b.read(s.app.path(s.extent), s.extent, s.after)
 	if errors.Is(err, fs.ErrNotExist) && s.kind == headFile {
-		if e, ok := sc.store.find(s.app, s.FirstID); ok { // it was sealed meanwhile
+		if e, ok := sc.store.extentStartingAt(s.app, s.FirstID); ok { // it was sealed meanwhile
 			err = b.read(s.app.path(e), e, s.after)
 		}
 	}
@@ -228,8 +228,8 @@ func (sc *scan) load(s *span) (entries []entry, err error) {
 	return []entry{{l, s.MinSortAt}}, nil
 }
 
-// find returns the extent that begins with an ID.
-func (s *Store) find(a *appLog, id uint64) (extent, bool) {
+// extentStartingAt returns the extent that begins with an ID.
+func (s *Store) extentStartingAt(a *appLog, id uint64) (extent, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if rest := a.after(id - 1); len(rest) > 0 && rest[0].FirstID == id {

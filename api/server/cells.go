@@ -23,7 +23,7 @@ type Cells interface {
 	// DesiredState returns ErrNotFound if no such cell has joined.
 	DesiredState(cell string) (app.CellDesiredState, error)
 
-	// It must not keep the slice r.Instances.
+	// Report replaces a cell's last report. It must not keep the slice r.Instances.
 	Report(r app.CellReport) error
 
 	// Drain moves the cell's instances to other cells, at most maxInFlight

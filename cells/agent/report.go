@@ -59,7 +59,7 @@ func (a *Agent) report(ctx context.Context) {
 }
 
 // yieldToStarts waits while all start slots are in use, but no longer than busyReportPause.
-// Else, with many instances, the reports and what follows from them take a fifth of the CPU time.
+// Otherwise, with many instances, sending and handling reports takes a fifth of the CPU time.
 func (a *Agent) yieldToStarts(ctx context.Context) {
 	select {
 	case a.startSlots <- struct{}{}:
