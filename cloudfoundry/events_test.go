@@ -21,12 +21,12 @@ func TestSSHIsRecorded(t *testing.T) {
 	a := p.push(p.space, "web", "")
 	p.WaitRunning("web", 1)
 	host, _, _ := net.SplitHostPort(p.Brain.HTTP)
-	connect := func() (*ssh.Client, error) {
+	connect := func(password string) (*ssh.Client, error) {
 		return ssh.Dial("tcp", net.JoinHostPort(host, strconv.Itoa(try(p.Info(ctx)).or(t).SSH.Port)), &ssh.ClientConfig{
-			User: "cf:" + a.GUID + "/0", Auth: []ssh.AuthMethod{ssh.Password(try(p.cf.SSHCode(ctx)).or(t))}, HostKeyCallback: ssh.InsecureIgnoreHostKey(),
+			User: "cf:" + a.GUID + "/0", Auth: []ssh.AuthMethod{ssh.Password(password)}, HostKeyCallback: ssh.InsecureIgnoreHostKey(),
 		})
 	}
-	conn := try(connect()).or(t)
+	conn := try(connect(try(p.cf.SSHCode(ctx)).or(t))).or(t)
 	defer conn.Close()
 	check(t, try(conn.NewSession()).or(t).Run("echo hello"))
 	p.Wait("the session is in the log", func() bool {
@@ -35,7 +35,11 @@ func TestSSHIsRecorded(t *testing.T) {
 	})
 
 	p.send(p.Ready.Token, "PATCH /v3/apps/"+a.GUID+"/features/ssh", `{"enabled":false}`)
-	try(connect()).fails(t, "unable to authenticate")
+	try(connect(try(p.cf.SSHCode(ctx)).or(t))).fails(t, "unable to authenticate")
+	if conn, err := connect(p.addUser("stranger", "editor", "shop")); err == nil { // mustn't add to the app's events
+		conn.Close()
+		t.Error("a user of another project is let in")
+	}
 	refused := slices.DeleteFunc(try(p.cf.AuditEvents.ListAll(ctx, nil)).or(t), func(e *resource.AuditEvent) bool { return e.Type != "audit.app.ssh-unauthorized" })
 	if len(refused) != 1 {
 		t.Errorf("got %d refused logins, want 1", len(refused))

@@ -97,3 +97,11 @@ func FuzzParsers(f *testing.F) {
 		securityRule{Protocol: "all", Destination: text}.egress()
 	})
 }
+
+func TestManifestSize(t *testing.T) {
+	for _, n := range []int{maxManifestApps, maxManifestApps + 1} {
+		if _, err := parseManifest([]byte("applications:\n" + strings.Repeat("- name: web\n", n))); (err != nil) != (n > maxManifestApps) {
+			t.Errorf("%d apps: got %v", n, err)
+		}
+	}
+}

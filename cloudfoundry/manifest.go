@@ -63,6 +63,9 @@ type manifestRoute struct {
 	Options  map[string]*string `json:"options"`
 }
 
+// maxManifestApps limits how long a manifest holds up the changes of other users.
+const maxManifestApps = 100
+
 // parseManifest returns the apps of a manifest. Keys it doesn't know are ignored, as clients pass on
 // whatever a file has.
 func parseManifest(data []byte) ([]manifestApp, error) {
@@ -90,6 +93,9 @@ func parseManifest(data []byte) ([]manifestApp, error) {
 	}
 	if len(apps) == 0 {
 		return nil, app.Invalid("the manifest has no applications")
+	}
+	if len(apps) > maxManifestApps {
+		return nil, app.Invalid("the manifest has %d applications: split it into files of at most %d", len(apps), maxManifestApps)
 	}
 	return apps, nil
 }

@@ -64,8 +64,9 @@ func (s *Server) UserBySSHCode(code string) (user string, ok bool) {
 }
 
 // AppBySSHUser returns the Lattice app that the name of an SSH user stands for, or the name itself if
-// no client of Cloud Foundry made it. The error is app.ErrForbidden if such a client has disabled ssh.
-func (s *Server) AppBySSHUser(name string) (string, error) {
+// no client of Cloud Foundry made it or sees is false for the app.
+// The error is app.ErrForbidden if such a client has disabled ssh.
+func (s *Server) AppBySSHUser(name string, sees func(app string) bool) (string, error) {
 	guid, ok := strings.CutPrefix(name, sshUser)
 	if !ok {
 		return name, nil
@@ -77,6 +78,9 @@ func (s *Server) AppBySSHUser(name string) (string, error) {
 			return name, nil
 		}
 		rec.App = known.(string)
+	}
+	if !sees(rec.App) {
+		return name, nil
 	}
 	if reason := s.whyNoSSH(cfApp{appRecord: rec}); reason != "" {
 		s.recordRefusal(guid)

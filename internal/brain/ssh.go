@@ -103,22 +103,21 @@ func (b *brain) serveSSH(ctx context.Context) error {
 
 // sshTarget is sshd.Config.FindTarget.
 func (b *brain) sshTarget(user, name string, index int) (app.Instance, error) {
-	if cf := b.cloudFoundry.Load(); cf != nil {
-		var err error
-		if name, err = cf.AppBySSHUser(name); err != nil {
-			return app.Instance{}, err
-		}
-	}
 	var who server.Caller
 	if user != adminName {
 		var ok bool
-		who, ok = usersAPI{b.users, b.ca}.UserByName(user)
-		switch {
-		case !ok:
+		if who, ok = (usersAPI{b.users, b.ca}).UserByName(user); !ok {
 			return app.Instance{}, app.Unauthorized("the user %s was removed", user)
-		case !who.Sees(name):
-			return app.Instance{}, who.NotFound(name)
 		}
+	}
+	if cf := b.cloudFoundry.Load(); cf != nil {
+		var err error
+		if name, err = cf.AppBySSHUser(name, who.Sees); err != nil {
+			return app.Instance{}, err
+		}
+	}
+	if !who.Sees(name) {
+		return app.Instance{}, who.NotFound(name)
 	}
 	e := execAPI{b.broker, b}
 	target, err := e.FindInstance(name, index)
