@@ -13,6 +13,7 @@ import (
 	"net/http"
 	"path"
 	"strings"
+	"sync"
 )
 
 //go:embed static
@@ -25,8 +26,9 @@ const policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src
 
 // A file is what is served, made once.
 type file struct {
-	kind, tag   string
-	body, small []byte // small is gzipped; nil: not worth it
+	kind, tag string
+	body      []byte
+	small     func() []byte // compresses body at the first call, so that the brain's start doesn't wait for it
 }
 
 // Handler serves the dashboard. What is no file is the page itself, whose script
@@ -49,15 +51,20 @@ func Handler() http.Handler {
 
 func prepare(name string, body []byte) file {
 	sum := sha256.Sum256(body)
-	f := file{kind: kindOf(name), tag: `"` + hex.EncodeToString(sum[:12]) + `"`, body: body}
+	small := sync.OnceValue(func() []byte { return compress(body) })
+	return file{kind: kindOf(name), tag: `"` + hex.EncodeToString(sum[:12]) + `"`, body: body, small: small}
+}
+
+// compress returns body gzipped, or nil if that isn't worth it.
+func compress(body []byte) []byte {
 	var small bytes.Buffer
 	z, _ := gzip.NewWriterLevel(&small, gzip.BestCompression) // the level is a good one
 	z.Write(body)                                             // into memory
 	z.Close()
 	if small.Len() < len(body)*9/10 {
-		f.small = small.Bytes()
+		return small.Bytes()
 	}
-	return f
+	return nil
 }
 
 // kindOf doesn't ask the system, whose table may be anything.
@@ -106,9 +113,9 @@ func serve(w http.ResponseWriter, r *http.Request, all map[string]file) {
 	}
 	h.Set("Content-Type", f.kind)
 	body := f.body
-	if f.small != nil && strings.Contains(r.Header.Get("Accept-Encoding"), "gzip") {
+	if strings.Contains(r.Header.Get("Accept-Encoding"), "gzip") && f.small() != nil {
 		h.Set("Content-Encoding", "gzip")
-		body = f.small
+		body = f.small()
 	}
 	if r.Method == http.MethodGet {
 		_, _ = w.Write(body) // the client may have disconnected
