@@ -89,12 +89,12 @@ func (d *logDrains) Run(ctx context.Context) error {
 
 // update stops the drains that were changed or removed, and starts those that don't run.
 func (d *logDrains) update(ctx context.Context) {
+	d.mu.Lock() // first, or the state of a drain that is added meanwhile would be deleted
+	defer d.mu.Unlock()
 	wanted := map[string]app.StoredLogDrain{}
 	for _, s := range d.sched.LogDrains() {
 		wanted[s.Name] = s
 	}
-	d.mu.Lock()
-	defer d.mu.Unlock()
 	for name, r := range d.running {
 		if !reflect.DeepEqual(r.stored, wanted[name]) {
 			d.stop(name)
