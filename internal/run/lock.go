@@ -31,7 +31,10 @@ func LockDir(dir string) (release func(), err error) {
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("lock the data directory: %w", err), f.Close())
 	}
-	return func() { f.Close() }, nil
+	return func() {
+		_ = syscall.Flock(int(f.Fd()), syscall.LOCK_UN) // a child that is being forked has the file open, too
+		f.Close()
+	}, nil
 }
 
 func errOf[T any](_ T, err error) error { return err }
