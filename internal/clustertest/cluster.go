@@ -258,7 +258,7 @@ func (c *Cluster) Program(name string, p Program) { c.programs.Store(name, p) }
 // `lattice cell`, such as --router.
 func (c *Cluster) AddCell(id string, flags ...string) *Node {
 	c.t.Helper()
-	token, err := c.CreateJoinToken(c.t.Context(), api.JoinTokenRequest{Uses: 1})
+	token, err := c.CreateJoinToken(c.t.Context(), api.JoinTokenRequest{Uses: 10}) // a cell joins again if the response is late
 	if err != nil {
 		c.t.Fatal(err)
 	}

@@ -49,6 +49,7 @@ func TestLimitedRestarts(t *testing.T) {
 		all := c.Status("web").Instances
 		return len(all) == 1 && all[0].State == app.Completed && !all[0].Succeeded()
 	})
+	c.Wait("its last line has arrived", func() bool { return hasLine(t, c, "web", "it isn't started again") })
 	if n := countLines(t, c, "web", "started the container"); n != 3 {
 		t.Errorf("it was started %d times, want 3", n)
 	}

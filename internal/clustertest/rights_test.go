@@ -394,8 +394,9 @@ func (x caller) read(t *testing.T, c *clustertest.Cluster, path string) string {
 	return text.String()
 }
 
+// It runs alone: with the race detector, 16 MiB of JSON take so much CPU time that the nodes of
+// other tests would suspect each other.
 func TestBodyLimits(t *testing.T) {
-	t.Parallel()
 	c := clustertest.New(t)
 	cell, _ := enroll(t, c, "a")
 	_, err := c.CreateApp(t.Context(), app.App{Name: "web", Spec: app.Spec{Image: clustertest.Image, Env: map[string]string{"BIG": strings.Repeat("x", 1<<20)}}})

@@ -2,11 +2,11 @@ package clustertest_test
 
 import (
 	"maps"
-	"net"
 	"testing"
 
 	"lattice/app"
 	"lattice/internal/clustertest"
+	"lattice/internal/porttest"
 )
 
 // An app that uses the network of another one runs on its cell, has its address, and starts again with it.
@@ -15,12 +15,7 @@ func TestSharedNetwork(t *testing.T) {
 	c := clustertest.New(t)
 	c.AddCell("a")
 	c.AddCell("b")
-	ln, err := net.Listen("tcp", ":0") // a port that the other app doesn't use
-	if err != nil {
-		t.Fatal(err)
-	}
-	port := ln.Addr().(*net.TCPAddr).Port
-	ln.Close()
+	port := porttest.Reserve(t) // one that the other app doesn't use
 	torrent := app.App{Name: "torrent.media", Spec: app.Spec{Image: clustertest.Image, NetworkOf: "vpn", Ports: []int{port}}, Scale: app.Scale{Instances: 1}}
 	if _, err := c.CreateApp(t.Context(), torrent); err != nil {
 		t.Fatal(err)

@@ -99,7 +99,7 @@ func TestGossipKeyRotation(t *testing.T) {
 
 func TestCertificateRenewal(t *testing.T) {
 	t.Parallel()
-	const life = 5 * time.Second
+	const life = 24 * time.Second // the cell has the last third of it for the renewal
 	c := clustertest.New(t, "--certificate-life", life.String())
 	a := c.AddCell("a")
 	joined := time.Now()

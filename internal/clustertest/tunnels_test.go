@@ -24,6 +24,7 @@ func TestHostPortsAreForRoutersWithoutTunnel(t *testing.T) {
 			gate := c.AddCell("gate", "--router")
 			c.AddCell("b")
 			c.Create("web", 3, app.Spec{})
+			c.Wait("the cell's router responds", func() bool { status, _ := gate.Get("web", "/"); return status == 200 })
 			for _, works := range []bool{false, true, false} {
 				c.SetTunnels(works)
 				c.Wait("host ports follow the tunnels", func() bool {
