@@ -27,7 +27,7 @@ func (b *fakeBrain) Features() []app.Feature {
 	defer b.mu.Unlock()
 	all := app.DefaultFeatures()
 	if b.noImages {
-		all[0].Enabled, all[0].ChangedAt, all[0].ChangedBy = false, time.Now().Add(-3*time.Minute-time.Second), "ann"
+		all[0].Enabled, all[0].ChangedAt, all[0].ChangedBy = false, time.Now().Add(-2*time.Hour-time.Minute), "ann"
 	}
 	return all
 }

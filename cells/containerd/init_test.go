@@ -105,7 +105,7 @@ func TestChecksLeaveNothingBehind(t *testing.T) {
 	if code != 3 || !strings.Contains(out, "left") || err != nil {
 		t.Errorf("got %d %q %v", code, out, err)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second) // it must have started by then
 	defer cancel()
 	if _, _, err := r.ExecSync(ctx, "checked", []string{"/bin/app", "script", "stubborn"}); !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("got %v, want DeadlineExceeded", err)

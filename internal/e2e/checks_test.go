@@ -22,20 +22,21 @@ func TestHealthchecks(t *testing.T) {
 		t.Helper()
 		h.ltc("build", name, h.folder(name, map[string]string{"Dockerfile": file}))
 	}
-	build("slow", "FROM cluster/box:1\nEXPOSE 8080\nHEALTHCHECK --interval=1h CMD ls /tmp/ready\nCMD (sleep 3; touch /tmp/ready) & "+serve)
+	build("slow", "FROM cluster/box:1\nEXPOSE 8080\nHEALTHCHECK --interval=1h CMD ls /tmp/ready\nCMD "+serve)
 	build("bare", "FROM scratch\nCOPY --from=cluster/box:1 /bin/busybox /bin/busybox\nEXPOSE 8080\n"+
 		`HEALTHCHECK --interval=1h CMD ["/bin/busybox", "sh", "-c", "test \"$0\" = \"it's\"", "it's"]`+"\n"+`CMD ["/bin/busybox", "httpd", "-f", "-p", "8080"]`)
 	build("nocurl", "FROM cluster/box:1\nEXPOSE 8080\nHEALTHCHECK --interval=1h CMD curl -f http://localhost:8080/\nCMD "+serve)
 
-	start := time.Now()
 	h.ltc("create", "slow", "cluster/slow", "--no-wait")
 	h.waitFor(long, "slow", "runs", func(in app.Instance) bool { return in.State == app.Running && in.Unready })
 	if code, _, err := h.get("slow."+domain, "/passwd"); code != http.StatusServiceUnavailable {
 		t.Errorf("before its HEALTHCHECK passes: %d %v", code, err)
 	}
+	h.ltc("exec", "slow", "--", "sh", "-c", "touch /tmp/ready")
+	start := time.Now()
 	h.waitFor(long, "slow", "is ready", func(in app.Instance) bool { return in.State == app.Running && !in.Unready })
-	if took := time.Since(start); took < 3*time.Second || took > 20*time.Second {
-		t.Errorf("ready after %v, want soon after 3s", took)
+	if took := time.Since(start); took > 20*time.Second {
+		t.Errorf("ready %v after its check could pass, want soon", took)
 	}
 	if got := h.mustGet("slow."+domain, "/passwd"); !strings.Contains(got, "ann") {
 		t.Errorf("got %q", got)

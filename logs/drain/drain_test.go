@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -79,12 +78,9 @@ func TestSyslog(t *testing.T) {
 			n := 100
 			if kind == "imudp" {
 				n = 20 // more don't fit into its buffer if it's busy
+				// Trying to open the port could take it from the server.
 				wait(t, "the server listens", func() bool {
-					c, err := net.ListenPacket("udp", fmt.Sprintf("127.0.0.1:%d", port))
-					if err == nil {
-						c.Close()
-					}
-					return err != nil
+					return strings.Contains(readFile(t, "/proc/net/udp"), fmt.Sprintf(":%04X 00000000:0000 ", port))
 				})
 			}
 			log, want := newLog(t, n)

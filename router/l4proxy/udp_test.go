@@ -4,6 +4,7 @@ import (
 	"net"
 	"net/netip"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -57,15 +58,19 @@ func startUDPProxy(t *testing.T, all ...string) *Proxy {
 }
 
 // ask sends a packet until there is an answer: before the route listens, packets are lost.
+// It skips late answers to other questions.
 func ask(t *testing.T, conn net.Conn, question string) (answer string) {
 	t.Helper()
 	b := make([]byte, maxPacketBytes)
 	waitUntil(t, "there is an answer to "+question, func() bool {
 		_, _ = conn.Write([]byte(question))
 		_ = conn.SetReadDeadline(time.Now().Add(100 * time.Millisecond))
-		n, err := conn.Read(b)
-		answer = string(b[:n])
-		return err == nil
+		for {
+			n, err := conn.Read(b)
+			if answer = string(b[:n]); err != nil || strings.HasSuffix(answer, " "+question) {
+				return err == nil
+			}
+		}
 	})
 	return answer
 }
