@@ -76,7 +76,9 @@ func waitForExec(ctx context.Context, p client.Process, s cells.Spec) (code int,
 	if err != nil {
 		return 0, fmt.Errorf("exec in container %s: %w", s.GUID, err)
 	}
-	if err := p.Start(ctx); err != nil {
+	sctx, cancel := context.WithTimeout(wctx, cleanupTimeout) // after a cancellation, it might run and never be killed
+	defer cancel()
+	if err := p.Start(sctx); err != nil {
 		return 0, newStartError(s, err)
 	}
 	select {
