@@ -11,6 +11,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -55,6 +56,9 @@ type Config struct {
 	// rejoin the cluster after a restart, even if the node it first joined
 	// through is gone. Empty: they are not stored.
 	PeersFile string
+
+	// ProbeInterval is how long a node may stall before it is suspect; 0: 500 ms.
+	ProbeInterval time.Duration
 }
 
 // A Cluster is this node's view of all nodes.
@@ -66,6 +70,8 @@ type Cluster struct {
 	addr      string
 	table     *memberTable
 	peersFile peersFile
+
+	probeInterval time.Duration
 
 	meta    *atomic.Pointer[[]byte] // this node's, encoded
 	metaMu  sync.Mutex              // held while meta is being sent, so that an older one can't overtake it
@@ -89,7 +95,7 @@ func New(cfg Config) (*Cluster, error) {
 		return nil, err
 	}
 	c := &Cluster{
-		log: cfg.Log, name: cfg.Name, keys: ml.Keyring, peersFile: peersFile(cfg.PeersFile),
+		log: cfg.Log, name: cfg.Name, keys: ml.Keyring, peersFile: peersFile(cfg.PeersFile), probeInterval: ml.ProbeInterval,
 		meta: new(atomic.Pointer[[]byte]), current: cfg.Meta, closed: make(chan struct{}),
 	}
 	c.table = newMemberTable(cfg.Name, c.peersFile.load(cfg.Log))
@@ -205,7 +211,7 @@ func memberlistConfig(cfg Config) (*memberlist.Config, error) {
 		return nil, err
 	}
 	ml.Name, ml.Label, ml.Keyring = cfg.Name, cfg.Label, ring
-	ml.ProbeInterval, ml.ProbeTimeout = probeEvery, 200*time.Millisecond
+	ml.ProbeInterval, ml.ProbeTimeout = cmp.Or(cfg.ProbeInterval, probeEvery), 200*time.Millisecond
 	ml.SuspicionMult, ml.SuspicionMaxTimeoutMult = suspicionMult, suspicionMax
 	ml.GossipInterval = 100 * time.Millisecond
 	ml.PushPullInterval = 15 * time.Second

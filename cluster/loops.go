@@ -80,7 +80,7 @@ func (c *Cluster) recheckSuspects(ctx context.Context) {
 // other nodes, so that the member is alive.
 func (c *Cluster) pingSuspects(ctx context.Context) bool {
 	others := c.table.others()
-	limit := suspicionLimit(len(others) + 1)
+	limit := c.suspicionLimit(len(others) + 1)
 	doubts := false
 	for _, m := range others {
 		if m.State != app.CellSuspect || ctx.Err() != nil {
@@ -96,9 +96,9 @@ func (c *Cluster) pingSuspects(ctx context.Context) bool {
 
 // suspicionLimit returns the longest time that memberlist suspects a node, plus
 // one second.
-func suspicionLimit(nodes int) time.Duration {
+func (c *Cluster) suspicionLimit(nodes int) time.Duration {
 	scale := max(1, math.Log10(float64(nodes)))
-	return time.Duration(suspicionMult*suspicionMax*scale*float64(probeEvery)) + time.Second
+	return time.Duration(suspicionMult*suspicionMax*scale*float64(c.probeInterval)) + time.Second
 }
 
 // watchMembers logs changes of the membership and saves the addresses of peers,

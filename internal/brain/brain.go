@@ -268,7 +268,7 @@ func (b *brain) openGossip(local *config.CellConfig) (*cluster.Cluster, error) {
 	meta.API = net.JoinHostPort(b.cfg.Advertise, strconv.Itoa(run.Port(b.apiLn)))
 	var err error
 	b.members, err = cluster.New(cluster.Config{
-		Name: b.tunnels.local, Bind: b.cfg.Gossip, Advertise: b.cfg.Advertise, PeersFile: filepath.Join(b.cfg.DataDir, "peers.json"),
+		Name: b.tunnels.local, Bind: b.cfg.Gossip, ProbeInterval: b.cfg.ProbeInterval, Advertise: b.cfg.Advertise, PeersFile: filepath.Join(b.cfg.DataDir, "peers.json"),
 		Keys: b.secrets.Keyring().PrimaryFirst(), Label: b.gossipLabel(), Meta: meta, Log: b.log.With("part", "gossip"),
 	})
 	return b.members, err

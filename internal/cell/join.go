@@ -109,7 +109,7 @@ func (c *Cell) joinWithToken(ctx context.Context, s *Credentials, j CredentialsF
 // openGossip opens the cluster membership of a cell that has joined.
 func (c *Cell) openGossip(j CredentialsFile) (*cluster.Cluster, error) {
 	members, err := cluster.New(cluster.Config{
-		Name: c.cfg.ID, Bind: c.cfg.Gossip, Advertise: c.cfg.Advertise, PeersFile: filepath.Join(c.cfg.DataDir, "peers.json"),
+		Name: c.cfg.ID, Bind: c.cfg.Gossip, ProbeInterval: c.cfg.ProbeInterval, Advertise: c.cfg.Advertise, PeersFile: filepath.Join(c.cfg.DataDir, "peers.json"),
 		Keys: j.Keyring.Keys, Label: j.Cluster, Meta: Meta(c.cfg, c.version), Log: c.log.With("part", "gossip"),
 	})
 	if err != nil {

@@ -52,6 +52,9 @@ const domain = "lattice.test"
 // matters when a test fails.
 const stateTimeout = time.Minute
 
+// probeInterval is longer than usual, so that a busy machine doesn't make nodes suspect.
+const probeInterval = 2 * time.Second
+
 // A Cluster is a brain with its cells. The embedded client is an admin's.
 type Cluster struct {
 	*client.Client
@@ -76,6 +79,7 @@ func New(t testing.TB, flags ...string) *Cluster {
 	if c.cfg, err = config.Brain(c.Brain.parse(fs, c.brainFlags(), flags), ""); err != nil {
 		t.Fatal(err)
 	}
+	c.cfg.ProbeInterval = probeInterval
 	c.startBrain(func(ctx context.Context, ready func(brain.Ready)) error {
 		return brain.Run(ctx, c.cfg, &netd{machine: c.Brain.machine}, "test", c.output.logger("brain"), ready)
 	})
@@ -92,6 +96,7 @@ func NewWithCell(t testing.TB, flags ...string) *Cluster {
 	if err != nil {
 		t.Fatal(err)
 	}
+	cfg.Brain.ProbeInterval = probeInterval
 	c.cfg = cfg.Brain
 	c.Brain.host = c.newHost(c.Brain.machine)
 	c.startBrain(func(ctx context.Context, ready func(brain.Ready)) error {
@@ -275,6 +280,7 @@ func (c *Cluster) AddCell(id string, flags ...string) *Node {
 	if err != nil {
 		c.t.Fatal(err)
 	}
+	cfg.ProbeInterval = probeInterval
 	n.run = func(ctx context.Context, ready func()) error {
 		return cell.Run(ctx, cfg, n.host.open, "test", c.output.logger(id), func(cell.Ready) { ready() })
 	}

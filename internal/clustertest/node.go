@@ -69,10 +69,10 @@ func (n *Node) Stop() { n.stop() }
 // told.
 func (n *Node) PowerOff() {
 	n.Disconnect()
+	n.stop() // first, or it would restart the containers
 	if n.host != nil {
 		n.host.powerOff()
 	}
-	n.stop()
 }
 
 // Disconnect cuts the machine's network. Its router and containers still reach

@@ -27,6 +27,8 @@ type Common struct {
 	LogLevel  slog.Level
 	LogFormat string // "text" or "json"
 
+	ProbeInterval time.Duration // cluster.Config.ProbeInterval; only tests set it
+
 	Settings []Setting // all values, in the order of the help text
 }
 

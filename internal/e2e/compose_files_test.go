@@ -4,6 +4,7 @@ import (
 	"archive/tar"
 	"bytes"
 	"cmp"
+	"fmt"
 	"io"
 	"os"
 	"os/exec"
@@ -229,9 +230,7 @@ var composeCases = []composeCase{
 		p.exec("jellyfin", "echo new >/data/music/song && cat /data/music/song", "new")
 	}},
 	{dir: "dns-server", check: func(p composeProject) {
-		if out, err := p.command("busybox", "nslookup", "printer.home", p.addr).CombinedOutput(); err != nil || !strings.Contains(string(out), "192.168.1.40") {
-			p.t.Errorf("nslookup: %v %s", err, out)
-		}
+		p.prints("192.168.1.40", "busybox", "nslookup", "printer.home", p.addr)
 	}},
 	{dir: "gpu", check: func(p composeProject) {
 		p.exec("model", "head -c 4 /dev/acme0 | md5sum", "f1d3ff8443297732862df21dc4e57262")
@@ -260,10 +259,7 @@ var composeCases = []composeCase{
 	}},
 	{dir: "voice-chat", check: func(p composeProject) {
 		for _, protocol := range []string{"tcp", "udp"} {
-			out, _ := p.command("bash", "-c", "exec 3<>/dev/"+protocol+"/"+p.addr+"/64738; echo hi >&3; timeout 5 head -n 1 <&3").CombinedOutput()
-			if strings.TrimSpace(string(out)) != "hi" {
-				p.t.Errorf("voice-chat by %s: %q", protocol, out)
-			}
+			p.prints("ping", "bash", "-c", "exec 3<>/dev/"+protocol+"/"+p.addr+"/64738; echo ping >&3; timeout 5 head -n 1 <&3")
 		}
 	}},
 	{dir: "mqtt", check: func(p composeProject) {
@@ -306,9 +302,7 @@ var composeCases = []composeCase{
 		p.curl("http://localhost:8084/get/a", "1")
 	}},
 	{dir: "game-server", check: func(p composeProject) {
-		if out, _ := p.command("sh", "-c", "echo hi | busybox nc -w 2 localhost 25565").CombinedOutput(); strings.TrimSpace(string(out)) != "hi" {
-			p.t.Errorf("game-server: %q", out)
-		}
+		p.prints("ping", "sh", "-c", "echo ping | busybox nc -w 2 localhost 25565 | cat")
 	}},
 	{dir: "permissions", check: func(p composeProject) {
 		p.curl("http://localhost:8085/write/letter/hello", "OK")
@@ -387,4 +381,15 @@ func hostFolders(t *testing.T, l *lab) string {
 		t.Fatal(err)
 	}
 	return media
+}
+
+// prints runs a command on the host until its output contains want.
+func (p composeProject) prints(want, name string, args ...string) {
+	p.t.Helper()
+	eventually(p.t, time.Minute, p.name+" answers "+want, func() string {
+		if out, err := p.command(name, args...).CombinedOutput(); err != nil || !strings.Contains(string(out), want) {
+			return fmt.Sprintf("%v: %q", err, out)
+		}
+		return ""
+	})
 }

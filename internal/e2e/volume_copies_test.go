@@ -80,7 +80,8 @@ func TestVolumeCopies(t *testing.T) {
 	check("copy")
 	h.ltc("remove", "copy", "--volumes")
 
-	// What is killed in the middle leaves the volume where it was.
+	// What is killed in the middle leaves the volume where it was. On a slower link, the middle lasts for seconds.
+	l.run("tc", "-n", l.host(home).ns, "qdisc", "add", "dev", "eth0", "root", "tbf", "rate", "300mbit", "burst", "256k", "latency", "400ms")
 	interrupted := func(kill func()) {
 		t.Helper()
 		cmd := h.command(h.binary, "volumes", "move", "db", "--to", other)
