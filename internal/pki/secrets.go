@@ -205,8 +205,12 @@ func validSecret(secret string) bool {
 
 func newSecret() string {
 	b := make([]byte, secretSize)
-	rand.Read(b) // never fails
-	return encoding.EncodeToString(b)
+	for {
+		rand.Read(b)                                      // never fails
+		if s := encoding.EncodeToString(b); s[0] != '-' { // cf would take it for a flag
+			return s
+		}
+	}
 }
 
 // A cellSession is the time during which a cell's certificate is accepted. All
