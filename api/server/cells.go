@@ -101,9 +101,9 @@ func (s *server) watchDesiredState(c *gin.Context) {
 	id := c.Param("id")
 	feed := s.cfg.Apps.Subscribe(changes.Key{Kind: changes.DesiredState, Name: id})
 	defer feed.Close()
-	watch(s, c, watchSource[app.CellDesiredState]{
+	s.watch(c, watchSource{
 		changed:  feed.Changed,
-		get:      func() (app.CellDesiredState, error) { return s.cfg.Cells.DesiredState(id) },
+		get:      func() (any, error) { return s.cfg.Cells.DesiredState(id) },
 		interval: desiredStateInterval,
 	})
 }

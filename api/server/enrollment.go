@@ -78,9 +78,9 @@ const membershipInterval = 5 * time.Millisecond
 
 func (s *server) watchMembership(c *gin.Context) {
 	id := c.Param("id")
-	watch(s, c, watchSource[api.Membership]{
+	s.watch(c, watchSource{
 		changed:  s.cfg.Enrollment.Changed,
-		get:      func() (api.Membership, error) { return s.cfg.Enrollment.Membership(id) },
+		get:      func() (any, error) { return s.cfg.Enrollment.Membership(id) },
 		interval: membershipInterval,
 	})
 }

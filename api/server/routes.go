@@ -203,7 +203,7 @@ func respondOrWatch[T any](s *server, c *gin.Context, keys []changes.Key, get fu
 	if watching {
 		feed := s.cfg.Apps.Subscribe(keys...)
 		defer feed.Close()
-		watch(s, c, watchSource[T]{changed: feed.Changed, get: get, interval: viewInterval})
+		s.watch(c, watchSource{changed: feed.Changed, get: func() (any, error) { return get() }, interval: viewInterval})
 		return
 	}
 	v, err := get()

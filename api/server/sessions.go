@@ -171,9 +171,9 @@ const pendingSessionsInterval = 2 * time.Millisecond
 
 func (s *server) watchPendingSessions(c *gin.Context) {
 	id := c.Param("id")
-	watch(s, c, watchSource[[]app.PendingSession]{
+	s.watch(c, watchSource{
 		changed:  func() <-chan struct{} { return s.cfg.ExecSessions.PendingChanged(id) },
-		get:      func() ([]app.PendingSession, error) { return s.cfg.ExecSessions.Pending(id), nil },
+		get:      func() (any, error) { return s.cfg.ExecSessions.Pending(id), nil },
 		interval: pendingSessionsInterval,
 	})
 }

@@ -202,9 +202,9 @@ func (s *stream) shortenDeadline() {
 }
 
 // A watchSource is a value to watch.
-type watchSource[T any] struct {
+type watchSource struct {
 	changed  func() <-chan struct{} // closed at the next change, maybe of another value
-	get      func() (T, error)
+	get      func() (any, error)
 	interval time.Duration // minimum time between updates, to limit the cost of many changes
 }
 
@@ -231,7 +231,7 @@ const maxWatchInterval = time.Second
 
 // watch streams the current value of src and every change. Changes aren't
 // queued: a slow client skips intermediate values and gets the latest.
-func watch[T any](s *server, c *gin.Context, src watchSource[T]) {
+func (s *server) watch(c *gin.Context, src watchSource) {
 	changed := src.changed() // before get, or a change in between would be missed
 	v, err := src.get()
 	if err != nil {
@@ -243,7 +243,7 @@ func watch[T any](s *server, c *gin.Context, src watchSource[T]) {
 			if err := out.sendIfNew(v); err != nil {
 				return err
 			}
-			v = *new(T)
+			v = nil // not kept while waiting
 			// Expensive values are updated less often, so that many changes
 			// are combined into few updates.
 			pause := max(src.interval, min(4*time.Since(began), maxWatchInterval))

@@ -45,7 +45,7 @@ func TrimMemory(ctx context.Context) error {
 			debug.SetGCPercent(gcPercent(live, recent))
 		}
 		// This costs a garbage collection, which takes longer the more is in use.
-		if free > max(trimThreshold, live/2) {
+		if free > max(trimThreshold, live/4) {
 			debug.FreeOSMemory()
 		}
 	}
