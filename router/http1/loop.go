@@ -39,6 +39,7 @@ type eventLoop struct {
 	lastSerial    uint32
 	pendingReads  []*loopSocket // sockets that had their turn but may have more to read
 	now           time.Duration // when the current event was handled, since Balancer.startedAt
+	rounds        int           // since the last checkTimeouts
 	stopping      bool
 
 	nextPlainClose time.Duration // see replaceSocket
@@ -126,12 +127,7 @@ func (l *eventLoop) run() {
 	defer l.close()
 	events := make([]unix.EpollEvent, maxLoopEvents)
 	for !l.stopping {
-		wait := -1
-		if len(l.pendingReads) > 0 {
-			wait = 0
-		}
-		n, _ := unix.EpollWait(l.epollFD, events, wait) // the only possible error is EINTR
-		for i := range max(n, 0) {
+		for i := range l.waitForEvents(events) {
 			l.handleEvent(&events[i])
 		}
 		l.resumeReads()
@@ -140,7 +136,7 @@ func (l *eventLoop) run() {
 
 // checkTimeouts closes client and idle upstream connections that exceeded a timeout.
 func (l *eventLoop) checkTimeouts() {
-	l.now = l.router.Now()
+	l.now, l.rounds = l.router.Now(), 0
 	for c := range l.conns {
 		l.checkConnTimeouts(c)
 	}
