@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -50,6 +51,19 @@ func TestManyAtOnce(t *testing.T) {
 	}
 	for _, l := range leftovers(t, cfg) {
 		t.Errorf("left behind: %s", l)
+	}
+}
+
+// Each mount on the host makes all later starts slower.
+func TestContainersAddNoMountsToHost(t *testing.T) {
+	cfg := config(t)
+	r := open(t, cfg)
+	start(t, r, "web", nil, "run")
+	if mounts, err := os.ReadFile("/proc/self/mountinfo"); err != nil || strings.Contains(string(mounts), cfg.State+"/") {
+		t.Errorf("something is mounted in %s: %v\n%s", cfg.State, err, mounts)
+	}
+	if code, out, err := r.ExecSync(t.Context(), "web", []string{"/bin/app", "exit", "3"}); code != 3 {
+		t.Errorf("exec: got %d, %q, %v, want exit code 3", code, out, err)
 	}
 }
 
