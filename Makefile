@@ -10,6 +10,14 @@ LDFLAGS := -s -w -X lattice/cli/cmdutil.version=$(VERSION)
 # Without gin's MessagePack, which we don't use: its codec takes 30 s to compile.
 export GOFLAGS += -tags=nomsgpack
 
+# Compiling is faster without debug information, which the linker would strip anyway, and without
+# inlining in large libraries that rarely or never run.
+COLD_LIBRARIES := github.com/moby/buildkit github.com/containerd/containerd/api github.com/containerd/stargz-snapshotter \
+  go.opentelemetry.io/otel go.opentelemetry.io/contrib google.golang.org/grpc go.mongodb.org go.uber.org \
+  github.com/redis github.com/quic-go github.com/prometheus github.com/ProtonMail github.com/cloudflare github.com/felixge \
+  github.com/minio/minio-go github.com/tinylib github.com/goccy github.com/fxamacker github.com/pelletier github.com/caddyserver
+GOFLAGS += -gcflags=all=-dwarf=false $(foreach l,$(COLD_LIBRARIES),'-gcflags=$(l)/...=-dwarf=false -l')
+
 .DEFAULT_GOAL := help
 
 .PHONY: help
@@ -146,7 +154,7 @@ $(AXE):
 $(COLLECTOR):
 	@echo "building the OpenTelemetry collector's receivers"
 	@mkdir -p $(CACHE)
-	@CGO_ENABLED=0 GOFLAGS=-mod=readonly $(GO) build -C logs/drain/testdata/collector -trimpath -o $@.new . && mv $@.new $@
+	@CGO_ENABLED=0 $(GO) build -C logs/drain/testdata/collector -mod=readonly -trimpath -o $@.new . && mv $@.new $@
 
 $(MACHINE):
 	@echo "installing a Debian for machines with systemd"

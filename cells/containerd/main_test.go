@@ -47,7 +47,7 @@ func runTests(m *testing.M) int {
 	builds := []struct {
 		name, pkg, tags, ldflags, cgo string
 	}{
-		{"runc", "github.com/opencontainers/runc", "seccomp netgo osusergo runc_nocriu", "-s -w -extldflags -static", "1"},
+		{"runc", "github.com/opencontainers/runc", "seccomp netgo osusergo runc_nocriu urfave_cli_no_docs", "-s -w -extldflags -static", "1"},
 		{"containerd-shim-runc-v2", "lattice/cells/shim", "no_grpc", "-s -w", "0"},
 		{"lattice-logger", "./testdata/logger", "", "-s -w", "0"},
 		{"lattice-helper", "lattice/cells/helper", "", "-s -w", "0"},

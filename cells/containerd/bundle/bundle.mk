@@ -6,7 +6,16 @@ BUNDLE     := cells/containerd/bundle/out/programs.txt
 BUNDLE_BIN := build/bundle
 
 .PHONY: bundle
-bundle: build-deps $(BUNDLE)
+bundle: build-deps build/libraries
+	@$(MAKE) --silent --jobs=2 $(BUNDLE)
+
+# Fills Go's cache with the packages that don't need the bundle. All at once they keep every core
+# busy, and each compiler is most efficient with one thread.
+build/libraries: go.sum
+	@echo "compiling libraries"
+	@export CGO_ENABLED=0; all=$$($(GO) list -deps -f '{{if .DepOnly}}{{.ImportPath}} {{.Deps}}{{end}}' . ./cells/builder ./cells/netd) && \
+	  GOMAXPROCS=1 $(BUILD) -p $$(nproc) $$(echo "$$all" | grep -v lattice/cells/containerd | cut -d ' ' -f 1)
+	@mkdir -p $(@D) && touch $@
 
 .PHONY: build-deps
 build-deps: # runc is C in part
@@ -19,7 +28,7 @@ $(BUNDLE): $(BUNDLE_BIN)/runc $(BUNDLE_BIN)/containerd-shim-runc-v2 $(BUNDLE_BIN
 # Static, so that it runs everywhere; without libpathrs, which is Rust.
 $(BUNDLE_BIN)/runc: go.sum | build-deps
 	@echo "building $(@F)"
-	@CGO_ENABLED=1 $(BUILD) -tags "seccomp netgo osusergo runc_nocriu" -ldflags "-s -w -extldflags -static" -o $@ github.com/opencontainers/runc
+	@CGO_ENABLED=1 $(BUILD) -tags "seccomp netgo osusergo runc_nocriu urfave_cli_no_docs" -ldflags "-s -w -extldflags -static" -o $@ github.com/opencontainers/runc
 
 # As containerd builds it itself: without gRPC it is half as large.
 $(BUNDLE_BIN)/containerd-shim-runc-v2: go.sum $(wildcard cells/shim/*.go)
