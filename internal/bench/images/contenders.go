@@ -164,7 +164,8 @@ func (c *ctr) socket(h *host) string  { return filepath.Join(h.dir, "containerd.
 func (c *ctr) up() error {
 	// go install builds them with containerd's own go.mod, not with ours.
 	install := exec.Command("go", "install", "github.com/containerd/containerd/v2/cmd/containerd@"+containerdVersion, "github.com/containerd/containerd/v2/cmd/ctr@"+containerdVersion)
-	install.Env = append(os.Environ(), "CGO_ENABLED=0", "GOBIN="+filepath.Join(c.dir, "bin"))
+	// The Makefile's GOFLAGS would turn off inlining in their gRPC.
+	install.Env = append(os.Environ(), "GOFLAGS=", "CGO_ENABLED=0", "GOBIN="+filepath.Join(c.dir, "bin"))
 	if out, err := install.CombinedOutput(); err != nil {
 		return fmt.Errorf("build containerd and ctr: %w: %s", err, out)
 	}

@@ -228,19 +228,25 @@ type ctr struct {
 }
 
 const (
-	ctrImage          = "docker.io/lattice/hello:latest"
-	containerdVersion = "v2.4.2" // the one in go.mod
+	ctrImage           = "docker.io/lattice/hello:latest"
+	containerdCommands = "github.com/containerd/containerd/v2/cmd/"
+	containerdVersion  = "v2.4.2" // the one in go.mod
 )
 
 func (c *ctr) bin(name string) string { return filepath.Join(c.dir, "bin", name) }
 func (c *ctr) socket() string         { return filepath.Join(c.dir, "containerd.sock") }
 
 func (c *ctr) up() (err error) {
+	os.Setenv("GOFLAGS", "-gcflags=all=-dwarf=false") // the Makefile's would turn off inlining in their gRPC
 	// go install builds them with containerd's own go.mod, not with ours.
-	install := exec.Command("go", "install", "-trimpath", "github.com/containerd/containerd/v2/cmd/containerd@"+containerdVersion, "github.com/containerd/containerd/v2/cmd/ctr@"+containerdVersion)
+	install := exec.Command("go", "install", "-trimpath", containerdCommands+"containerd@"+containerdVersion, containerdCommands+"ctr@"+containerdVersion)
 	install.Env = append(os.Environ(), "CGO_ENABLED=0", "GOBIN="+filepath.Join(c.dir, "bin"))
 	if out, err := install.CombinedOutput(); err != nil {
 		return fmt.Errorf("build containerd and ctr: %w: %s", err, out)
+	}
+	// With the flags of containerd's releases.
+	if err := command("env", "CGO_ENABLED=0", "go", "build", "-trimpath", "-tags", "no_grpc", "-ldflags", "-s -w", "-o", c.bin("containerd-shim-runc-v2"), containerdCommands+"containerd-shim-runc-v2"); err != nil {
+		return err
 	}
 	archive := filepath.Join(c.dir, "hello.tar")
 	if err := command("go", "run", "-trimpath", "./examples/hello/image", "-o", archive); err != nil {
@@ -248,14 +254,14 @@ func (c *ctr) up() (err error) {
 	}
 	helpers, err := filepath.Glob(filepath.Join(c.dir, "data", "cell", "bin", "*", "runc"))
 	if err != nil || len(helpers) != 1 {
-		return fmt.Errorf("lattice's runc and shim: found %v %w", helpers, err)
+		return fmt.Errorf("lattice's runc: found %v %w", helpers, err)
 	}
 	config := filepath.Join(c.dir, "containerd.toml")
 	text := fmt.Sprintf("version = 3\nroot = %q\nstate = %q\n[grpc]\naddress = %q\n", filepath.Join(c.dir, "ctr-root"), filepath.Join(c.dir, "ctr-state"), c.socket())
 	if err := os.WriteFile(config, []byte(text), 0o600); err != nil {
 		return err
 	}
-	os.Setenv("PATH", filepath.Dir(helpers[0])+":"+os.Getenv("PATH"))
+	os.Setenv("PATH", c.bin("")+":"+filepath.Dir(helpers[0])+":"+os.Getenv("PATH"))
 	if c.proc, err = c.background("containerd.log", c.bin("containerd"), "-c", config); err != nil {
 		return err
 	}

@@ -4,9 +4,9 @@
 // and how much memory lattice takes when idle and for each container.
 // The last line it prints is one JSON object.
 //
-// Both run in a network namespace of their own, with folders of their own. ctr
-// and its containerd are built from the versions that go.mod pins, and use the
-// runc and shim that are bundled with lattice. ctr is given the easier task: its
+// Both run in a network namespace of their own, with folders of their own. ctr,
+// its containerd and its shim are built from the versions that go.mod pins, and use
+// the runc that is bundled with lattice. ctr is given the easier task: its
 // container has the host's network, no user namespace and no limits.
 //
 // With -base, an older build of lattice takes part, too.
