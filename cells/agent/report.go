@@ -15,10 +15,9 @@ import (
 
 // How often the cell reports to the brain.
 const (
-	reportPauseFactor = 4                      // the pause after a report is this many times its duration, so that reports take at most a fifth of the time
-	maxReportPause    = 500 * time.Millisecond // even if reports take longer
-	busyReportPause   = 250 * time.Millisecond // while containers wait for their turn to start
-	maxReportWait     = 3 * time.Second        // for a report that must not be missed
+	maxReportPause  = 500 * time.Millisecond // even if reports take longer
+	busyReportPause = 250 * time.Millisecond // while containers wait for their turn to start
+	maxReportWait   = 3 * time.Second        // for a report that must not be missed
 )
 
 // changed triggers a report.
@@ -36,6 +35,7 @@ func (a *Agent) changed() {
 // one.
 func (a *Agent) report(ctx context.Context) {
 	wait := backoff.Backoff{First: minRetryDelay, Longest: maxRetryDelay}
+	throttle := backoff.Throttle{Longest: maxReportPause}
 	for {
 		select {
 		case <-ctx.Done():
@@ -53,7 +53,7 @@ func (a *Agent) report(ctx context.Context) {
 		}
 		wait.Reset()
 		a.reported.Notify()
-		backoff.Sleep(ctx, reportPause(time.Since(start)))
+		throttle.Sleep(ctx, start)
 		a.yieldToStarts(ctx)
 	}
 }
@@ -82,11 +82,6 @@ func (a *Agent) awaitReport(ctx context.Context) {
 		case <-ctx.Done():
 		}
 	}
-}
-
-// reportPause returns how long to wait after a report that took the given time.
-func reportPause(took time.Duration) time.Duration {
-	return min(took*reportPauseFactor, maxReportPause)
 }
 
 // hostStatus returns the state of the host.

@@ -1,4 +1,4 @@
-// Package backoff decides how long to wait before something is tried again.
+// Package backoff decides how long to wait before something is tried or done again.
 package backoff
 
 import (

@@ -251,7 +251,7 @@ func (b *brain) totalsByRouter() map[string]map[string]router.Totals {
 // routersAPI implements api.Routers, for the routers on cells.
 type routersAPI struct{ b *brain }
 
-// minUpdateInterval is the shortest pause between two updates to a router.
+// minUpdateInterval is the least time between two updates to a router, on average.
 const minUpdateInterval = 5 * time.Millisecond
 
 // FollowRouting sends the routes and then all changes to the router of a cell.
@@ -263,6 +263,7 @@ func (c routersAPI) FollowRoutes(ctx context.Context, cell string, fn func(app.R
 	feed, stream := b.sched.Subscribe(changes.Key{Kind: changes.Routes}, changes.Key{Kind: changes.Peer}), b.routers.streamStarted(cell)
 	defer feed.Close()
 	defer b.routers.streamEnded(cell, stream)
+	throttle := backoff.Throttle{Interval: minUpdateInterval, Longest: time.Second}
 	for whole := true; ; whole = false {
 		began := time.Now()
 		names, changed := feed.Next()
@@ -289,7 +290,7 @@ func (c routersAPI) FollowRoutes(ctx context.Context, cell string, fn func(app.R
 		if err := fn(told); err != nil {
 			return err
 		}
-		if !backoff.Sleep(ctx, min(max(minUpdateInterval, 4*time.Since(began)), time.Second)) {
+		if !throttle.Sleep(ctx, began) {
 			return ctx.Err()
 		}
 	}

@@ -136,6 +136,7 @@ func (p *privateNetwork) Tunnel() app.Tunnel {
 // run applies all changes until ctx is done.
 func (p *privateNetwork) run(ctx context.Context) error {
 	retry := backoff.Backoff{First: 100 * time.Millisecond, Longest: 10 * time.Second}
+	throttle := backoff.Throttle{Interval: minNetworkInterval, Longest: time.Second}
 	failed := ""
 	joined := p.members.Changed()
 	for {
@@ -158,7 +159,7 @@ func (p *privateNetwork) run(ctx context.Context) error {
 		}
 		failed = ""
 		retry.Reset()
-		backoff.Sleep(ctx, min(max(minNetworkInterval, 4*time.Since(began)), time.Second))
+		throttle.Sleep(ctx, began)
 	}
 }
 
