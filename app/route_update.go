@@ -68,6 +68,13 @@ func (s Status) RouteConfig() RouteConfig {
 	return r
 }
 
+// SameRoutes reports whether two instances are equal in the fields that RouteConfig keeps.
+func (in *Instance) SameRoutes(other *Instance) bool {
+	return in.ID == other.ID && in.App == other.App && in.Index == other.Index && in.Revision == other.Revision && in.GUID == other.GUID && in.Cell == other.Cell &&
+		in.State == other.State && in.Since.Equal(other.Since) && in.Unready == other.Unready && in.Draining == other.Draining && in.Stopping == other.Stopping && in.Stray == other.Stray &&
+		in.IP == other.IP && in.Host == other.Host && slices.Equal(in.Ports, other.Ports)
+}
+
 // Status is the inverse of Status.RouteConfig.
 func (r RouteConfig) Status() Status {
 	return Status{

@@ -20,10 +20,11 @@ import (
 // apps have the same host and path, the route has the instances of all of them, except at
 // ports of the router (table_ports.go).
 type TableBuilder struct {
-	domain string
-	ports  Ports
-	local  func(cell string) bool
-	seed   maphash.Seed
+	domain  string
+	ports   Ports
+	local   func(cell string) bool
+	seed    maphash.Seed
+	scratch fingerprinter
 
 	table *Table            // last result of Table
 	edit  *tableEdit        // its successor; nil: no changes
@@ -99,7 +100,9 @@ func (b *TableBuilder) Remove(name string) {
 // updateRoutes rebuilds the routes of an app that differ between before and after.
 func (b *TableBuilder) updateRoutes(name string, before, after []appRoute) {
 	for i := range before {
-		if findAppRoute(after, before[i].host, before[i].path) == nil {
+		if now := findAppRoute(after, before[i].host, before[i].path); now != nil {
+			reuseBackends(now.backends, before[i].backends)
+		} else {
 			b.rebuildRoute(before[i].host, before[i].path, name)
 		}
 	}
@@ -107,6 +110,19 @@ func (b *TableBuilder) updateRoutes(name string, before, after []appRoute) {
 		old := findAppRoute(before, after[i].host, after[i].path)
 		if old == nil || old.awaited != after[i].awaited || !reflect.DeepEqual(old.options, after[i].options) || !slices.EqualFunc(old.backends, after[i].backends, func(a, b *app.Backend) bool { return *a == *b }) {
 			b.rebuildRoute(after[i].host, after[i].path, name)
+		}
+	}
+}
+
+// reuseBackends replaces backends by equal ones of old, which the router keeps anyway. It
+// expects both to be sorted by index, and finds fewer if they aren't.
+func reuseBackends(backends, old []*app.Backend) {
+	for i, b := range backends {
+		for len(old) > 0 && old[0].Index < b.Index {
+			old = old[1:]
+		}
+		if len(old) > 0 && *old[0] == *b {
+			backends[i] = old[0]
 		}
 	}
 }
@@ -160,7 +176,8 @@ func (b *TableBuilder) rebuildRoute(host, path, name string) {
 
 // fingerprint returns a hash of everything that appRoutes depends on.
 func (b *TableBuilder) fingerprint(s *app.Status) uint64 {
-	f := fingerprinter{buf: make([]byte, 0, 512+160*len(s.Instances))}
+	f := &b.scratch
+	f.buf = f.buf[:0]
 	f.number(len(s.App.Ports))
 	for _, p := range s.App.Ports {
 		f.number(p)

@@ -30,7 +30,7 @@ func (d drainingInstance) busy(now time.Time) bool {
 // updateDraining updates the open requests of draining instances. The caller holds s.mu.
 func (s *Scheduler) updateDraining() {
 	for id, d := range s.draining {
-		p := s.placements[id]
+		p := s.placements.get(id)
 		in, _ := s.reportedInstance(p)
 		was := d
 		d.open = s.cfg.OpenRequests(in, d.since)

@@ -1,9 +1,12 @@
 package scheduler
 
 import (
+	"cmp"
 	"iter"
+	"maps"
 	"reflect"
 	"slices"
+	"strings"
 	"time"
 
 	"lattice/app"
@@ -14,8 +17,8 @@ import (
 // has changed since the last plan, so that the work per change doesn't grow with the
 // cluster. It is guarded by Scheduler.mu.
 type index struct {
-	placementsByApp  map[string]map[string]bool // sets of placement IDs
-	placementsByCell map[string]map[string]bool
+	placementsByApp  map[string]placementSet
+	placementsByCell map[string]placementSet
 
 	reportedByApp map[string]map[reportKey]*app.Instance
 
@@ -34,25 +37,57 @@ type index struct {
 	usageByCell          map[string]cellUsage // cache; without cells that have changed
 }
 
+// A placementSet has placements by ID. Sets share them, so they are replaced and never changed.
+type placementSet map[string]*app.Placement
+
+// get returns the placement with this ID, or the zero value.
+func (set placementSet) get(id string) (p app.Placement) {
+	if found := set[id]; found != nil {
+		p = *found
+	}
+	return p
+}
+
+// all returns the placements in any order.
+func (set placementSet) all() iter.Seq[app.Placement] {
+	return func(yield func(app.Placement) bool) {
+		for _, p := range set {
+			if !yield(*p) {
+				return
+			}
+		}
+	}
+}
+
+// sorted returns the placements by app, index and ID.
+func (set placementSet) sorted() []*app.Placement {
+	return slices.SortedFunc(maps.Values(set), func(a, b *app.Placement) int {
+		if c := cmp.Or(strings.Compare(a.App, b.App), cmp.Compare(a.Index, b.Index)); c != 0 {
+			return c
+		}
+		return strings.Compare(a.ID, b.ID)
+	})
+}
+
 // A reportKey identifies a reported instance. After a move two cells may report the same
 // ID.
 type reportKey struct{ cell, id string }
 
 func newIndex() index {
-	return index{placementsByApp: map[string]map[string]bool{}, placementsByCell: map[string]map[string]bool{},
+	return index{placementsByApp: map[string]placementSet{}, placementsByCell: map[string]placementSet{},
 		reportedByApp: map[string]map[reportKey]*app.Instance{}, globalApps: map[string]bool{}, unprovenApps: map[string]bool{}, nextProvenCheck: map[string]time.Time{}, changedApps: map[string]bool{}, changedCells: map[string]bool{}, usageByCell: map[string]cellUsage{}}
 }
 
 // putNested sets m[of][key].
-func putNested[K comparable, V any](m map[string]map[K]V, of string, key K, v V) {
+func putNested[M ~map[K]V, K comparable, V any](m map[string]M, of string, key K, v V) {
 	if m[of] == nil {
-		m[of] = map[K]V{}
+		m[of] = M{}
 	}
 	m[of][key] = v
 }
 
 // deleteNested undoes putNested.
-func deleteNested[K comparable, V any](m map[string]map[K]V, of string, key K) {
+func deleteNested[M ~map[K]V, K comparable, V any](m map[string]M, of string, key K) {
 	if delete(m[of], key); len(m[of]) == 0 {
 		delete(m, of)
 	}
@@ -60,10 +95,10 @@ func deleteNested[K comparable, V any](m map[string]map[K]V, of string, key K) {
 
 // putPlacement adds or replaces a placement.
 func (s *Scheduler) putPlacement(p app.Placement) {
-	s.placements[p.ID] = p
-	putNested(s.index.placementsByApp, p.App, p.ID, true)
+	s.placements[p.ID] = &p
+	putNested(s.index.placementsByApp, p.App, p.ID, &p)
 	if p.Ended == nil {
-		putNested(s.index.placementsByCell, p.Cell, p.ID, true)
+		putNested(s.index.placementsByCell, p.Cell, p.ID, &p)
 	} else {
 		deleteNested(s.index.placementsByCell, p.Cell, p.ID) // it needs no cell any more
 	}
@@ -72,7 +107,7 @@ func (s *Scheduler) putPlacement(p app.Placement) {
 
 // deletePlacement deletes a placement.
 func (s *Scheduler) deletePlacement(id string) {
-	p := s.placements[id]
+	p := s.placements.get(id)
 	delete(s.placements, id)
 	deleteNested(s.index.placementsByApp, p.App, id)
 	deleteNested(s.index.placementsByCell, p.Cell, id)
@@ -81,22 +116,12 @@ func (s *Scheduler) deletePlacement(id string) {
 
 // placementsOf returns the placements of an app.
 func (s *Scheduler) placementsOf(name string) iter.Seq[app.Placement] {
-	return s.placementsIn(s.index.placementsByApp[name])
+	return s.index.placementsByApp[name].all()
 }
 
 // placementsOn returns the placements on a cell that have not ended.
 func (s *Scheduler) placementsOn(cell string) iter.Seq[app.Placement] {
-	return s.placementsIn(s.index.placementsByCell[cell])
-}
-
-func (s *Scheduler) placementsIn(ids map[string]bool) iter.Seq[app.Placement] {
-	return func(yield func(app.Placement) bool) {
-		for id := range ids {
-			if !yield(s.placements[id]) {
-				return
-			}
-		}
-	}
+	return s.index.placementsByCell[cell].all()
 }
 
 // applyReport replaces the reported instances of a cell, and reports whether a plan may
@@ -133,13 +158,16 @@ func (s *Scheduler) applyReport(before, after app.CellReport) (matters bool) {
 // if was is nil.
 func (s *Scheduler) internStrings(is, was *app.Instance) {
 	if was == nil {
-		p := s.placements[is.ID]
+		p := s.placements.get(is.ID)
 		was = &app.Instance{ID: p.ID, App: p.App, Cell: p.Cell}
 	}
-	for _, pair := range [][2]*string{{&is.ID, &was.ID}, {&is.App, &was.App}, {&is.Cell, &was.Cell}, {&is.GUID, &was.GUID}, {&is.IP, &was.IP}, {&is.Host, &was.Host}} {
+	for _, pair := range [][2]*string{{&is.ID, &was.ID}, {&is.App, &was.App}, {&is.Cell, &was.Cell}, {&is.GUID, &was.GUID}, {&is.IP, &was.IP}, {&is.Host, &was.Host}, {(*string)(&is.State), (*string)(&was.State)}} {
 		if *pair[0] == *pair[1] {
 			*pair[0] = *pair[1]
 		}
+	}
+	if len(is.Ports) > 0 && slices.Equal(is.Ports, was.Ports) {
+		is.Ports = was.Ports
 	}
 }
 
@@ -165,7 +193,7 @@ func (s *Scheduler) publishDifference(was, is *app.Instance) {
 	switch {
 	case is.Task != nil:
 		s.changes.Publish(changes.Task, is.App)
-	case !sameRouteInput(was, is):
+	case !is.SameRoutes(was):
 		s.publishRoutes(is.App)
 	case !reflect.DeepEqual(was, is):
 		s.changes.Publish(changes.App, is.App)
@@ -177,12 +205,6 @@ func (s *Scheduler) publishDifference(was, is *app.Instance) {
 // samePlanInput reports whether a and b are the same for a plan.
 func samePlanInput(a, b app.Instance) bool {
 	return a.ID == b.ID && a.State == b.State && a.Unready == b.Unready && a.Stopping == b.Stopping && a.Crashes == b.Crashes && a.Stray == b.Stray
-}
-
-// sameRouteInput reports whether a and b are the same for a router, apart from what
-// samePlanInput compares.
-func sameRouteInput(a, b *app.Instance) bool {
-	return a.GUID == b.GUID && a.IP == b.IP && a.Host == b.Host && a.Since.Equal(b.Since) && slices.Equal(a.Ports, b.Ports)
 }
 
 // reportedInstance returns the instance of a placement as its cell reports it.

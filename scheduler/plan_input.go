@@ -15,7 +15,6 @@ import (
 func (s *Scheduler) updatePlanner(cells []app.Cell, now time.Time) ([]app.Cell, []placement.Task) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.updateCells(cells)
 	s.planCells = s.completeCells(append(s.planCells[:0], cells...))
 	cells = s.planCells
 	s.planner.SetCells(cells, s.drains)
@@ -96,7 +95,7 @@ func (s *Scheduler) recordEnded() error {
 		for p := range s.placementsOf(name) {
 			if in, ok := s.reportedInstance(p); ok && in.State == app.Completed && p.Ended == nil {
 				in.Cell, in.Host = "", ""
-				p.Ended = &in
+				p.Ended = new(in)
 				c.PutPlacements = append(c.PutPlacements, p)
 			}
 		}
@@ -135,8 +134,9 @@ func (s *Scheduler) isStarting(p app.Placement, in app.Instance, known bool, now
 }
 
 // updateCells replaces the known cells, and deletes the reports of cells that have died.
-// The caller holds s.mu.
 func (s *Scheduler) updateCells(cells []app.Cell) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	if s.cellsUnchanged(cells) {
 		return
 	}

@@ -73,7 +73,7 @@ func (s *Scheduler) startMoves(cells []app.Cell) error {
 	var c app.StoreChange
 	s.mu.Lock()
 	for _, m := range moves {
-		old := s.placements[m.ID]
+		old := s.placements.get(m.ID)
 		old.Replace = true
 		s.rebalancing.moving[m.ID] = true
 		c.PutPlacements = append(c.PutPlacements, old,

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/internal/backoff"
 	"lattice/internal/changes"
 	"lattice/internal/notify"
 	"lattice/scheduler/placement"
@@ -93,8 +94,8 @@ type Scheduler struct {
 	revisions     map[app.RevisionKey]app.Revision
 	specs         map[app.RevisionKey]*app.App // of revisions; changed only with writeMu held too, so that the planner can read it
 	drains        map[string]app.CellDrain     // by cell
-	placements    map[string]app.Placement     // by ID
-	draining      map[string]drainingInstance  // by Placement.ID
+	placements    placementSet
+	draining      map[string]drainingInstance // by Placement.ID
 	unplaceable   map[instanceKey]app.Unplaceable
 	index         index
 	tasks         taskIndex
@@ -156,7 +157,7 @@ func New(cfg Config) (*Scheduler, error) {
 	s := &Scheduler{
 		cfg: cfg, started: time.Now(), planRequested: notify.NewSignal(),
 		apps: map[string]app.App{}, revisions: map[app.RevisionKey]app.Revision{}, specs: map[app.RevisionKey]*app.App{},
-		drains: map[string]app.CellDrain{}, placements: map[string]app.Placement{}, draining: map[string]drainingInstance{},
+		drains: map[string]app.CellDrain{}, placements: placementSet{}, draining: map[string]drainingInstance{},
 		unplaceable: map[instanceKey]app.Unplaceable{}, reports: map[string]app.CellReport{}, discardStrays: map[string]map[string]bool{},
 		volumes: map[string]app.StoredVolume{}, heldVolumes: map[string]string{}, secrets: map[string]secretVersions{}, logDrains: map[string]app.StoredLogDrain{}, addresses: map[netip.Addr]string{}, knownCells: map[string]app.Cell{}, projects: map[string]app.Project{}, unplaceableEvents: map[string]unplaceableEvent{}, reportDiffer: reportDiffer{map[string]time.Time{}},
 		incomplete: len(desired.Damaged) > 0,
@@ -181,6 +182,7 @@ func (s *Scheduler) Run(ctx context.Context) error {
 	if err := s.assignAddresses(); err != nil {
 		return err
 	}
+	throttle := backoff.Throttle{Longest: time.Second}
 	cells, membersChanged := s.cfg.Members()
 	for {
 		start := time.Now()
@@ -194,7 +196,7 @@ func (s *Scheduler) Run(ctx context.Context) error {
 			minDelay = writeRetryDelay
 			s.cfg.Log.Error("cannot write placements, retrying", "err", err)
 		}
-		throttlePlanning(ctx, time.Since(start)+s.cellUpdateTime())
+		throttle.Sleep(ctx, start.Add(-s.cellUpdateTime())) // the next plan handles all changes in the meantime
 		select {
 		case <-ctx.Done():
 			return nil
@@ -214,18 +216,6 @@ func (s *Scheduler) cellUpdateTime() time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return time.Duration(len(s.index.changedCells)) * perCell
-}
-
-// throttlePlanning pauses so that planning takes at most a fifth of a core. All changes in
-// the meantime are handled by the next plan.
-func throttlePlanning(ctx context.Context, took time.Duration) {
-	if took < time.Millisecond {
-		return
-	}
-	select {
-	case <-ctx.Done():
-	case <-time.After(min(4*took, time.Second)):
-	}
 }
 
 // nextDeadline returns a channel that fires when a plan is due although nothing was
@@ -255,6 +245,7 @@ func (s *Scheduler) nextDeadline(start time.Time, minDelay time.Duration) <-chan
 func (s *Scheduler) planAndCommit(cells []app.Cell) error {
 	s.writeMu.Lock()
 	defer s.writeMu.Unlock()
+	s.updateCells(cells)
 	if err := s.updateTasks(cells, time.Now()); err != nil {
 		return err
 	}
@@ -393,7 +384,7 @@ func (s *Scheduler) applyPlacements(c app.StoreChange) {
 		s.notifyCell(p.Cell)
 	}
 	for _, id := range c.DeletePlacements {
-		s.notifyCell(s.placements[id].Cell)
+		s.notifyCell(s.placements.get(id).Cell)
 		s.deletePlacement(id)
 		delete(s.draining, id)
 	}
@@ -437,7 +428,7 @@ func (s *Scheduler) markDraining(now map[string]drainingInstance) {
 	for _, pair := range [][2]map[string]drainingInstance{{now, s.draining}, {s.draining, now}} {
 		for id := range pair[0] {
 			if _, both := pair[1][id]; !both {
-				s.markAppChanged(s.placements[id].App)
+				s.markAppChanged(s.placements.get(id).App)
 			}
 		}
 	}

@@ -88,20 +88,21 @@ func (s *Scheduler) CellsWithoutReport() []string {
 // instances returns the instances of an app by index: reported ones, those that were placed
 // but not reported yet, and unplaceable ones. It is never nil. The caller holds s.mu.
 func (s *Scheduler) instances(name string) []app.Instance {
-	all := make([]app.Instance, 0, len(s.index.placementsByApp[name]))
-	for _, reported := range s.index.reportedByApp[name] {
-		if p, ok := s.placements[reported.ID]; (!ok || p.Cell != reported.Cell) && !reported.Stray && reported.Task == nil {
+	placed := s.index.placementsByApp[name]
+	all := make([]app.Instance, 0, max(len(placed), s.apps[name].DesiredInstances()))
+	for key, reported := range s.index.reportedByApp[name] {
+		if p := placed[key.id]; (p == nil || p.Cell != key.cell) && !reported.Stray && reported.Task == nil {
 			in := *reported
 			in.Stopping = true // even if the cell doesn't know that yet
 			all = append(all, in)
 		}
 	}
-	for p := range s.placementsOf(name) {
+	for _, p := range placed.sorted() { // so that the instances, which are much larger, are mostly in order
 		if p.Ended != nil {
 			all = append(all, *p.Ended)
 			continue
 		}
-		in, ok := s.reportedInstance(p)
+		in, ok := s.reportedInstance(*p)
 		if !ok {
 			in = app.Instance{ID: p.ID, App: p.App, Index: p.Index, Revision: p.Revision, Cell: p.Cell, State: app.Claimed, Since: p.At}
 		}
@@ -252,12 +253,10 @@ func (s *Scheduler) DesiredState(cell string) (app.CellDesiredState, error) {
 	w := app.CellDesiredState{StoreID: s.cfg.Store.ID(), Domain: s.cfg.Domain, Assignments: []app.Assignment{},
 		Tasks: s.taskAssignments(cell), ReportInterval: app.Duration(app.ReportInterval(len(s.knownCells))),
 		DiscardStrays: slices.Sorted(maps.Keys(s.discardStrays[cell])), DeleteVolumes: s.volumesToDelete(cell), PruneImages: s.imagePrune, Network: s.cellNetwork(cell)}
-	placed := slices.SortedFunc(s.placementsOn(cell), func(a, b app.Placement) int {
-		return cmp.Or(strings.Compare(a.App, b.App), cmp.Compare(a.Index, b.Index), strings.Compare(a.ID, b.ID))
-	})
+	placed := s.index.placementsByCell[cell].sorted()
 	w.Assignments = slices.Grow(w.Assignments, len(placed))
 	for _, p := range placed {
-		a := forCells(s.specOf(p))
+		a := forCells(s.specOf(*p))
 		w.Assignments = append(w.Assignments, app.Assignment{ID: p.ID, Index: p.Index, App: a, Volumes: s.assignedVolumes(&a, p.Index)})
 	}
 	return w, nil

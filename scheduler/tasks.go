@@ -122,7 +122,6 @@ func (s *Scheduler) taskInput(now time.Time) (tasks []placement.Task, current ma
 // are due, and deletes expired tasks. The caller holds s.writeMu.
 func (s *Scheduler) updateTasks(cells []app.Cell, now time.Time) error {
 	s.mu.Lock()
-	s.updateCells(cells)
 	w := s.newTaskTx(now)
 	w.applyReports(s.attemptReports(cells, now))
 	w.runDueSchedules()

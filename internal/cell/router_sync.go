@@ -11,7 +11,6 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
-	"reflect"
 	"slices"
 	"sync"
 	"time"
@@ -242,7 +241,7 @@ func (rs *routerSync) applyInstances(all []app.Instance) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
 	for id, in := range here {
-		if !changed[in.App] && !reflect.DeepEqual(app.Status{Instances: []app.Instance{in}}.RouteConfig(), app.Status{Instances: []app.Instance{rs.local[id]}}.RouteConfig()) {
+		if was := rs.local[id]; !in.SameRoutes(&was) {
 			changed[in.App] = true
 		}
 	}
