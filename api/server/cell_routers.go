@@ -34,9 +34,9 @@ type CellRouters interface {
 }
 
 func (s *server) watchRoutes(c *gin.Context) {
-	follow := s.cfg.CellRouters.FollowRoutes
-	s.stream(c, func(ctx context.Context, out *stream) error {
-		return follow(ctx, c.Param("id"), func(r app.RouteUpdate) error { return send(out, r) })
+	id, follow := c.Param("id"), s.cfg.CellRouters.FollowRoutes
+	s.cellStream(c, func(ctx context.Context, out *stream) error {
+		return follow(ctx, id, func(r app.RouteUpdate) error { return send(out, r) })
 	})
 }
 

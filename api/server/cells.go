@@ -100,11 +100,11 @@ func (s *server) listRoutes(c *gin.Context) {
 func (s *server) watchDesiredState(c *gin.Context) {
 	id := c.Param("id")
 	feed := s.cfg.Apps.Subscribe(changes.Key{Kind: changes.DesiredState, Name: id})
-	defer feed.Close()
-	s.watch(c, watchSource{
+	s.watch(c, s.cellStream, watchSource{
 		changed:  feed.Changed,
 		get:      func() (any, error) { return s.cfg.Cells.DesiredState(id) },
 		interval: desiredStateInterval,
+		release:  feed.Close,
 	})
 }
 

@@ -78,7 +78,7 @@ const membershipInterval = 5 * time.Millisecond
 
 func (s *server) watchMembership(c *gin.Context) {
 	id := c.Param("id")
-	s.watch(c, watchSource{
+	s.watch(c, s.cellStream, watchSource{
 		changed:  s.cfg.Enrollment.Changed,
 		get:      func() (any, error) { return s.cfg.Enrollment.Membership(id) },
 		interval: membershipInterval,

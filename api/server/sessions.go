@@ -171,7 +171,7 @@ const pendingSessionsInterval = 2 * time.Millisecond
 
 func (s *server) watchPendingSessions(c *gin.Context) {
 	id := c.Param("id")
-	s.watch(c, watchSource{
+	s.watch(c, s.cellStream, watchSource{
 		changed:  func() <-chan struct{} { return s.cfg.ExecSessions.PendingChanged(id) },
 		get:      func() (any, error) { return s.cfg.ExecSessions.Pending(id), nil },
 		interval: pendingSessionsInterval,

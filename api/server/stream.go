@@ -14,6 +14,7 @@ import (
 
 	"lattice/api"
 	"lattice/app"
+	"lattice/internal/backoff"
 )
 
 const (
@@ -22,16 +23,19 @@ const (
 	streamChunk        = 64 << 10        // bytes to buffer before writing
 )
 
+const ndjson = "application/x-ndjson"
+
 // errStopping ends streams when the server stops.
 var errStopping = api.Errorf(app.ErrUnavailable, "the brain is stopping")
 
 // A stream sends JSON values to a client, one per line, and empty lines as
 // heartbeats. Only one goroutine may send.
 type stream struct {
-	w                 gin.ResponseWriter
+	w                 streamWriter
+	path              string                         // of the request
+	caller            context.Context                // ends when the client loses access
 	write             func(*bytes.Buffer, any) error // encodes one value
 	redact            bool                           // redact secrets
-	ctl               *http.ResponseController
 	heartbeatInterval time.Duration
 	cancel            context.CancelCauseFunc // cancels the handler's context
 
@@ -46,58 +50,80 @@ type stream struct {
 	closed     bool
 }
 
-// stream calls run, which sends values. Its context ends when the client
-// disconnects or loses access, or when the server stops. Any error, except
-// for a disconnected client, becomes the last line.
-func (s *server) stream(c *gin.Context, run func(context.Context, *stream) error) {
-	s.streamAs(c, "application/x-ndjson", writeLine, run)
+// A streamWriter is the body of a response.
+type streamWriter interface {
+	io.Writer
+	Flush() error
+	SetWriteDeadline(time.Time) error
+}
+
+func newStream(c *gin.Context, w streamWriter, write func(*bytes.Buffer, any) error) *stream {
+	return &stream{w: w, path: c.Request.URL.Path, caller: callerContext(c), write: write, redact: mustRedact(c)}
+}
+
+// A streamFunc sends values. Its context ends when the client disconnects or
+// loses access, or when the server stops. Any error, except for a disconnected
+// client, becomes the last line.
+type streamFunc func(context.Context, *stream) error
+
+// stream responds with the values that run sends.
+func (s *server) stream(c *gin.Context, run streamFunc) {
+	s.streamAs(c, ndjson, writeLine, run)
 }
 
 // streamAs is stream with another media type, whose values are encoded by
 // write and separated by empty lines.
-func (s *server) streamAs(c *gin.Context, kind string, write func(*bytes.Buffer, any) error, run func(context.Context, *stream) error) {
-	ctx, cancel := context.WithCancelCause(c.Request.Context())
+func (s *server) streamAs(c *gin.Context, kind string, write func(*bytes.Buffer, any) error, run streamFunc) {
+	c.Header("Content-Type", kind)
+	c.Header("X-Accel-Buffering", "no") // otherwise nginx buffers lines
+	c.Writer.WriteHeaderNow()
+	body := struct {
+		io.Writer
+		*http.ResponseController
+	}{c.Writer, http.NewResponseController(unwrap(c.Writer))}
+	s.serveStream(c.Request.Context(), newStream(c, body, write), run)
+}
+
+// serveStream calls run. connected ends when the client disconnects.
+func (s *server) serveStream(connected context.Context, out *stream, run streamFunc) {
+	ctx, cancel := context.WithCancelCause(connected)
 	defer cancel(nil)
-	out := &stream{w: c.Writer, write: write, redact: mustRedact(c), ctl: controller(c.Writer), heartbeatInterval: s.cfg.Heartbeat, cancel: cancel}
-	out.start(kind)
+	out.heartbeatInterval, out.cancel = s.cfg.Heartbeat, cancel
+	out.start()
 	defer out.close()
 	defer context.AfterFunc(s.cfg.Done, func() {
 		cancel(errStopping)
 		out.shortenDeadline()
 	})()
-	in := callerContext(c)
-	defer context.AfterFunc(in, func() {
-		cancel(context.Cause(in))
+	defer context.AfterFunc(out.caller, func() {
+		cancel(context.Cause(out.caller))
 		out.shortenDeadline()
 	})()
 	err := run(ctx, out)
 	switch {
-	case c.Request.Context().Err() != nil:
+	case connected.Err() != nil:
 		return
 	case ctx.Err() != nil:
 		err = context.Cause(ctx)
 	case err != nil && api.StatusCode(err) == http.StatusInternalServerError:
-		s.cfg.Log.Error("stream failed", "path", c.Request.URL.Path, "err", err)
+		s.cfg.Log.Error("stream failed", "path", out.path, "err", err)
 	}
 	if err != nil {
 		_ = send(out, api.NewErrorBody(err)) // ignore errors: the client sees that the connection ends
 	}
 }
 
-// controller returns a controller of the underlying writer, because the
-// Flush of gin's writer doesn't return errors.
-func controller(w gin.ResponseWriter) *http.ResponseController {
+// unwrap returns the underlying writer, because the Flush of gin's writer
+// doesn't return errors, and its Hijack panics if it isn't supported.
+func unwrap(w gin.ResponseWriter) http.ResponseWriter {
 	if u, ok := w.(interface{ Unwrap() http.ResponseWriter }); ok {
-		return http.NewResponseController(u.Unwrap())
+		return u.Unwrap()
 	}
-	return http.NewResponseController(w)
+	return w
 }
 
 // start sends the header, so that the client knows it has access.
-func (s *stream) start(kind string) {
-	s.w.Header().Set("Content-Type", kind)
-	s.w.Header().Set("X-Accel-Buffering", "no") // otherwise nginx buffers lines
-	s.w.WriteHeaderNow()
+func (s *stream) start() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.heartbeatTimer = time.AfterFunc(s.heartbeatInterval, s.heartbeat)
@@ -153,7 +179,7 @@ func (s *stream) flush() error {
 	_, err := s.w.Write(s.buf.Bytes())
 	s.buf.Reset()
 	if err == nil {
-		err = s.ctl.Flush()
+		err = s.w.Flush()
 	}
 	if err != nil {
 		s.failed = true
@@ -177,7 +203,7 @@ func (s *stream) close() {
 	defer s.deadlineMu.Unlock()
 	s.closed = true
 	if !s.stopping {
-		_ = s.ctl.SetWriteDeadline(time.Time{}) // for the next request on this connection
+		_ = s.w.SetWriteDeadline(time.Time{}) // for the next request on this connection
 	}
 }
 
@@ -186,7 +212,7 @@ func (s *stream) extendDeadline(d time.Duration) {
 	s.deadlineMu.Lock()
 	defer s.deadlineMu.Unlock()
 	if !s.stopping {
-		_ = s.ctl.SetWriteDeadline(time.Now().Add(d)) // without support for deadlines, a stalled write lasts until the client disconnects
+		_ = s.w.SetWriteDeadline(time.Now().Add(d)) // without support for deadlines, a stalled write lasts until the client disconnects
 	}
 }
 
@@ -197,7 +223,7 @@ func (s *stream) shortenDeadline() {
 	defer s.deadlineMu.Unlock()
 	if !s.closed && !s.stopping {
 		s.stopping = true
-		_ = s.ctl.SetWriteDeadline(time.Now().Add(streamStopTimeout))
+		_ = s.w.SetWriteDeadline(time.Now().Add(streamStopTimeout))
 	}
 }
 
@@ -205,7 +231,8 @@ func (s *stream) shortenDeadline() {
 type watchSource struct {
 	changed  func() <-chan struct{} // closed at the next change, maybe of another value
 	get      func() (any, error)
-	interval time.Duration // minimum time between updates, to limit the cost of many changes
+	interval time.Duration // least time between updates on average, to limit the cost of many changes
+	release  func()        // called when the watch has ended; may be nil
 }
 
 // sendIfNew sends v, unless it is the same as at the last call.
@@ -230,25 +257,34 @@ var checksumSeed = maphash.MakeSeed()
 const maxWatchInterval = time.Second
 
 // watch streams the current value of src and every change. Changes aren't
-// queued: a slow client skips intermediate values and gets the latest.
-func (s *server) watch(c *gin.Context, src watchSource) {
+// queued: a slow client skips intermediate values and gets the latest. respond is
+// s.stream or s.cellStream.
+func (s *server) watch(c *gin.Context, respond func(*gin.Context, streamFunc), src watchSource) {
+	if src.release == nil {
+		src.release = func() {}
+	}
 	changed := src.changed() // before get, or a change in between would be missed
 	v, err := src.get()
 	if err != nil {
+		src.release()
 		s.respondError(c, err)
 		return
 	}
-	s.stream(c, func(ctx context.Context, out *stream) error {
+	throttle := backoff.Throttle{Interval: src.interval, Longest: maxWatchInterval}
+	respond(c, func(ctx context.Context, out *stream) error {
+		defer src.release()
 		for began := time.Now(); ; {
 			if err := out.sendIfNew(v); err != nil {
 				return err
 			}
 			v = nil // not kept while waiting
-			// Expensive values are updated less often, so that many changes
-			// are combined into few updates.
-			pause := max(src.interval, min(4*time.Since(began), maxWatchInterval))
-			if err := waitForChange(ctx, changed, pause); err != nil {
-				return err
+			if !throttle.Sleep(ctx, began) {
+				return ctx.Err()
+			}
+			select {
+			case <-ctx.Done():
+				return ctx.Err()
+			case <-changed:
 			}
 			began, changed = time.Now(), src.changed()
 			if v, err = src.get(); err != nil {
@@ -256,23 +292,4 @@ func (s *server) watch(c *gin.Context, src watchSource) {
 			}
 		}
 	})
-}
-
-// waitForChange returns after the next change, but not before pause has
-// passed.
-func waitForChange(ctx context.Context, changed <-chan struct{}, pause time.Duration) error {
-	looked := time.Now()
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-changed:
-	}
-	rest := time.NewTimer(time.Until(looked.Add(pause)))
-	defer rest.Stop()
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-rest.C:
-		return nil
-	}
 }

@@ -1,0 +1,51 @@
+package server
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"runtime/debug"
+
+	"github.com/gin-gonic/gin"
+)
+
+// cellStreamHeader begins a response that ends with its connection.
+const cellStreamHeader = "HTTP/1.1 200 OK\r\nContent-Type: " + ndjson + "\r\nCache-Control: no-store\r\nConnection: close\r\n\r\n"
+
+// cellStream is stream for the streams that each cell keeps open. It takes the connection from
+// net/http, whose buffers and stack would more than double its memory. It may return before run
+// does, so run must not use c.
+func (s *server) cellStream(c *gin.Context, run streamFunc) {
+	if _, ok := unwrap(c.Writer).(http.Hijacker); !ok { // HTTP/2
+		s.stream(c, run)
+		return
+	}
+	conn, _, err := c.Writer.Hijack()
+	if err != nil {
+		s.stream(c, run)
+		return
+	}
+	out := newStream(c, hijackedConn{conn}, writeLine)
+	out.buf.WriteString(cellStreamHeader)
+	connected, disconnect := context.WithCancel(context.Background())
+	go func() {
+		_, _ = io.ReadFull(conn, make([]byte, 1)) // the cell sends nothing more
+		disconnect()
+	}()
+	go func() {
+		defer conn.Close()
+		defer func() {
+			if v := recover(); v != nil {
+				s.cfg.Log.Error("stream panicked", "path", out.path, "err", fmt.Sprint(v), "stack", string(debug.Stack()))
+			}
+		}()
+		s.serveStream(connected, out, run)
+	}()
+}
+
+// A hijackedConn is a streamWriter without a buffer.
+type hijackedConn struct{ net.Conn }
+
+func (hijackedConn) Flush() error { return nil }
