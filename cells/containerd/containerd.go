@@ -66,6 +66,7 @@ type Runtime struct {
 
 	prewarming  sync.Mutex // held by prewarmCgroups
 	unpacking   sync.Mutex // held while lattice-builder is unpacked
+	pinnedRoots sync.Map   // by GUID: *os.File, see pinRootfs
 	volumeLocks sync.Map   // by folder: *sync.Mutex, held while a volume is prepared
 }
 
@@ -121,6 +122,9 @@ func Open(ctx context.Context, cfg Config) (_ *Runtime, err error) {
 // connections to the shims stay open until then, because closing them would
 // stop the containers.
 func (r *Runtime) Close() error {
+	for guid := range r.pinnedRoots.Range {
+		r.unpinRootfs(guid.(string))
+	}
 	err := errors.Join(r.client.Close(), r.closeRegistrySockets())
 	if r.server != nil {
 		err = errors.Join(err, r.shims.log.Close(), r.server.close(r.cfg.Log))

@@ -2,7 +2,6 @@ package containerd
 
 import (
 	"errors"
-	"fmt"
 	"os"
 	"os/exec"
 	"path"
@@ -56,7 +55,7 @@ func findCommand(pid int, p *specs.Process, base uint32) error {
 			}
 		}
 	}
-	root, err := os.OpenFile(fmt.Sprintf("/proc/%d/root", pid), unix.O_PATH, 0)
+	root, err := openRoot(pid)
 	if err != nil {
 		return err
 	}

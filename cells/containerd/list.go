@@ -33,7 +33,7 @@ func (r *Runtime) List(ctx context.Context) ([]cells.Container, error) {
 		if err != nil {
 			return nil, err
 		}
-		c.Running = states[rec.ID] == task.Status_RUNNING
+		c.Running = states[rec.ID].GetStatus() == task.Status_RUNNING
 		out = append(out, c)
 	}
 	return out, nil
@@ -41,7 +41,7 @@ func (r *Runtime) List(ctx context.Context) ([]cells.Container, error) {
 
 // listContainers returns all containers, and the states of those that have a
 // task.
-func (r *Runtime) listContainers(ctx context.Context) ([]containers.Container, map[string]task.Status, error) {
+func (r *Runtime) listContainers(ctx context.Context) ([]containers.Container, map[string]*task.Process, error) {
 	records, err := r.client.ContainerService().List(ctx)
 	if err != nil {
 		return nil, nil, fmt.Errorf("list containers: %w", err)
@@ -50,9 +50,9 @@ func (r *Runtime) listContainers(ctx context.Context) ([]containers.Container, m
 	if err != nil {
 		return nil, nil, fmt.Errorf("list containers: %w", errgrpc.ToNative(err))
 	}
-	states := make(map[string]task.Status, len(tasks.Tasks))
+	states := make(map[string]*task.Process, len(tasks.Tasks))
 	for _, t := range tasks.Tasks {
-		states[t.ID] = t.Status
+		states[t.ID] = t
 	}
 	return records, states, nil
 }
@@ -90,13 +90,16 @@ func (r *Runtime) restoreContainers(ctx context.Context, exits map[string]cells.
 		c, err := fromLabels(rec)
 		base, err2 := strconv.ParseUint(rec.Labels[labelIDBase], 10, 32)
 		_, ended := savedExit(rec)
-		state := states[rec.ID]
+		state := states[rec.ID].GetStatus()
 		started := slices.Contains([]task.Status{task.Status_RUNNING, task.Status_PAUSING, task.Status_PAUSED, task.Status_STOPPED}, state)
 		if err != nil || err2 != nil || !ended && !started {
 			unfinished = append(unfinished, rec.ID)
 			continue
 		}
 		r.ids.restore(c.App, c.GUID, uint32(base))
+		if state == task.Status_RUNNING || state == task.Status_PAUSED {
+			r.pinRootfs(c.GUID, states[rec.ID].Pid)
+		}
 		if rec.Labels[labelBuild] != "" && state == task.Status_RUNNING {
 			if err := r.serveRegistry(c.GUID, uint32(base)); err != nil { // only this build fails
 				r.cfg.Log.Error("can't connect a build to the registry", "guid", c.GUID, "err", err)

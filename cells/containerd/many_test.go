@@ -57,7 +57,7 @@ func TestManyAtOnce(t *testing.T) {
 // Each mount on the host makes all later starts slower.
 func TestContainersAddNoMountsToHost(t *testing.T) {
 	cfg := config(t)
-	r := open(t, cfg)
+	r, before := open(t, cfg), openRoots()
 	start(t, r, "web", nil, "run")
 	if mounts, err := os.ReadFile("/proc/self/mountinfo"); err != nil || strings.Contains(string(mounts), cfg.State+"/") {
 		t.Errorf("something is mounted in %s: %v\n%s", cfg.State, err, mounts)
@@ -65,6 +65,23 @@ func TestContainersAddNoMountsToHost(t *testing.T) {
 	if code, out, err := r.ExecSync(t.Context(), "web", []string{"/bin/app", "exit", "3"}); code != 3 {
 		t.Errorf("exec: got %d, %q, %v, want exit code 3", code, out, err)
 	}
+	if n := openRoots() - before; n != 1 {
+		t.Errorf("%d root file systems are pinned, want 1", n)
+	}
+	if err := r.Remove(t.Context(), "web"); err != nil || openRoots() != before {
+		t.Errorf("after the removal: %v, and %d are pinned", err, openRoots()-before)
+	}
+}
+
+// openRoots counts the root folders that this process has open.
+func openRoots() (n int) {
+	files, _ := filepath.Glob("/proc/self/fd/*")
+	for _, f := range files {
+		if target, _ := os.Readlink(f); target == "/" {
+			n++
+		}
+	}
+	return n
 }
 
 // On file systems without support for overlayfs, images are copied.

@@ -49,6 +49,7 @@ func (r *Runtime) Remove(ctx context.Context, guid string) error {
 // deleteTask ends the container's process, if there is one, and deletes its
 // task.
 func (r *Runtime) deleteTask(ctx context.Context, guid string) error {
+	defer r.unpinRootfs(guid)
 	if r.shims != nil {
 		if err := r.shims.releaseTask(ctx, guid); err != nil {
 			return err

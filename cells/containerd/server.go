@@ -26,7 +26,6 @@ import (
 	"github.com/containerd/containerd/v2/pkg/timeout"
 	"github.com/containerd/containerd/v2/plugins"
 	"github.com/containerd/containerd/v2/plugins/services"
-	overlay "github.com/containerd/containerd/v2/plugins/snapshots/overlay/plugin"
 	"github.com/containerd/errdefs"
 	"github.com/containerd/plugin"
 	"github.com/containerd/plugin/registry"
@@ -165,11 +164,6 @@ func (s *server) init(ctx context.Context, reg plugin.Registration, root, state 
 	ic.Config = reg.Config
 	if reg.Type == plugins.ShimPlugin {
 		ic.Config = shims
-	}
-	if _, ok := reg.Config.(*overlay.Config); ok {
-		// No container outlives the machine, so its root file system needn't be on disk. Without
-		// this option, each container that ends waits until all files of the disk are written.
-		ic.Config = &overlay.Config{MountOptions: []string{"volatile"}}
 	}
 	p := reg.Init(ic)
 	if err := s.plugins.Add(p); err != nil {

@@ -18,14 +18,12 @@ import (
 	"github.com/containerd/containerd/v2/client"
 	"github.com/containerd/containerd/v2/core/containers"
 	"github.com/containerd/containerd/v2/core/leases"
-	"github.com/containerd/containerd/v2/core/mount"
 	"github.com/containerd/containerd/v2/core/snapshots"
 	"github.com/containerd/containerd/v2/pkg/cio"
 	"github.com/containerd/errdefs"
 	"github.com/containerd/typeurl/v2"
 	"github.com/moby/sys/user"
 	"github.com/opencontainers/runtime-spec/specs-go"
-	"golang.org/x/sys/unix"
 
 	"lattice/cells"
 )
@@ -87,12 +85,8 @@ func (r *Runtime) Start(ctx context.Context, s cells.Spec) (err error) {
 	if err != nil {
 		return err
 	}
-	if r.server != nil {
-		// The container has its own copy of this mount. runc and the shim read the host's
-		// list of mounts a dozen times for each start, so it must stay short.
-		if err := mount.Unmount(filepath.Join(r.bundleDir(), s.GUID, "rootfs"), unix.MNT_DETACH); err != nil {
-			return fmt.Errorf("start %s: %w", s.GUID, err)
-		}
+	if err := r.detachRootfs(s.GUID, task.Pid()); err != nil {
+		return fmt.Errorf("start %s: %w", s.GUID, err)
 	}
 	p.mark("runc")
 	if process.Args[0] == cells.InitPath {
