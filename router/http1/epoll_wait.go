@@ -19,7 +19,7 @@ func (l *eventLoop) waitForEvents(events []unix.EpollEvent) (n int) {
 	switch l.rounds++; {
 	case len(l.pendingReads) > 0:
 		n, _ = unix.EpollWait(l.epollFD, events, 0) // the only possible error is EINTR
-	case l.rounds > busyRounds:
+	case l.wasBusy || l.rounds > busyRounds:
 		n, _ = unix.EpollWait(l.epollFD, events, -1)
 	default:
 		n = epollWaitIdle(l.epollFD, &events[0], len(events))

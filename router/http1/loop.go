@@ -40,6 +40,7 @@ type eventLoop struct {
 	pendingReads  []*loopSocket // sockets that had their turn but may have more to read
 	now           time.Duration // when the current event was handled, since Balancer.startedAt
 	rounds        int           // since the last checkTimeouts
+	wasBusy       bool          // before that
 	stopping      bool
 
 	nextPlainClose time.Duration // see replaceSocket
@@ -136,7 +137,8 @@ func (l *eventLoop) run() {
 
 // checkTimeouts closes client and idle upstream connections that exceeded a timeout.
 func (l *eventLoop) checkTimeouts() {
-	l.now, l.rounds = l.router.Now(), 0
+	l.now = l.router.Now()
+	l.wasBusy, l.rounds = l.rounds > busyRounds, 0
 	for c := range l.conns {
 		l.checkConnTimeouts(c)
 	}
