@@ -50,7 +50,7 @@ type Cells interface {
 	Discard(ctx context.Context, app string) ([]app.Instance, error)
 }
 
-// desiredStateInterval is the minimum time between two updates of a cell's
+// desiredStateInterval is the least average time between updates of a cell's
 // desired state. It is short because starting instances wait for it.
 const desiredStateInterval = 5 * time.Millisecond
 

@@ -72,7 +72,7 @@ func (s *server) renewCertificate(c *gin.Context) {
 	s.respond(c, http.StatusOK, api.CertificateRenewal{Certificate: string(cert)}, err)
 }
 
-// membershipInterval is the minimum time between two updates of a cell's
+// membershipInterval is the least average time between updates of a cell's
 // membership. It is short because key rotation waits for every cell.
 const membershipInterval = 5 * time.Millisecond
 

@@ -209,7 +209,7 @@ func respondOrWatch[T any](s *server, c *gin.Context, keys []changes.Key, get fu
 	s.respond(c, http.StatusOK, v, err)
 }
 
-// viewInterval is the minimum time between two updates of a watched value:
+// viewInterval is the least average time between updates of a watched value:
 // short enough for users, and long enough for a brain that receives reports
 // from many cells.
 const viewInterval = 50 * time.Millisecond

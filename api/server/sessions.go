@@ -165,7 +165,7 @@ func proxySession(client, cell app.SessionConn) {
 	up.Wait()
 }
 
-// pendingSessionsInterval is the minimum time between two updates of a
+// pendingSessionsInterval is the least average time between updates of a
 // cell's pending sessions. It is short because users wait for it.
 const pendingSessionsInterval = 2 * time.Millisecond
 

@@ -260,6 +260,9 @@ const minUpdateInterval = 5 * time.Millisecond
 func (c routersAPI) FollowRoutes(ctx context.Context, cell string, fn func(app.RouteUpdate) error) error {
 	b := c.b
 	b.ingress.WaitForTable(ctx)
+	if err := ctx.Err(); err != nil {
+		return err
+	}
 	feed, stream := b.sched.Subscribe(changes.Key{Kind: changes.Routes}, changes.Key{Kind: changes.Peer}), b.routers.streamStarted(cell)
 	defer feed.Close()
 	defer b.routers.streamEnded(cell, stream)
