@@ -75,7 +75,7 @@ func fromLabels(rec containers.Container) (cells.Container, error) {
 func (r *Runtime) restoreContainers(ctx context.Context, exits map[string]cells.Exit) error {
 	for guid, e := range exits {
 		if err := r.saveExit(ctx, guid, e); err != nil && !errdefs.IsNotFound(err) {
-			return err
+			r.cfg.Log.Error("the exit status of a container is lost", "guid", guid, "code", e.Code, "err", err) // the others still need a cell
 		}
 	}
 	records, states, err := r.listContainers(ctx)

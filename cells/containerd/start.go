@@ -275,7 +275,7 @@ func (r *Runtime) createTask(ctx context.Context, c client.Container, s cells.Sp
 		})
 	}
 	if err != nil {
-		return nil, newStartError(s, err)
+		return nil, newStartError(s, explainLoggerError(err, dir))
 	}
 	return task, nil
 }

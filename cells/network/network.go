@@ -54,8 +54,9 @@ type Network struct {
 	refusedMu sync.Mutex               // guards refused
 	refused   map[refusedKey]time.Time // refused connections that were returned within refusedTimeout
 
-	setupMu     sync.Mutex // held during SetPrivateNetwork and Repair; guards privateDone
+	setupMu     sync.Mutex // held during SetPrivateNetwork and Repair; guards the next two
 	privateDone bool       // the last call succeeded
+	unsaved     bool       // the private network on disk is out of date
 
 	mu             sync.Mutex // guards the fields below; never held during slow calls
 	subnet         netip.Prefix

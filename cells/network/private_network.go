@@ -53,9 +53,7 @@ func (n *Network) SetPrivateNetwork(ctx context.Context, p cells.PrivateNetwork)
 	regrouped := !reflect.DeepEqual(newGroups(p.Services), oldGroups)
 	rewrite := !n.privateDone || p.Range != old.Range || p.Subnet != old.Subnet || p.NoHostPorts != old.NoHostPorts || regrouped || !reflect.DeepEqual(p.Egress, old.Egress)
 	n.privateDone = false
-	if err := n.savePrivateNetwork(p); err != nil {
-		return err
-	}
+	n.savePrivateNetwork(p)
 	if err := n.changeSubnet(p.Subnet); err != nil {
 		return err
 	}
@@ -99,15 +97,17 @@ func (n *Network) usableServices(p cells.PrivateNetwork) []cells.Service {
 	})
 }
 
-func (n *Network) savePrivateNetwork(p cells.PrivateNetwork) error {
+// savePrivateNetwork only logs a failure, because a full disk must not keep old addresses and
+// permissions in force. Repair tries again. The caller holds n.setupMu.
+func (n *Network) savePrivateNetwork(p cells.PrivateNetwork) {
 	b, err := json.Marshal(p)
-	if err != nil {
-		return err
+	if err == nil {
+		err = atomicfile.WriteFileNoSync(filepath.Join(n.cfg.Dir, privateFile), b)
 	}
-	if err := atomicfile.WriteFileNoSync(filepath.Join(n.cfg.Dir, privateFile), b); err != nil {
-		return fmt.Errorf("save the private network: %w", err)
+	if err != nil && !n.unsaved {
+		n.log.Error("can't save the private network: after a restart without the brain, an older one would be used", "err", err)
 	}
-	return nil
+	n.unsaved = err != nil
 }
 
 // loadPrivateNetwork returns what SetPrivateNetwork saved. Without a usable file

@@ -109,6 +109,9 @@ func (n *Network) reserveNumbers(l cells.Lease) error {
 func (n *Network) Repair(ctx context.Context) error {
 	n.setupMu.Lock()
 	defer n.setupMu.Unlock()
+	if n.unsaved && n.privateDone {
+		n.savePrivateNetwork(n.private)
+	}
 	if _, err := n.enableIPForward(); err != nil {
 		return err
 	}

@@ -3,6 +3,7 @@
 package atomicfile
 
 import (
+	"bytes"
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
@@ -15,12 +16,14 @@ import (
 	"syscall"
 )
 
-// WriteFile replaces the file at path durably, with mode 0600.
+// WriteFile replaces the file at path durably, with mode 0600. A full disk is no error
+// if the file already has this content, so a restart that changes nothing needs no space.
 func WriteFile(path string, data []byte) error {
-	return Write(path, 0o600, func(w io.Writer) error {
+	err := Write(path, 0o600, func(w io.Writer) error {
 		_, err := w.Write(data)
 		return err
 	})
+	return unlessUnchanged(err, path, data)
 }
 
 // WriteFileNoSync is WriteFile without waiting for the disk. A crash of the machine may
@@ -30,6 +33,16 @@ func WriteFileNoSync(path string, data []byte) error {
 		_, err := f.Write(data)
 		return err
 	})
+	return unlessUnchanged(err, path, data)
+}
+
+// unlessUnchanged returns err, unless it says that the disk is full and the file contains data.
+func unlessUnchanged(err error, path string, data []byte) error {
+	if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
+		if old, readErr := os.ReadFile(path); readErr == nil && bytes.Equal(old, data) {
+			return nil
+		}
+	}
 	return err
 }
 

@@ -16,6 +16,8 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"lattice/app"
 )
 
@@ -66,15 +68,18 @@ func (d *disk) hold(h *host) {
 
 func (d *disk) ballast() string { return filepath.Join(d.dir, "ballast") }
 
-// fill leaves no room, not even for a short file.
+// fill leaves no room, not even for a short file. Call it again to take what has been freed since.
 func (d *disk) fill() {
 	d.t.Helper()
-	f, err := os.Create(d.ballast())
+	f, err := os.OpenFile(d.ballast(), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
 	if err != nil {
 		d.t.Fatal(err)
 	}
 	defer f.Close()
 	for _, size := range []int{1 << 20, 4 << 10, 1} {
+		if err := unix.Syncfs(int(f.Fd())); err != nil { // ext4 frees the blocks of deleted files only then
+			d.t.Fatal(err)
+		}
 		for b := make([]byte, size); err == nil; {
 			_, err = f.Write(b)
 		}
@@ -164,9 +169,13 @@ func TestFullDiskAtACell(t *testing.T) {
 	if crashes := brain.status("hello").Instances[2].Crashes; crashes > 8 {
 		t.Errorf("the third was tried %d times", crashes)
 	}
+	if cell.count("can't update the private network") > 0 {
+		t.Error("on a full disk, the private network isn't kept up to date")
+	}
 
 	// A restart finds what runs, though it can't write.
 	cell.kill()
+	d.fill()
 	cell = c1.start("cell")
 	c1.waitReady(cell)
 	eventually(t, 20*time.Second, "the first is still known", func() string {
@@ -237,11 +246,12 @@ func TestFullDiskAtTheBrain(t *testing.T) {
 		t.Errorf("on a full disk, answers came from %v", got)
 	}
 
-	// What was acknowledged is there after a crash, and nothing else.
+	// What was acknowledged is there after a crash, and nothing else. The restart needs no room.
 	p.kill()
-	d.free()
+	d.fill()
 	p = brain.start("brain")
 	brain.waitReady(p)
+	d.free()
 	names := map[string]bool{}
 	var all []app.Status
 	if err := json.Unmarshal([]byte(brain.ltc("list", "-o", "json")), &all); err != nil {
