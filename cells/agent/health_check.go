@@ -37,7 +37,7 @@ func (in *instance) waitUntilHealthy(ctx context.Context, a app.App) error {
 	began := time.Now()
 	c, most := startupCheck(a)
 	reported := ""
-	for d := nextStartupDelay(0, most); ; d = nextStartupDelay(d, most) {
+	for d := nextStartupDelay(c, 0, most); ; d = nextStartupDelay(c, d, most) {
 		err := in.probe(ctx, c)
 		if err == nil {
 			return nil

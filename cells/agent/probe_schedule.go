@@ -20,13 +20,17 @@ const (
 	minReadyTimeout        = 10 * time.Minute // one that isn't ready by then, or within its start timeout if that's longer, fails a rollout
 )
 
-// nextStartupDelay returns the delay before the next probe of a starting
-// instance: it grows by half each time, from firstProbeDelay up to most.
-func nextStartupDelay(last, most time.Duration) time.Duration {
-	if last == 0 {
+// nextStartupDelay returns the delay before the next probe of a starting instance. It
+// grows from firstProbeDelay up to most, by a quarter each time, so a probe notices a start
+// at most about 25 % late. For commands, which cost far more, it grows by half.
+func nextStartupDelay(c app.Check, last, most time.Duration) time.Duration {
+	switch {
+	case last == 0:
 		return min(firstProbeDelay, most)
+	case c.Type == app.CheckCommand:
+		return min(last+last/2, most)
 	}
-	return min(last+last/2, most)
+	return min(last+last/4, most)
 }
 
 // probeInterval returns the interval of the check, or usual if it has none.
@@ -62,7 +66,7 @@ func readinessDelay(c app.Check, last time.Duration, ready, starting bool) time.
 	case ready:
 		return jitter(every)
 	case starting:
-		return nextStartupDelay(last, min(every, startupInterval(c)))
+		return nextStartupDelay(c, last, min(every, startupInterval(c)))
 	}
 	return jitter(min(every, app.DefaultCheckInterval))
 }

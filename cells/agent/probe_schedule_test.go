@@ -10,13 +10,13 @@ import (
 
 func TestNextStartupDelay(t *testing.T) {
 	var got []time.Duration
-	for d := nextStartupDelay(0, app.DefaultStartupInterval); len(got) < 17; d = nextStartupDelay(d, app.DefaultStartupInterval) {
+	for d := nextStartupDelay(app.Check{}, 0, app.DefaultStartupInterval); len(got) < 30; d = nextStartupDelay(app.Check{}, d, app.DefaultStartupInterval) {
 		got = append(got, d)
 	}
-	if got[0] != firstProbeDelay || got[1] != 3*firstProbeDelay/2 || got[16] != app.DefaultStartupInterval {
+	if got[0] != firstProbeDelay || got[1] != 5*firstProbeDelay/4 || got[29] != app.DefaultStartupInterval {
 		t.Errorf("delays between probes: %v, want %v growing to %v", got, firstProbeDelay, app.DefaultStartupInterval)
 	}
-	if d := nextStartupDelay(0, time.Millisecond); d != time.Millisecond {
+	if d := nextStartupDelay(app.Check{}, 0, time.Millisecond); d != time.Millisecond {
 		t.Errorf("first delay of a check that runs every ms: %v", d)
 	}
 }
