@@ -12,6 +12,7 @@
 package main
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -158,6 +159,9 @@ func (d *daemon) save() error {
 	data, err := json.Marshal(d.config)
 	if err != nil {
 		return err
+	}
+	if old, err := os.ReadFile(d.configFile()); err == nil && bytes.Equal(old, data) {
+		return nil // as after most changes of an instance
 	}
 	return atomicfile.WriteFileNoSync(d.configFile(), data)
 }
