@@ -13,7 +13,7 @@
 //	layerpeer   transfers image layers between cells
 //
 // The program netd is the containers' name server, and the tunnel to other cells.
-// The folders logger, helper and builder contain programs that run next to or
+// The folders shim, helper and builder contain programs that run next to or
 // inside the containers; buildcontext is for those that build images.
 //
 // Start reading at package agent.

@@ -38,7 +38,7 @@ func TestUnpack(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, name := range []string{"runc", "containerd-shim-runc-v2", "lattice-logger"} {
+	for _, name := range []string{"runc", "lattice-shim"} {
 		if st, err := os.Stat(filepath.Join(got, name)); err != nil || st.Mode() != 0o755 {
 			t.Errorf("%s: %v", name, err)
 		}
@@ -54,7 +54,7 @@ func TestUnpack(t *testing.T) {
 	}
 
 	// The second time, intact files are kept and damaged ones are replaced.
-	runc, shim := filepath.Join(got, "runc"), filepath.Join(got, "containerd-shim-runc-v2")
+	runc, shim := filepath.Join(got, "runc"), filepath.Join(got, "lattice-shim")
 	before, err := os.Stat(shim)
 	if err != nil {
 		t.Fatal(err)

@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 
 	"github.com/containerd/containerd/v2/client"
 	"github.com/containerd/containerd/v2/core/mount"
@@ -28,7 +29,7 @@ const namespace = "lattice"
 type Config struct {
 	Root    string        // for data that must survive a reboot
 	State   string        // for other data, such as /run/lattice/1a2b3c4d; at most 40 characters, and the last part must be unique on the host
-	Bin     string        // contains runc, containerd-shim-runc-v2, lattice-logger, lattice-helper and lattice-init, see Unpack
+	Bin     string        // contains runc, lattice-shim, lattice-helper and lattice-init, see Unpack
 	LogRoot string        // the output of a container goes to LogRoot/GUID
 	Network cells.Network // nil: containers only have a loopback interface
 
@@ -64,10 +65,11 @@ type Runtime struct {
 	ids     *idRanges
 	sockets registrySockets
 
-	prewarming  sync.Mutex // held by prewarmCgroups
-	unpacking   sync.Mutex // held while lattice-builder is unpacked
-	pinnedRoots sync.Map   // by GUID: *os.File, see pinRootfs
-	volumeLocks sync.Map   // by folder: *sync.Mutex, held while a volume is prepared
+	starting    atomic.Int32 // number of calls of Start
+	prewarming  sync.Mutex   // held by prewarmCgroups
+	unpacking   sync.Mutex   // held while lattice-builder is unpacked
+	pinnedRoots sync.Map     // by GUID: *os.File, see pinRootfs
+	volumeLocks sync.Map     // by folder: *sync.Mutex, held while a volume is prepared
 }
 
 var _ cells.Runtime = (*Runtime)(nil)
@@ -85,7 +87,7 @@ func Open(ctx context.Context, cfg Config) (_ *Runtime, err error) {
 
 		sockets: registrySockets{servers: map[string]*http.Server{}},
 	}
-	for _, name := range []string{runcName, shimName, loggerName, helperName, initName} {
+	for _, name := range []string{runcName, shimName, helperName, initName} {
 		if _, err := os.Stat(filepath.Join(cfg.Bin, name)); err != nil {
 			return nil, fmt.Errorf("open container runtime: %w", err)
 		}

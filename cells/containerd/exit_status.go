@@ -33,6 +33,9 @@ func (r *Runtime) bundleDir() string {
 	return filepath.Join(r.cfg.State, "io.containerd.runtime.v2.task", namespace)
 }
 
+// runcDir is the folder that contains runc's state of each container.
+func (r *Runtime) runcDir() string { return filepath.Join(r.cfg.State, "runc", namespace) }
+
 // missedExits asks the shims of an earlier process which containers ended in
 // the meantime, and with which status. It must be called before containerd
 // starts: containerd removes the shims of finished containers, and their exit

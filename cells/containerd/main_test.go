@@ -48,8 +48,7 @@ func runTests(m *testing.M) int {
 		name, pkg, tags, ldflags, cgo string
 	}{
 		{"runc", "github.com/opencontainers/runc", "seccomp netgo osusergo runc_nocriu urfave_cli_no_docs", "-s -w -extldflags -static", "1"},
-		{"containerd-shim-runc-v2", "lattice/cells/shim", "no_grpc", "-s -w", "0"},
-		{"lattice-logger", "./testdata/logger", "", "-s -w", "0"},
+		{"lattice-shim", "lattice/cells/shim", "no_grpc", "-s -w", "0"},
 		{"lattice-helper", "lattice/cells/helper", "", "-s -w", "0"},
 		{"lattice-netd", "lattice/cells/netd", "", "-s -w", "0"},
 		{"app", "./testdata/app", "", "-s -w", "0"},

@@ -61,7 +61,7 @@ func (r *Runtime) runningShims() map[int]string {
 			continue // it has ended
 		}
 		args := strings.Split(strings.TrimSuffix(string(b), "\x00"), "\x00")
-		if filepath.Base(args[0]) != shimName || flagValue(args, "-address") != r.server.address || flagValue(args, "-namespace") != namespace {
+		if !isShim(args[0]) || flagValue(args, "-address") != r.server.address || flagValue(args, "-namespace") != namespace {
 			continue
 		}
 		if pid, err := strconv.Atoi(filepath.Base(filepath.Dir(f))); err == nil {
@@ -69,6 +69,12 @@ func (r *Runtime) runningShims() map[int]string {
 		}
 	}
 	return found
+}
+
+// isShim reports whether a program is the shim of this version or of an earlier one.
+func isShim(path string) bool {
+	name := filepath.Base(path)
+	return name == shimName || name == "containerd-shim-runc-v2"
 }
 
 // flagValue returns the value of a flag, or "".

@@ -138,11 +138,7 @@ func TestSurvivesCrash(t *testing.T) {
 		t.Errorf("left behind: %s", l)
 	}
 	n := 0
-	b, err := os.ReadFile(filepath.Join(cfg.LogRoot, "counts/stdout"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	for line := range strings.Lines(string(b)) {
+	for line := range strings.Lines(loggedOutput(t, cfg, "counts")) {
 		if line != itoa(n)+"\n" {
 			t.Fatalf("line %d is %q", n, line)
 		}
@@ -152,11 +148,7 @@ func TestSurvivesCrash(t *testing.T) {
 
 func lines(t *testing.T, cfg containerd.Config, guid string) int {
 	t.Helper()
-	b, err := os.ReadFile(filepath.Join(cfg.LogRoot, guid, "stdout"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	return strings.Count(string(b), "\n")
+	return strings.Count(loggedOutput(t, cfg, guid), "\n")
 }
 
 func TestOpenTwice(t *testing.T) {

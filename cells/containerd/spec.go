@@ -81,8 +81,20 @@ func (r *Runtime) ociSpec(s cells.Spec, img *image, u *user.ExecUser, uidBase ui
 		// Only filter native system calls. A filter that includes the 32-bit
 		// ones takes runc three times as long to build: 30 ms per start.
 		out.Linux.Seccomp.Architectures = nil
+		for i, rule := range out.Linux.Seccomp.Syscalls {
+			if rule.Action == specs.ActAllow {
+				out.Linux.Seccomp.Syscalls[i].Names = slices.DeleteFunc(rule.Names, is32BitSyscall)
+			}
+		}
 	}
 	return out, nil
+}
+
+// is32BitSyscall reports whether only 32-bit programs have a system call with this name. It knows
+// the largest groups, such as getuid32, stat64 and futex_time64.
+func is32BitSyscall(name string) bool {
+	native := []string{"fadvise64", "getdents64", "pread64", "prlimit64", "pwrite64"}
+	return strconv.IntSize == 64 && (strings.HasSuffix(name, "32") || strings.HasSuffix(name, "64")) && !slices.Contains(native, name)
 }
 
 // useHostNetwork runs the container in the host's network.

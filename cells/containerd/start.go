@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net/url"
 	"os"
 	"path/filepath"
 	"slices"
@@ -14,13 +13,15 @@ import (
 	"strings"
 	"time"
 
+	tasksapi "github.com/containerd/containerd/api/services/tasks/v1"
 	"github.com/containerd/containerd/api/types/runc/options"
 	"github.com/containerd/containerd/v2/client"
 	"github.com/containerd/containerd/v2/core/containers"
 	"github.com/containerd/containerd/v2/core/leases"
+	"github.com/containerd/containerd/v2/core/mount"
 	"github.com/containerd/containerd/v2/core/snapshots"
-	"github.com/containerd/containerd/v2/pkg/cio"
 	"github.com/containerd/errdefs"
+	"github.com/containerd/errdefs/pkg/errgrpc"
 	"github.com/containerd/typeurl/v2"
 	"github.com/moby/sys/user"
 	"github.com/opencontainers/runtime-spec/specs-go"
@@ -39,14 +40,14 @@ const (
 	labelBuild   = "lattice/build"   // cells.BuildKind
 )
 
-const (
-	createTimeout  = 2 * time.Minute  // for runc to create a container
-	cleanupTimeout = 30 * time.Second // for the cleanup after a failed start
-)
+// cleanupTimeout limits the cleanup after a failed start.
+const cleanupTimeout = 30 * time.Second
 
 // Start creates the container and returns once its process is running.
 func (r *Runtime) Start(ctx context.Context, s cells.Spec) (err error) {
 	ctx = r.context(ctx)
+	r.starting.Add(1)
+	defer r.starting.Add(-1)
 	go r.prewarmCgroups(ctx)
 	p := newStartTiming(r.cfg.Log, s)
 	img, err := r.loadImage(ctx, s.Image)
@@ -76,36 +77,30 @@ func (r *Runtime) Start(ctx context.Context, s cells.Spec) (err error) {
 			r.cfg.Log.Warn("a folder of the host is still mounted", "guid", s.GUID, "err", err)
 		}
 	}()
-	c, process, err := r.createContainer(ctx, s, img, u, base)
+	process, rootfs, err := r.createContainer(ctx, s, img, u, base)
 	if err != nil {
 		return err
 	}
 	p.mark("create")
-	task, err := r.createTask(ctx, c, s)
+	pid, err := r.createConnectedTask(ctx, s, rootfs)
 	if err != nil {
 		return err
 	}
-	if err := r.detachRootfs(s.GUID, task.Pid()); err != nil {
+	p.mark("runc")
+	if err := r.detachRootfs(s.GUID, pid); err != nil {
 		return fmt.Errorf("start %s: %w", s.GUID, err)
 	}
-	p.mark("runc")
 	if process.Args[0] == cells.InitPath {
 		process.Args = s.Args
-		if err := findCommand(int(task.Pid()), process, hostIDBase(s, base)); err != nil {
+		if err := findCommand(int(pid), process, hostIDBase(s, base)); err != nil {
 			return newStartError(s, err)
 		}
 	}
-	if err := chownOutput(task.Pid(), hostIDBase(s, base), u); err != nil {
+	if err := chownOutput(pid, hostIDBase(s, base), u); err != nil {
 		return fmt.Errorf("start %s: %w", s.GUID, err)
 	}
-	if r.cfg.Network != nil && !s.NoNetwork && s.Lease.HasNetwork() {
-		if err := r.cfg.Network.Attach(ctx, s.Lease, int(task.Pid())); err != nil {
-			return fmt.Errorf("connect %s: %w", s.GUID, err)
-		}
-	}
-	p.mark("network")
-	if err := task.Start(ctx); err != nil {
-		return maybeStarted{newStartError(s, err)}
+	if _, err := r.client.TaskService().Start(ctx, &tasksapi.StartRequest{ContainerID: s.GUID}); err != nil {
+		return maybeStarted{newStartError(s, errgrpc.ToNative(err))}
 	}
 	p.mark("start")
 	p.log()
@@ -131,7 +126,7 @@ func hostIDBase(s cells.Spec, ids uint32) uint32 {
 // createContainer creates everything that the container's process needs: its
 // files, its record in containerd, which protects the snapshot from garbage
 // collection, and the snapshot.
-func (r *Runtime) createContainer(ctx context.Context, s cells.Spec, img *image, u *user.ExecUser, ids uint32) (client.Container, *specs.Process, error) {
+func (r *Runtime) createContainer(ctx context.Context, s cells.Spec, img *image, u *user.ExecUser, ids uint32) (process *specs.Process, rootfs []mount.Mount, _ error) {
 	base, network := hostIDBase(s, ids), 0
 	if of := s.Lease.NetworkOf; of != "" {
 		task, owner, err := r.runningTask(ctx, of)
@@ -192,8 +187,8 @@ func (r *Runtime) createContainer(ctx context.Context, s cells.Spec, img *image,
 	if err := r.createSnapshot(ctx, s.GUID, img, base); err != nil {
 		return nil, nil, fmt.Errorf("create the root file system of %s: %w", s.GUID, err)
 	}
-	c, err := r.client.LoadContainer(ctx, s.GUID)
-	return c, spec.Process, err
+	rootfs, err = r.client.SnapshotService(r.snapshotter).Mounts(ctx, s.GUID)
+	return spec.Process, rootfs, err
 }
 
 func (r *Runtime) containerRecord(s cells.Spec, spec *specs.Spec, ids uint32) (containers.Container, error) {
@@ -249,35 +244,6 @@ func (r *Runtime) createSnapshot(ctx context.Context, guid string, img *image, b
 		err = client.WithNewSnapshot(guid, stored, opt)(ctx, r.client, &c)
 	}
 	return errors.Join(err, done(context.WithoutCancel(ctx)))
-}
-
-// createTask lets the shim start the logger, and runc create the namespaces.
-func (r *Runtime) createTask(ctx context.Context, c client.Container, s cells.Spec) (task client.Task, err error) {
-	dir := filepath.Join(r.cfg.LogRoot, s.GUID)
-	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return nil, fmt.Errorf("create log folder: %w", err)
-	}
-	uri := &url.URL{Scheme: "binary-v2", Path: filepath.Join(r.cfg.Bin, loggerName), RawQuery: url.Values{
-		"-dir":   {dir},
-		"-app":   {s.App},
-		"-index": {strconv.Itoa(s.Index)},
-		"-guid":  {s.GUID},
-	}.Encode()}
-	if r.shims == nil {
-		task, err = c.NewTask(ctx, cio.LogURI(uri))
-	} else {
-		err = r.shims.createTask(ctx, s.App, s.GUID, func(address string) (err error) {
-			// The shim would go on after a cancellation, and keep a task that we don't know.
-			ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), createTimeout)
-			defer cancel()
-			task, err = c.NewTask(ctx, cio.LogURI(uri), client.WithTaskAPIEndpoint(address, taskAPIVersion))
-			return err
-		})
-	}
-	if err != nil {
-		return nil, newStartError(s, explainLoggerError(err, dir))
-	}
-	return task, nil
 }
 
 // chownOutput gives stdout and stderr to the user of the process. Otherwise it

@@ -3,8 +3,6 @@ package containerd
 import (
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"regexp"
 	"strings"
 
@@ -46,20 +44,6 @@ func newStartError(s cells.Spec, err error) error {
 		return fmt.Errorf("start container %s: %w", s.GUID, &runcError{shortenRuncError(text), err})
 	}
 	return &commandError{why, err}
-}
-
-// explainLoggerError returns why the log folder can't be written to, if err says that the logger
-// has ended. The shim doesn't pass on the logger's own message.
-func explainLoggerError(err error, dir string) error {
-	if !strings.Contains(err.Error(), "logging binary") {
-		return err
-	}
-	probe := filepath.Join(dir, ".probe")
-	defer os.Remove(probe)
-	if cause := os.WriteFile(probe, []byte{0}, 0o600); cause != nil {
-		return fmt.Errorf("open the log: %w", cause)
-	}
-	return err
 }
 
 // isExecError reports whether the text is about runc looking up or executing

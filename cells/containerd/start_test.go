@@ -18,6 +18,7 @@ import (
 	"lattice/app"
 	"lattice/cells"
 	"lattice/cells/containerd"
+	"lattice/cells/logship"
 )
 
 func TestExitCode(t *testing.T) {
@@ -71,14 +72,36 @@ func describe(t *testing.T, cfg containerd.Config, r *containerd.Runtime, guid s
 // output returns the container's stdout as soon as it ends with end.
 func outputReader(t *testing.T, cfg containerd.Config, guid, end string) string {
 	t.Helper()
-	file := filepath.Join(cfg.LogRoot, guid, "stdout")
-	var b []byte
+	var text string
 	eventually(t, func() bool {
-		var err error
-		b, err = os.ReadFile(file)
-		return err == nil && strings.HasSuffix(string(b), end)
+		text = loggedOutput(t, cfg, guid)
+		return strings.HasSuffix(text, end)
 	})
-	return string(b)
+	return text
+}
+
+// loggedOutput returns the lines of a container's standard output that are in its log.
+func loggedOutput(t *testing.T, cfg containerd.Config, guid string) string {
+	t.Helper()
+	var all []app.LogLine
+	r, err := logship.OpenReader(filepath.Join(cfg.LogRoot, guid), 0)
+	for n := -1; err == nil && n != len(all); {
+		n = len(all)
+		all, err = r.Read(all, 1<<20)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	var text strings.Builder
+	for _, l := range all {
+		if l.Stream == app.Stdout {
+			text.WriteString(l.Text)
+			if !l.Partial {
+				text.WriteByte('\n')
+			}
+		}
+	}
+	return text.String()
 }
 
 // eventually fails the test unless ok returns true within 20 seconds.

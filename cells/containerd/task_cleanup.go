@@ -20,7 +20,7 @@ const shimCleanupTimeout = 5 * time.Second
 // cleanUpTask returns once nothing is left of a task whose shim is gone.
 // Normally containerd cleans up by itself some time after the shim died.
 func (r *Runtime) cleanUpTask(ctx context.Context, guid string) error {
-	bundle, state := filepath.Join(r.bundleDir(), guid), filepath.Join(r.cfg.State, "runc", namespace)
+	bundle, state := filepath.Join(r.bundleDir(), guid), r.runcDir()
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
 	for deadline := time.Now().Add(shimCleanupTimeout); ; {

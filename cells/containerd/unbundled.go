@@ -23,7 +23,7 @@ func Unpack(dir string) (bin string, err error) {
 		return "", fmt.Errorf("create folder for programs: %w", err)
 	}
 	var missing []string
-	for _, name := range []string{runcName, shimName, loggerName, helperName, initName, netdName} {
+	for _, name := range []string{runcName, shimName, helperName, initName, netdName} {
 		path, err := findProgram(self, name)
 		if err != nil {
 			missing = append(missing, name)

@@ -18,7 +18,7 @@ func TestUnpackFindsOnPath(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, name := range []string{"runc", "containerd-shim-runc-v2", "lattice-logger", "lattice-helper", "lattice-init", "lattice-netd"} {
+		for _, name := range []string{"runc", "lattice-shim", "lattice-helper", "lattice-init", "lattice-netd"} {
 			if target, err := os.Readlink(filepath.Join(got, name)); err != nil || target != filepath.Join(bin, name) {
 				t.Errorf("%s is a link to %s, %v", name, target, err)
 			}
@@ -26,7 +26,7 @@ func TestUnpackFindsOnPath(t *testing.T) {
 	}
 	t.Setenv("PATH", "/nowhere")
 	_, err := containerd.Unpack(t.TempDir())
-	if err == nil || !strings.Contains(err.Error(), "no runc, no containerd-shim-runc-v2, no lattice-logger, no lattice-helper, no lattice-init, no lattice-netd") {
+	if err == nil || !strings.Contains(err.Error(), "no runc, no lattice-shim, no lattice-helper, no lattice-init, no lattice-netd") {
 		t.Errorf("got %v, want the missing programs", err)
 	}
 }

@@ -1,29 +1,26 @@
-// Command shim is containerd's shim for runc, with one shortcut: it lets a created
-// container run without starting runc once more. That saves a third of runc's CPU
-// time. Lattice also works with the original, whose name it has.
+// Command lattice-shim supervises containers, and outlives lattice. It is containerd's
+// shim for runc, with two changes that each save a process:
+//
+//   - It writes the output of its containers to their logs itself. See logger.
+//   - It lets a created container run without starting runc once more. See monitor.
 package main
 
 import (
 	"context"
 
 	"github.com/containerd/containerd/v2/cmd/containerd-shim-runc-v2/manager"
-	_ "github.com/containerd/containerd/v2/cmd/containerd-shim-runc-v2/task/plugin" // the task service
 	"github.com/containerd/containerd/v2/pkg/shim"
 	"github.com/containerd/containerd/v2/plugins"
-	runc "github.com/containerd/go-runc"
 	"github.com/containerd/plugin"
 	"github.com/containerd/plugin/registry"
 )
 
 func main() {
 	registry.Register(&plugin.Registration{
-		Type:     "lattice.shim.v1",
-		ID:       "start",
-		Requires: []plugin.Type{plugins.TTRPCPlugin}, // the task service sets the monitor
-		InitFn: func(*plugin.InitContext) (any, error) {
-			runc.Monitor = monitor{runc.Monitor}
-			return runc.Monitor, nil
-		},
+		Type:     plugins.TTRPCPlugin,
+		ID:       "task",
+		Requires: []plugin.Type{plugins.EventPlugin, plugins.InternalPlugin},
+		InitFn:   newTaskService,
 	})
 	shim.RunShim(context.Background(), manager.NewShimManager("io.containerd.runc.v2"))
 }

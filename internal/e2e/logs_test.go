@@ -52,7 +52,7 @@ func TestLogsLoseNothing(t *testing.T) {
 			brainDisk.free()
 		}},
 		{"cell-full", cellDisk.fill, func() {
-			time.Sleep(2 * time.Second) // so do the loggers
+			time.Sleep(2 * time.Second) // so do the shims
 			cellDisk.free()
 		}},
 		{"brain-killed", boss.kill, func() { boss = brain.start("brain"); brain.waitReady(boss) }},

@@ -217,7 +217,7 @@ func (h *host) removeLeavesNothing() {
 		}
 		shims, _ := filepath.Glob("/proc/[0-9]*/cmdline")
 		for _, f := range shims {
-			if b, _ := os.ReadFile(f); strings.Contains(string(b), "shim-runc-v2") && strings.Contains(string(b), h.dir) {
+			if b, _ := os.ReadFile(f); strings.Contains(string(b), "lattice-shim") && strings.Contains(string(b), h.dir) {
 				left = append(left, "shim "+f)
 			}
 		}

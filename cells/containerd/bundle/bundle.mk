@@ -1,5 +1,5 @@
 # Included from the top Makefile. "go build -tags bundle" needs what bundle
-# creates: runc, its shim, lattice-logger, lattice-helper, lattice-init,
+# creates: runc, lattice-shim, lattice-helper, lattice-init,
 # lattice-netd and lattice-builder, built from the module versions in go.mod and compressed.
 
 BUNDLE     := cells/containerd/bundle/out/programs.txt
@@ -21,7 +21,7 @@ build/libraries: go.sum
 build-deps: # runc is C in part
 	@$(call apt,gcc libc6-dev libseccomp-dev pkg-config zstd)
 
-$(BUNDLE): $(BUNDLE_BIN)/runc $(BUNDLE_BIN)/containerd-shim-runc-v2 $(BUNDLE_BIN)/lattice-logger $(BUNDLE_BIN)/lattice-helper $(BUNDLE_BIN)/lattice-init $(BUNDLE_BIN)/lattice-netd $(BUNDLE_BIN)/lattice-builder $(wildcard cells/containerd/bundle/*.go)
+$(BUNDLE): $(BUNDLE_BIN)/runc $(BUNDLE_BIN)/lattice-shim $(BUNDLE_BIN)/lattice-helper $(BUNDLE_BIN)/lattice-init $(BUNDLE_BIN)/lattice-netd $(BUNDLE_BIN)/lattice-builder $(wildcard cells/containerd/bundle/*.go)
 	@echo "compressing them"
 	@GOARCH= CGO_ENABLED=0 $(GO) run -trimpath ./cells/containerd/bundle $(@D) $(filter $(BUNDLE_BIN)/%,$^)
 
@@ -31,13 +31,9 @@ $(BUNDLE_BIN)/runc: go.sum | build-deps
 	@CGO_ENABLED=1 $(BUILD) -tags "seccomp netgo osusergo runc_nocriu urfave_cli_no_docs" -ldflags "-s -w -extldflags -static" -o $@ github.com/opencontainers/runc
 
 # As containerd builds it itself: without gRPC it is half as large.
-$(BUNDLE_BIN)/containerd-shim-runc-v2: go.sum $(wildcard cells/shim/*.go)
+$(BUNDLE_BIN)/lattice-shim: go.sum $(wildcard app/*.go cells/logship/*.go cells/shim/*.go)
 	@echo "building $(@F)"
 	@CGO_ENABLED=0 $(BUILD) -tags no_grpc -ldflags "-s -w" -o $@ ./cells/shim
-
-$(BUNDLE_BIN)/lattice-logger: go.sum $(wildcard app/*.go cells/logship/*.go cells/logger/*.go)
-	@echo "building $(@F)"
-	@CGO_ENABLED=0 $(BUILD) -ldflags "-s -w" -o $@ ./cells/logger
 
 $(BUNDLE_BIN)/lattice-helper: go.sum $(wildcard app/*.go cells/helper/*.go cells/buildcontext/*.go internal/tarball/*.go)
 	@echo "building $(@F)"

@@ -55,26 +55,26 @@ func (l *lattice) create(name, mode string) error {
 	return err
 }
 
-// ship measures the CPU time of logger, cell and brain for each burst.
+// ship measures the CPU time of shim, cell and brain for each burst.
 func (l *lattice) ship(*result) error {
 	if err := l.create("shop", "bursts"); err != nil {
 		return err
 	}
-	var logger int
-	err := waitUntil("the logger runs", func() bool {
-		out, _ := output("pgrep", "-f", "lattice-logger.*"+l.dir)
-		logger, _ = strconv.Atoi(strings.TrimSpace(out))
-		return logger > 0
+	var shim int
+	err := waitUntil("the shim runs", func() bool {
+		out, _ := output("pgrep", "-f", l.dir+".*/lattice-shim")
+		shim, _ = strconv.Atoi(strings.TrimSpace(out))
+		return shim > 0
 	})
 	var rates []float64
 	for i := 0; err == nil && i < *bursts; i++ {
-		before := cpuSeconds(l.proc.Process.Pid, logger)
+		before := cpuSeconds(l.proc.Process.Pid, shim)
 		err = errors.Join(os.Link(burstFile(l.shared, i), burstFile(l.shared, i)+".now"), waitUntil("all lines have arrived", func() bool {
 			time.Sleep(time.Second) // asking costs the brain CPU time, too
 			out, _ := output(*binary, "logs", "shop", "--no-follow", "-n", "1", "--source", "APP", "-o", "json")
 			return strings.Contains(out, fmt.Sprintf(`"seq":%d,`, (i+1)*burstLines))
 		}))
-		rates = append(rates, burstLines/(cpuSeconds(l.proc.Process.Pid, logger)-before))
+		rates = append(rates, burstLines/(cpuSeconds(l.proc.Process.Pid, shim)-before))
 	}
 	if err != nil {
 		return err

@@ -143,7 +143,7 @@ func (l *lattice) crowd() (f crowdFigures, err error) {
 }
 
 // perContainer creates apps, lets scale give each its instances, and returns what
-// a container adds in MB: the proportional set size of shims and loggers, and the
+// a container adds in MB: the proportional set size of the shims, and the
 // growth of our own resident set.
 func (l *lattice) perContainer(apps, instances int, scale func(name string) error) (mb float64, err error) {
 	before, err := l.idle()
@@ -168,12 +168,12 @@ func (l *lattice) perContainer(apps, instances int, scale func(name string) erro
 	return (max(0, after-before) + helpers) / float64(apps*instances), err
 }
 
-// helpers adds up the shims and loggers of this installation.
+// helpers adds up the shims of this installation, and an older build's loggers.
 func (l *lattice) helpers() (sum float64, err error) {
 	files, err := filepath.Glob("/proc/[0-9]*/cmdline")
 	for _, f := range files {
 		b, _ := os.ReadFile(f)
-		if s := string(b); strings.Contains(s, filepath.Join(l.dir, "data")) && (strings.Contains(s, "shim-runc-v2") || strings.Contains(s, "lattice-logger")) {
+		if s := string(b); strings.Contains(s, filepath.Join(l.dir, "data")) && (strings.Contains(s, "-shim") || strings.Contains(s, "lattice-logger")) {
 			pid, _ := strconv.Atoi(filepath.Base(filepath.Dir(f)))
 			mb, err := memory(pid, "Pss:")
 			if err != nil {

@@ -15,14 +15,25 @@ import (
 // filter left to load.
 const startTimeout = 2 * time.Minute
 
-// A monitor runs the shim's runc commands, but does the work of `runc start` itself.
-// If that fails, it runs this command too, and runc says what is wrong.
-type monitor struct{ runc.ProcessMonitor }
+// A monitor runs the shim's runc commands. It gives `runc create` the pipes of the
+// container's logger. It does the work of `runc start` itself; if that fails, it runs
+// this command too, and runc says what is wrong.
+type monitor struct {
+	runc.ProcessMonitor
+	logger func(id string) *logger // nil: the container has none
+}
 
 // StartLocked starts cmd, unless there is no need.
 func (m monitor) StartLocked(cmd *exec.Cmd) (chan runc.Exit, error) {
-	if state, bundle, ok := parseStart(cmd.Args[1:]); ok && startContainer(state, bundle) {
-		return nil, nil
+	switch c := parseCommand(cmd.Args[1:]); c.verb {
+	case "create":
+		if l := m.logger(c.id); l != nil {
+			cmd.Stdout, cmd.Stderr = l.stdout.w, l.stderr.w
+		}
+	case "start":
+		if startContainer(filepath.Join(c.root, c.id), c.bundle) {
+			return nil, nil
+		}
 	}
 	return m.ProcessMonitor.StartLocked(cmd)
 }
@@ -35,13 +46,21 @@ func (m monitor) Wait(cmd *exec.Cmd, exits chan runc.Exit) (int, error) {
 	return m.ProcessMonitor.Wait(cmd, exits)
 }
 
-// parseStart returns runc's folder for a container and its bundle, if args are
-// those that the shim starts it with.
-func parseStart(args []string) (state, bundle string, ok bool) {
-	if len(args) != 8 || args[0] != "--root" || args[2] != "--log" || args[4] != "--log-format" || args[6] != "start" {
-		return "", "", false
+// A command is what the shim asks runc to do with a container.
+type command struct {
+	verb, id string
+	root     string // runc's folder
+	bundle   string
+}
+
+// parseCommand parses runc's arguments. It returns the zero value if they have another form than
+//
+//	--root ROOT --log BUNDLE/log.json --log-format json VERB [OPTIONS] ID
+func parseCommand(args []string) command {
+	if len(args) < 8 || args[0] != "--root" || args[2] != "--log" || args[4] != "--log-format" {
+		return command{}
 	}
-	return filepath.Join(args[1], args[7]), filepath.Dir(args[3]), true
+	return command{verb: args[6], id: args[len(args)-1], root: args[1], bundle: filepath.Dir(args[3])}
 }
 
 // startContainer lets a created container run, and reports whether it does. Its

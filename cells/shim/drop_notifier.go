@@ -12,8 +12,9 @@ import (
 type dropNotifier struct {
 	w *logship.Writer
 
-	mu    sync.Mutex // guards the fields below
-	timer *time.Timer
+	mu     sync.Mutex // guards the fields below, and is held during a retry
+	timer  *time.Timer
+	closed bool
 }
 
 // schedule retries after a delay until it succeeds.
@@ -27,16 +28,20 @@ func (s *dropNotifier) schedule() {
 
 func (s *dropNotifier) retry() {
 	s.mu.Lock()
-	s.timer = nil
-	s.mu.Unlock()
-	if s.w.WriteDropNotice() != nil {
-		s.schedule()
+	defer s.mu.Unlock()
+	if s.closed || s.w.WriteDropNotice() == nil {
+		s.timer = nil
+		return
 	}
+	s.timer.Reset(noticeRetryDelay)
 }
 
 // close closes the log. If the disk is full, it waits a few seconds for free
 // space.
 func (s *dropNotifier) close() error {
+	s.mu.Lock()
+	s.closed = true
+	s.mu.Unlock()
 	for range maxFinalRetries {
 		if s.w.WriteDropNotice() == nil {
 			break

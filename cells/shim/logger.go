@@ -1,0 +1,114 @@
+package main
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"net/url"
+	"os"
+	"strconv"
+	"sync"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"lattice/app"
+	"lattice/cells/logship"
+)
+
+const (
+	readBytes        = 64 << 10
+	pipeBytes        = 256 << 10        // how much output may be waiting for the logger
+	drainTimeout     = 10 * time.Second // for a pipe to end after its container, which may have passed it on
+	noticeRetryDelay = time.Second      // between two attempts to write a drop notice
+	maxFinalRetries  = 5                // attempts after the container has ended
+)
+
+// A logger copies the output of a container from two pipes to its log. It never
+// makes the container wait for a full disk, for lattice or for the brain.
+type logger struct {
+	stdout, stderr pipe
+	log            *logship.Writer
+	notifier       dropNotifier
+	draining       sync.WaitGroup
+}
+
+// A pipe carries one stream. The container writes to w.
+type pipe struct{ r, w *os.File }
+
+// openLogger opens the log of a container. uri is
+//
+//	lattice:///FOLDER?app=NAME&index=N
+//
+// The caller must close the logger.
+func openLogger(guid, uri string) (*logger, error) {
+	u, err := url.Parse(uri)
+	if err != nil || u.Scheme != "lattice" {
+		return nil, fmt.Errorf("%q names no log: this shim only works with lattice", uri)
+	}
+	id := logship.ID{App: u.Query().Get("app"), GUID: guid}
+	if id.Index, err = strconv.Atoi(u.Query().Get("index")); err != nil {
+		return nil, fmt.Errorf("the index in %q: %w", uri, err)
+	}
+	w, err := logship.Open(u.Path, id, 0)
+	if err != nil {
+		return nil, err
+	}
+	l := &logger{log: w, notifier: dropNotifier{w: w}}
+	if err := cmp.Or(l.stdout.open(), l.stderr.open()); err != nil {
+		return nil, errors.Join(fmt.Errorf("create a pipe for the output: %w", err), l.close())
+	}
+	return l, nil
+}
+
+func (p *pipe) open() (err error) {
+	if p.r, p.w, err = os.Pipe(); err == nil {
+		// Fd also makes w blocking, as programs expect of their output.
+		_, _ = unix.FcntlInt(p.w.Fd(), unix.F_SETPIPE_SZ, pipeBytes) // else it stays at 64 KiB
+	}
+	return err
+}
+
+// start begins to copy. Call it when the container has its ends of the pipes.
+func (l *logger) start() {
+	for stream, p := range map[app.Stream]pipe{app.Stdout: l.stdout, app.Stderr: l.stderr} {
+		p.w.Close()
+		l.draining.Go(func() { l.drain(p.r, stream) })
+	}
+}
+
+// drain reads f to the end. Lines that can't be written are held, or else dropped and counted.
+func (l *logger) drain(f *os.File, stream app.Stream) {
+	lines, buf := l.log.LineWriter(stream, app.SourceApp), make([]byte, readBytes)
+	for {
+		n, err := f.Read(buf)
+		if n > 0 && lines.Add(time.Now(), buf[:n]) != nil {
+			l.notifier.schedule()
+		}
+		if err != nil {
+			if lines.End(time.Now()) != nil {
+				l.notifier.schedule()
+			}
+			if err != io.EOF {
+				_ = l.log.Append(time.Now(), app.Platform, app.SourceLog, fmt.Sprintf("further output is lost: %v", err)) // close tries again
+			}
+			return
+		}
+	}
+}
+
+// close waits for the rest of the output, and closes the log. Without start, the
+// output is discarded.
+func (l *logger) close() error {
+	pipes := []pipe{l.stdout, l.stderr}
+	for _, p := range pipes {
+		_ = p.r.SetReadDeadline(time.Now().Add(drainTimeout)) // fails if it was never opened
+	}
+	l.draining.Wait()
+	for _, p := range pipes {
+		p.r.Close()
+		p.w.Close()
+	}
+	return l.notifier.close()
+}
