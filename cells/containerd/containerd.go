@@ -105,7 +105,7 @@ func Open(ctx context.Context, cfg Config) (_ *Runtime, err error) {
 			err = errors.Join(err, r.Close())
 		}
 	}()
-	if err := r.killOrphanShims(ctx); err != nil {
+	if err := r.killOrphanShims(); err != nil {
 		return nil, err
 	}
 	if r.snapshotter, err = r.pickSnapshotter(ctx); err != nil {
@@ -129,7 +129,7 @@ func (r *Runtime) Close() error {
 	}
 	err := errors.Join(r.client.Close(), r.closeRegistrySockets())
 	if r.server != nil {
-		err = errors.Join(err, r.shims.log.Close(), r.server.close(r.cfg.Log))
+		err = errors.Join(err, r.shims.close(), r.server.close(r.cfg.Log))
 	}
 	if err != nil {
 		return fmt.Errorf("close container runtime: %w", err)

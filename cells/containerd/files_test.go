@@ -141,7 +141,7 @@ func TestFiles(t *testing.T) {
 			t.Error(err)
 		}
 	}
-	for _, l := range leftovers(t, cfg) {
+	for _, l := range leftovers(t, r, cfg) {
 		t.Errorf("left behind: %s", l)
 	}
 }

@@ -49,7 +49,7 @@ func TestManyAtOnce(t *testing.T) {
 	if err := r.Remove(t.Context(), "stays"); err != nil {
 		t.Error(err)
 	}
-	for _, l := range leftovers(t, cfg) {
+	for _, l := range leftovers(t, r, cfg) {
 		t.Errorf("left behind: %s", l)
 	}
 }
@@ -123,7 +123,7 @@ func TestWithoutOverlayfs(t *testing.T) {
 			t.Error(err)
 		}
 	}
-	for _, l := range leftovers(t, cfg) {
+	for _, l := range leftovers(t, r, cfg) {
 		t.Errorf("left behind: %s", l)
 	}
 }

@@ -102,7 +102,7 @@ func TestMounts(t *testing.T) {
 	if err := r.Remove(t.Context(), "readonly"); err != nil {
 		t.Error(err)
 	}
-	for _, l := range leftovers(t, cfg) {
+	for _, l := range leftovers(t, r, cfg) {
 		t.Errorf("left behind: %s", l)
 	}
 }
@@ -197,7 +197,7 @@ func TestPrivileged(t *testing.T) {
 	if err := r.Remove(t.Context(), "usual"); err != nil {
 		t.Error(err)
 	}
-	for _, l := range leftovers(t, cfg) {
+	for _, l := range leftovers(t, r, cfg) {
 		t.Errorf("left behind: %s", l)
 	}
 }

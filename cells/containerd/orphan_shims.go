@@ -1,7 +1,6 @@
 package containerd
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -16,10 +15,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// killOrphanShims ends the shims of this installation that have no task: an
-// earlier process died while it started their first one. It also removes the
-// sockets and mounts that killed shims left behind.
-func (r *Runtime) killOrphanShims(ctx context.Context) error {
+// killOrphanShims ends the shims of this installation that have no task: the
+// spare of an earlier process that died, and those whose first task it was starting.
+// It also removes the sockets and mounts that killed shims left behind.
+func (r *Runtime) killOrphanShims() error {
 	if r.server == nil {
 		return nil // an external containerd takes care of its own shims
 	}
@@ -35,9 +34,9 @@ func (r *Runtime) killOrphanShims(ctx context.Context) error {
 	}
 	var errs []error
 	for pid, id := range r.runningShims() {
-		address, err := r.server.shimAddress(ctx, id)
+		address, err := r.server.shimAddress(id)
 		if err == nil && !used[address] {
-			r.cfg.Log.Info("ending a shim whose start was interrupted", "shim", id)
+			r.cfg.Log.Info("ending a shim that has no container", "shim", id)
 			err = r.killOrphanShim(pid, id)
 		}
 		errs = append(errs, err)

@@ -134,7 +134,7 @@ func TestSurvivesCrash(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for _, l := range leftovers(t, cfg) {
+	for _, l := range leftovers(t, r, cfg) {
 		t.Errorf("left behind: %s", l)
 	}
 	n := 0
@@ -219,7 +219,7 @@ func TestShimDies(t *testing.T) {
 	if err := r.Remove(t.Context(), "orphan"); err != nil {
 		t.Error(err)
 	}
-	for _, l := range leftovers(t, cfg) {
+	for _, l := range leftovers(t, r, cfg) {
 		t.Errorf("left behind: %s", l)
 	}
 }

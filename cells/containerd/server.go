@@ -22,6 +22,7 @@ import (
 	v2 "github.com/containerd/containerd/v2/core/runtime/v2"
 	"github.com/containerd/containerd/v2/core/sandbox"
 	"github.com/containerd/containerd/v2/core/snapshots"
+	"github.com/containerd/containerd/v2/pkg/namespaces"
 	"github.com/containerd/containerd/v2/pkg/shim"
 	"github.com/containerd/containerd/v2/pkg/timeout"
 	"github.com/containerd/containerd/v2/plugins"
@@ -113,7 +114,8 @@ func (s *server) createSandbox(ctx context.Context) error {
 }
 
 // shimAddress returns the address of the shim with this ID, as unix://PATH.
-func (s *server) shimAddress(ctx context.Context, id string) (string, error) {
+func (s *server) shimAddress(id string) (string, error) {
+	ctx := namespaces.WithNamespace(context.Background(), namespace) // it only carries that
 	return shim.CreateSocketAddress(ctx, s.shimSockets, s.address, id, false)
 }
 

@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"sync"
 	"syscall"
+	"time"
 
 	"github.com/containerd/containerd/v2/pkg/shim"
 	"golang.org/x/sys/unix"
@@ -30,11 +31,16 @@ const (
 	// maxShimTasks limits the containers of a shim, and so those that end if it dies.
 	// Shims are made for a pod's few containers; more would save little memory.
 	maxShimTasks = 8
+
+	// spareDelay is the time from the last start until the spare shim is replaced.
+	// Until then, the new app needs the CPU more.
+	spareDelay = 100 * time.Millisecond
 )
 
 // A shimPool lets the containers of an app share shims, which saves memory and
 // the time to start a shim. Apps never share one, because a shim that dies takes
 // its containers with it. Shims of an earlier process get no new containers.
+// One spare shim waits for the next app that needs one.
 //
 // A shim ends when a task was deleted or could not be created, and it has no
 // other. It doesn't count the tasks that it is still creating. So the pool
@@ -45,15 +51,18 @@ type shimPool struct {
 	dir     string   // working directory of the shims
 	log     *os.File // a FIFO with their messages
 
-	mu      sync.Mutex             // guards the maps, and tasks and creating of the shims
+	mu      sync.Mutex             // guards the fields below, and app, tasks and creating of the shims
 	byApp   map[string]*sharedShim // the one for its next container
 	byTask  map[string]*sharedShim // by GUID
-	created notify.Broadcast       // an attempt to create a task has ended
+	spare   *sharedShim            // nil: none
+	refill  *time.Timer            // starts the next spare; nil: none is planned
+	closed  bool
+	created notify.Broadcast // an attempt to create a task has ended
 }
 
 // A sharedShim is a shim of an app.
 type sharedShim struct {
-	app     string
+	app     string // empty while it is the spare
 	address string // unix://PATH
 	process *os.Process
 	ended   chan struct{} // closed when the process and its socket are gone
@@ -79,23 +88,57 @@ func openShimPool(s *server, program, dir string) (*shimPool, error) {
 	return &shimPool{server: s, program: program, dir: dir, log: log, byApp: map[string]*sharedShim{}, byTask: map[string]*sharedShim{}}, nil
 }
 
-// prewarm starts the app's shim if it has none, so that it is ready by the time
-// of createTask. release stops it if it wasn't needed after all.
-func (p *shimPool) prewarm(ctx context.Context, name string) (release func()) {
+// close ends the spare shim. The others keep running.
+func (p *shimPool) close() error {
+	p.mu.Lock()
+	p.closed = true
+	p.mu.Unlock()
+	p.stopSpare()
+	return p.log.Close()
+}
+
+// stopSpare ends the spare shim. There is none until the next container starts.
+func (p *shimPool) stopSpare() {
+	p.mu.Lock()
+	if p.refill != nil {
+		p.refill.Stop()
+	}
+	s := p.spare
+	p.spare, p.refill = nil, nil
+	p.mu.Unlock()
+	if s != nil {
+		s.kill()
+	}
+}
+
+// prewarm starts the spare shim if there is none, unless the app has a shim with room.
+func (p *shimPool) prewarm(name string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	s, err := p.shimOf(ctx, name)
-	if err != nil {
-		return func() {} // createTask tries again
+	if p.byApp[name] == nil {
+		p.startSpare()
 	}
-	return func() {
+}
+
+// startSpare starts the spare shim if there is none. The caller holds p.mu.
+func (p *shimPool) startSpare() {
+	if p.spare == nil && !p.closed {
+		p.spare, _ = p.startShim() // createTask tries again, and says why it fails
+	}
+}
+
+// scheduleSpare lets a spare shim start after spareDelay. The caller holds p.mu.
+func (p *shimPool) scheduleSpare() {
+	if p.refill != nil {
+		p.refill.Stop()
+	}
+	p.refill = time.AfterFunc(spareDelay, func() {
 		p.mu.Lock()
-		unused := p.byApp[name] == s && p.retireIfUnused(s)
-		p.mu.Unlock()
-		if unused {
-			s.kill()
+		defer p.mu.Unlock()
+		if p.refill != nil { // else stopSpare came too late for the timer
+			p.startSpare()
 		}
-	}
+	})
 }
 
 // createTask calls create with the address of the app's shim.
@@ -107,7 +150,7 @@ func (p *shimPool) createTask(ctx context.Context, name, guid string, create fun
 	if err != nil {
 		return err
 	}
-	s, err := p.shimOf(ctx, name)
+	s, err := p.shimOf(name)
 	if err != nil {
 		p.mu.Unlock()
 		return err
@@ -125,6 +168,7 @@ func (p *shimPool) createTask(ctx context.Context, name, guid string, create fun
 		p.byTask[guid] = s
 	}
 	unused := p.retireIfUnused(s)
+	p.scheduleSpare()
 	p.mu.Unlock()
 	p.created.Notify()
 	if unused {
@@ -183,25 +227,30 @@ func (p *shimPool) retire(s *sharedShim) {
 	if p.byApp[s.app] == s {
 		delete(p.byApp, s.app)
 	}
+	if p.spare == s {
+		p.spare = nil
+	}
 }
 
-// shimOf returns the shim of an app, and starts it if necessary. The caller holds
-// p.mu.
-func (p *shimPool) shimOf(ctx context.Context, name string) (*sharedShim, error) {
-	if p.byApp[name] == nil {
-		s, err := p.startShim(ctx, name)
-		if err != nil {
+// shimOf returns the shim of an app. If it has none, it gets the spare or a new one.
+// The caller holds p.mu.
+func (p *shimPool) shimOf(name string) (s *sharedShim, err error) {
+	if s := p.byApp[name]; s != nil {
+		return s, nil
+	}
+	if s, p.spare = p.spare, nil; s == nil {
+		if s, err = p.startShim(); err != nil {
 			return nil, fmt.Errorf("start the shim: %w", err)
 		}
-		p.byApp[name] = s
 	}
-	return p.byApp[name], nil
+	s.app, p.byApp[name] = name, s
+	return s, nil
 }
 
 // startShim doesn't wait until the shim is ready: its socket is open already.
-func (p *shimPool) startShim(ctx context.Context, name string) (*sharedShim, error) {
+func (p *shimPool) startShim() (*sharedShim, error) {
 	id := app.NewGUID()
-	address, err := p.server.shimAddress(ctx, id)
+	address, err := p.server.shimAddress(id)
 	if err != nil {
 		return nil, err
 	}
@@ -223,14 +272,14 @@ func (p *shimPool) startShim(ctx context.Context, name string) (*sharedShim, err
 		return nil, err
 	}
 	listener.SetUnlinkOnClose(false)
-	s := &sharedShim{app: name, address: address, process: cmd.Process, ended: make(chan struct{})}
+	s := &sharedShim{address: address, process: cmd.Process, ended: make(chan struct{})}
 	go func() {
 		defer close(s.ended)
-		_ = cmd.Wait()                 // containerd notices if it has died
-		_ = shim.RemoveSocket(address) // it's only there if the shim was killed
+		_ = cmd.Wait() // containerd notices if it has died
 		p.mu.Lock()
-		defer p.mu.Unlock()
 		p.retire(s)
+		p.mu.Unlock()
+		_ = shim.RemoveSocket(address) // it's only there if the shim was killed
 	}()
 	return s, nil
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -61,6 +62,59 @@ func TestSharedShims(t *testing.T) {
 	}
 }
 
+// A spare shim waits for the next app. It is replaced if it dies, and doesn't outlive the runtime.
+func TestSpareShim(t *testing.T) {
+	cfg := config(t)
+	r, err := containerd.Open(t.Context(), cfg)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() {
+		for _, guid := range []string{"a", "b", "c"} {
+			if err := r.Remove(t.Context(), guid); err != nil {
+				t.Error(err)
+			}
+		}
+		if err := r.Close(); err != nil {
+			t.Error(err)
+		}
+		eventually(t, func() bool { return len(shims(cfg)) == 0 })
+	}()
+	var used []int
+	startApp := func(name string) (shim, spare int) {
+		start(t, r, name, func(s *cells.Spec) { s.App = name }, "run")
+		shim = shimOf(t, cfg, name)
+		used = append(used, shim)
+		eventually(t, func() bool { return len(shims(cfg)) == len(used)+1 })
+		return shim, slices.DeleteFunc(shims(cfg), func(pid int) bool { return slices.Contains(used, pid) })[0]
+	}
+	_, spare := startApp("a")
+	shim, next := startApp("b")
+	if shim != spare {
+		t.Errorf("the second app has shim %d, want the spare %d", shim, spare)
+	}
+	if err := syscall.Kill(next, syscall.SIGKILL); err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, func() bool {
+		sockets, _ := os.ReadDir(filepath.Join(cfg.State, "s"))
+		return len(sockets) == len(used)
+	})
+	startApp("c")
+}
+
+// shims returns the PIDs of an installation's shims.
+func shims(cfg containerd.Config) (pids []int) {
+	files, _ := filepath.Glob("/proc/[0-9]*/cmdline")
+	for _, f := range files {
+		if b, _ := os.ReadFile(f); strings.Contains(string(b), "-address\x00"+cfg.State+"/") {
+			pid, _ := strconv.Atoi(filepath.Base(filepath.Dir(f)))
+			pids = append(pids, pid)
+		}
+	}
+	return pids
+}
+
 // Neither a start that fails nor the removal of a shim's last container disturbs another start.
 func TestStartsBesideFailures(t *testing.T) {
 	cfg := config(t)
@@ -85,5 +139,5 @@ func TestStartsBesideFailures(t *testing.T) {
 		})
 	}
 	wg.Wait()
-	eventually(t, func() bool { return len(leftovers(t, cfg)) == 0 })
+	eventually(t, func() bool { return len(leftovers(t, r, cfg)) == 0 })
 }

@@ -66,7 +66,7 @@ func (r *Runtime) Start(ctx context.Context, s cells.Spec) (err error) {
 		}
 	}()
 	if r.shims != nil {
-		defer r.shims.prewarm(ctx, s.App)()
+		r.shims.prewarm(s.App)
 	}
 	u, err := r.resolveUser(ctx, s.GUID, img, s.User, s.GroupAdd...)
 	if err != nil {

@@ -76,7 +76,7 @@ func TestRemoveLeavesNothing(t *testing.T) {
 	if _, _, err := r.ExecSync(t.Context(), "gone-1", []string{"/bin/app", "write", "/file", "x"}); err != nil {
 		t.Fatal(err)
 	}
-	if left := leftovers(t, cfg); len(left) == 0 {
+	if left := leftovers(t, r, cfg); len(left) == 0 {
 		t.Error("leftovers does not detect a running container")
 	}
 	for _, guid := range []string{"gone-1", "gone-2", "gone-2", "never-was"} {
@@ -84,7 +84,7 @@ func TestRemoveLeavesNothing(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for _, l := range leftovers(t, cfg) {
+	for _, l := range leftovers(t, r, cfg) {
 		t.Errorf("left behind: %s", l)
 	}
 	if got := strings.Join(net.calls, " "); got != "restore attach:gone-1 attach:gone-2 release:gone-1 release:gone-2 release:gone-2 release:never-was" {
@@ -94,8 +94,9 @@ func TestRemoveLeavesNothing(t *testing.T) {
 
 // leftovers returns everything that would remain of containers without a
 // cleanup.
-func leftovers(t *testing.T, cfg containerd.Config) []string {
+func leftovers(t *testing.T, r *containerd.Runtime, cfg containerd.Config) []string {
 	t.Helper()
+	r.StopSpareShim()
 	var out []string
 	mounts, err := os.ReadFile("/proc/self/mountinfo")
 	if err != nil {

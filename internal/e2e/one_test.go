@@ -215,11 +215,15 @@ func (h *host) removeLeavesNothing() {
 		if mounts, _ := os.ReadFile("/proc/self/mountinfo"); strings.Contains(string(mounts), h.dir+"/one/cell/") {
 			left = append(left, "mounts below "+h.dir)
 		}
-		shims, _ := filepath.Glob("/proc/[0-9]*/cmdline")
-		for _, f := range shims {
+		var shims []string
+		processes, _ := filepath.Glob("/proc/[0-9]*/cmdline")
+		for _, f := range processes {
 			if b, _ := os.ReadFile(f); strings.Contains(string(b), "lattice-shim") && strings.Contains(string(b), h.dir) {
-				left = append(left, "shim "+f)
+				shims = append(shims, "shim "+f)
 			}
+		}
+		if len(shims) > 1 { // one is the spare
+			left = append(left, shims...)
 		}
 		for line := range strings.Lines(h.run("ip", "-n", h.ns, "-o", "link")) {
 			if strings.Contains(line, ": lat-") {
