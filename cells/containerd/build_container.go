@@ -45,7 +45,7 @@ func (r *Runtime) allocateIDs(s cells.Spec) (uint32, error) {
 	if s.Build == cells.BuildDockerfile {
 		return r.ids.allocateAt(s.App, s.GUID, buildIDBase)
 	}
-	if slices.ContainsFunc(s.Mounts, func(m cells.Mount) bool { return m.Shared && !supportsIDMap(m.Dir) }) {
+	if slices.ContainsFunc(s.Mounts, func(m cells.Mount) bool { return m.Shared && !r.supportsIDMap(m.Dir) }) {
 		return r.ids.allocateAt(s.App, s.GUID, sharedIDBase)
 	}
 	return r.ids.allocate(s.App, s.GUID)

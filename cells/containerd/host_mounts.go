@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/containerd/containerd/v2/core/mount"
 	"github.com/opencontainers/runtime-spec/specs-go"
 	"golang.org/x/sys/unix"
 
@@ -26,7 +25,7 @@ const nobody = 65534
 func (r *Runtime) addHostMounts(spec *specs.Spec, s cells.Spec, user, base uint32) error {
 	for i, m := range s.HostMounts {
 		target := filepath.Join(r.hostMountsDir(), fmt.Sprintf("%s-%d", s.GUID, i))
-		if err := attachHostPath(m, target, user, base); err != nil {
+		if err := r.attachHostPath(m, target, user, base); err != nil {
 			return fmt.Errorf("mount %s of the host: %w", m.Dir, err)
 		}
 		options := []string{"rbind", "nosuid", "rw"}
@@ -43,7 +42,7 @@ func (r *Runtime) addHostMounts(spec *specs.Spec, s cells.Spec, user, base uint3
 
 func (r *Runtime) hostMountsDir() string { return filepath.Join(r.cfg.State, "mounts") }
 
-// removeHostMounts removes what addHostMounts attached for a container, or for all containers
+// removeHostMounts removes what is mounted in hostMountsDir for a container, or for all containers
 // if guid is empty.
 func (r *Runtime) removeHostMounts(guid string) error {
 	all, err := filepath.Glob(filepath.Join(r.hostMountsDir(), guid+"*"))
@@ -57,7 +56,7 @@ func (r *Runtime) removeHostMounts(guid string) error {
 
 // attachHostPath mounts m.Dir at target, which it creates. base is the host ID of the
 // container's root, and user the ID in the container to which a new folder belongs.
-func attachHostPath(m cells.HostMount, target string, user, base uint32) error {
+func (r *Runtime) attachHostPath(m cells.HostMount, target string, user, base uint32) error {
 	source, err := openBeneath(m, ownerOnHost(user, base))
 	if err != nil {
 		return err
@@ -78,7 +77,7 @@ func attachHostPath(m cells.HostMount, target string, user, base uint32) error {
 	if err != nil {
 		return err
 	}
-	tree, err := cloneForContainer(source, base)
+	tree, err := r.cloneForContainer(source, base)
 	if err != nil {
 		return err
 	}
@@ -158,7 +157,7 @@ func createFolders(open func(string) (int, error), name string, owner int) error
 // cloneForContainer returns a detached copy of the mount in which the users of the container
 // are those of the host with the same IDs, and its root is nobody. On a file system that
 // can't do that, and for a container without a user namespace, the users stay as they are.
-func cloneForContainer(source *os.File, base uint32) (int, error) {
+func (r *Runtime) cloneForContainer(source *os.File, base uint32) (int, error) {
 	tree, err := unix.OpenTree(int(source.Fd()), "", unix.AT_EMPTY_PATH|unix.AT_RECURSIVE|unix.OPEN_TREE_CLONE|unix.OPEN_TREE_CLOEXEC)
 	if err != nil {
 		return 0, os.NewSyscallError("open_tree", err)
@@ -166,8 +165,8 @@ func cloneForContainer(source *os.File, base uint32) (int, error) {
 	if base == 0 {
 		return tree, nil
 	}
-	ids := fmt.Sprintf("1:%d:%d,%d:%d:1,", base+1, nobody-1, nobody, base) + idMapText(idMappings(base)[1:])
-	users, err := mount.GetUsernsFD(ids, ids)
+	ids := []specs.LinuxIDMapping{{ContainerID: 1, HostID: base + 1, Size: nobody - 1}, {ContainerID: nobody, HostID: base, Size: 1}}
+	users, err := r.newUserNamespace(append(ids, idMappings(base)[1:]...))
 	if err != nil {
 		unix.Close(tree)
 		return 0, err

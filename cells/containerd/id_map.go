@@ -2,11 +2,9 @@ package containerd
 
 import (
 	"errors"
-	"fmt"
 	"io/fs"
 	"os"
 	"strconv"
-	"strings"
 	"syscall"
 
 	"github.com/opencontainers/runtime-spec/specs-go"
@@ -39,15 +37,6 @@ func hostID(base uint32, id int) int {
 		return int(base) + id
 	}
 	return id - rangeSize + highIDs
-}
-
-// idMapText returns mappings as mount.GetUsernsFD expects them.
-func idMapText(ids []specs.LinuxIDMapping) string {
-	texts := make([]string, len(ids))
-	for i, m := range ids {
-		texts[i] = fmt.Sprintf("%d:%d:%d", m.ContainerID, m.HostID, m.Size)
-	}
-	return strings.Join(texts, ",")
 }
 
 // changeOwner changes the owner and the group of a file, and keeps its mode.

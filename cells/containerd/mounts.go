@@ -11,7 +11,6 @@ import (
 	"sync"
 	"syscall"
 
-	"github.com/containerd/containerd/v2/core/mount"
 	continuity "github.com/containerd/continuity/fs"
 	"github.com/moby/sys/user"
 	"github.com/opencontainers/runtime-spec/specs-go"
@@ -31,7 +30,7 @@ func (r *Runtime) addMounts(ctx context.Context, spec *specs.Spec, s cells.Spec,
 			out.Options[3] = "ro"
 		}
 		owner := base
-		if base != 0 && supportsIDMap(m.Dir) {
+		if base != 0 && r.supportsIDMap(m.Dir) {
 			owner = 0
 			out.Options = append(out.Options, "idmap")
 			out.UIDMappings, out.GIDMappings = spec.Linux.UIDMappings, spec.Linux.GIDMappings
@@ -48,9 +47,8 @@ func (r *Runtime) addMounts(ctx context.Context, spec *specs.Spec, s cells.Spec,
 
 // supportsIDMap reports whether the folder's file system supports id-mapped
 // mounts, by creating a detached one.
-func supportsIDMap(dir string) bool {
-	ids := idMapText(idMappings(firstID))
-	userns, err := mount.GetUsernsFD(ids, ids)
+func (r *Runtime) supportsIDMap(dir string) bool {
+	userns, err := r.newUserNamespace(idMappings(firstID))
 	if err != nil {
 		return false
 	}

@@ -122,7 +122,7 @@ func (r *Runtime) isOwnSnapshot(p, root string) bool {
 	if err != nil {
 		return false
 	}
-	snapshots := filepath.Join(r.cfg.Root, "io.containerd.snapshotter.v1.overlayfs", "snapshots")
+	snapshots := r.layersDir()
 	for _, ours := range []string{snapshots, filepath.Join(snapshots, filepath.Base(root))} {
 		if s, err := os.Stat(ours); err == nil && os.SameFile(s, mounted) {
 			return true

@@ -30,7 +30,7 @@ func (r *Runtime) pickSnapshotter(ctx context.Context) (string, error) {
 	}
 	if err == nil && r.server != nil {
 		// containerd only tested another folder.
-		err = errors.Join(overlayutils.Supported(r.cfg.Root), testIDMap(r.cfg.Root))
+		err = errors.Join(overlayutils.Supported(r.cfg.Root), r.testIDMap(r.cfg.Root))
 	}
 	if err == nil || errors.Is(err, syscall.ENOSPC) { // a full disk says nothing about it
 		return overlayfs, nil
@@ -43,11 +43,10 @@ func (r *Runtime) pickSnapshotter(ctx context.Context) (string, error) {
 }
 
 // testIDMap temporarily creates an id-mapped mount below dir.
-func testIDMap(dir string) (err error) {
-	ids := idMapText(idMappings(firstID))
-	userns, err := mount.GetUsernsFD(ids, ids)
+func (r *Runtime) testIDMap(dir string) (err error) {
+	userns, err := r.newUserNamespace(idMappings(firstID))
 	if err != nil {
-		return fmt.Errorf("create a user namespace: %w", err)
+		return err
 	}
 	defer userns.Close()
 	temp, err := os.MkdirTemp(dir, "try-")

@@ -25,6 +25,7 @@ import (
 	"github.com/containerd/typeurl/v2"
 	"github.com/moby/sys/user"
 	"github.com/opencontainers/runtime-spec/specs-go"
+	"golang.org/x/sync/errgroup"
 
 	"lattice/cells"
 )
@@ -77,10 +78,17 @@ func (r *Runtime) Start(ctx context.Context, s cells.Spec) (err error) {
 			r.cfg.Log.Warn("a folder of the host is still mounted", "guid", s.GUID, "err", err)
 		}
 	}()
+	var layers string
+	var mapping errgroup.Group
+	mapping.Go(func() (err error) {
+		layers, err = r.mapLayers(s.GUID, hostIDBase(s, base))
+		return err
+	})
 	process, rootfs, err := r.createContainer(ctx, s, img, u, base)
-	if err != nil {
+	if err := cmp.Or(err, mapping.Wait()); err != nil {
 		return err
 	}
+	r.useMappedLayers(rootfs, layers)
 	p.mark("create")
 	pid, err := r.createConnectedTask(ctx, s, rootfs)
 	if err != nil {

@@ -3,6 +3,7 @@
 //
 //	lattice-init [-env FILE] [-stdin | -tty] -- COMMAND ARGS…
 //	lattice-init -check -- COMMAND ARGS…
+//	lattice-init -userns
 //
 // With -stdin, the app's input never ends; with -tty, it is a terminal. The FILE of -env has one
 // more variable for the app, as NAME=VALUE.
@@ -14,12 +15,16 @@
 //
 // With -check, it runs a command beside the app, and leaves none of its processes behind.
 //
+// With -userns, it runs on the host: it enters a new user namespace, closes its standard error, and
+// waits until its input ends.
+//
 // It is in C because there is one in each container, and it should cost nothing.
 #define _GNU_SOURCE
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
 #include <poll.h>
+#include <sched.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -139,7 +144,16 @@ static int load_variable(const char *name) {
 	return !file || getdelim(&text, &size, 0, file) < 0 || fclose(file) || putenv(text);
 }
 
+static int hold_user_namespace(void) {
+	char byte;
+	if (unshare(CLONE_NEWUSER))
+		return failed("create a user namespace");
+	return close(2) || read(0, &byte, 1) < 0;
+}
+
 int main(int argc, char **argv) {
+	if (argc == 2 && !strcmp(argv[1], "-userns"))
+		return hold_user_namespace();
 	int check = 0, terminal = -1, input[2] = {-1, -1};
 	char **command = argv + 1;
 	for (; *command && strcmp(*command, "--"); command++) {

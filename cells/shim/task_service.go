@@ -2,9 +2,12 @@ package main
 
 import (
 	"context"
+	"os"
 	"sync"
 
+	"github.com/containerd/containerd/api/events"
 	taskapi "github.com/containerd/containerd/api/runtime/task/v3"
+	"github.com/containerd/containerd/api/types/runc/options"
 	"github.com/containerd/containerd/v2/cmd/containerd-shim-runc-v2/task"
 	"github.com/containerd/containerd/v2/pkg/shim"
 	"github.com/containerd/containerd/v2/pkg/shutdown"
@@ -13,6 +16,7 @@ import (
 	"github.com/containerd/log"
 	"github.com/containerd/plugin"
 	"github.com/containerd/ttrpc"
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/emptypb"
 )
 
@@ -33,10 +37,24 @@ func newTaskService(ic *plugin.InitContext) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	warmUp()
 	s := &taskService{loggers: map[string]*logger{}}
 	s.TTRPCTaskService, err = task.NewTaskService(ic.Context, publisher.(shim.Publisher), stopper.(shutdown.Service))
 	runc.Monitor = monitor{runc.Monitor, s.logger} // NewTaskService has set it
 	return s, err
+}
+
+// warmUp does what Go and protobuf put off until the first container: a spare shim has time.
+func warmUp() {
+	if p, err := os.FindProcess(os.Getpid()); err == nil { // tests the kernel's pidfds, with a process
+		p.Release()
+	}
+	for _, m := range []proto.Message{
+		&ttrpc.Request{}, &ttrpc.Response{}, &options.Options{}, &events.TaskCreate{}, &events.TaskStart{},
+		&taskapi.CreateTaskRequest{}, &taskapi.CreateTaskResponse{}, &taskapi.StartRequest{}, &taskapi.StartResponse{},
+	} {
+		proto.Size(m)
+	}
 }
 
 // RegisterTTRPC implements shim.TTRPCService.

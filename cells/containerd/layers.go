@@ -1,0 +1,60 @@
+package containerd
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/containerd/containerd/v2/core/mount"
+	"golang.org/x/sys/unix"
+)
+
+// layersDir is the folder with all snapshots of the overlayfs snapshotter.
+func (r *Runtime) layersDir() string {
+	return filepath.Join(r.cfg.Root, "io.containerd.snapshotter.v1.overlayfs", "snapshots")
+}
+
+// mapLayers mounts layersDir with the IDs of a container whose root is base on the host, and
+// returns the path. It is empty if there is nothing to map. removeHostMounts must be called once
+// the root file system is mounted.
+//
+// The shim could do this too, but only after containerd has recorded the container.
+func (r *Runtime) mapLayers(guid string, base uint32) (string, error) {
+	if base == 0 || r.snapshotter != overlayfs || r.server == nil {
+		return "", nil
+	}
+	userns, err := r.newUserNamespace(idMappings(base))
+	if err != nil {
+		return "", err
+	}
+	defer userns.Close()
+	target := filepath.Join(r.hostMountsDir(), guid+"-layers")
+	if err = os.MkdirAll(target, 0o711); err == nil {
+		err = mount.IDMapMountWithAttrs(r.layersDir(), target, int(userns.Fd()), unix.MOUNT_ATTR_RDONLY, 0)
+	}
+	if err != nil {
+		return "", fmt.Errorf("mount the image for the users of %s: %w", guid, err)
+	}
+	return target, nil
+}
+
+// useMappedLayers changes the overlays in rootfs to take their lower layers from mapped,
+// the result of mapLayers.
+func (r *Runtime) useMappedLayers(rootfs []mount.Mount, mapped string) {
+	for i, m := range rootfs {
+		if mapped == "" || m.Type != "overlay" { // an image without layers has none
+			continue
+		}
+		options := slices.DeleteFunc(m.Options, func(o string) bool {
+			return strings.HasPrefix(o, "uidmap=") || strings.HasPrefix(o, "gidmap=")
+		})
+		for j, o := range options {
+			if strings.HasPrefix(o, "lowerdir=") {
+				options[j] = strings.ReplaceAll(o, r.layersDir()+"/", mapped+"/")
+			}
+		}
+		rootfs[i].Options = options
+	}
+}
