@@ -1,6 +1,7 @@
 package containerd_test
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -15,14 +16,24 @@ import (
 	"lattice/cells/containerd"
 )
 
-// shimOf returns the PID of the parent of a container's process.
-func shimOf(t *testing.T, cfg containerd.Config, guid string) int {
+// pidOf returns the PID of a container's process.
+func pidOf(t *testing.T, cfg containerd.Config, guid string) int {
 	t.Helper()
-	pid, err := os.ReadFile(filepath.Join(cfg.State, "io.containerd.runtime.v2.task/lattice", guid, "init.pid"))
+	text, err := os.ReadFile(filepath.Join(cfg.State, "io.containerd.runtime.v2.task/lattice", guid, "init.pid"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	stat, err := os.ReadFile("/proc/" + string(pid) + "/stat")
+	pid, err := strconv.Atoi(string(text))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return pid
+}
+
+// shimOf returns the PID of the parent of a container's process.
+func shimOf(t *testing.T, cfg containerd.Config, guid string) int {
+	t.Helper()
+	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pidOf(t, cfg, guid)))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -62,7 +73,46 @@ func TestSharedShims(t *testing.T) {
 	}
 }
 
-// A spare shim waits for the next app. It is replaced if it dies, and doesn't outlive the runtime.
+// When a machine shuts down, shims and apps get SIGTERM at the same time. The apps still need
+// their output.
+func TestShimOutlastsItsContainers(t *testing.T) {
+	cfg := config(t)
+	r := open(t, cfg)
+	start(t, r, "web", nil, "graceful")
+	outputReader(t, cfg, "web", "running\n")
+	shim := shimOf(t, cfg, "web")
+	if err := errors.Join(syscall.Kill(shim, syscall.SIGTERM), syscall.Kill(pidOf(t, cfg, "web"), syscall.SIGTERM)); err != nil {
+		t.Fatal(err)
+	}
+	outputReader(t, cfg, "web", "saved everything\n")
+	eventually(t, func() bool { return !slices.Contains(shims(cfg), shim) })
+	eventually(t, func() bool { return r.Remove(t.Context(), "web") == nil })
+}
+
+// Once a container is removed, its log is complete, also if it shared the shim.
+func TestRemoveWaitsForTheLog(t *testing.T) {
+	const n = 20_000
+	cfg := config(t)
+	r := open(t, cfg)
+	var wg sync.WaitGroup
+	for _, guid := range []string{"a", "b", "c"} {
+		start(t, r, guid, nil, "flood", itoa(n))
+	}
+	for _, guid := range []string{"a", "b", "c"} {
+		wg.Go(func() {
+			_, err := r.Wait(t.Context(), guid)
+			if err := errors.Join(err, r.Remove(t.Context(), guid)); err != nil {
+				t.Error(err)
+			}
+			if got := lines(t, cfg, guid); got != n {
+				t.Errorf("%s: %d lines, want %d", guid, got, n)
+			}
+		})
+	}
+	wg.Wait()
+}
+
+// A spare shim waits for the next app. A start doesn't mind if it has died, and it ends with the runtime.
 func TestSpareShim(t *testing.T) {
 	cfg := config(t)
 	r, err := containerd.Open(t.Context(), cfg)

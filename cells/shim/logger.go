@@ -9,6 +9,7 @@ import (
 	"os"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -22,7 +23,7 @@ const (
 	pipeBytes        = 256 << 10        // how much output may be waiting for the logger
 	drainTimeout     = 10 * time.Second // for a pipe to end after its container, which may have passed it on
 	noticeRetryDelay = time.Second      // between two attempts to write a drop notice
-	maxFinalRetries  = 5                // attempts after the container has ended
+	maxFinalRetries  = 3                // attempts after the container has ended; containerd may wait only 5 s
 )
 
 // A logger copies the output of a container from two pipes to its log. It never
@@ -32,6 +33,7 @@ type logger struct {
 	log            *logship.Writer
 	notifier       dropNotifier
 	draining       sync.WaitGroup
+	drained        atomic.Int32 // number of pipes that have ended
 }
 
 // A pipe carries one stream. The container writes to w.
@@ -74,9 +76,15 @@ func (p *pipe) open() (err error) {
 func (l *logger) start() {
 	for stream, p := range map[app.Stream]pipe{app.Stdout: l.stdout, app.Stderr: l.stderr} {
 		p.w.Close()
-		l.draining.Go(func() { l.drain(p.r, stream) })
+		l.draining.Go(func() {
+			l.drain(p.r, stream)
+			l.drained.Add(1)
+		})
 	}
 }
+
+// done reports whether both pipes have ended.
+func (l *logger) done() bool { return l.drained.Load() == 2 }
 
 // drain reads f to the end. Lines that can't be written are held, or else dropped and counted.
 func (l *logger) drain(f *os.File, stream app.Stream) {

@@ -3,7 +3,9 @@ package main
 import (
 	"context"
 	"os"
+	"os/signal"
 	"sync"
+	"time"
 
 	"github.com/containerd/containerd/api/events"
 	taskapi "github.com/containerd/containerd/api/runtime/task/v3"
@@ -16,13 +18,19 @@ import (
 	"github.com/containerd/log"
 	"github.com/containerd/plugin"
 	"github.com/containerd/ttrpc"
+	"golang.org/x/sys/unix"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/emptypb"
 )
 
+// exitInterval is how often a shim that should end looks whether its containers have.
+const exitInterval = 100 * time.Millisecond
+
 // A taskService is containerd's task service with a logger for each container.
 type taskService struct {
 	taskapi.TTRPCTaskService
+	stopper shutdown.Service
+	signals sync.Once // calls delayExitSignals
 
 	mu      sync.Mutex         // guards loggers
 	loggers map[string]*logger // by container ID, from the beginning of Create to the end of Delete
@@ -38,8 +46,8 @@ func newTaskService(ic *plugin.InitContext) (any, error) {
 		return nil, err
 	}
 	warmUp()
-	s := &taskService{loggers: map[string]*logger{}}
-	s.TTRPCTaskService, err = task.NewTaskService(ic.Context, publisher.(shim.Publisher), stopper.(shutdown.Service))
+	s := &taskService{stopper: stopper.(shutdown.Service), loggers: map[string]*logger{}}
+	s.TTRPCTaskService, err = task.NewTaskService(ic.Context, publisher.(shim.Publisher), s.stopper)
 	runc.Monitor = monitor{runc.Monitor, s.logger} // NewTaskService has set it
 	return s, err
 }
@@ -65,6 +73,7 @@ func (s *taskService) RegisterTTRPC(server *ttrpc.Server) error {
 
 // Create creates a container. r.Stdout names its log, see openLogger.
 func (s *taskService) Create(ctx context.Context, r *taskapi.CreateTaskRequest) (*taskapi.CreateTaskResponse, error) {
+	s.signals.Do(s.delayExitSignals)     // only now has containerd set its own handler
 	l, err := openLogger(r.ID, r.Stdout) // fails if the log is open already
 	if err != nil {
 		return nil, err
@@ -101,6 +110,34 @@ func (s *taskService) Shutdown(ctx context.Context, r *taskapi.ShutdownRequest) 
 		return &emptypb.Empty{}, nil
 	}
 	return s.TTRPCTaskService.Shutdown(ctx, r)
+}
+
+// delayExitSignals lets SIGTERM and SIGINT end the shim only after its containers. When a machine
+// shuts down, they all get the signal together, and an app that has lost its output would die of
+// SIGPIPE while it stops.
+func (s *taskService) delayExitSignals() {
+	received := make(chan os.Signal, 1)
+	signal.Reset(unix.SIGTERM, unix.SIGINT)
+	signal.Notify(received, unix.SIGTERM, unix.SIGINT)
+	go func() {
+		<-received
+		for s.hasOutput() {
+			time.Sleep(exitInterval)
+		}
+		s.stopper.Shutdown()
+	}()
+}
+
+// hasOutput reports whether a container may still write something.
+func (s *taskService) hasOutput() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, l := range s.loggers {
+		if !l.done() {
+			return true
+		}
+	}
+	return false
 }
 
 // logger returns the logger of a container, or nil.

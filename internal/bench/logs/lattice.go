@@ -62,7 +62,7 @@ func (l *lattice) ship(*result) error {
 	}
 	var shim int
 	err := waitUntil("the shim runs", func() bool {
-		out, _ := output("pgrep", "-f", l.dir+".*/lattice-shim")
+		out, _ := output("pgrep", "--oldest", "-f", l.dir+".*/lattice-shim") // the other is the spare
 		shim, _ = strconv.Atoi(strings.TrimSpace(out))
 		return shim > 0
 	})
