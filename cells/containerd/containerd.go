@@ -65,11 +65,12 @@ type Runtime struct {
 	ids     *idRanges
 	sockets registrySockets
 
-	starting    atomic.Int32 // number of calls of Start
-	prewarming  sync.Mutex   // held by prewarmCgroups
-	unpacking   sync.Mutex   // held while lattice-builder is unpacked
-	pinnedRoots sync.Map     // by GUID: *os.File, see pinRootfs
-	volumeLocks sync.Map     // by folder: *sync.Mutex, held while a volume is prepared
+	starting     atomic.Int32 // number of calls of Start
+	prewarming   sync.Mutex   // held by prewarmCgroups
+	unpacking    sync.Mutex   // held while lattice-builder is unpacked
+	pinnedRoots  sync.Map     // by GUID: *os.File, see pinRootfs
+	unsavedExits sync.Map     // by GUID: cells.Exit, see saveExit
+	volumeLocks  sync.Map     // by folder: *sync.Mutex, held while a volume is prepared
 }
 
 var _ cells.Runtime = (*Runtime)(nil)

@@ -14,6 +14,7 @@
 //	Root/containers/GUID      hosts, hostname, resolv.conf and volumes of a container
 //	Root/mounts               images that are mounted for a moment to read files
 //	State/io.containerd.*     bundles of running containers
+//	State/layers, mounts      what is mounted on the host while a container starts
 //	State/s                   sockets of the shims
 //	State/shims               their working directory
 //	State/ttrpc.sock          receives events from the shims

@@ -17,6 +17,7 @@ import (
 	"github.com/containerd/containerd/api/types/task"
 	"github.com/containerd/containerd/v2/core/containers"
 	"github.com/containerd/containerd/v2/pkg/protobuf"
+	"github.com/containerd/errdefs"
 	"github.com/containerd/ttrpc"
 
 	"lattice/cells"
@@ -100,20 +101,24 @@ func (r *Runtime) exitStatus(guid string, code uint32, at time.Time) cells.Exit 
 	return e
 }
 
-// saveExit stores the exit status in the container's labels.
-func (r *Runtime) saveExit(ctx context.Context, guid string, e cells.Exit) error {
+// saveExit stores the exit status in the container's labels. If that fails, as on a full
+// disk, it is kept in memory.
+func (r *Runtime) saveExit(ctx context.Context, guid string, e cells.Exit) {
 	b, err := json.Marshal(e)
 	if err == nil {
 		c := containers.Container{ID: guid, Labels: map[string]string{labelExit: string(b)}}
 		_, err = r.client.ContainerService().Update(ctx, c, "labels."+labelExit)
 	}
-	if err != nil {
-		return fmt.Errorf("save the exit status of container %s: %w", guid, err)
+	if err != nil && !errdefs.IsNotFound(err) {
+		r.cfg.Log.Warn("can't save the exit status of a container: a restart would lose it", "guid", guid, "code", e.Code, "err", err)
+		r.unsavedExits.Store(guid, e)
 	}
-	return nil
 }
 
 // savedExit returns the exit status stored by saveExit, if there is one.
-func savedExit(c containers.Container) (e cells.Exit, ok bool) {
+func (r *Runtime) savedExit(c containers.Container) (e cells.Exit, ok bool) {
+	if e, ok := r.unsavedExits.Load(c.ID); ok {
+		return e.(cells.Exit), true
+	}
 	return e, json.Unmarshal([]byte(c.Labels[labelExit]), &e) == nil
 }

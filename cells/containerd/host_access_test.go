@@ -1,6 +1,7 @@
 package containerd_test
 
 import (
+	"errors"
 	"fmt"
 	"net"
 	"net/http"
@@ -10,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"golang.org/x/sys/unix"
 	"tags.cncf.io/container-device-interface/pkg/cdi"
 
 	"lattice/app"
@@ -74,6 +76,29 @@ func TestHostFolders(t *testing.T) {
 	}
 	if _, err := os.Stat(filepath.Join(media, "film")); err != nil {
 		t.Error(err)
+	}
+}
+
+// On hosts with systemd, mounts are shared: unmounting a copy also unmounts the original.
+func TestHostKeepsItsMounts(t *testing.T) {
+	r, top := open(t, config(t)), t.TempDir()
+	disk := filepath.Join(top, "disk")
+	if err := unix.Mount("tmpfs", top, "tmpfs", 0, "mode=755"); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { unix.Unmount(top, unix.MNT_DETACH) })
+	err := errors.Join(unix.Mount("", top, "", unix.MS_SHARED, ""), os.Mkdir(disk, 0o755),
+		unix.Mount("tmpfs", disk, "tmpfs", 0, "mode=755"), os.WriteFile(filepath.Join(disk, "film"), nil, 0o644))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, privileged := range []bool{false, true} {
+		run(t, r, fmt.Sprint("privileged-", privileged), func(s *cells.Spec) {
+			s.Privileged, s.HostMounts = privileged, []cells.HostMount{{Dir: top, Root: top, Path: "/mnt"}}
+		}, "cat", "/mnt/disk/film")
+		if _, err := os.Stat(filepath.Join(disk, "film")); err != nil {
+			t.Fatalf("privileged %t: the host has lost its disk: %v", privileged, err)
+		}
 	}
 }
 

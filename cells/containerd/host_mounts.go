@@ -1,6 +1,7 @@
 package containerd
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -42,16 +43,28 @@ func (r *Runtime) addHostMounts(spec *specs.Spec, s cells.Spec, user, base uint3
 
 func (r *Runtime) hostMountsDir() string { return filepath.Join(r.cfg.State, "mounts") }
 
-// removeHostMounts removes what is mounted in hostMountsDir for a container, or for all containers
-// if guid is empty.
+// removeHostMounts removes what was mounted on the host to start a container, or all
+// containers if guid is empty.
 func (r *Runtime) removeHostMounts(guid string) error {
-	all, err := filepath.Glob(filepath.Join(r.hostMountsDir(), guid+"*"))
-	for _, target := range all {
-		for unix.Unmount(target, unix.MNT_DETACH|unix.UMOUNT_NOFOLLOW) == nil { // it may be there twice
+	guid = cmp.Or(guid, "*")
+	all, err1 := filepath.Glob(filepath.Join(r.hostMountsDir(), guid+"-*"))
+	layers, err2 := filepath.Glob(r.mappedLayersDir(guid))
+	err := errors.Join(err1, err2)
+	for _, target := range append(all, layers...) {
+		for detachCopy(target) == nil { // it may be there twice
 		}
 		err = errors.Join(err, os.Remove(target)) // never more: it would delete the host's files if something was still mounted
 	}
 	return err
+}
+
+// detachCopy unmounts a copy of mounts of the host. It first makes it private, or else the disks
+// that the host has mounted in the original would be unmounted too.
+func detachCopy(target string) error {
+	if err := unix.Mount("", target, "", unix.MS_PRIVATE|unix.MS_REC, ""); err != nil {
+		return err
+	}
+	return unix.Unmount(target, unix.MNT_DETACH|unix.UMOUNT_NOFOLLOW)
 }
 
 // attachHostPath mounts m.Dir at target, which it creates. base is the host ID of the

@@ -16,6 +16,12 @@ func (r *Runtime) layersDir() string {
 	return filepath.Join(r.cfg.Root, "io.containerd.snapshotter.v1.overlayfs", "snapshots")
 }
 
+// mappedLayersDir is where mapLayers mounts it for a container. Only the host's root may enter the
+// folder above: all images belong to the container's root here, and it may see the host's files.
+func (r *Runtime) mappedLayersDir(guid string) string {
+	return filepath.Join(r.cfg.State, "layers", guid)
+}
+
 // mapLayers mounts layersDir with the IDs of a container whose root is base on the host, and
 // returns the path. It is empty if there is nothing to map. removeHostMounts must be called once
 // the root file system is mounted.
@@ -30,8 +36,8 @@ func (r *Runtime) mapLayers(guid string, base uint32) (string, error) {
 		return "", err
 	}
 	defer userns.Close()
-	target := filepath.Join(r.hostMountsDir(), guid+"-layers")
-	if err = os.MkdirAll(target, 0o711); err == nil {
+	target := r.mappedLayersDir(guid)
+	if err = os.MkdirAll(target, 0o700); err == nil {
 		err = mount.IDMapMountWithAttrs(r.layersDir(), target, int(userns.Fd()), unix.MOUNT_ATTR_RDONLY, 0)
 	}
 	if err != nil {

@@ -14,7 +14,6 @@ import (
 	tasksapi "github.com/containerd/containerd/api/services/tasks/v1"
 	"github.com/containerd/containerd/api/types/task"
 	"github.com/containerd/containerd/v2/core/containers"
-	"github.com/containerd/errdefs"
 	"github.com/containerd/errdefs/pkg/errgrpc"
 
 	"lattice/cells"
@@ -74,9 +73,7 @@ func fromLabels(rec containers.Container) (cells.Container, error) {
 // ended in the meantime.
 func (r *Runtime) restoreContainers(ctx context.Context, exits map[string]cells.Exit) error {
 	for guid, e := range exits {
-		if err := r.saveExit(ctx, guid, e); err != nil && !errdefs.IsNotFound(err) {
-			r.cfg.Log.Error("the exit status of a container is lost", "guid", guid, "code", e.Code, "err", err) // the others still need a cell
-		}
+		r.saveExit(ctx, guid, e)
 	}
 	records, states, err := r.listContainers(ctx)
 	if err != nil {
@@ -89,7 +86,7 @@ func (r *Runtime) restoreContainers(ctx context.Context, exits map[string]cells.
 		known[rec.ID] = true
 		c, err := fromLabels(rec)
 		base, err2 := strconv.ParseUint(rec.Labels[labelIDBase], 10, 32)
-		_, ended := savedExit(rec)
+		_, ended := r.savedExit(rec)
 		state := states[rec.ID].GetStatus()
 		started := slices.Contains([]task.Status{task.Status_RUNNING, task.Status_PAUSING, task.Status_PAUSED, task.Status_STOPPED}, state)
 		if err != nil || err2 != nil || !ended && !started {

@@ -96,7 +96,7 @@ func (r *Runtime) killOrphanShim(pid int, id string) error {
 }
 
 // unmountOrphanMounts removes temporary id-mapped mounts of this installation's
-// snapshots, which a killed shim left in the folder for temporary files.
+// snapshots, which a killed shim of an earlier version left in the folder for temporary files.
 func (r *Runtime) unmountOrphanMounts() error {
 	var errs []error
 	points, _ := filepath.Glob(filepath.Join(os.TempDir(), "ovl-idmapped*")) // the pattern is valid

@@ -43,7 +43,8 @@ func (r *Runtime) readFile(ctx context.Context, guid, path string, most int64) (
 	if err != nil {
 		return nil, err
 	}
-	if err := errors.Join(r.saveExit(ctx, guid, exit), r.deleteTask(ctx, guid)); err != nil {
+	r.saveExit(ctx, guid, exit)
+	if err := r.deleteTask(ctx, guid); err != nil {
 		return nil, err
 	}
 	volumes, err := r.bindMounts(ctx, guid)

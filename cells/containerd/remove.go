@@ -39,6 +39,7 @@ func (r *Runtime) Remove(ctx context.Context, guid string) error {
 	if err != nil && !errdefs.IsNotFound(err) {
 		return fmt.Errorf("remove container %s: %w", guid, err)
 	}
+	r.unsavedExits.Delete(guid)
 	r.ids.release(guid, r.removeCgroupParents)
 	if err != nil {
 		return nil // there was no container, so there is no garbage

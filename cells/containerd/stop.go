@@ -48,7 +48,7 @@ func (r *Runtime) exitWithoutTask(ctx context.Context, guid string, cause error)
 	if err != nil {
 		return cells.Exit{}, fmt.Errorf("wait for container %s: %w", guid, err)
 	}
-	if e, ok := savedExit(c); ok {
+	if e, ok := r.savedExit(c); ok {
 		return e, nil
 	}
 	if err := r.cleanUpTask(ctx, guid); err != nil { // its process may still be running
@@ -56,7 +56,8 @@ func (r *Runtime) exitWithoutTask(ctx context.Context, guid string, cause error)
 	}
 	r.cfg.Log.Warn("a container's shim died", "instance", guid, "err", cause)
 	e := cells.Exit{Code: unknownExitCode, ShimDied: true, At: time.Now()}
-	return e, r.saveExit(ctx, guid, e)
+	r.saveExit(ctx, guid, e)
+	return e, nil
 }
 
 // Stop ends the container's process, and kills it after the grace period.

@@ -123,6 +123,7 @@ func leftovers(t *testing.T, r *containerd.Runtime, cfg containerd.Config) []str
 		cfg.State + "/io.containerd.runtime.v2.task/*/*",
 		cfg.State + "/runc/*/*",
 		cfg.State + "/exec/*",
+		cfg.State + "/layers/*",
 		cfg.State + "/s/*",
 		cfg.Root + "/io.containerd.runtime.v2.task/*/*",
 	} {
