@@ -1,7 +1,6 @@
 package scheduler_test
 
 import (
-	"sync"
 	"testing"
 	"time"
 
@@ -13,17 +12,14 @@ import (
 // An instance that leaves is shown with what it waits for. When its time is over, an event tells
 // what was cut.
 func TestOpenRequestsAreShownAndCutsReported(t *testing.T) {
-	var mu sync.Mutex
-	var cut []app.Event
+	cut := make(chan app.Event, 10)
 	g := newFakeMembers(aliveCell("a", 2048))
 	s := startWith(t, scheduler.Config{
 		Store: storetest.Open(t), Members: g.get,
 		OpenRequests: func(app.Instance, time.Time) app.OpenRequests { return app.OpenRequests{Uploads: 1, WebSockets: 2} },
 		EmitEvent: func(e app.Event) {
-			mu.Lock()
-			defer mu.Unlock()
 			if e.Kind == app.EventInstanceCut {
-				cut = append(cut, e)
+				cut <- e
 			}
 		},
 	})
@@ -51,9 +47,12 @@ func TestOpenRequestsAreShownAndCutsReported(t *testing.T) {
 		t.Fatal(err)
 	}
 	until(t, s, "it is gone", func() bool { st, _ := s.Status("web"); return len(st.Instances) == 0 })
-	mu.Lock()
-	defer mu.Unlock()
-	if len(cut) != 1 || cut[0].Index != 0 || cut[0].Message != "stopped with open requests: it waited 1ms for 1 upload and 2 WebSockets" {
-		t.Errorf("got events %+v, want one", cut)
+	select { // the event follows the change
+	case e := <-cut:
+		if len(cut) > 0 || e.Index != 0 || e.Message != "stopped with open requests: it waited 1ms for 1 upload and 2 WebSockets" {
+			t.Errorf("got %+v and %d more events, want one about the open requests", e, len(cut))
+		}
+	case <-time.After(time.Minute):
+		t.Error("no event says that requests were cut")
 	}
 }
