@@ -2,12 +2,15 @@ package e2e
 
 import (
 	"cmp"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
 	"time"
+
+	"lattice/app"
 )
 
 // baseBinary is an older build, unless $LATTICE_E2E_BASE names another; `make
@@ -135,6 +138,12 @@ func TestUpgradeKeepsImageVolumes(t *testing.T) {
 			}
 		}
 		return "none yet"
+	})
+	eventually(t, time.Minute, "the cell has reported it", func() string {
+		if st := h.status("redis"); count(st, app.Running) != 1 {
+			return fmt.Sprintf("%+v", st.Instances)
+		}
+		return ""
 	})
 	if in := h.status("redis").Instances[0]; in.GUID != before {
 		t.Errorf("the upgrade has restarted it: %+v", in)
