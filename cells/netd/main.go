@@ -12,7 +12,6 @@
 package main
 
 import (
-	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -159,9 +158,6 @@ func (d *daemon) save() error {
 	data, err := json.Marshal(d.config)
 	if err != nil {
 		return err
-	}
-	if old, err := os.ReadFile(d.configFile()); err == nil && bytes.Equal(old, data) {
-		return nil // as after most changes of an instance
 	}
 	return atomicfile.WriteFileNoSync(d.configFile(), data)
 }

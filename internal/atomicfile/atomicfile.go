@@ -23,27 +23,28 @@ func WriteFile(path string, data []byte) error {
 		_, err := w.Write(data)
 		return err
 	})
-	return unlessUnchanged(err, path, data)
+	if full := errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT); full && hasContent(path, data) {
+		return nil
+	}
+	return err
 }
 
 // WriteFileNoSync is WriteFile without waiting for the disk. A crash of the machine may
-// damage the file, one of the process doesn't.
+// damage the file, one of the process doesn't. A file that already has this content is left alone.
 func WriteFileNoSync(path string, data []byte) error {
+	if hasContent(path, data) {
+		return nil
+	}
 	_, err := replace(path, 0o600, func(f *os.File) error {
 		_, err := f.Write(data)
 		return err
 	})
-	return unlessUnchanged(err, path, data)
+	return err
 }
 
-// unlessUnchanged returns err, unless it says that the disk is full and the file contains data.
-func unlessUnchanged(err error, path string, data []byte) error {
-	if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
-		if old, readErr := os.ReadFile(path); readErr == nil && bytes.Equal(old, data) {
-			return nil
-		}
-	}
-	return err
+func hasContent(path string, data []byte) bool {
+	old, err := os.ReadFile(path)
+	return err == nil && bytes.Equal(old, data)
 }
 
 // Write replaces the file at path durably with what content writes. If content returns an

@@ -26,3 +26,19 @@ func TestOldFileStaysOnError(t *testing.T) {
 		t.Errorf("found %v, %v; want only the file", left, err)
 	}
 }
+
+func TestNoSyncOnlyWritesChanges(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "file")
+	write := func(text string) os.FileInfo {
+		err := WriteFileNoSync(path, []byte(text))
+		info, statErr := os.Stat(path)
+		if data, _ := os.ReadFile(path); err != nil || statErr != nil || string(data) != text {
+			t.Fatalf("wrote %q and got %q: %v", text, data, errors.Join(err, statErr))
+		}
+		return info
+	}
+	if !os.SameFile(write("old"), write("old")) {
+		t.Error("the file was replaced with the same content")
+	}
+	write("new")
+}
