@@ -192,11 +192,10 @@ func (r *Runtime) createContainer(ctx context.Context, s cells.Spec, img *image,
 	if _, err := r.client.ContainerService().Create(ctx, record); err != nil {
 		return nil, nil, fmt.Errorf("record container %s: %w", s.GUID, err)
 	}
-	if err := r.createSnapshot(ctx, s.GUID, img, base); err != nil {
+	if rootfs, err = r.createSnapshot(ctx, s.GUID, img, base); err != nil {
 		return nil, nil, fmt.Errorf("create the root file system of %s: %w", s.GUID, err)
 	}
-	rootfs, err = r.client.SnapshotService(r.snapshotter).Mounts(ctx, s.GUID)
-	return spec.Process, rootfs, err
+	return spec.Process, rootfs, nil
 }
 
 func (r *Runtime) containerRecord(s cells.Spec, spec *specs.Spec, ids uint32) (containers.Container, error) {
@@ -229,29 +228,32 @@ func (r *Runtime) containerRecord(s cells.Spec, spec *specs.Spec, ids uint32) (c
 	}, errors.Join(err1, err2, err3)
 }
 
-// createSnapshot creates the writable layer. The container's users own all
-// files of the image.
-func (r *Runtime) createSnapshot(ctx context.Context, guid string, img *image, base uint32) error {
+// createSnapshot creates the writable layer, and returns its mounts. The container's
+// users own all files of the image.
+func (r *Runtime) createSnapshot(ctx context.Context, guid string, img *image, base uint32) ([]mount.Mount, error) {
 	ids := idMappings(base)
 	opt := client.WithUserNSRemapperLabels(ids, ids)
 	if base == 0 {
 		opt = func(*snapshots.Info) error { return nil } // keep the owners
 	}
 	if r.snapshotter == overlayfs {
-		_, err := r.client.SnapshotService(r.snapshotter).Prepare(ctx, guid, img.parent, opt)
-		return err
+		return r.client.SnapshotService(r.snapshotter).Prepare(ctx, guid, img.parent, opt)
 	}
 	// Without id-mapped mounts, the files are copied and their owners changed.
 	ctx, done, err := r.client.WithLease(ctx)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	stored, err := r.client.GetImage(ctx, img.Name)
 	if err == nil {
 		c := containers.Container{Snapshotter: r.snapshotter}
 		err = client.WithNewSnapshot(guid, stored, opt)(ctx, r.client, &c)
 	}
-	return errors.Join(err, done(context.WithoutCancel(ctx)))
+	var rootfs []mount.Mount
+	if err == nil {
+		rootfs, err = r.client.SnapshotService(r.snapshotter).Mounts(ctx, guid)
+	}
+	return rootfs, errors.Join(err, done(context.WithoutCancel(ctx)))
 }
 
 // chownOutput gives stdout and stderr to the user of the process. Otherwise it
