@@ -9,12 +9,21 @@ import (
 )
 
 func TestNextStartupDelay(t *testing.T) {
-	var got []time.Duration
-	for d := nextStartupDelay(app.Check{}, 0, app.DefaultStartupInterval); len(got) < 30; d = nextStartupDelay(app.Check{}, d, app.DefaultStartupInterval) {
-		got = append(got, d)
-	}
-	if got[0] != firstProbeDelay || got[1] != 5*firstProbeDelay/4 || got[29] != app.DefaultStartupInterval {
-		t.Errorf("delays between probes: %v, want %v growing to %v", got, firstProbeDelay, app.DefaultStartupInterval)
+	for _, c := range []struct {
+		check  app.Check
+		second time.Duration
+		probes int // until the delay is the longest
+	}{
+		{app.Check{}, 5 * firstProbeDelay / 4, 30},
+		{app.Check{Type: app.CheckCommand}, 3 * firstProbeDelay / 2, 17},
+	} {
+		var got []time.Duration
+		for d := time.Duration(0); len(got) < c.probes; got = append(got, d) {
+			d = nextStartupDelay(c.check, d, app.DefaultStartupInterval)
+		}
+		if got[0] != firstProbeDelay || got[1] != c.second || got[c.probes-1] != app.DefaultStartupInterval {
+			t.Errorf("delays between probes of type %q: %v, want %v growing to %v", c.check.Type, got, firstProbeDelay, app.DefaultStartupInterval)
+		}
 	}
 	if d := nextStartupDelay(app.Check{}, 0, time.Millisecond); d != time.Millisecond {
 		t.Errorf("first delay of a check that runs every ms: %v", d)
