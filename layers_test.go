@@ -130,6 +130,8 @@ func mayImport() map[string]string {
 		"internal/install": "app",
 		"internal/tarball": "",
 
+		"cells/logship/logshiptest": "app cells/logship",
+
 		"store/storetest":      "app store",
 		"examples/hello":       "",
 		"examples/hello/image": "",

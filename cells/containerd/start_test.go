@@ -18,7 +18,7 @@ import (
 	"lattice/app"
 	"lattice/cells"
 	"lattice/cells/containerd"
-	"lattice/cells/logship"
+	"lattice/cells/logship/logshiptest"
 )
 
 func TestExitCode(t *testing.T) {
@@ -83,17 +83,8 @@ func outputReader(t *testing.T, cfg containerd.Config, guid, end string) string 
 // loggedOutput returns the lines of a container's standard output that are in its log.
 func loggedOutput(t *testing.T, cfg containerd.Config, guid string) string {
 	t.Helper()
-	var all []app.LogLine
-	r, err := logship.OpenReader(filepath.Join(cfg.LogRoot, guid), 0)
-	for n := -1; err == nil && n != len(all); {
-		n = len(all)
-		all, err = r.Read(all, 1<<20)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
 	var text strings.Builder
-	for _, l := range all {
+	for _, l := range logshiptest.ReadAll(t, filepath.Join(cfg.LogRoot, guid), 0) {
 		if l.Stream == app.Stdout {
 			text.WriteString(l.Text)
 			if !l.Partial {

@@ -12,6 +12,7 @@ import (
 
 	"lattice/app"
 	"lattice/cells/logship"
+	"lattice/cells/logship/logshiptest"
 )
 
 // fill writes n lines of about 1 KiB.
@@ -35,7 +36,7 @@ func TestReaderStartsAnywhere(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "guid")
 	fill(t, open(t, dir, 10<<20), 3000) // several segments
 	for _, after := range []uint64{0, 1, 999, 1030, 2998, 2999, 3000, 5000} {
-		got := readAll(t, dir, after)
+		got := logshiptest.ReadAll(t, dir, after)
 		inOrder(t, after, got)
 		if want := max(0, 3000-int(after)); len(got) != want {
 			t.Errorf("after %d: got %d lines, want %d", after, len(got), want)
@@ -88,7 +89,7 @@ func TestOvertakenReaderReportsLoss(t *testing.T) {
 	if !first.IsDropNotice() || first.Text != want || first.GUID != "guid" || first.App != "web" || first.At != got[1].At {
 		t.Errorf("got %+v, want %q", first, want)
 	}
-	if last := readAll(t, dir, 5); last[len(last)-1].Seq != 3005 {
+	if last := logshiptest.ReadAll(t, dir, 5); last[len(last)-1].Seq != 3005 {
 		t.Errorf("ends with %d, want 3005", last[len(last)-1].Seq)
 	}
 }
@@ -105,7 +106,7 @@ func TestReaderSkipsDamage(t *testing.T) {
 	if err := os.WriteFile(name, data, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	got := readAll(t, dir, 0)
+	got := logshiptest.ReadAll(t, dir, 0)
 	inOrder(t, 0, got)
 	n := 0
 	for i, l := range got {
@@ -136,7 +137,7 @@ func FuzzReader(f *testing.F) {
 			}
 		}
 		last := uint64(0)
-		for _, l := range readAll(t, dir, 0) {
+		for _, l := range logshiptest.ReadAll(t, dir, 0) {
 			if l.Seq <= last {
 				t.Fatalf("line %d after %d", l.Seq, last)
 			}

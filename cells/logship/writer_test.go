@@ -15,6 +15,7 @@ import (
 
 	"lattice/app"
 	"lattice/cells/logship"
+	"lattice/cells/logship/logshiptest"
 )
 
 // testID returns the ID of most logs in these tests.
@@ -29,25 +30,6 @@ func open(t testing.TB, dir string, limit int64) *logship.Writer {
 	}
 	t.Cleanup(func() { w.Close() })
 	return w
-}
-
-// readAll reads a log from the given Seq to its end.
-func readAll(t testing.TB, dir string, after uint64) []app.LogLine {
-	t.Helper()
-	r, err := logship.OpenReader(dir, after)
-	if err != nil {
-		t.Fatal(err)
-	}
-	var all []app.LogLine
-	for {
-		n := len(all)
-		if all, err = r.Read(all, 64<<10); err != nil {
-			t.Fatal(err)
-		}
-		if len(all) == n {
-			return all
-		}
-	}
 }
 
 // inOrder fails unless each Seq follows the previous one, except for loss
@@ -97,7 +79,7 @@ func TestLineWriter(t *testing.T) {
 			t.Fatal(err)
 		}
 		var got []string
-		for i, l := range readAll(t, dir, 0) {
+		for i, l := range logshiptest.ReadAll(t, dir, 0) {
 			if !utf8.ValidString(l.Text) {
 				t.Errorf("%s: line %d is split within a character", name, i)
 			}
@@ -131,7 +113,7 @@ func TestLogIsBounded(t *testing.T) {
 			}
 		}
 	}
-	got := readAll(t, dir, 0)
+	got := logshiptest.ReadAll(t, dir, 0)
 	inOrder(t, 0, got)
 	if want := fmt.Sprintf("%d earlier lines are no longer kept: the log of an instance is limited to 1 MiB", got[0].Seq); got[0].Text != want {
 		t.Errorf("begins with %q, want %q", got[0].Text, want)
@@ -189,11 +171,11 @@ func TestTornLineIsCutOff(t *testing.T) {
 		if _, err := f.WriteString(junk); err != nil || f.Close() != nil {
 			t.Fatal(err)
 		}
-		if got := readAll(t, dir, 0); len(got) != 2 {
+		if got := logshiptest.ReadAll(t, dir, 0); len(got) != 2 {
 			t.Errorf("%s: read %d lines before the repair, want 2", name, len(got))
 		}
 		open(t, dir, 0).Append(time.Now(), app.Stdout, app.SourceApp, "three")
-		got := readAll(t, dir, 0)
+		got := logshiptest.ReadAll(t, dir, 0)
 		inOrder(t, 0, got)
 		if len(got) != 3 || got[2].Text != "three" {
 			t.Errorf("%s: got %d lines after the repair, want 3", name, len(got))
@@ -232,7 +214,7 @@ func TestKilledWhileWriting(t *testing.T) {
 			fmt.Sscanf(sc.Text(), "wrote %d", &seq)
 		}
 		cmd.Wait()
-		got := readAll(t, dir, last)
+		got := logshiptest.ReadAll(t, dir, last)
 		inOrder(t, last, got)
 		if len(got) == 0 || got[len(got)-1].Seq < seq {
 			t.Fatalf("round %d: %d lines after %d, but %d was written", round, len(got), last, seq)
@@ -277,15 +259,7 @@ func writeForEver(dir string) {
 // If the disk is full, the writer drops lines, counts them, and adds a notice
 // as soon as there is room. The disk is a small tmpfs.
 func TestDiskFull(t *testing.T) {
-	disk := t.TempDir()
-	if err := syscall.Mount("tmpfs", disk, "tmpfs", 0, "size=5m"); err != nil {
-		t.Skip("needs root to mount a tmpfs:", err)
-	}
-	t.Cleanup(func() {
-		if err := syscall.Unmount(disk, syscall.MNT_DETACH); err != nil {
-			t.Error(err)
-		}
-	})
+	disk := logshiptest.SmallDisk(t)
 	dir := filepath.Join(disk, "guid")
 	w, err := logship.Open(dir, testID("guid"), 0)
 	if err != nil {
@@ -319,7 +293,7 @@ func TestDiskFull(t *testing.T) {
 	if n := write(1); n != 0 {
 		t.Error("lines were dropped although there is space")
 	}
-	got := readAll(t, dir, 0)
+	got := logshiptest.ReadAll(t, dir, 0)
 	inOrder(t, 0, got)
 	lost := uint64(0)
 	for i, g := range got {
@@ -345,7 +319,7 @@ func TestDiskFull(t *testing.T) {
 	if err := w.Close(); err != nil {
 		t.Error("Close on a full disk:", err)
 	}
-	got = readAll(t, dir, 0)
+	got = logshiptest.ReadAll(t, dir, 0)
 	inOrder(t, 0, got)
 	if last := got[len(got)-1]; !last.IsDropNotice() || last.Seq != 90_100 {
 		t.Errorf("ends with %d %q, want the loss of lines up to 90100", last.Seq, last.Text)

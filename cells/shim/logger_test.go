@@ -14,7 +14,7 @@ import (
 	"unsafe"
 
 	"lattice/app"
-	"lattice/cells/logship"
+	"lattice/cells/logship/logshiptest"
 )
 
 // A container has the pipes of a logger.
@@ -58,27 +58,13 @@ func (c *container) end(t *testing.T) {
 	}
 }
 
-// lines reads the log from the beginning.
-func (c *container) lines(t *testing.T) (all []app.LogLine) {
-	t.Helper()
-	r, err := logship.OpenReader(c.dir, 0)
-	for n := -1; err == nil && n != len(all); {
-		n = len(all)
-		all, err = r.Read(all, 1<<20)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	return all
-}
-
 func TestBothStreamsAreLogged(t *testing.T) {
 	c := start(t, filepath.Join(t.TempDir(), "g"))
 	io.WriteString(c.stdout, "to stdout\n")
 	io.WriteString(c.stderr, "to stderr\r\nno newline at the end")
 	c.end(t)
 	got := map[string]bool{}
-	for _, l := range c.lines(t) {
+	for _, l := range logshiptest.ReadAll(t, c.dir, 0) {
 		got[fmt.Sprint(l.App, " ", l.Index, " ", l.GUID, " ", l.Stream, " ", l.Source, " ", l.Text)] = true
 	}
 	want := []string{"web 1 g out APP to stdout", "web 1 g err APP to stderr", "web 1 g err APP no newline at the end"}
@@ -101,7 +87,7 @@ func TestBurst(t *testing.T) {
 		}
 	}
 	c.end(t)
-	lines := c.lines(t)
+	lines := logshiptest.ReadAll(t, c.dir, 0)
 	if len(lines) != n {
 		t.Fatalf("%d lines logged, want %d", len(lines), n)
 	}
@@ -117,7 +103,7 @@ func TestOutputIsDiscardedWithoutStart(t *testing.T) {
 	c := create(t, filepath.Join(t.TempDir(), "g"))
 	io.WriteString(c.stderr, "runc create failed: no\n")
 	c.end(t)
-	if got := c.lines(t); len(got) > 0 {
+	if got := logshiptest.ReadAll(t, c.dir, 0); len(got) > 0 {
 		t.Errorf("logged %v", got)
 	}
 }
@@ -142,15 +128,7 @@ func TestOpenLoggerRefuses(t *testing.T) {
 // A full disk never blocks the app, and the log says what is missing even if
 // the app writes nothing more.
 func TestFullDiskDoesNotBlockTheApp(t *testing.T) {
-	disk := t.TempDir()
-	if err := syscall.Mount("tmpfs", disk, "tmpfs", 0, "size=5m"); err != nil {
-		t.Skip("needs root to mount a tmpfs:", err)
-	}
-	t.Cleanup(func() {
-		if err := syscall.Unmount(disk, syscall.MNT_DETACH); err != nil {
-			t.Error(err)
-		}
-	})
+	disk := logshiptest.SmallDisk(t)
 	c := start(t, filepath.Join(disk, "g"))
 	hog := filepath.Join(disk, "hog")
 	if err := os.WriteFile(hog, make([]byte, 4<<20), 0o600); err != nil {
@@ -178,7 +156,7 @@ func TestFullDiskDoesNotBlockTheApp(t *testing.T) {
 		t.Fatal(err)
 	}
 	eventually(t, "the log has a drop notice", func() bool {
-		lines := c.lines(t)
+		lines := logshiptest.ReadAll(t, c.dir, 0)
 		return slices.ContainsFunc(lines, app.LogLine.IsDropNotice) && lines[len(lines)-1].Seq == n
 	})
 	c.end(t)
