@@ -1,4 +1,5 @@
-// Package ratelimit limits how often each client may do something.
+// Package ratelimit limits what each client may do: how often (Limiter), how much at the same time
+// (Slots), and with how many connections (ConnLimiter).
 package ratelimit
 
 import (

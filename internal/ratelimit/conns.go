@@ -1,0 +1,218 @@
+package ratelimit
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"net/http"
+	"net/netip"
+	"slices"
+	"sync"
+)
+
+// A ConnLimiter limits the open connections of a server for each client. A connection belongs to its
+// client's address until the server knows its user. With HTTP/2, each open request counts like
+// another connection. It is safe for concurrent use.
+//
+// Anonymous connections make room for new ones, the oldest first. So a stranger who holds
+// connections open locks nobody out, not even those who share the address.
+type ConnLimiter struct {
+	PerAddress int // anonymous connections of an address
+	Anonymous  int // those of all addresses; the address with the most loses one
+	PerUser    int // further connections of a user are closed
+
+	mu        sync.Mutex       // guards what follows, and the connections' fields
+	conns     map[string]*Conn // by connKey
+	addresses map[netip.Prefix]*addressShare
+	anonymous int // load of all addresses
+	users     map[string]int
+}
+
+// An addressShare is the anonymous connections of an address.
+type addressShare struct {
+	conns []*Conn // oldest first
+	load  int
+}
+
+// A Conn is a connection that counts against the limits of a ConnLimiter until it's closed.
+type Conn struct {
+	net.Conn
+	limiter *ConnLimiter
+	key     string
+	address netip.Prefix
+
+	user string // empty: anonymous
+	load int    // 1 and its open HTTP/2 requests; 0: it's closed, or exempt from the limits
+}
+
+// Add begins to count a new connection, and returns it for use in its place.
+func (l *ConnLimiter) Add(conn net.Conn) *Conn {
+	remote := conn.RemoteAddr().String()
+	c := &Conn{Conn: conn, limiter: l, key: connKey(remote, conn.LocalAddr()), address: Client(remote), load: 1}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.conns == nil {
+		l.conns, l.addresses, l.users = map[string]*Conn{}, map[netip.Prefix]*addressShare{}, map[string]int{}
+	}
+	if l.addresses[c.address] == nil {
+		l.addresses[c.address] = &addressShare{}
+	}
+	share := l.addresses[c.address]
+	l.conns[c.key], share.conns = c, append(share.conns, c)
+	l.count(c, 1)
+	l.enforce(c)
+	return c
+}
+
+// Listener returns a listener that calls Add for the connections of ln.
+func (l *ConnLimiter) Listener(ln net.Listener) net.Listener { return listener{ln, l} }
+
+// Handler returns h for a server that uses Listener. Its requests have a context for ConnFromContext.
+func (l *ConnLimiter) Handler(h http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		l.mu.Lock()
+		c := l.conns[connKey(r.RemoteAddr, r.Context().Value(http.LocalAddrContextKey))]
+		l.mu.Unlock()
+		if c == nil { // it has just been closed
+			panic(http.ErrAbortHandler)
+		}
+		counted := r.ProtoMajor > 1 && c.addLoad(1)
+		if counted {
+			defer c.addLoad(-1)
+		}
+		h.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), contextKey{}, c)))
+		if counted { // a response that the client doesn't read must go on counting
+			_ = http.NewResponseController(w).Flush() // fails only if the client has gone
+		}
+	})
+}
+
+// ConnFromContext returns the connection of a request, or nil if it didn't come through a Handler.
+func ConnFromContext(ctx context.Context) *Conn {
+	c, _ := ctx.Value(contextKey{}).(*Conn)
+	return c
+}
+
+// SetUser counts c for a user, whose name isn't empty. If the user has too many connections, it
+// closes c and returns false. c may be nil.
+func (c *Conn) SetUser(name string) (ok bool) {
+	if c == nil {
+		return true
+	}
+	l := c.limiter
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	load := c.load
+	if load == 0 || c.user == name {
+		return true
+	}
+	l.forget(c)
+	c.user, c.load = name, load
+	l.count(c, load)
+	l.enforce(c)
+	return c.load > 0
+}
+
+// Exempt ends the limits for c, because its client is trusted. c may be nil.
+func (c *Conn) Exempt() {
+	if c == nil {
+		return
+	}
+	c.limiter.mu.Lock()
+	defer c.limiter.mu.Unlock()
+	c.limiter.forget(c)
+}
+
+// Close implements net.Conn.
+func (c *Conn) Close() error {
+	c.limiter.mu.Lock()
+	defer c.limiter.mu.Unlock()
+	return c.limiter.close(c)
+}
+
+// addLoad counts n more requests, and reports whether c has limits.
+func (c *Conn) addLoad(n int) bool {
+	l := c.limiter
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if c.load == 0 {
+		return false
+	}
+	c.load += n
+	l.count(c, n)
+	l.enforce(c)
+	return true
+}
+
+// count adds n to the load of c's owner. Like the following methods, it needs l.mu.
+func (l *ConnLimiter) count(c *Conn, n int) {
+	if c.user == "" {
+		l.addresses[c.address].load += n
+		l.anonymous += n
+	} else if l.users[c.user] += n; l.users[c.user] == 0 {
+		delete(l.users, c.user)
+	}
+}
+
+// enforce closes connections until all limits hold again, after the load of c has grown.
+func (l *ConnLimiter) enforce(c *Conn) {
+	if c.user != "" {
+		if l.users[c.user] > l.PerUser {
+			l.close(c)
+		}
+		return
+	}
+	for own := l.addresses[c.address]; own.load > l.PerAddress; {
+		l.close(own.conns[0])
+	}
+	for l.anonymous > l.Anonymous {
+		largest := &addressShare{}
+		for _, share := range l.addresses {
+			if share.load > largest.load {
+				largest = share
+			}
+		}
+		l.close(largest.conns[0])
+	}
+}
+
+func (l *ConnLimiter) close(c *Conn) error {
+	l.forget(c)
+	if l.conns[c.key] == c {
+		delete(l.conns, c.key)
+	}
+	return c.Conn.Close()
+}
+
+// forget stops counting c.
+func (l *ConnLimiter) forget(c *Conn) {
+	if c.load == 0 {
+		return
+	}
+	l.count(c, -c.load)
+	if c.load = 0; c.user != "" {
+		return
+	}
+	share := l.addresses[c.address]
+	if share.conns = slices.DeleteFunc(share.conns, func(o *Conn) bool { return o == c }); len(share.conns) == 0 {
+		delete(l.addresses, c.address)
+	}
+}
+
+type contextKey struct{}
+
+// connKey identifies a connection by its two addresses.
+func connKey(remote string, local any) string { return fmt.Sprint(remote, " ", local) }
+
+type listener struct {
+	net.Listener
+	limiter *ConnLimiter
+}
+
+func (ln listener) Accept() (net.Conn, error) {
+	c, err := ln.Listener.Accept()
+	if err != nil {
+		return nil, err
+	}
+	return ln.limiter.Add(c), nil
+}

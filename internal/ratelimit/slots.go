@@ -1,0 +1,67 @@
+package ratelimit
+
+import (
+	"context"
+	"sync"
+)
+
+// Slots is a semaphore for each key: it limits how much each client does at the same time. It keeps
+// nothing for keys that hold no slot. It is safe for concurrent use.
+type Slots[K comparable] struct {
+	PerKey int // at least 1
+
+	mu    sync.Mutex // guards byKey and the users of its values
+	byKey map[K]*semaphore
+}
+
+type semaphore struct {
+	taken chan struct{}
+	users int // callers that hold a slot or wait for one
+}
+
+// TryAcquire takes one of the key's slots, unless all are taken. If ok, release must be called once.
+func (s *Slots[K]) TryAcquire(key K) (release func(), ok bool) {
+	sem := s.enter(key)
+	select {
+	case sem.taken <- struct{}{}:
+		return func() { <-sem.taken; s.leave(key, sem) }, true
+	default:
+		s.leave(key, sem)
+		return nil, false
+	}
+}
+
+// Acquire is TryAcquire, but it waits for a slot. The error is that of ctx.
+func (s *Slots[K]) Acquire(ctx context.Context, key K) (release func(), err error) {
+	sem := s.enter(key)
+	select {
+	case sem.taken <- struct{}{}:
+		return func() { <-sem.taken; s.leave(key, sem) }, nil
+	case <-ctx.Done():
+		s.leave(key, sem)
+		return nil, ctx.Err()
+	}
+}
+
+func (s *Slots[K]) enter(key K) *semaphore {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.byKey == nil {
+		s.byKey = map[K]*semaphore{}
+	}
+	sem := s.byKey[key]
+	if sem == nil {
+		sem = &semaphore{taken: make(chan struct{}, s.PerKey)}
+		s.byKey[key] = sem
+	}
+	sem.users++
+	return sem
+}
+
+func (s *Slots[K]) leave(key K, sem *semaphore) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if sem.users--; sem.users == 0 {
+		delete(s.byKey, key)
+	}
+}
