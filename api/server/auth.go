@@ -64,6 +64,7 @@ func (s *server) authorize(c *gin.Context) {
 	}
 	who, err := s.identifyCaller(c, token)
 	role := who.Role
+	claimConn(c.Request, who)
 	switch {
 	case errors.Is(err, api.ErrForbidden):
 		s.respondError(c, err)
@@ -162,6 +163,7 @@ func (s *server) authorizeCell(c *gin.Context) {
 	case cell == "" || cell != c.Param("id"):
 		s.respondError(c, api.Errorf(api.ErrForbidden, "cell %.100q can't act for cell %.100q: use the cell's own certificate", cell, c.Param("id")))
 	default:
+		claimConn(c.Request, Caller{Role: RoleCell})
 		c.Set(callerContextKey, in)
 	}
 }

@@ -19,23 +19,37 @@ import (
 )
 
 const (
-	maxBody     = 1 << 20  // limit for users' requests
-	maxCellBody = 16 << 20 // limit for cells' requests
+	maxLoginBody = 16 << 10 // limit for requests that anyone can send
+	maxBody      = 1 << 20  // limit for users' requests, and for joining
+	maxCellBody  = 16 << 20 // limit for cells' requests
 )
 
 // bodyTimeout is the maximum time for receiving a request body.
 const bodyTimeout = 30 * time.Second
 
+// bodyLimit returns how many bytes the caller may send in a request body.
+func bodyLimit(c *gin.Context) int64 {
+	switch _, authenticated := c.Get(callerContextKey); {
+	case callerOf(c).Role != "":
+		return maxBody
+	case authenticated:
+		return maxCellBody
+	}
+	return maxLoginBody
+}
+
 // withBody calls read with the request body, which fails when it exceeds
-// limit bytes or bodyTimeout.
-func withBody(c *gin.Context, limit int64, read func(io.Reader) error) error {
+// bodyLimit or bodyTimeout.
+func withBody(c *gin.Context, read func(io.Reader) error) error {
 	ctl := http.NewResponseController(c.Writer)
 	if err := ctl.SetReadDeadline(time.Now().Add(bodyTimeout)); err != nil {
 		return fmt.Errorf("set read deadline: %w", err)
 	}
-	err := read(http.MaxBytesReader(c.Writer, c.Request.Body, limit))
+	err := read(http.MaxBytesReader(c.Writer, c.Request.Body, bodyLimit(c)))
 	var big *http.MaxBytesError
 	switch {
+	case errors.As(err, &big) && big.Limit < 1<<20:
+		return api.Errorf(api.ErrTooLarge, "the request body is too large: the limit is %d KiB", big.Limit>>10)
 	case errors.As(err, &big):
 		return api.Errorf(api.ErrTooLarge, "the request body is too large: the limit is %d MiB", big.Limit>>20)
 	case errors.Is(err, os.ErrDeadlineExceeded):
@@ -50,7 +64,7 @@ func withBody(c *gin.Context, limit int64, read func(io.Reader) error) error {
 // readStrict decodes one JSON value into v. It rejects unknown fields, so
 // that misspelled ones aren't silently ignored.
 func readStrict(c *gin.Context, v any) error {
-	return withBody(c, maxBody, func(r io.Reader) error {
+	return withBody(c, func(r io.Reader) error {
 		dec := json.NewDecoder(r)
 		dec.DisallowUnknownFields()
 		return decode(dec, v)
@@ -59,7 +73,7 @@ func readStrict(c *gin.Context, v any) error {
 
 // readLenient decodes one JSON value from a cell into v.
 func readLenient(c *gin.Context, v any) error {
-	return withBody(c, maxCellBody, func(r io.Reader) error {
+	return withBody(c, func(r io.Reader) error {
 		b := getBuffer()
 		defer putBuffer(b)
 		_, err := b.ReadFrom(r)

@@ -13,6 +13,9 @@ import (
 	"lattice/internal/changes"
 )
 
+// sourcePath is the only path whose request body is streamed.
+const sourcePath = "/api/v1/builds/:name/source"
+
 // Builds builds images from source. A build runs as a task.
 type Builds interface {
 	// CreateBuild creates the task, which then waits for its source.

@@ -25,18 +25,17 @@ func (s *server) login(c *gin.Context) {
 		s.respondError(c, err)
 		return
 	}
-	succeeded, err := s.loginLimiter.allow(c.Request.RemoteAddr, r.Name)
+	who, err := s.loginLimiter.try(c.Request.Context(), c.Request.RemoteAddr, r, func() (Caller, error) {
+		who, err := s.authenticate(r)
+		if err != nil {
+			s.cfg.Log.Warn("login refused", "addr", c.Request.RemoteAddr, "reason", err)
+		}
+		return who, err
+	})
 	if err != nil {
 		s.respondError(c, err)
 		return
 	}
-	who, err := s.authenticate(r)
-	if err != nil {
-		s.cfg.Log.Warn("login refused", "addr", c.Request.RemoteAddr, "reason", err)
-		s.respondError(c, err)
-		return
-	}
-	succeeded()
 	secret, ends := s.loginSessions.create(who, s.userContexts.get(who.Name))
 	http.SetCookie(c.Writer, newSessionCookie(secret, ends))
 	s.cfg.Log.Info("logged in", "user", who.Name, "addr", c.Request.RemoteAddr)

@@ -1,39 +1,62 @@
 package server
 
 import (
+	"context"
 	"net/netip"
+	"strings"
 	"time"
 
 	"lattice/api"
 	"lattice/internal/ratelimit"
 )
 
-// A loginLimiter throttles password guessing.
+// maxLimitedName is how many bytes of a name the limiter keeps. No user has a longer one.
+const maxLimitedName = 100
+
+// A loginLimiter throttles password guessing, and the work of hashing passwords.
 type loginLimiter struct {
-	byAddr ratelimit.Limiter[netip.Prefix]
-	byName ratelimit.Limiter[string]
+	turns     ratelimit.Slots[netip.Prefix]   // so that addresses take turns at the hashing, which is done one at a time
+	passwords ratelimit.Limiter[netip.Prefix] // right or wrong
+	byAddr    ratelimit.Limiter[netip.Prefix] // failures
+	byName    ratelimit.Limiter[string]       // failures
 }
 
 func newLoginLimiter() *loginLimiter {
 	return &loginLimiter{
-		byAddr: ratelimit.Limiter[netip.Prefix]{Burst: 10, Every: 10 * time.Second},
-		byName: ratelimit.Limiter[string]{Burst: 50, Every: 10 * time.Second}, // higher, so that an attacker can't easily lock a user out
+		turns:     ratelimit.Slots[netip.Prefix]{PerKey: 1},
+		passwords: ratelimit.Limiter[netip.Prefix]{Burst: 100, Every: 500 * time.Millisecond},
+		byAddr:    ratelimit.Limiter[netip.Prefix]{Burst: 10, Every: 10 * time.Second},
+		// Higher, so that an attacker can't easily lock a user out.
+		byName: ratelimit.Limiter[string]{Burst: 50, Every: 10 * time.Second},
 	}
 }
 
-// allow counts a login as failed until succeeded is called, so that concurrent attempts
-// don't get around the limit. It returns an error if there were too many.
-func (l *loginLimiter) allow(addr, name string) (succeeded func(), err error) {
-	now, client := time.Now(), ratelimit.Client(addr)
+// try calls authenticate for a login from addr, unless there were too many. A login counts as failed
+// until it has succeeded, so that concurrent attempts don't get around the limits.
+func (l *loginLimiter) try(ctx context.Context, addr string, r api.LoginRequest, authenticate func() (Caller, error)) (Caller, error) {
+	client, name := ratelimit.Client(addr), strings.Clone(r.Name[:min(len(r.Name), maxLimitedName)])
+	release, err := l.turns.Acquire(ctx, client)
+	if err != nil {
+		return Caller{}, err
+	}
+	defer release()
+	now := time.Now()
 	wait := l.byAddr.Take(client, now)
 	if wait == 0 && name != "" {
 		wait = l.byName.Take(name, now)
 	}
 	if wait > 0 {
-		return nil, api.Errorf(api.ErrTooManyRequests, "too many failed logins: try again in %s", (wait + time.Second - 1).Truncate(time.Second))
+		return Caller{}, api.Errorf(api.ErrTooManyRequests, "too many failed logins: try again in %s", wholeSeconds(wait))
 	}
-	return func() {
-		l.byAddr.Return(client, time.Now())
-		l.byName.Return(name, time.Now())
-	}, nil
+	var who Caller
+	if r.Password != "" && l.passwords.Take(client, now) > 0 {
+		err = api.Errorf(api.ErrTooManyRequests, "too many logins with a password from your address: wait a second, or use a token")
+	} else if who, err = authenticate(); err != nil {
+		return who, err
+	}
+	l.byAddr.Return(client, time.Now())
+	l.byName.Return(name, time.Now())
+	return who, err
 }
+
+func wholeSeconds(d time.Duration) time.Duration { return (d + time.Second - 1).Truncate(time.Second) }

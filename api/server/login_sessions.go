@@ -17,8 +17,8 @@ const (
 	sessionTTL         = 24 * time.Hour   // after login
 	sessionIdleTimeout = 8 * time.Hour    // after the last request
 	loginLinkTTL       = time.Minute
-	maxLoginSessions   = 2000
-	maxLoginLinks      = 200
+	maxLoginSessions   = 500 // for each user
+	maxLoginLinks      = 20  // for each user
 )
 
 // loginSessions holds the sessions of logged-in browsers and unused login
@@ -58,7 +58,7 @@ func (ss *loginSessions) create(who Caller, in context.Context) (secret string, 
 	ss.mu.Lock()
 	defer ss.mu.Unlock()
 	now := ss.now()
-	ss.evict(now)
+	ss.evict(who.Name, now)
 	secret = rand.Text() + rand.Text()
 	key := sha256.Sum256([]byte(secret))
 	s := &loginSession{caller: who, lastUsed: now, expiresAt: now.Add(sessionTTL)}
@@ -106,19 +106,23 @@ func (s *loginSession) stop(why error) {
 	s.cancel(why)
 }
 
-// evict deletes expired sessions and, at the limit, the one idle for
-// longest.
-func (ss *loginSessions) evict(now time.Time) {
+// evict deletes expired sessions and, if the user is at the limit, the one
+// of theirs that has been idle for longest.
+func (ss *loginSessions) evict(user string, now time.Time) {
 	var oldest [sha256.Size]byte
+	own := 0
 	for key, s := range ss.open {
 		if s.expired(now) {
 			s.stop(errSessionExpired)
 			delete(ss.open, key)
-		} else if o := ss.open[oldest]; o == nil || s.lastUsed.Before(o.lastUsed) {
-			oldest = key
+		} else if s.caller.Name == user {
+			own++
+			if o := ss.open[oldest]; o == nil || s.lastUsed.Before(o.lastUsed) {
+				oldest = key
+			}
 		}
 	}
-	if s := ss.open[oldest]; s != nil && len(ss.open) >= maxLoginSessions {
+	if s := ss.open[oldest]; own >= maxLoginSessions {
 		s.stop(errSessionExpired)
 		delete(ss.open, oldest)
 	}
@@ -128,14 +132,16 @@ func (ss *loginSessions) evict(now time.Time) {
 func (ss *loginSessions) createLink(who Caller) (code string, ends time.Time, err error) {
 	ss.mu.Lock()
 	defer ss.mu.Unlock()
-	now := ss.now()
+	now, own := ss.now(), 0
 	for key, l := range ss.links {
 		if !now.Before(l.expiresAt) {
 			delete(ss.links, key)
+		} else if l.caller.Name == who.Name {
+			own++
 		}
 	}
-	if len(ss.links) >= maxLoginLinks {
-		return "", ends, api.Errorf(api.ErrTooManyRequests, "there are %d unused login links: try again in a minute", len(ss.links))
+	if own >= maxLoginLinks {
+		return "", ends, api.Errorf(api.ErrTooManyRequests, "%s has %d unused login links: try again in a minute", who.Name, own)
 	}
 	code, ends = rand.Text(), now.Add(loginLinkTTL)
 	ss.links[sha256.Sum256([]byte(code))] = loginLink{who, ends}

@@ -80,11 +80,23 @@ func (s *server) streamLogs(c *gin.Context, named []string, apps func(string) bo
 	c.Header(api.LogPositionHeader, strconv.FormatUint(q.Position, 10))
 	s.stream(c, func(ctx context.Context, out *stream) error {
 		each := func(lines []app.LogLine) error { return send(out, lines...) }
-		if err := s.cfg.Logs.Search(ctx, q, opt.Lines, each); err != nil || !opt.Follow {
+		if err := s.searchInTurn(ctx, callerOf(c), q, opt.Lines, each); err != nil || !opt.Follow {
 			return err
 		}
 		return s.cfg.Logs.Follow(ctx, q, each)
 	})
+}
+
+// searchInTurn is Logs.Search, as soon as the caller has fewer than maxLogSearches running.
+func (s *server) searchInTurn(ctx context.Context, who Caller, q app.LogQuery, n int, fn func([]app.LogLine) error) error {
+	if who.isLimited() {
+		release, err := s.limits.logSearches.Acquire(ctx, who.Name)
+		if err != nil {
+			return err
+		}
+		defer release()
+	}
+	return s.cfg.Logs.Search(ctx, q, n, fn)
 }
 
 // checkLog returns an error unless name is an app or task, or was one of which lines are kept.
@@ -124,7 +136,7 @@ func (s *server) appendLogs(c *gin.Context) {
 	lines := logBatches.Get().(*[]app.LogLine)
 	defer logBatches.Put(lines)
 	*lines = (*lines)[:0]
-	err := withBody(c, maxCellBody, func(r io.Reader) error {
+	err := withBody(c, func(r io.Reader) error {
 		return app.ReadLogLines(r, func(l app.LogLine) error {
 			*lines = append(*lines, l)
 			return nil

@@ -80,7 +80,7 @@ func (s *server) routes() []route {
 		{http.MethodGet, v1 + "/tasks/:name/exec", RoleEditor, ofName, s.execTask},
 		{http.MethodPost, v1 + "/builds", RoleEditor, ofHandler, s.createBuild},
 		{http.MethodGet, v1 + "/builds", RoleViewer, ofHandler, s.listBuilds},
-		{http.MethodPut, v1 + "/builds/:name/source", RoleEditor, ofName, s.uploadSource},
+		{http.MethodPut, sourcePath, RoleEditor, ofName, s.uploadSource},
 		{http.MethodPost, v1 + "/schedules", RoleEditor, ofHandler, s.createSchedule},
 		{http.MethodGet, v1 + "/schedules", RoleViewer, ofHandler, s.listSchedules},
 		{http.MethodGet, v1 + "/schedules/:name", RoleViewer, ofName, s.showSchedule},

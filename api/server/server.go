@@ -90,7 +90,7 @@ func New(cfg Config) http.Handler {
 	if cfg.Web == nil {
 		cfg.Web = http.NotFoundHandler()
 	}
-	s := &server{cfg: cfg, paths: map[string]route{}, loginSessions: newLoginSessions(), loginLimiter: newLoginLimiter()}
+	s := &server{cfg: cfg, paths: map[string]route{}, loginSessions: newLoginSessions(), loginLimiter: newLoginLimiter(), limits: newUserLimits()}
 	s.engine = s.newEngine()
 	return s
 }
@@ -103,6 +103,7 @@ type server struct {
 	loginSessions *loginSessions
 	userContexts  userContexts
 	loginLimiter  *loginLimiter
+	limits        *userLimits
 	liveFeeds     liveFeeds
 }
 
@@ -112,6 +113,7 @@ func (s *server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if s.cfg.Registry != nil && (r.URL.Path == "/v2" || strings.HasPrefix(r.URL.Path, "/v2/")) {
+		s.claimRegistryConn(r)
 		s.cfg.Registry.ServeHTTP(w, r)
 		return
 	}
@@ -123,7 +125,7 @@ func (s *server) newEngine() *gin.Engine {
 	e := gin.New()
 	e.RedirectTrailingSlash = false
 	e.HandleMethodNotAllowed = true
-	e.Use(s.logAndRecover, s.authorize, s.audit)
+	e.Use(s.logAndRecover, s.authorize, s.limit, s.audit)
 	e.NoRoute(func(c *gin.Context) {
 		s.respondError(c, api.Errorf(app.ErrNotFound, "unknown API path %.200q", c.Request.URL.Path))
 	})

@@ -91,7 +91,10 @@ const (
 
 // dial connects to the builder in the container.
 func (s buildsAPI) dial(ctx context.Context, target app.Instance) (app.SessionConn, error) {
-	order := app.SessionSpec{Target: target, NoEvents: true, Request: app.SessionRequest{Kind: app.SessionDial, Host: "127.0.0.1", Port: app.BuildPort}}
+	order := app.SessionSpec{
+		Actor: app.ActorFromContext(ctx), Target: target, NoEvents: true,
+		Request: app.SessionRequest{Kind: app.SessionDial, Host: "127.0.0.1", Port: app.BuildPort},
+	}
 	for late := time.Now().Add(builderDialTimeout); ; {
 		link, err := execAPI{s.b.broker, s.b}.Open(ctx, ctx, order)
 		if err != nil {

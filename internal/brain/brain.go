@@ -395,16 +395,18 @@ func (b *brain) serveAPI(ctx context.Context) error {
 			handler = cf
 		}
 	}
+	conns := server.NewConnLimiter()
 	srv := &http.Server{
-		Handler:           handler,
+		Handler:           conns.Handler(handler),
 		TLSConfig:         b.ca.TLSConfig(serverNames(), serverIPs(b.cfg.Advertise)),
 		ReadHeaderTimeout: 10 * time.Second,
 		IdleTimeout:       2 * time.Minute,
-		MaxHeaderBytes:    64 << 10,
+		MaxHeaderBytes:    32 << 10,
+		HTTP2:             &http.HTTP2Config{MaxReadFrameSize: 64 << 10}, // a client can make the server buffer a frame before any login
 		ErrorLog:          slog.NewLogLogger(log.Handler(), slog.LevelDebug),
 	}
 	srv.RegisterOnShutdown(endStreams)
-	return run.HTTP(tls.NewListener(tlsbuffer.NewListener(b.apiLn, srv), srv.TLSConfig), srv, run.DrainTimeout)(ctx)
+	return run.HTTP(tls.NewListener(tlsbuffer.NewListener(conns.Listener(b.apiLn), srv), srv.TLSConfig), srv, run.DrainTimeout)(ctx)
 }
 
 // issueLocalCert enrolls the cell in this process, which needs no token.

@@ -15,6 +15,7 @@ import (
 	"lattice/app"
 	"lattice/internal/backoff"
 	"lattice/internal/notify"
+	"lattice/internal/ratelimit"
 )
 
 const (
@@ -22,7 +23,7 @@ const (
 	maxWebhookTries     = 10
 	firstWebhookRetry   = time.Second     // pause after the first attempt; doubles
 	maxWebhookRetry     = 5 * time.Minute // longest pause
-	maxParallelWebhooks = 8               // sent in parallel
+	maxParallelWebhooks = 8               // for each project
 )
 
 // webhookTasks provides the tasks that need a webhook. The scheduler implements
@@ -44,8 +45,8 @@ type webhookSender struct {
 	tasks webhookTasks
 	log   *slog.Logger
 	http  *http.Client
-	slots chan struct{} // semaphore for parallel calls
-	sent  notify.Signal // a call has ended
+	slots ratelimit.Slots[string] // for calls, by project
+	sent  notify.Signal           // a call has ended
 
 	mu      sync.Mutex
 	sending map[string]bool // names of tasks whose webhook is being sent
@@ -53,7 +54,8 @@ type webhookSender struct {
 
 func newWebhookSender(tasks webhookTasks, log *slog.Logger) *webhookSender {
 	return &webhookSender{
-		tasks: tasks, log: log, slots: make(chan struct{}, maxParallelWebhooks), sent: notify.NewSignal(), sending: map[string]bool{},
+		tasks: tasks, log: log, slots: ratelimit.Slots[string]{PerKey: maxParallelWebhooks},
+		sent: notify.NewSignal(), sending: map[string]bool{},
 		http: &http.Client{
 			Timeout: webhookTimeout,
 			// Don't follow redirects, which could lead to internal services.
@@ -102,11 +104,10 @@ func (c *webhookSender) begin(task string) bool {
 
 // sendWhenFree makes one attempt as soon as there is a free slot.
 func (c *webhookSender) sendWhenFree(ctx context.Context, t app.Task) {
-	select {
-	case c.slots <- struct{}{}:
+	_, project := app.SplitName(t.Name)
+	if release, err := c.slots.Acquire(ctx, project); err == nil {
 		c.send(ctx, t)
-		<-c.slots
-	case <-ctx.Done():
+		release()
 	}
 	c.mu.Lock()
 	delete(c.sending, t.Name)

@@ -1,0 +1,96 @@
+package server
+
+import (
+	"net/http"
+	"strings"
+
+	"github.com/gin-gonic/gin"
+
+	"lattice/api"
+	"lattice/internal/ratelimit"
+)
+
+// What each editor or viewer can have open at the same time. Admins and cells have no limits.
+// Anonymous requests are limited together with their connections, see NewConnLimiter.
+const (
+	maxRequests    = 512 // including streams and sessions
+	maxLargeBodies = 8
+	maxLogSearches = 8 // more wait for their turn
+
+	largeBody = 32 << 10 // bytes; a body of unknown length is large, too
+)
+
+// NewConnLimiter returns the limits for the connections of the API's port. The server tells it whose they are.
+func NewConnLimiter() *ratelimit.ConnLimiter {
+	return &ratelimit.ConnLimiter{PerAddress: 256, Anonymous: 1024, PerUser: 2 * maxRequests}
+}
+
+// userLimits has the slots of each user, by name.
+type userLimits struct {
+	requests, largeBodies, logSearches ratelimit.Slots[string]
+}
+
+func newUserLimits() *userLimits {
+	return &userLimits{
+		requests:    ratelimit.Slots[string]{PerKey: maxRequests},
+		largeBodies: ratelimit.Slots[string]{PerKey: maxLargeBodies},
+		logSearches: ratelimit.Slots[string]{PerKey: maxLogSearches},
+	}
+}
+
+// isLimited reports whether the caller is a user to whom limits apply.
+func (who Caller) isLimited() bool { return who.Role == RoleEditor || who.Role == RoleViewer }
+
+// limit refuses a request, before its body is read, if its user has too many open. It runs after
+// authorize, so every path has these limits.
+func (s *server) limit(c *gin.Context) {
+	who := callerOf(c)
+	if !who.isLimited() {
+		return
+	}
+	release, ok := s.limits.requests.TryAcquire(who.Name)
+	if !ok {
+		s.respondError(c, api.Errorf(api.ErrTooManyRequests,
+			"%s has %d requests, streams and sessions open, which is the limit for each user: close some", who.Name, maxRequests))
+		return
+	}
+	defer release()
+	streamed := c.FullPath() == sourcePath
+	if n := c.Request.ContentLength; (n < 0 || n > largeBody) && !streamed {
+		release, ok := s.limits.largeBodies.TryAcquire(who.Name)
+		if !ok {
+			s.respondError(c, api.Errorf(api.ErrTooManyRequests,
+				"%s is sending %d large requests, which is the limit for each user: send fewer at a time", who.Name, maxLargeBodies))
+			return
+		}
+		defer release()
+	}
+	c.Next()
+}
+
+// claimConn counts the connection of a request for its caller instead of its address.
+func claimConn(r *http.Request, who Caller) {
+	switch conn := ratelimit.ConnFromContext(r.Context()); {
+	case who.isLimited():
+		conn.SetUser(who.Name)
+	case who.Role == RoleAdmin, who.Role == RoleCell:
+		conn.Exempt()
+	}
+}
+
+// claimRegistryConn is claimConn for the registry, which authorizes its requests itself.
+func (s *server) claimRegistryConn(r *http.Request) {
+	if r.TLS != nil && len(r.TLS.VerifiedChains) > 0 {
+		if _, _, err := s.cfg.Auth.Cell(r.TLS.VerifiedChains[0][0]); err == nil {
+			claimConn(r, Caller{Role: RoleCell})
+		}
+		return
+	}
+	_, token, ok := r.BasicAuth()
+	if !ok {
+		token = strings.TrimPrefix(r.Header.Get("Authorization"), "Bearer ")
+	}
+	if who, err := s.callerByToken(token); err == nil {
+		claimConn(r, who)
+	}
+}

@@ -1,0 +1,139 @@
+package clustertest_test
+
+import (
+	"bufio"
+	"crypto/tls"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"lattice/api"
+	"lattice/app"
+	"lattice/internal/clustertest"
+)
+
+// beginRequest sends the head of a request on a new connection, which stays open until the test ends.
+func beginRequest(t *testing.T, c *clustertest.Cluster, request, token string, length int) net.Conn {
+	t.Helper()
+	conn, err := tls.Dial("tcp", strings.TrimPrefix(c.Ready.API, "https://"), &tls.Config{InsecureSkipVerify: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { conn.Close() })
+	conn.SetDeadline(time.Now().Add(2 * time.Minute))
+	fmt.Fprintf(conn, "%s HTTP/1.1\r\nHost: x\r\nX-Lattice: 1\r\nAuthorization: Bearer %s\r\nContent-Length: %d\r\n", request, token, length)
+	if length > 0 {
+		fmt.Fprint(conn, "Expect: 100-continue\r\n")
+	}
+	fmt.Fprint(conn, "\r\n")
+	return conn
+}
+
+// firstStatus returns the status of the first response on a connection; 100 if the server waits for the body.
+func firstStatus(t *testing.T, conn net.Conn) int {
+	t.Helper()
+	resp, err := http.ReadResponse(bufio.NewReader(conn), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return resp.StatusCode
+}
+
+func TestStrangersLoseTheirOldestConnections(t *testing.T) {
+	c := clustertest.New(t)
+	viewer := addUser(t, c, "viewer", "shop")
+	stream := beginRequest(t, c, "GET /api/v1/events?follow=true", viewer.token, 0)
+	firstStatus(t, stream)
+	var held []net.Conn
+	for i := range 300 {
+		held = append(held, beginRequest(t, c, []string{"POST /api/v1/session", "POST /uaa/oauth/token"}[i%2], "", 1000))
+		firstStatus(t, held[i])
+	}
+	if rest, err := io.ReadAll(held[0]); len(rest) > 0 || errors.Is(err, os.ErrDeadlineExceeded) {
+		t.Errorf("the oldest unfinished login: got %q and %v, want its connection closed", rest, err)
+	}
+	if _, err := c.ClientWithToken(viewer.token).Apps(t.Context()); err != nil {
+		t.Errorf("a new connection from the same address: %v", err)
+	}
+	c.Create("web.shop", 0, app.Spec{})
+	for lines := bufio.NewReader(stream); ; {
+		line, err := lines.ReadString('\n')
+		if err != nil {
+			t.Fatalf("the stream of a user has ended: %v", err)
+		}
+		if strings.Contains(line, "web.shop") {
+			break
+		}
+	}
+	login := beginRequest(t, c, "POST /api/v1/session", "", 100_000)
+	firstStatus(t, login)
+	fmt.Fprintf(login, `{"name":"%s`, strings.Repeat("x", 20_000))
+	if got := firstStatus(t, login); got != http.StatusRequestEntityTooLarge {
+		t.Errorf("a login of 20 KB: got %d", got)
+	}
+}
+
+func TestOpenRequestsAreLimitedForEachUser(t *testing.T) {
+	c := clustertest.New(t)
+	for _, tt := range []struct {
+		request               string
+		length, limit         int
+		accepted, refusedWith int
+	}{
+		{"GET /api/v1/apps?watch=true", 0, 512, http.StatusOK, http.StatusTooManyRequests},
+		{"POST /api/v1/apps", 1 << 20, 8, http.StatusContinue, http.StatusTooManyRequests},
+		{"POST /v3/apps", 1 << 20, 16, http.StatusContinue, http.StatusServiceUnavailable},
+	} {
+		greedy, other := addUser(t, c, "editor", fmt.Sprint("a", tt.limit)), addUser(t, c, "editor", fmt.Sprint("b", tt.limit))
+		send := func(who caller) int { return firstStatus(t, beginRequest(t, c, tt.request, who.token, tt.length)) }
+		for i := range tt.limit {
+			if got := send(greedy); got != tt.accepted {
+				t.Fatalf("%s, number %d: got %d", tt.request, i, got)
+			}
+		}
+		if own, others := send(greedy), send(other); own != tt.refusedWith || others != tt.accepted {
+			t.Errorf("%s: got %d beyond the limit and %d for another user, want %d and %d", tt.request, own, others, tt.refusedWith, tt.accepted)
+		}
+	}
+}
+
+func TestLoginsDisplaceOnlyTheirUser(t *testing.T) {
+	c := clustertest.New(t)
+	viewer := addUser(t, c, "viewer", "shop")
+	do := func(method, path, body string, cookie *http.Cookie) *http.Response {
+		req, _ := http.NewRequestWithContext(t.Context(), method, c.Ready.API+"/api/v1"+path, strings.NewReader(body))
+		if req.Header.Set("X-Lattice", "1"); cookie != nil {
+			req.AddCookie(cookie)
+		}
+		resp, err := c.Transport().RoundTrip(req)
+		if err != nil {
+			t.Fatal(err)
+		}
+		io.Copy(io.Discard, resp.Body)
+		resp.Body.Close()
+		return resp
+	}
+	login := func(token string) *http.Cookie {
+		body, _ := json.Marshal(api.LoginRequest{Token: token})
+		return do(http.MethodPost, "/session", string(body), nil).Cookies()[0]
+	}
+	admin, first, last := login(c.Ready.Token), login(viewer.token), (*http.Cookie)(nil)
+	for range 500 {
+		last = login(viewer.token)
+	}
+	for range 20 {
+		do(http.MethodPost, "/session/link", "", last)
+	}
+	for cookie, want := range map[*http.Cookie]int{admin: http.StatusCreated, first: http.StatusUnauthorized, last: http.StatusTooManyRequests} {
+		if got := do(http.MethodPost, "/session/link", "", cookie).StatusCode; got != want {
+			t.Errorf("a login link: got %d, want %d", got, want)
+		}
+	}
+}
