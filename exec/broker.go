@@ -23,7 +23,8 @@ import (
 )
 
 const (
-	maxSessions    = 1000
+	maxSessions    = 256 // for each user: half of what a cell serves
+	maxRecentConns = 1000
 	connectTimeout = 15 * time.Second // for the cell to connect
 	maxDuration    = 24 * time.Hour
 )
@@ -140,7 +141,7 @@ func (b *Broker) connectedRecently(o app.SessionSpec, now time.Time) bool {
 	defer b.mu.Unlock()
 	maps.DeleteFunc(b.recentConns, func(_ string, at time.Time) bool { return now.Sub(at) > time.Minute })
 	_, ok := b.recentConns[key]
-	if !ok && len(b.recentConns) < maxSessions {
+	if !ok && len(b.recentConns) < maxRecentConns {
 		b.recentConns[key] = now
 	}
 	return ok
@@ -152,8 +153,8 @@ func (b *Broker) register(in context.Context, o app.SessionSpec) (*Session, erro
 	if b.stopErr != nil {
 		return nil, b.stopErr
 	}
-	if len(b.open) >= maxSessions {
-		return nil, fmt.Errorf("%d sessions are open, which is the limit: %w", maxSessions, app.ErrUnavailable)
+	if b.sessionsOf(o.Actor) >= maxSessions {
+		return nil, fmt.Errorf("%s has %d sessions open, which is the limit for each user: %w", o.Actor, maxSessions, app.ErrUnavailable)
 	}
 	if err := context.Cause(in); err != nil {
 		return nil, err
@@ -166,6 +167,16 @@ func (b *Broker) register(in context.Context, o app.SessionSpec) (*Session, erro
 	b.running.Add(1)
 	b.pendingChanged.Notify(o.Target.Cell)
 	return s, nil
+}
+
+// sessionsOf counts the open sessions of a user. The caller holds b.mu.
+func (b *Broker) sessionsOf(actor string) (n int) {
+	for _, s := range b.open {
+		if s.order.Actor == actor {
+			n++
+		}
+	}
+	return n
 }
 
 // abandon removes a session whose cell did not connect. It returns false if the cell

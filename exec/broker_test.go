@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -309,5 +310,29 @@ func TestFindInstance(t *testing.T) {
 	}
 	if _, err := exec.FindInstance(app.Status{App: app.App{Name: "web"}}, app.NoIndex); !errors.Is(err, app.ErrConflict) {
 		t.Errorf("no instances: %v", err)
+	}
+}
+
+func TestSessionsAreLimitedForEachUser(t *testing.T) {
+	b, _, _ := newBroker(t)
+	open := func(user string) error {
+		spec := sessionSpec(shell("true"))
+		spec.Actor, spec.NoEvents = user, true
+		s, err := b.Open(t.Context(), t.Context(), spec)
+		if err == nil {
+			t.Cleanup(func() { s.Close() })
+		}
+		return err
+	}
+	for _, user := range append(slices.Repeat([]string{"ann"}, 256), "bob") {
+		opened := make(chan error, 1)
+		go func() { opened <- open(user) }()
+		connectCell(t, b)
+		if err := <-opened; err != nil {
+			t.Fatal(user, err)
+		}
+	}
+	if err := open("ann"); err == nil || !strings.Contains(err.Error(), "limit for each user") {
+		t.Errorf("one too many: got %v", err)
 	}
 }

@@ -22,8 +22,7 @@ type clientConn struct {
 	target string // name of the app or task
 	index  int
 
-	channels chan struct{} // semaphore of open channels
-	running  sync.WaitGroup
+	running sync.WaitGroup
 
 	mu        sync.Mutex // guards the fields below
 	listeners map[string]app.SessionConn
@@ -43,12 +42,13 @@ func (c *clientConn) serve(ctx context.Context, channels <-chan ssh.NewChannel, 
 		}
 	})
 	for n := range channels {
-		if !tryAcquire(c.channels) {
-			_ = n.Reject(ssh.ResourceShortage, "too many channels are open") // fails only if the client is gone
+		release, ok := c.server.channels.TryAcquire(c.user.Name)
+		if !ok {
+			_ = n.Reject(ssh.ResourceShortage, "you have too many channels open") // fails only if the client is gone
 			continue
 		}
 		c.running.Go(func() {
-			defer func() { <-c.channels }()
+			defer release()
 			c.serveChannel(ctx, n)
 		})
 	}

@@ -94,7 +94,8 @@ func (l listenRequest) String() string { return net.JoinHostPort(l.Host, strconv
 // startRemoteForward listens on a port in the container, for ssh -R. Call bring to start
 // forwarding connections to the client.
 func (c *clientConn) startRemoteForward(ctx context.Context, l listenRequest) (port int, bring func(), err error) {
-	if !tryAcquire(c.channels) {
+	release, ok := c.server.channels.TryAcquire(c.user.Name)
+	if !ok {
 		return 0, nil, errors.New("too many channels are open")
 	}
 	host := l.Host
@@ -113,7 +114,7 @@ func (c *clientConn) startRemoteForward(ctx context.Context, l listenRequest) (p
 		}
 	}
 	if err != nil {
-		<-c.channels
+		release()
 		return 0, nil, err
 	}
 	l.Port = uint32(opening.Port)
@@ -122,7 +123,7 @@ func (c *clientConn) startRemoteForward(ctx context.Context, l listenRequest) (p
 	c.mu.Unlock()
 	return opening.Port, func() {
 		c.running.Go(func() {
-			defer func() { <-c.channels }()
+			defer release()
 			c.acceptForwarded(ctx, link, target, l)
 			c.stopRemoteForward(l)
 		})
@@ -153,12 +154,13 @@ func (c *clientConn) acceptForwarded(ctx context.Context, link app.SessionConn, 
 		if ch != app.ChanControl || json.Unmarshal(data, &m) != nil || m.Accepted == nil {
 			continue
 		}
-		if !tryAcquire(c.channels) {
+		release, ok := c.server.channels.TryAcquire(c.user.Name)
+		if !ok {
 			c.server.cfg.Log.Warn("forwarded connection dropped: too many channels are open", "app", c.target, "user", c.user.Name)
 			continue
 		}
 		c.running.Go(func() {
-			defer func() { <-c.channels }()
+			defer release()
 			if err := c.forwardConn(ctx, target, l, *m.Accepted); err != nil {
 				c.server.cfg.Log.Debug("connection not forwarded", "app", c.target, "err", err)
 			}

@@ -21,7 +21,7 @@ import (
 )
 
 const (
-	maxKeys    = 1000
+	maxKeys    = 100      // for each user
 	maxKeyText = 16 << 10 // bytes
 	minRSABits = 2048
 )
@@ -174,7 +174,11 @@ func (k *AuthorizedKeys) Add(name, user, text string) (Key, error) {
 		return Key{}, app.Invalid("invalid key name %.100q: it must be one word of at most 100 characters", name)
 	}
 	return key, k.update(func(all []Key) ([]Key, error) {
+		own := 0
 		for _, other := range all {
+			if other.User == user {
+				own++
+			}
 			if other.Name == name {
 				return nil, fmt.Errorf("a key named %s already exists: %w", name, app.ErrExists)
 			}
@@ -182,8 +186,8 @@ func (k *AuthorizedKeys) Add(name, user, text string) (Key, error) {
 				return nil, fmt.Errorf("this key is already registered as %s: %w", other.Name, app.ErrExists)
 			}
 		}
-		if len(all) >= maxKeys {
-			return nil, app.Invalid("there are %d keys, which is the limit", maxKeys)
+		if own >= maxKeys {
+			return nil, app.Invalid("%s has %d keys, which is the limit for each user: remove some first", user, own)
 		}
 		return append(all, key), nil
 	})

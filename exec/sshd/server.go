@@ -55,11 +55,11 @@ type Config struct {
 }
 
 const (
-	maxConns        = 500
-	maxLogins       = 50 // connections that have not logged in yet
+	maxConns        = 250 // for each user
+	maxLogins       = 50  // connections from an address that have not logged in yet
 	loginTimeout    = 30 * time.Second
 	maxAuthAttempts = 6
-	maxChannels     = 200 // per connection
+	maxChannels     = 256 // for each user
 
 	accessCheckInterval = 5 * time.Second
 	keepAliveInterval   = 30 * time.Second
@@ -70,14 +70,19 @@ const (
 type Server struct {
 	cfg          Config
 	failedLogins ratelimit.Limiter[netip.Prefix]
-	conns        chan struct{} // semaphore of connections
-	logins       chan struct{} // semaphore of connections that have not logged in
+	conns        ratelimit.ConnLimiter
+	channels     ratelimit.Slots[string] // by user
 	open         sync.WaitGroup
 }
 
 // New returns a Server.
 func New(cfg Config) *Server {
-	return &Server{cfg: cfg, failedLogins: ratelimit.Limiter[netip.Prefix]{Burst: 5, Every: 10 * time.Second}, conns: make(chan struct{}, maxConns), logins: make(chan struct{}, maxLogins)}
+	return &Server{
+		cfg:          cfg,
+		failedLogins: ratelimit.Limiter[netip.Prefix]{Burst: 5, Every: 10 * time.Second},
+		conns:        ratelimit.ConnLimiter{PerAddress: maxLogins, Anonymous: 4 * maxLogins, PerUser: maxConns},
+		channels:     ratelimit.Slots[string]{PerKey: maxChannels},
+	}
 }
 
 // Serve accepts connections until ctx is done, and then closes all of them.
@@ -96,49 +101,28 @@ func (s *Server) Serve(ctx context.Context, ln net.Listener) error {
 			backoff.Sleep(ctx, 100*time.Millisecond)
 			continue
 		}
-		if !tryAcquire(s.conns) {
-			s.cfg.Log.Warn("SSH connection refused: too many are open", "addr", conn.RemoteAddr())
-			conn.Close()
-			continue
-		}
-		if !tryAcquire(s.logins) {
-			s.cfg.Log.Warn("SSH connection refused: too many are logging in", "addr", conn.RemoteAddr())
-			conn.Close()
-			<-s.conns
-			continue
-		}
-		s.open.Go(func() {
-			defer func() { <-s.conns }()
-			s.serveConn(ctx, conn)
-		})
+		limited := s.conns.Add(conn)
+		s.open.Go(func() { s.serveConn(ctx, limited) })
 	}
 }
 
-func tryAcquire(c chan struct{}) bool {
-	select {
-	case c <- struct{}{}:
-		return true
-	default:
-		return false
-	}
-}
-
-// serveConn logs a client in and serves it until it disconnects. The caller has acquired
-// s.logins for it, which is released after the login.
-func (s *Server) serveConn(ctx context.Context, conn net.Conn) {
+// serveConn logs a client in and serves it until it disconnects.
+func (s *Server) serveConn(ctx context.Context, conn *ratelimit.Conn) {
 	defer conn.Close()
 	stop := context.AfterFunc(ctx, func() { conn.Close() })
 	defer stop()
-	c := &clientConn{server: s, addr: conn.RemoteAddr(), channels: make(chan struct{}, maxChannels), listeners: map[string]app.SessionConn{}}
+	c := &clientConn{server: s, addr: conn.RemoteAddr(), listeners: map[string]app.SessionConn{}}
 	_ = conn.SetDeadline(time.Now().Add(loginTimeout)) // never fails for TCP
 	var requests <-chan *ssh.Request
 	var channels <-chan ssh.NewChannel
 	var err error
 	c.conn, channels, requests, err = ssh.NewServerConn(conn, c.serverConfig())
-	<-s.logins
 	if err != nil {
 		s.cfg.Log.Debug("SSH login failed", "addr", c.addr, "err", err)
 		return
+	}
+	if !conn.SetUser(c.user.Name) { // it's closed, so serve only cleans up
+		s.cfg.Log.Warn("SSH connection refused: the user has too many open", "user", c.user.Name, "addr", c.addr)
 	}
 	_ = conn.SetDeadline(time.Time{})
 	c.serve(ctx, channels, requests)

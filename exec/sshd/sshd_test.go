@@ -453,3 +453,45 @@ func TestMalformedInput(t *testing.T) {
 	}
 	p.mustDial(t)
 }
+
+func TestUnfinishedLoginsLockNobodyOut(t *testing.T) {
+	p := startServer(t, echoRequest)
+	before := p.mustDial(t)
+	if _, _, err := before.SendRequest("ping", true, nil); err != nil { // the server has seen the login now
+		t.Fatal(err)
+	}
+	for range 120 {
+		conn, err := net.Dial("tcp", p.addr)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer conn.Close()
+	}
+	for _, c := range []*ssh.Client{p.mustDial(t), before} {
+		if _, err := c.NewSession(); err != nil {
+			t.Error(err)
+		}
+	}
+}
+
+func TestKeysAreLimitedForEachUser(t *testing.T) {
+	keys, err := sshd.OpenAuthorizedKeys(filepath.Join(t.TempDir(), "keys"), save)
+	if err != nil {
+		t.Fatal(err)
+	}
+	add := func(user string, i int) error {
+		public, err := ssh.NewPublicKey(ed25519.NewKeyFromSeed(fmt.Appendf(nil, "%32d", i)).Public())
+		if err == nil {
+			_, err = keys.Add(fmt.Sprint(i), user, string(ssh.MarshalAuthorizedKey(public)))
+		}
+		return err
+	}
+	for i := range 101 {
+		if err := add("ann", i); (err != nil) != (i == 100) {
+			t.Fatalf("key %d: got %v", i, err)
+		}
+	}
+	if err := add("bob", 101); err != nil {
+		t.Errorf("another user: %v", err)
+	}
+}
