@@ -9,26 +9,27 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 
 	"lattice/app"
+	"lattice/internal/atomicfile"
 )
 
 const (
-	suffix      = ".jsonl"
-	maxSegments = 8         // number of segments that share the size limit
-	maxRecord   = 256 << 10 // longest line that can be read, in bytes
+	suffix    = ".jsonl"
+	maxRecord = 256 << 10 // longest line that can be read, in bytes
 )
 
-// A diskLog is a directory of segments: files with one event a line, named by
-// the sequence number of their first event. Only the last one is written to. A
-// diskLog is not safe for concurrent use.
+// A diskLog is a directory of segments: files with one event a line, named by a
+// sequence number that had been reached when they were created. Only the last one
+// is written to, and compaction replaces the others. A diskLog is not safe for
+// concurrent use.
 type diskLog struct {
-	dir         string
-	segmentSize int64    // size at which a new segment begins, in bytes
-	names       []string // of the segments, oldest first
-	lastSeq     uint64   // sequence number of the latest event
+	dir       string
+	limit     int64    // see Limits.Bytes
+	compacted int64    // size after the last compaction, in bytes
+	names     []string // of the segments, oldest first
+	lastSeq   uint64   // sequence number of the latest event
 
 	file  *os.File // the last segment; nil if not open
 	size  int64    // of the last segment
@@ -39,7 +40,7 @@ func openDiskLog(dir string, limit int64) (*diskLog, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
 	}
-	d := &diskLog{dir: dir, segmentSize: max(1, limit/maxSegments)}
+	d := &diskLog{dir: dir, limit: limit}
 	entries, err := os.ReadDir(dir)
 	if err != nil {
 		return nil, err
@@ -52,48 +53,48 @@ func openDiskLog(dir string, limit int64) (*diskLog, error) {
 	return d, nil
 }
 
-// read returns the latest n events, oldest first, and the number of damaged
+// read calls add for all events, oldest first, and returns the number of damaged
 // lines.
-func (d *diskLog) read(n int) (newest []app.Event, damaged int, err error) {
-	for i := len(d.names) - 1; i >= 0 && len(newest) < n; i-- {
-		found, bad, whole, err := readSegment(filepath.Join(d.dir, d.names[i]))
-		if err != nil && i < len(d.names)-1 { // older events are worth less than new ones
-			damaged++
-			continue
+func (d *diskLog) read(add func(app.Event)) (damaged int, err error) {
+	for i, name := range d.names {
+		bad, whole, err := readSegment(filepath.Join(d.dir, name), func(e app.Event) {
+			if e.Seq > d.lastSeq { // a crash during a compaction leaves events in two segments
+				d.lastSeq = e.Seq
+				add(e)
+			}
+		})
+		switch last := i == len(d.names)-1; {
+		case err != nil && !last: // older events are worth less than new ones
+			bad, err = 1, nil
+		case err == nil && last:
+			err = d.repairTail(name, whole)
 		}
 		if err != nil {
-			return nil, 0, err
+			return 0, err
 		}
-		if i == len(d.names)-1 {
-			if err := d.repairTail(d.names[i], whole); err != nil {
-				return nil, 0, err
-			}
-		}
-		newest, damaged = append(found, newest...), damaged+bad
+		damaged += bad
 	}
-	if len(newest) > 0 {
-		d.lastSeq = newest[len(newest)-1].Seq
-	}
-	return slices.Clone(newest[max(0, len(newest)-n):]), damaged, nil
+	return damaged, nil
 }
 
 // repairTail removes an incomplete last line from the segment, so that new
 // events can be appended.
 func (d *diskLog) repairTail(name string, whole int64) error {
-	if _, err := fmt.Sscanf(name, "%d", &d.lastSeq); err != nil {
+	var seq uint64
+	if _, err := fmt.Sscanf(name, "%d", &seq); err != nil {
 		return fmt.Errorf("%s is not a segment of the event journal: move the file elsewhere", filepath.Join(d.dir, name))
 	}
-	d.size = whole
+	d.size, d.lastSeq = whole, max(d.lastSeq, seq)
 	return os.Truncate(filepath.Join(d.dir, name), whole)
 }
 
-// readSegment returns the events of a file, the number of damaged lines, and
+// readSegment calls add for the events of a file. It returns the number of damaged lines, and
 // the length in bytes of all complete lines. Events out of order count as
 // damaged.
-func readSegment(path string) (found []app.Event, damaged int, whole int64, err error) {
+func readSegment(path string, add func(app.Event)) (damaged int, whole int64, err error) {
 	f, err := os.Open(path)
 	if err != nil {
-		return nil, 0, 0, err
+		return 0, 0, err
 	}
 	defer f.Close()
 	lines := bufio.NewReaderSize(f, maxRecord)
@@ -101,12 +102,12 @@ func readSegment(path string) (found []app.Event, damaged int, whole int64, err 
 		line, err := lines.ReadSlice('\n')
 		switch {
 		case err == io.EOF:
-			return found, damaged, whole, nil
+			return damaged, whole, nil
 		case err == bufio.ErrBufferFull:
 			whole += int64(len(line))
 			continue // too long; the rest of the line counts as damaged
 		case err != nil:
-			return nil, 0, 0, err
+			return 0, 0, err
 		}
 		whole += int64(len(line))
 		var e app.Event
@@ -115,7 +116,7 @@ func readSegment(path string) (found []app.Event, damaged int, whole int64, err 
 			continue
 		}
 		last = e.Seq
-		found = append(found, e)
+		add(e)
 	}
 }
 
@@ -125,12 +126,8 @@ func (d *diskLog) append(es []app.Event) error {
 		return err
 	}
 	var buf bytes.Buffer
-	enc := json.NewEncoder(&buf)
-	enc.SetEscapeHTML(false)
-	for _, e := range es {
-		if err := enc.Encode(e); err != nil {
-			return fmt.Errorf("encode an event: %w", err)
-		}
+	if err := encode(&buf, es); err != nil {
+		return err
 	}
 	if _, err := d.file.WriteAt(buf.Bytes(), d.size); err != nil {
 		return errors.Join(err, d.file.Truncate(d.size)) // remove an incomplete line
@@ -140,33 +137,56 @@ func (d *diskLog) append(es []app.Event) error {
 	return nil
 }
 
-// open opens the segment to write to: the last one or, if that is full, a new
-// one whose first event has the sequence number next.
-func (d *diskLog) open(next uint64) (err error) {
-	flags := os.O_RDWR | os.O_CREATE
-	switch {
-	case len(d.names) == 0 || d.size >= d.segmentSize:
-		if err := errors.Join(d.close(), d.deleteOldest()); err != nil {
-			return err
+func encode(w io.Writer, es []app.Event) error {
+	enc := json.NewEncoder(w)
+	enc.SetEscapeHTML(false)
+	for _, e := range es {
+		if err := enc.Encode(e); err != nil {
+			return fmt.Errorf("encode an event: %w", err)
 		}
-		d.names, d.size = append(d.names, fmt.Sprintf("%020d%s", next, suffix)), 0
-		flags |= os.O_TRUNC
-	case d.file != nil:
+	}
+	return nil
+}
+
+// open opens the last segment for writing. If there is none, it creates one for
+// the sequence number next.
+func (d *diskLog) open(next uint64) (err error) {
+	if d.file != nil {
 		return nil
 	}
-	d.file, err = os.OpenFile(filepath.Join(d.dir, d.names[len(d.names)-1]), flags, 0o600)
+	if len(d.names) == 0 {
+		d.names = []string{segmentName(next)}
+	}
+	d.file, err = os.OpenFile(filepath.Join(d.dir, d.names[len(d.names)-1]), os.O_RDWR|os.O_CREATE, 0o600)
 	return err
 }
 
-// deleteOldest deletes the oldest segments to make room for a new one.
-func (d *diskLog) deleteOldest() error {
-	for len(d.names) >= maxSegments {
-		if err := os.Remove(filepath.Join(d.dir, d.names[0])); err != nil && !errors.Is(err, os.ErrNotExist) {
-			return err
-		}
-		d.names = d.names[1:]
+func segmentName(seq uint64) string { return fmt.Sprintf("%020d%s", seq, suffix) }
+
+// needsCompaction reports whether the log has grown enough for compact to be worth its cost.
+func (d *diskLog) needsCompaction() bool {
+	return d.size > max(d.limit, 2*d.compacted) || len(d.names) > 1
+}
+
+// compact replaces all segments by one with the events that are kept.
+func (d *diskLog) compact(kept []app.Event) error {
+	var buf bytes.Buffer
+	if err := errors.Join(encode(&buf, kept), d.close()); err != nil {
+		return err
 	}
-	return nil
+	name := segmentName(d.lastSeq)
+	if err := atomicfile.WriteFile(filepath.Join(d.dir, name), buf.Bytes()); err != nil {
+		return err
+	}
+	old := d.names
+	d.names, d.size, d.compacted = []string{name}, int64(buf.Len()), int64(buf.Len())
+	var err error
+	for _, o := range old {
+		if o != name {
+			err = errors.Join(err, os.Remove(filepath.Join(d.dir, o)))
+		}
+	}
+	return err
 }
 
 // sync returns when everything written is on stable storage.

@@ -1,9 +1,8 @@
-// Package events is the brain's event journal. It keeps the latest 10,000
-// events of the cluster in memory, to be queried and followed, and as many as
-// fit into a size limit on disk, so that they survive a crash of the brain.
-// Emitting an event never blocks.
+// Package events is the brain's event journal. It keeps the latest events of
+// each user and each project in memory, to be queried and followed, and on disk,
+// so that they survive a crash of the brain. Emitting an event never blocks.
 //
-// Begin with Journal.
+// Begin with Journal. history.go decides which events are kept.
 package events
 
 import (
@@ -12,7 +11,6 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
-	"sort"
 	"sync"
 	"time"
 
@@ -23,12 +21,13 @@ import (
 // Limits limits the size of a Journal. Beyond them, the oldest events are
 // deleted.
 type Limits struct {
-	Events int   // in memory
-	Bytes  int64 // on disk; a single write may exceed it
+	Events int   // of each user and each project; a long event counts like several
+	Total  int   // of all together
+	Bytes  int64 // on disk; beyond this, and twice the size of what is kept, deleted events are removed from it
 }
 
 // DefaultLimits are the limits used for zero fields of Limits.
-var DefaultLimits = Limits{Events: 10_000, Bytes: 16 << 20}
+var DefaultLimits = Limits{Events: 10_000, Total: 40_000, Bytes: 4 << 20}
 
 const (
 	// seqGap is skipped in the sequence numbers after a restart. It is more
@@ -50,11 +49,8 @@ type Journal struct {
 	disk *diskLog // used by Run only
 
 	mu      sync.Mutex // guards what follows
-	ring    []app.Event
-	head    int    // index of the oldest event, once ring is full
-	size    int    // maximum length of ring
+	kept    history
 	seq     uint64 // sequence number of the latest event
-	evicted uint64 // sequence number of the latest event that was evicted from ring
 	changed notify.Broadcast
 }
 
@@ -62,21 +58,23 @@ type Journal struct {
 // incomplete last line, left by a crash, is removed. Zero fields of l default
 // to DefaultLimits. Nothing is written to disk before Run.
 func Open(dir string, l Limits, log *slog.Logger) (*Journal, error) {
-	l = Limits{cmp.Or(l.Events, DefaultLimits.Events), cmp.Or(l.Bytes, DefaultLimits.Bytes)}
+	l = Limits{cmp.Or(l.Events, DefaultLimits.Events), cmp.Or(l.Total, DefaultLimits.Total), cmp.Or(l.Bytes, DefaultLimits.Bytes)}
 	d, err := openDiskLog(dir, l.Bytes)
 	if err != nil {
 		return nil, fmt.Errorf("open the event journal in %s: %w", dir, err)
 	}
-	kept, damaged, err := d.read(l.Events)
+	j := &Journal{log: log, disk: d, kept: history{limits: l}}
+	damaged, err := d.read(j.kept.add)
 	if err != nil {
 		return nil, fmt.Errorf("read the event journal in %s: %w", dir, err)
 	}
 	if damaged > 0 {
 		log.Warn("skipping damaged lines of the event journal", "lines", damaged)
 	}
-	j := &Journal{log: log, disk: d, ring: kept, size: l.Events, seq: d.lastSeq + seqGap}
-	if len(kept) > 0 {
-		j.evicted = kept[0].Seq - 1
+	j.seq = d.lastSeq + seqGap
+	for oldest := range j.kept.after(0) {
+		j.kept.evicted = max(j.kept.evicted, oldest.Seq-1)
+		break
 	}
 	return j, nil
 }
@@ -95,13 +93,7 @@ func (j *Journal) Emit(e app.Event) {
 	defer j.mu.Unlock()
 	j.seq++
 	e.Seq = j.seq
-	if len(j.ring) < j.size {
-		j.ring = append(j.ring, e)
-	} else {
-		j.evicted = j.ring[j.head].Seq
-		j.ring[j.head] = e
-		j.head = (j.head + 1) % len(j.ring)
-	}
+	j.kept.add(e)
 	j.changed.Notify()
 }
 
@@ -124,9 +116,8 @@ func (j *Journal) Tail(q app.EventQuery) []app.Event {
 // tail is Tail for callers that hold mu.
 func (j *Journal) tail(q app.EventQuery) []app.Event {
 	var found []app.Event
-	for i := len(j.ring) - 1; i >= 0 && (q.Limit < 0 || len(found) < q.Limit); i-- {
-		e := j.at(i)
-		if e.Seq <= q.Since {
+	for e := range j.kept.backward() {
+		if e.Seq <= q.Since || len(found) == q.Limit {
 			break
 		}
 		if q.Matches(e) {
@@ -136,9 +127,6 @@ func (j *Journal) tail(q app.EventQuery) []app.Event {
 	slices.Reverse(found)
 	return found
 }
-
-// at returns event i of the ring; 0 is the oldest. The caller must hold mu.
-func (j *Journal) at(i int) app.Event { return j.ring[(j.head+i)%len(j.ring)] }
 
 // Follow calls fn with the events that Tail returns, and then with new events
 // as they are emitted. It returns the error of fn, or nil when ctx is done. A
@@ -176,10 +164,14 @@ func (j *Journal) Follow(ctx context.Context, q app.EventQuery, fn func([]app.Ev
 func (j *Journal) start(q app.EventQuery) (first []app.Event, pos uint64) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	if q.Since > 0 && q.Since < j.evicted {
-		first = append(first, lostEvent(j.evicted))
+	first = j.tail(q)
+	if lost := j.kept.evicted; q.Since > 0 && q.Since < lost {
+		if len(first) > 0 { // events older than the evicted ones may be left
+			lost = min(lost, first[0].Seq-1)
+		}
+		first = slices.Insert(first, 0, lostEvent(lost))
 	}
-	return append(first, j.tail(q)...), j.seq
+	return first, j.seq
 }
 
 // lostEvent returns an event that replaces all evicted ones up to seq.
@@ -193,11 +185,13 @@ func lostEvent(seq uint64) app.Event {
 func (j *Journal) after(pos uint64) (next []app.Event, missed uint64, changed <-chan struct{}) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	if pos < j.evicted {
-		missed = j.evicted - pos
+	for e := range j.kept.after(pos) {
+		if next = append(next, e); len(next) == batchSize {
+			break
+		}
 	}
-	for i := sort.Search(len(j.ring), func(i int) bool { return j.at(i).Seq > pos }); i < len(j.ring) && len(next) < batchSize; i++ {
-		next = append(next, j.at(i))
+	if n := len(next); n > 0 { // the numbers have no other gaps while the journal is open
+		missed = next[n-1].Seq - pos - uint64(n)
 	}
 	return next, missed, j.changed.Changed()
 }

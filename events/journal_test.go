@@ -216,8 +216,8 @@ func TestDiskIsBounded(t *testing.T) {
 		}
 	}
 	stop()
-	if got := sum(t, dir); got > limit*3/2 || got < limit/2 {
-		t.Errorf("got %d bytes on disk, want about %d", got, limit)
+	if got := sum(t, dir); got > limit {
+		t.Errorf("got %d bytes on disk, want at most %d", got, limit)
 	}
 	kept := j.Tail(all)
 	again, _ := open(t, dir, events.Limits{Events: 100, Bytes: limit})
@@ -249,4 +249,62 @@ func sum(t *testing.T, dir string) (n int64) {
 		}
 	}
 	return n
+}
+
+func TestFloodsDisplaceOnlyTheirOwner(t *testing.T) {
+	dir, limits := t.TempDir(), events.Limits{Events: 100, Total: 350, Bytes: 16 << 10}
+	j, stop := open(t, dir, limits)
+	ctx, cancel := context.WithTimeout(context.Background(), long)
+	defer cancel()
+	for _, e := range []app.Event{
+		{Kind: app.EventAppCreated, App: "db.bank", Actor: "admin"},
+		{Kind: app.EventInstanceCrashed, App: "db.bank"},
+		{Kind: app.EventCellDead},
+		{Kind: app.EventAppScaled, App: "web.shop", Actor: "admin"},
+		{Kind: app.EventAppRemoved, App: "old.shop", Actor: "ann"},
+		{Kind: app.EventRolloutFailed, App: "web.shop"},
+	} {
+		e.Message = "kept"
+		j.Emit(e)
+	}
+	for !written(t, dir, app.EventRolloutFailed) && ctx.Err() == nil {
+		time.Sleep(time.Millisecond)
+	}
+	for i := range 2000 {
+		j.Emit(app.Event{Kind: app.EventAudit + ".request", Actor: "ann", Message: strings.Repeat("x", i)})
+		j.Emit(app.Event{Kind: app.EventAppScaled, App: "web.shop", Actor: "ann"})
+		j.Emit(app.Event{Kind: app.EventInstanceCrashed, App: fmt.Sprint("web", i, ".shop")})
+		j.Emit(app.Event{Kind: app.EventInstanceCrashed, App: fmt.Sprint("web.p", i%3)})
+	}
+	check := func(when string, j *events.Journal) {
+		got := j.Tail(all)
+		if n := strings.Count(messages(got), "kept"); n != 6 || len(got) > limits.Total {
+			t.Errorf("%s: got %d events with %d of the first 6, want at most %d with all 6", when, len(got), n, limits.Total)
+		}
+	}
+	check("in memory", j)
+	stop()
+	j, _ = open(t, dir, limits)
+	check("after a restart", j)
+}
+
+// TestSeveralSegments reads what version 0.1.0 wrote, and what a crash during a compaction leaves.
+func TestSeveralSegments(t *testing.T) {
+	dir := t.TempDir()
+	for name, seqs := range map[int][]int{1: {1, 2}, 3: {3, 4}, 4: {2, 3, 4, 5}} {
+		var lines string
+		for _, seq := range seqs {
+			lines += fmt.Sprintf(`{"seq":%d,"kind":"app.created","message":"%[1]d"}`+"\n", seq)
+		}
+		if err := os.WriteFile(filepath.Join(dir, fmt.Sprintf("%020d.jsonl", name)), []byte(lines), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	j, stop := open(t, dir, events.Limits{})
+	j.Emit(app.Event{Kind: app.EventAppCreated, Message: "6"})
+	stop()
+	j, _ = open(t, dir, events.Limits{})
+	if got, files := messages(j.Tail(all)), maxSegments(t, dir); got != "1 2 3 4 5 6" || len(files) != 1 {
+		t.Errorf("got %q in %v, want 1 to 6 in one segment", got, files)
+	}
 }

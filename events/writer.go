@@ -3,6 +3,7 @@ package events
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"lattice/app"
@@ -54,7 +55,18 @@ func (w *writer) write() <-chan struct{} {
 		w.pos = next[len(next)-1].Seq
 		w.missed += missed
 		w.reportLost()
+		if w.j.disk.needsCompaction() {
+			if err := w.j.disk.compact(w.written()); err != nil {
+				w.setFailing(err)
+				return nil
+			}
+		}
 	}
+}
+
+// written returns the events in memory that are on disk, too.
+func (w *writer) written() []app.Event {
+	return slices.DeleteFunc(w.j.Tail(app.EventQuery{Limit: -1}), func(e app.Event) bool { return e.Seq > w.pos })
 }
 
 // sync flushes written events to stable storage, and retries after a failed

@@ -1,0 +1,123 @@
+package events
+
+import (
+	"cmp"
+	"iter"
+	"slices"
+	"sort"
+
+	"lattice/app"
+)
+
+// bytesPerWeight is how many bytes of a message count like another event.
+const bytesPerWeight = 256
+
+// A history is the events that are kept. Each event has an owner: the user who caused it, or else its
+// project, or else the cluster. An owner at its limit loses its own events. Only if all together are at
+// theirs does one owner displace another, and then it's the one with the most that loses.
+//
+// An owner loses the oldest event of the kind of which it has the most. So a crash loop doesn't erase a
+// failed rollout, and users can't hide that they removed an app by logging in again and again.
+type history struct {
+	limits  Limits
+	entries []*entry // by Seq
+	holes   int      // entries that are evicted
+	owners  map[owner]*share
+	weight  int
+	evicted uint64 // the highest Seq of all evicted events
+}
+
+type entry struct {
+	seq   uint64
+	event *app.Event // nil: evicted
+}
+
+// An owner has at most one field set.
+type owner struct{ user, project string }
+
+// A share is the events of an owner.
+type share struct {
+	owner  owner
+	kinds  map[string][]*entry // by Seq
+	weight int
+}
+
+func ownerOf(e *app.Event) owner {
+	name := cmp.Or(e.App, e.Task)
+	if e.Actor != "" || name == "" {
+		return owner{user: e.Actor}
+	}
+	_, project := app.SplitName(name)
+	return owner{project: project}
+}
+
+func weightOf(e *app.Event) int { return 1 + len(e.Message)/bytesPerWeight }
+
+// add adds an event with a higher Seq than all before it, and evicts others to make room.
+func (h *history) add(e app.Event) {
+	if h.owners == nil {
+		h.owners = map[owner]*share{}
+	}
+	o, added := ownerOf(&e), &entry{e.Seq, &e}
+	own := h.owners[o]
+	if own == nil {
+		own = &share{owner: o, kinds: map[string][]*entry{}}
+		h.owners[o] = own
+	}
+	h.entries, own.kinds[e.Kind] = append(h.entries, added), append(own.kinds[e.Kind], added)
+	own.weight += weightOf(&e)
+	h.weight += weightOf(&e)
+	for own.weight > h.limits.Events {
+		h.evict(own)
+	}
+	for h.weight > h.limits.Total {
+		largest := own
+		for _, s := range h.owners {
+			if s.weight > largest.weight {
+				largest = s
+			}
+		}
+		h.evict(largest)
+	}
+	if h.holes > len(h.entries)/2 {
+		h.entries, h.holes = slices.DeleteFunc(h.entries, func(e *entry) bool { return e.event == nil }), 0
+	}
+}
+
+// evict deletes one event of a share.
+func (h *history) evict(s *share) {
+	var most []*entry
+	for _, all := range s.kinds {
+		if len(all) > len(most) || len(all) == len(most) && all[0].seq < most[0].seq {
+			most = all
+		}
+	}
+	e := most[0].event
+	if s.kinds[e.Kind] = most[1:]; len(most) == 1 {
+		delete(s.kinds, e.Kind)
+	}
+	if s.weight -= weightOf(e); s.weight == 0 {
+		delete(h.owners, s.owner)
+	}
+	h.weight -= weightOf(e)
+	most[0].event, h.holes, h.evicted = nil, h.holes+1, max(h.evicted, e.Seq)
+}
+
+// after yields the events with a higher Seq than seq, oldest first.
+func (h *history) after(seq uint64) iter.Seq[app.Event] {
+	first := sort.Search(len(h.entries), func(i int) bool { return h.entries[i].seq > seq })
+	return eventsOf(slices.All(h.entries[first:]))
+}
+
+// backward yields all events, newest first.
+func (h *history) backward() iter.Seq[app.Event] { return eventsOf(slices.Backward(h.entries)) }
+
+func eventsOf(entries iter.Seq2[int, *entry]) iter.Seq[app.Event] {
+	return func(yield func(app.Event) bool) {
+		for _, e := range entries {
+			if e.event != nil && !yield(*e.event) {
+				return
+			}
+		}
+	}
+}
