@@ -12,6 +12,7 @@ import (
 	"slices"
 	"time"
 
+	"lattice/app"
 	"lattice/internal/atomicfile"
 	"lattice/internal/backoff"
 )
@@ -21,7 +22,7 @@ import (
 type Retention struct {
 	Age        time.Duration // since a line arrived; it's deleted up to an eighth of that later
 	AppBytes   int64         // on disk, for each app
-	TotalBytes int64         // on disk; the largest log is shortened first
+	TotalBytes int64         // on disk; the largest log of the project with the most is shortened first
 }
 
 // DefaultRetention has the values for zero fields of a Retention.
@@ -140,13 +141,24 @@ func (s *Store) enforceSizes(a *appLog) {
 		s.deleteOldest(a, fmt.Sprintf("the log of an app is limited to %d MiB (the brain's --log-app-mb)", s.keep.AppBytes>>20))
 	}
 	for s.stats.Bytes > s.keep.TotalBytes {
-		for _, other := range s.apps {
-			if other.bytes > a.bytes {
-				a = other
-			}
-		}
-		s.deleteOldest(a, fmt.Sprintf("all logs together are limited to %d MiB (the brain's --log-total-mb)", s.keep.TotalBytes>>20))
+		s.deleteOldest(s.largestLog(), fmt.Sprintf("all logs together are limited to %d MiB (the brain's --log-total-mb)", s.keep.TotalBytes>>20))
 	}
+}
+
+// largestLog returns the largest log of the project that has the most bytes, so that a project
+// can't displace the logs of others by spreading its own over many apps.
+func (s *Store) largestLog() *appLog {
+	bytes, largest, most := map[string]int64{}, map[string]*appLog{}, ""
+	for name, a := range s.apps {
+		_, project := app.SplitName(name)
+		if l := largest[project]; l == nil || a.bytes > l.bytes {
+			largest[project] = a
+		}
+		if bytes[project] += a.bytes; bytes[project] > bytes[most] {
+			most = project
+		}
+	}
+	return largest[most]
 }
 
 // oldestFile returns the number of extents in the oldest file.

@@ -318,3 +318,14 @@ func TestForgottenLinesWaitForFollowers(t *testing.T) {
 		}
 	})
 }
+
+func TestManySmallLogsDontDisplaceAnotherProject(t *testing.T) {
+	s := logstest.OpenDir(t, t.TempDir(), logs.Retention{TotalBytes: 1 << 20})
+	add(t, s, noise("db.bank", 1, 300)...)
+	for i := range 40 {
+		add(t, s, noise(fmt.Sprint("web", i, ".shop"), 1, 50)...)
+	}
+	if got := logstest.All(t, s, "db.bank"); len(got) != 300 || s.Stats().Bytes > 1<<20 {
+		t.Errorf("got %d of the other project's 300 lines, and %d bytes in all", len(got), s.Stats().Bytes)
+	}
+}
