@@ -110,7 +110,7 @@ func mayImport() map[string]string {
 
 		"internal/yaml":     "app",
 		"internal/manifest": "app internal/yaml",
-		"internal/compose":  "app internal/manifest",
+		"internal/compose":  "app internal/manifest internal/yaml",
 		"internal/run":      "",
 		"internal/du":       "",
 

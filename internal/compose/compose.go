@@ -24,6 +24,7 @@ import (
 
 	"lattice/app"
 	"lattice/internal/manifest"
+	"lattice/internal/yaml"
 )
 
 // A File is one of the files of a project. Later files override earlier ones.
@@ -95,6 +96,9 @@ func Load(ctx context.Context, dir string, files []File, env map[string]string) 
 	for _, f := range files {
 		if len(f.Content) > manifest.MaxBytes {
 			return Project{}, app.Invalid("%s has more than %d bytes", f.Name, manifest.MaxBytes)
+		}
+		if err := yaml.CheckAliases(f.Content); err != nil {
+			return Project{}, fmt.Errorf("%s: %w", f.Name, err)
 		}
 		details.ConfigFiles = append(details.ConfigFiles, types.ConfigFile{Filename: f.Name, Content: f.Content})
 	}

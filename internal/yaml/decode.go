@@ -8,6 +8,7 @@ import (
 	"encoding"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"reflect"
 	"regexp"
@@ -20,7 +21,10 @@ import (
 )
 
 const (
-	maxNodes = 100_000 // values in a document after expanding aliases
+	maxNodes      = 100_000 // values in a document after expanding aliases
+	maxAliasBytes = 1 << 20 // what aliases may add to a file, in all its documents
+	nodeBytes     = 8       // what a value counts besides its text
+
 	nullTag  = "!!null"
 	mergeTag = "!!merge"
 )
@@ -33,6 +37,7 @@ type Node = yaml.Node
 func Documents(data []byte) ([]*Node, error) {
 	dec := yaml.NewDecoder(bytes.NewReader(data))
 	var docs []*Node
+	sizes, added := map[*Node]size{}, 0
 	for {
 		var doc Node
 		err := dec.Decode(&doc)
@@ -44,30 +49,55 @@ func Documents(data []byte) ([]*Node, error) {
 		case len(doc.Content) == 0 || IsNull(doc.Content[0]):
 			continue
 		}
-		if expandedSize(doc.Content[0], map[*Node]int{}) > maxNodes {
-			return nil, app.Invalid("its aliases expand to more than %d values", maxNodes)
+		s := expandedSize(doc.Content[0], sizes)
+		if s.nodes > maxNodes {
+			return nil, fmt.Errorf("%w to more than %d values", errAliases, maxNodes)
+		}
+		if added += s.added; added > maxAliasBytes {
+			return nil, fmt.Errorf("%w to more than %d MiB: use fewer, or split the file", errAliases, maxAliasBytes>>20)
 		}
 		docs = append(docs, doc.Content[0])
 	}
 }
 
+// CheckAliases returns the error of Documents if the aliases of a file expand to too much data. It's for
+// files that another parser reads, and leaves syntax errors to that.
+func CheckAliases(data []byte) error {
+	if _, err := Documents(data); errors.Is(err, errAliases) {
+		return err
+	}
+	return nil
+}
+
+var errAliases = app.Invalid("its aliases expand")
+
 // IsNull reports whether n is null or missing.
 func IsNull(n *Node) bool { return n.Tag == nullTag }
 
-// expandedSize counts the values in n after expanding aliases, up to maxNodes+1.
-func expandedSize(n *Node, known map[*Node]int) int {
+// A size measures a value after expanding aliases. The fields stop growing just beyond their limits.
+type size struct {
+	nodes int
+	bytes int
+	added int // the part of bytes that comes from aliases
+}
+
+// expandedSize measures n. anchors has the sizes of the values to which aliases can refer.
+func expandedSize(n *Node, anchors map[*Node]size) size {
 	if n.Kind == yaml.AliasNode {
-		n = n.Alias
+		s, known := anchors[n.Alias]
+		if !known { // it's inside of its own anchor, and so infinite
+			s.nodes = maxNodes + 1
+		}
+		return size{s.nodes, s.bytes, s.bytes}
 	}
-	if w, ok := known[n]; ok {
-		return w
-	}
-	known[n] = maxNodes + 1 // recursive aliases are infinite
-	total := 1
+	total := size{nodes: 1, bytes: nodeBytes + len(n.Value)}
 	for _, c := range n.Content {
-		total = min(total+expandedSize(c, known), maxNodes+1)
+		s := expandedSize(c, anchors)
+		total = size{min(total.nodes+s.nodes, maxNodes+1), min(total.bytes+s.bytes, maxAliasBytes+1), min(total.added+s.added, maxAliasBytes+1)}
 	}
-	known[n] = total
+	if n.Anchor != "" {
+		anchors[n] = total
+	}
 	return total
 }
 
