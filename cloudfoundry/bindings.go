@@ -155,7 +155,7 @@ func (c *call) saveBindingMetadata(b binding) error {
 	if i := slices.IndexFunc(s.Keys, func(k serviceKey) bool { return k.GUID == b.guid }); i >= 0 {
 		s.Keys = slices.Clone(s.Keys)
 		s.Keys[i].Metadata = b.metadata
-		return c.services.put(s.GUID(), s.serviceRecord)
+		return c.putService(s)
 	}
 	return c.record(&b.app, func(rec *appRecord) {
 		all := map[string]metadata{}
@@ -176,7 +176,7 @@ func (c *call) createKey(s cfService, name string, m metadata) (any, error) {
 	}
 	k := serviceKey{app.NewGUID(), name, time.Now(), m}
 	s.Keys = append(slices.Clone(s.Keys), k)
-	return c.bindingResource(binding{guid: k.GUID, name: name, service: s, createdAt: k.CreatedAt, metadata: m}).body, c.services.put(s.GUID(), s.serviceRecord)
+	return c.bindingResource(binding{guid: k.GUID, name: name, service: s, createdAt: k.CreatedAt, metadata: m}).body, c.putService(s)
 }
 
 func (c *call) bind(a *cfApp, s cfService, name string) error {
@@ -213,5 +213,5 @@ func (c *call) deleteBinding() (any, error) {
 	}
 	s := b.service
 	s.Keys = slices.DeleteFunc(slices.Clone(s.Keys), func(k serviceKey) bool { return k.GUID == b.guid })
-	return nil, c.services.put(s.GUID(), s.serviceRecord)
+	return nil, c.putService(s)
 }

@@ -1,13 +1,13 @@
 package cloudfoundry
 
 import (
-	"archive/zip"
 	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
 	"io"
 	"io/fs"
+	"math"
 	"mime/multipart"
 	"net/http"
 	"os"
@@ -202,11 +202,9 @@ func (c *call) uploadPackage() (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	z, err := zip.OpenReader(file)
-	if err != nil {
-		return nil, errors.Join(unprocessable("The bits are not a ZIP file: %v", err), os.Remove(file))
+	if err := c.checkArchive(file); err != nil {
+		return nil, errors.Join(err, os.Remove(file))
 	}
-	z.Close()
 	p, err = c.packages.update(p.GUID, func(p *packageRecord) error {
 		if p.GUID == "" { // deleted meanwhile
 			return errors.Join(notFound("Package"), os.Remove(file))
@@ -217,12 +215,36 @@ func (c *call) uploadPackage() (any, error) {
 	return c.packageResource(p).body, err
 }
 
+// checkArchive returns an error unless an uploaded file can be opened as an archive.
+func (c *call) checkArchive(file string) error {
+	release, err := c.turns.Acquire(c.r.Context(), c.who.Name)
+	if err != nil {
+		return err
+	}
+	defer release()
+	source, err := openArchive(file)
+	switch {
+	case errors.Is(err, errTooManyFiles):
+		return err
+	case err != nil:
+		return unprocessable("The bits are not a ZIP file: %v", err)
+	}
+	return source.Close()
+}
+
 // receiveBits writes the field "bits" of an upload to a file in Config.Dir, and returns its SHA-256.
 func (c *call) receiveBits(file string) (string, error) {
+	body := &io.LimitedReader{R: c.r.Body}
+	c.r.Body = io.NopCloser(body)
 	parts, err := c.r.MultipartReader()
 	var part *multipart.Part
-	for err == nil && (part == nil || part.FormName() != "bits") {
+	for err == nil {
+		body.N = maxPartHeader // package multipart would hold 10 MiB of it in memory
 		part, err = parts.NextPart()
+		if body.N = math.MaxInt64; err != nil || part.FormName() == "bits" {
+			break
+		}
+		_, err = io.Copy(io.Discard, part)
 	}
 	if err != nil {
 		return "", unprocessable("Upload must include bits")

@@ -106,6 +106,8 @@ func receptorError(r *http.Request, err error) (status int, name string) {
 		return http.StatusForbidden, "Unauthorized"
 	case status == http.StatusBadRequest:
 		return status, "InvalidJSON"
+	case errors.Is(err, api.ErrTooManyRequests):
+		return http.StatusTooManyRequests, "UnknownError"
 	case isNotFound(err):
 		return http.StatusNotFound, missing
 	case errors.Is(err, app.ErrExists):

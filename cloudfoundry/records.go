@@ -48,6 +48,7 @@ func (s *Server) load() error {
 	if err != nil {
 		return fmt.Errorf("read the records of Cloud Foundry's API: %w", err)
 	}
+	s.setOwners()
 	s.orgs.open("org", s, all)
 	s.spaces.open("space", s, all)
 	s.apps.open("app", s, all)
@@ -69,25 +70,59 @@ func (s *Server) load() error {
 	return nil
 }
 
+// setOwners says whose rows are, in the tables that others than admins can add to.
+func (s *Server) setOwners() {
+	projectOf := func(name string) string {
+		_, project := app.SplitName(name)
+		return project
+	}
+	ofApp := func(guid string) string {
+		if name, ok := s.names.m.Load(guid); ok {
+			return projectOf(name.(string))
+		}
+		return s.apps.chargeOf(guid).owner
+	}
+	s.apps.owner = func(r appRecord) string { return projectOf(r.App) }
+	s.packages.owner = func(r packageRecord) string { return ofApp(r.App) }
+	s.builds.owner = func(r buildRecord) string { return ofApp(r.App) }
+	s.tasks.owner = func(r taskRecord) string { return ofApp(r.App) }
+	s.routes.owner = func(r routeRecord) string { return r.Space }
+	s.services.owner = func(r serviceRecord) string { return r.Project }
+	s.diego.owner = func(r diegoRecord) string { return projectOf(r.Name) }
+	s.fresh.owner = func(r freshDomain) string { return r.User }
+	s.deleted.owner = func(r usageApp) string { return r.Space }
+}
+
 // Limits of a table.
 const (
-	maxRows     = 100_000
-	maxRowBytes = 2 << 20
+	maxRowBytes   = 2 << 20
+	maxOwnerBytes = 16 << 20 // of all rows of a space or user
+	minRowBytes   = 1 << 10  // what a row counts at least
 )
+
+// A charge is how many bytes a row counts, and for whom.
+type charge struct {
+	owner string
+	bytes int
+}
 
 // A table is a map that is also on disk. It is safe for concurrent use. Rows are values: callers
 // must not change the maps and lists in them.
 type table[T any] struct {
 	prefix string
 	store  Records
+	owner  func(T) string // nil: rows have no owner, and only each one's size is limited
 
 	mu   sync.RWMutex // also held while a row is written
 	rows map[string]T
+	used map[string]int // bytes, by owner
+
+	charges sync.Map // by GUID; changed under mu, but the owner functions of other tables read it without
 }
 
 // open takes the rows of the table from all records. It leaves out those it can't read.
 func (t *table[T]) open(kind string, s *Server, all map[string][]byte) {
-	t.prefix, t.store, t.rows = kind+"/", s.cfg.Records, map[string]T{}
+	t.prefix, t.store, t.rows, t.used = kind+"/", s.cfg.Records, map[string]T{}, map[string]int{}
 	for key, value := range all {
 		guid, ours := strings.CutPrefix(key, t.prefix)
 		if !ours {
@@ -99,6 +134,33 @@ func (t *table[T]) open(kind string, s *Server, all map[string][]byte) {
 			continue
 		}
 		t.rows[guid] = row
+		t.setCharge(guid, t.newCharge(row, value))
+	}
+}
+
+func (t *table[T]) newCharge(row T, encoded []byte) charge {
+	if t.owner == nil {
+		return charge{}
+	}
+	return charge{t.owner(row), max(len(encoded), minRowBytes)}
+}
+
+// chargeOf returns the charge of a row, or the zero value if there is none.
+func (t *table[T]) chargeOf(guid string) charge {
+	v, _ := t.charges.Load(guid)
+	c, _ := v.(charge)
+	return c
+}
+
+// setCharge replaces the charge of a row. The caller holds t.mu.
+func (t *table[T]) setCharge(guid string, c charge) {
+	old := t.chargeOf(guid)
+	t.used[c.owner] += c.bytes
+	if t.used[old.owner] -= old.bytes; t.used[old.owner] == 0 {
+		delete(t.used, old.owner)
+	}
+	if t.charges.Store(guid, c); c.bytes == 0 {
+		t.charges.Delete(guid)
 	}
 }
 
@@ -139,8 +201,10 @@ func (t *table[T]) update(guid string, change func(*T) error) (T, error) {
 		return row, err
 	}
 	value, err := json.Marshal(row)
-	if _, exists := t.rows[guid]; len(value) > maxRowBytes || !exists && len(t.rows) >= maxRows {
-		return row, unprocessable("There can be %d records of the kind %s, with %d MiB each: delete some, or use fewer variables and annotations.", maxRows, strings.TrimSuffix(t.prefix, "/"), maxRowBytes>>20)
+	c := t.newCharge(row, value)
+	if more := c.bytes - t.chargeOf(guid).bytes; len(value) > maxRowBytes || more > 0 && t.used[c.owner]+more > maxOwnerBytes {
+		return row, unprocessable("A space can have %d MiB of records of the kind %s, and each can have %d MiB: "+
+			"delete some, or use fewer variables and annotations.", maxOwnerBytes>>20, strings.TrimSuffix(t.prefix, "/"), maxRowBytes>>20)
 	}
 	if err == nil {
 		err = t.store.PutRecord(t.prefix+guid, value)
@@ -149,6 +213,7 @@ func (t *table[T]) update(guid string, change func(*T) error) (T, error) {
 		return row, err
 	}
 	t.rows[guid] = row
+	t.setCharge(guid, c)
 	return row, nil
 }
 
@@ -167,6 +232,7 @@ func (t *table[T]) delete(guid string) error {
 		return err
 	}
 	delete(t.rows, guid)
+	t.setCharge(guid, charge{})
 	return nil
 }
 
@@ -182,6 +248,7 @@ func (t *table[T]) deleteWhere(wanted func(T) bool) error {
 			return err
 		}
 		delete(t.rows, guid)
+		t.setCharge(guid, charge{})
 	}
 	return nil
 }

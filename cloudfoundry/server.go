@@ -16,15 +16,19 @@ import (
 	"lattice/api"
 	"lattice/api/client"
 	"lattice/app"
+	"lattice/internal/ratelimit"
 )
 
 // Limits of requests.
 const (
-	maxBody       = 1 << 20  // bytes, except for uploads
-	maxPublicBody = 16 << 10 // bytes, without a login
-	maxMatchBody  = 64 << 20 // bytes in the list of an app's files, which isn't kept
-	bodyTimeout   = time.Minute
-	uploadTimeout = time.Hour
+	maxBody        = 1 << 20  // bytes, except for uploads
+	maxPublicBody  = 16 << 10 // bytes, without a login
+	maxMatchBody   = 64 << 20 // bytes in the list of an app's files, which isn't kept
+	maxPartHeader  = 64 << 10 // bytes before the content of a field in an upload
+	largeBody      = 32 << 10 // bytes; a body of unknown length is large, too
+	maxLargeBodies = 16       // that a user sends at the same time, including uploads
+	bodyTimeout    = time.Minute
+	uploadTimeout  = time.Hour
 )
 
 // Config configures the server. All fields are required unless
@@ -53,7 +57,7 @@ type Key interface {
 
 // New returns the server of both APIs. It fails if the records can't be read.
 func New(cfg Config) (*Server, error) {
-	s := &Server{cfg: cfg}
+	s := &Server{cfg: cfg, turns: ratelimit.Slots[string]{PerKey: 1}, largeBodies: ratelimit.Slots[string]{PerKey: maxLargeBodies}}
 	if err := s.load(); err != nil {
 		return nil, err
 	}
@@ -80,6 +84,10 @@ type Server struct {
 	// changing is held by requests that change something, so that names stay unique and no change
 	// of a list gets lost. See call.release.
 	changing sync.Mutex
+
+	// By user. A request takes its user's turn before it waits for changing, so that others never wait
+	// for more than one request of each user.
+	turns, largeBodies ratelimit.Slots[string]
 }
 
 // ServeHTTP answers requests for Cloud Foundry's API, and passes on all others.
@@ -111,12 +119,12 @@ func isOurs(r *http.Request) bool {
 // A call is a request with what its handler needs.
 type call struct {
 	*Server
-	r      *http.Request
-	w      http.ResponseWriter
-	body   []byte // nil for uploads
-	query  url.Values
-	asked  map[string]bool // parameters of query that the handler has looked at
-	locked bool            // it holds Server.changing
+	r       *http.Request
+	w       http.ResponseWriter
+	body    []byte // nil for uploads
+	query   url.Values
+	asked   map[string]bool // parameters of query that the handler has looked at
+	endTurn func()          // not nil while it holds Server.changing
 
 	who     api.LoginSession // the user who makes the request
 	lattice *client.Client   // acts for that user
@@ -141,6 +149,14 @@ func (c *call) handle(to route, token string) (any, error) {
 	if c.r.Method == http.MethodGet || c.r.Method == http.MethodHead {
 		return to.handle(c)
 	}
+	if n := c.r.ContentLength; (n < 0 || n > largeBody) && to.access != public && c.who.Role != "admin" {
+		release, ok := c.largeBodies.TryAcquire(c.who.Name)
+		if !ok {
+			return nil, api.Errorf(api.ErrTooManyRequests,
+				"%s is sending %d large requests, which is the limit for each user: send fewer at a time.", c.who.Name, maxLargeBodies)
+		}
+		defer release()
+	}
 	c.r.Body = http.MaxBytesReader(c.w, c.r.Body, limit)
 	conn := http.NewResponseController(c.w)
 	_ = conn.SetReadDeadline(time.Now().Add(timeout)) // fails only if the client has gone
@@ -153,8 +169,10 @@ func (c *call) handle(to route, token string) (any, error) {
 	}
 	_ = conn.SetReadDeadline(time.Time{})
 	if to.access != public {
+		if c.endTurn, err = c.turns.Acquire(c.r.Context(), c.who.Name); err != nil {
+			return nil, err
+		}
 		c.changing.Lock()
-		c.locked = true
 		defer c.release()
 	}
 	return to.handle(c)
@@ -162,9 +180,10 @@ func (c *call) handle(to route, token string) (any, error) {
 
 // release lets other changes go on. Handlers call it before they wait for a registry or a container.
 func (c *call) release() {
-	if c.locked {
-		c.locked = false
+	if c.endTurn != nil {
 		c.changing.Unlock()
+		c.endTurn()
+		c.endTurn = nil
 	}
 }
 

@@ -15,6 +15,7 @@ import (
 
 // A serviceRecord is what only clients know of a service.
 type serviceRecord struct {
+	Project   string
 	Drain     []byte // encrypted URL to which bound apps send their logs; nil: none
 	Keys      []serviceKey
 	Metadata  metadata
@@ -228,7 +229,7 @@ func (c *call) saveService(s cfService, in serviceRequest) (any, error) {
 	}
 	change, err := c.lattice.SetService(c.r.Context(), s.Name, s.ServiceSpec)
 	if err == nil {
-		err = c.services.put(s.GUID(), s.serviceRecord)
+		err = c.putService(s)
 	}
 	if err == nil && in.Drain != nil {
 		err = c.syncDrain(s)
@@ -308,4 +309,10 @@ func (c *call) removeService(s cfService) error {
 		return err
 	}
 	return errors.Join(c.syncDrain(s), c.services.delete(s.GUID()))
+}
+
+// putService stores the record of a service.
+func (c *call) putService(s cfService) error {
+	s.serviceRecord.Project = s.project()
+	return c.services.put(s.GUID(), s.serviceRecord)
 }

@@ -17,8 +17,8 @@ import (
 
 const (
 	sshCodeTTL   = time.Minute
-	maxSSHCodes  = 1000
-	keptRefusals = 20 // for each app
+	maxSSHCodes  = 100 // for each user
+	keptRefusals = 20  // for each app
 	sshUser      = "cf:"
 )
 
@@ -29,25 +29,31 @@ type sshCodes struct {
 }
 
 type sshCode struct {
+	name string         // of the user
 	user *client.Client // so that the code ends with the login
 	ends time.Time
 }
 
-func (s *sshCodes) create(user *client.Client) string {
+func (s *sshCodes) create(name string, user *client.Client) (string, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	now := time.Now()
+	now, own := time.Now(), 0
 	for code, c := range s.codes {
-		if now.After(c.ends) || len(s.codes) >= maxSSHCodes {
+		if now.After(c.ends) {
 			delete(s.codes, code)
+		} else if c.name == name {
+			own++
 		}
+	}
+	if own >= maxSSHCodes {
+		return "", &uaaError{http.StatusTooManyRequests, "too_many_requests", "You have too many unused SSH codes: try again in a minute."}
 	}
 	if s.codes == nil {
 		s.codes = map[string]sshCode{}
 	}
 	code := rand.Text()
-	s.codes[code] = sshCode{user, now.Add(sshCodeTTL)}
-	return code
+	s.codes[code] = sshCode{name, user, now.Add(sshCodeTTL)}
+	return code, nil
 }
 
 // UserBySSHCode returns the user who got a code, which is used up.
@@ -125,6 +131,9 @@ func (c *call) authorizeSSH() (any, error) {
 	if q.Get("client_id") != "ssh-proxy" || q.Get("response_type") != "code" {
 		return nil, &uaaError{http.StatusBadRequest, "invalid_client", "Only the client ssh-proxy can get a code."}
 	}
-	c.w.Header().Set("Location", c.url("/?code="+c.ssh.create(c.lattice)))
-	return nil, nil
+	code, err := c.ssh.create(c.who.Name, c.lattice)
+	if err == nil {
+		c.w.Header().Set("Location", c.url("/?code="+code))
+	}
+	return nil, err
 }

@@ -51,10 +51,12 @@ func (c *call) stage(b *buildRecord, a cfApp, from lifecycle) error {
 	if err != nil {
 		return err
 	}
-	source, err := zip.OpenReader(c.sourceFile(b.Package))
+	file := c.sourceFile(b.Package)
+	source, err := openArchive(file)
 	if err != nil {
 		return sourceError(err)
 	}
+	defer source.Close()
 	stack := cmp.Or(from.Data.Stack, a.Stack)
 	var build app.Build
 	switch {
@@ -73,8 +75,11 @@ func (c *call) stage(b *buildRecord, a cfApp, from lifecycle) error {
 	}
 	r, w := io.Pipe()
 	go func() { // ends when r is closed
-		defer source.Close()
-		w.CloseWithError(writeSource(w, source, build.Inline != ""))
+		_, err := w.Write(nil) // waits for the first read, so that a build that waits for a cell takes no memory
+		if err == nil {
+			err = writeSource(w, file, build.Inline != "")
+		}
+		w.CloseWithError(err)
 	}()
 	return c.startBuild(b, a, build, r)
 }
@@ -119,11 +124,15 @@ CMD %s
 `, base, dir, command)
 }
 
-func procfileCommand(source fs.FS) string { return fileValue(source, "Procfile", "web") }
+func procfileCommand(source *archive) string { return fileValue(source, "Procfile", "web") }
 
 // fileValue returns the rest of the line "KEY: " in a file, or "" if there is none.
-func fileValue(source fs.FS, name, key string) string {
-	f, err := source.Open(name)
+func fileValue(source *archive, name, key string) string {
+	file := source.find(name)
+	if file == nil {
+		return ""
+	}
+	f, err := file.Open()
 	if err != nil {
 		return ""
 	}
@@ -152,9 +161,7 @@ func (c *call) startBuild(b *buildRecord, a cfApp, build app.Build, source io.Re
 	return nil
 }
 
-func hasFile(z *zip.ReadCloser, name string) bool {
-	return slices.ContainsFunc(z.File, func(f *zip.File) bool { return path.Clean(f.Name) == name })
-}
+func hasFile(source *archive, name string) bool { return source.find(name) != nil }
 
 // sendSource sends the source of a build as soon as its container runs, and closes it. Why it
 // failed is in the build's log.
@@ -172,10 +179,15 @@ func (s *Server) sendSource(as *client.Client, task string, source io.ReadCloser
 }
 
 // writeSource converts a ZIP file to a gzipped tar file. With everything, no .dockerignore applies.
-func writeSource(w io.Writer, source *zip.ReadCloser, everything bool) error {
+func writeSource(w io.Writer, file string, everything bool) error {
+	source, err := openArchive(file)
+	if err != nil {
+		return err
+	}
+	defer source.Close()
 	gz, _ := gzip.NewWriterLevel(w, gzip.BestSpeed) // the level is valid
 	out := tar.NewWriter(gz)
-	for _, f := range source.File {
+	for _, f := range source.files {
 		name := path.Clean("/" + f.Name)[1:]
 		if name == "" || everything && name == ".dockerignore" {
 			continue

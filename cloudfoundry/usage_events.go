@@ -10,7 +10,7 @@ import (
 	"lattice/app"
 )
 
-// keptDeletions is how many deleted apps are remembered for their usage events.
+// keptDeletions is how many deleted apps of each space are remembered for their usage events.
 const keptDeletions = 500
 
 // A usageApp is what usage events say of their app.
@@ -32,7 +32,7 @@ func (s *Server) recordDeletion(a cfApp) {
 	u := s.usageAppOf(a)
 	u.To = time.Now()
 	err := s.deleted.put(u.GUID, u)
-	if all := s.deleted.all(); err == nil && len(all) > keptDeletions {
+	if all := s.deleted.where(func(o usageApp) bool { return o.Space == u.Space }); err == nil && len(all) > keptDeletions {
 		err = s.deleted.delete(slices.MinFunc(all, func(x, y usageApp) int { return x.To.Compare(y.To) }).GUID)
 	}
 	if err != nil {
