@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"io/fs"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -56,16 +57,13 @@ func (r *Runtime) runningTask(ctx context.Context, guid string) (client.Task, *s
 	if err != nil {
 		return nil, nil, fmt.Errorf("exec in container %s: %w", guid, err)
 	}
-	spec, err := c.Spec(ctx)
-	if err != nil {
-		return nil, nil, fmt.Errorf("exec in container %s: %w", guid, err)
-	}
 	task, err := c.Task(ctx, nil)
-	if errdefs.IsNotFound(err) {
-		return nil, nil, fmt.Errorf("exec in container %s: it has ended: %w", guid, app.ErrNotFound)
-	}
+	var spec *specs.Spec
 	if err == nil {
-		err = r.restoreVariable(guid, spec.Process)
+		spec, err = r.fullSpec(ctx, c)
+	}
+	if errdefs.IsNotFound(err) || errors.Is(err, fs.ErrNotExist) {
+		return nil, nil, fmt.Errorf("exec in container %s: it has ended: %w", guid, app.ErrNotFound)
 	}
 	if err != nil {
 		return nil, nil, fmt.Errorf("exec in container %s: %w", guid, err)

@@ -7,9 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/opencontainers/runtime-spec/specs-go"
 	"golang.org/x/sys/unix"
@@ -25,21 +23,12 @@ func (r *Runtime) secretsDir(guid string) string {
 // addSecrets writes the container's secrets to files in memory, and mounts them read-only. base is the
 // host ID of its root user.
 func (r *Runtime) addSecrets(ctx context.Context, spec *specs.Spec, s cells.Spec, img *image, base uint32) error {
-	variable := secretVariable(spec.Process)
-	if len(s.Secrets) == 0 && variable < 0 {
+	if len(s.Secrets) == 0 {
 		return nil
 	}
 	dir := r.secretsDir(s.GUID)
 	if err := mountMemory(dir); err != nil {
 		return fmt.Errorf("keep secrets in memory: %w", err)
-	}
-	if p := spec.Process; variable >= 0 {
-		file := filepath.Join(dir, variableFile)
-		if err := errors.Join(os.WriteFile(file, []byte(p.Env[variable]), 0o400), os.Chown(file, hostID(base, int(p.User.UID)), hostID(base, int(p.User.GID)))); err != nil {
-			return fmt.Errorf("write VCAP_SERVICES: %w", err)
-		}
-		p.Env, p.Args = slices.Delete(p.Env, variable, variable+1), slices.Insert(p.Args, 1, "-env", "/dev/"+variableFile)
-		spec.Mounts = append(spec.Mounts, secretMount(file, "/dev/"+variableFile))
 	}
 	for i, f := range s.Secrets {
 		u, err := r.resolveUser(ctx, s.GUID, img, cmp.Or(f.User, "0:0"))
@@ -62,28 +51,6 @@ func (r *Runtime) addSecrets(ctx context.Context, spec *specs.Spec, s cells.Spec
 
 func secretMount(file, at string) specs.Mount {
 	return specs.Mount{Destination: at, Type: "bind", Source: file, Options: []string{"bind", "ro", "nosuid", "nodev", "noexec"}}
-}
-
-// variableFile has VCAP_SERVICES for lattice-init. In the spec, containerd would write its credentials
-// to the disk.
-const variableFile = "lattice-env"
-
-// secretVariable returns the index in p.Env of the variable for variableFile, or -1.
-func secretVariable(p *specs.Process) int {
-	return slices.IndexFunc(p.Env, func(v string) bool {
-		value, ok := strings.CutPrefix(v, "VCAP_SERVICES=")
-		return ok && value != "{}" && p.Args[0] == cells.InitPath
-	})
-}
-
-// restoreVariable adds what addSecrets has taken out of a container's environment, for further processes.
-func (r *Runtime) restoreVariable(guid string, p *specs.Process) error {
-	if len(p.Args) < 2 || p.Args[0] != cells.InitPath || p.Args[1] != "-env" {
-		return nil
-	}
-	text, err := os.ReadFile(filepath.Join(r.secretsDir(guid), variableFile))
-	p.Env = append(p.Env, string(text))
-	return err
 }
 
 // mountMemory mounts a tmpfs at dir. The kernel must not swap it to a disk, if it is new enough to

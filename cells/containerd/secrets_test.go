@@ -20,6 +20,7 @@ func TestSecrets(t *testing.T) {
 		return cells.SecretFile{SecretFile: app.SecretFile{Secret: "key", Path: path, Mode: mode, User: user}, Content: []byte(secret)}
 	}
 	d := describe(t, cfg, r, "secrets", func(s *cells.Spec) {
+		s.Env = append(s.Env, "KEY="+secret)
 		s.User, s.ReadOnly, s.Tmpfs = "alice", true, []string{"/run"}
 		s.Secrets = []cells.SecretFile{file("/run/secrets/key", "0444", ""), file("/etc/app/key", "0400", "alice"), file("/root/key", "440", "7:8")}
 	}, "/run/secrets/key", "/etc/app/key", "/root/key")
@@ -35,6 +36,9 @@ func TestSecrets(t *testing.T) {
 		if code, _, _ := r.ExecSync(t.Context(), "secrets", []string{"/bin/app", "write", path, "x"}); code == 0 {
 			t.Errorf("%s is writable", path)
 		}
+	}
+	if _, out, err := r.ExecSync(t.Context(), "secrets", []string{"/bin/app", "cat", "/proc/self/environ"}); !strings.Contains(out, "KEY="+secret) {
+		t.Errorf("a command's environment is %q, %v; want the container's", out, err)
 	}
 	err := filepath.WalkDir(cfg.Root, func(path string, e fs.DirEntry, err error) error {
 		if err != nil || !e.Type().IsRegular() {

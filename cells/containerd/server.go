@@ -167,6 +167,9 @@ func (s *server) init(ctx context.Context, reg plugin.Registration, root, state 
 	if reg.Type == plugins.ShimPlugin {
 		ic.Config = shims
 	}
+	if reg.Type == plugins.RuntimePluginV2 {
+		reg.InitFn = withFullSpecs(reg.InitFn)
+	}
 	p := reg.Init(ic)
 	if err := s.plugins.Add(p); err != nil {
 		return fmt.Errorf("start containerd: %w", err)

@@ -84,13 +84,13 @@ func (r *Runtime) Start(ctx context.Context, s cells.Spec) (err error) {
 		layers, err = r.mapLayers(s.GUID, hostIDBase(s, base))
 		return err
 	})
-	process, rootfs, err := r.createContainer(ctx, s, img, u, base)
+	spec, rootfs, err := r.createContainer(ctx, s, img, u, base)
 	if err := cmp.Or(err, mapping.Wait()); err != nil {
 		return err
 	}
 	r.useMappedLayers(rootfs, layers)
 	p.mark("create")
-	pid, err := r.createConnectedTask(ctx, s, rootfs)
+	pid, err := r.createConnectedTask(withFullSpec(ctx, spec), s, rootfs)
 	if err != nil {
 		return err
 	}
@@ -98,7 +98,7 @@ func (r *Runtime) Start(ctx context.Context, s cells.Spec) (err error) {
 	if err := r.detachRootfs(s.GUID, pid); err != nil {
 		return fmt.Errorf("start %s: %w", s.GUID, err)
 	}
-	if process.Args[0] == cells.InitPath {
+	if process := spec.Process; process.Args[0] == cells.InitPath {
 		process.Args = s.Args
 		if err := findCommand(int(pid), process, hostIDBase(s, base)); err != nil {
 			return newStartError(s, err)
@@ -134,7 +134,7 @@ func hostIDBase(s cells.Spec, ids uint32) uint32 {
 // createContainer creates everything that the container's process needs: its
 // files, its record in containerd, which protects the snapshot from garbage
 // collection, and the snapshot.
-func (r *Runtime) createContainer(ctx context.Context, s cells.Spec, img *image, u *user.ExecUser, ids uint32) (process *specs.Process, rootfs []mount.Mount, _ error) {
+func (r *Runtime) createContainer(ctx context.Context, s cells.Spec, img *image, u *user.ExecUser, ids uint32) (_ *specs.Spec, rootfs []mount.Mount, _ error) {
 	base, network := hostIDBase(s, ids), 0
 	if of := s.Lease.NetworkOf; of != "" {
 		task, owner, err := r.runningTask(ctx, of)
@@ -195,11 +195,14 @@ func (r *Runtime) createContainer(ctx context.Context, s cells.Spec, img *image,
 	if rootfs, err = r.createSnapshot(ctx, s.GUID, img, base); err != nil {
 		return nil, nil, fmt.Errorf("create the root file system of %s: %w", s.GUID, err)
 	}
-	return spec.Process, rootfs, nil
+	return spec, rootfs, nil
 }
 
 func (r *Runtime) containerRecord(s cells.Spec, spec *specs.Spec, ids uint32) (containers.Container, error) {
 	lease, err1 := json.Marshal(s.Lease)
+	if r.server != nil { // an external containerd knows only the spec in its database
+		spec = withoutEnv(spec)
+	}
 	specAny, err2 := typeurl.MarshalAny(spec)
 	opts, err3 := typeurl.MarshalAny(&options.Options{
 		BinaryName: filepath.Join(r.cfg.Bin, runcName),

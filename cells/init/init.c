@@ -1,12 +1,11 @@
 // lattice-init is process 1 of a container. It runs the app, passes signals on to it, and collects
 // processes whose parent has ended.
 //
-//	lattice-init [-env FILE] [-stdin | -tty] -- COMMAND ARGS…
+//	lattice-init [-stdin | -tty] -- COMMAND ARGS…
 //	lattice-init -check -- COMMAND ARGS…
 //	lattice-init -userns
 //
-// With -stdin, the app's input never ends; with -tty, it is a terminal. The FILE of -env has one
-// more variable for the app, as NAME=VALUE.
+// With -stdin, the app's input never ends; with -tty, it is a terminal.
 //
 // When the container is stopped, only the app gets the signal, because some apps stop their other
 // processes themselves, and in order. What is left once the app has ended gets the signal then, and
@@ -137,13 +136,6 @@ static int open_terminal(void) {
 	return tcsetattr(terminal, TCSANOW, &settings) ? -1 : terminal;
 }
 
-static int load_variable(const char *name) {
-	FILE *file = fopen(name, "re");
-	char *text = NULL;
-	size_t size = 0;
-	return !file || getdelim(&text, &size, 0, file) < 0 || fclose(file) || putenv(text);
-}
-
 static int hold_user_namespace(void) {
 	char byte;
 	if (unshare(CLONE_NEWUSER))
@@ -159,10 +151,7 @@ int main(int argc, char **argv) {
 	for (; *command && strcmp(*command, "--"); command++) {
 		if (!strcmp(*command, "-check"))
 			check = 1;
-		else if (!strcmp(*command, "-env") && command[1]) {
-			if (load_variable(*++command))
-				return failed("read a variable");
-		} else if (!strcmp(*command, "-tty") ? (terminal = open_terminal()) < 0 : !strcmp(*command, "-stdin") && pipe2(input, O_CLOEXEC))
+		else if (!strcmp(*command, "-tty") ? (terminal = open_terminal()) < 0 : !strcmp(*command, "-stdin") && pipe2(input, O_CLOEXEC))
 			return failed("prepare the input");
 	}
 	if (argc < 3 || !*command || !*++command) {
