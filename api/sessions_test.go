@@ -217,7 +217,7 @@ func TestLoginRateLimit(t *testing.T) {
 func TestViewersSeeRedactedSecrets(t *testing.T) {
 	b, _ := startWithUsers(t)
 	for _, path := range []string{"/api/v1/apps", "/api/v1/apps/web"} {
-		if _, text := b.request(t, "GET", path, "token-of-vic", nil); strings.Contains(text, "top-secret") || !strings.Contains(text, "KEY") || !strings.Contains(text, server.RedactedValue) {
+		if _, text := b.request(t, "GET", path, "token-of-vic", nil); strings.Contains(text, "top-secret") || !strings.Contains(text, "KEY") || !strings.Contains(text, app.RedactedValue) {
 			t.Errorf("%s: %s", path, text)
 		}
 		if _, text := b.request(t, "GET", path, userToken, nil); !strings.Contains(text, "top-secret") {

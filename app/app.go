@@ -60,14 +60,14 @@ type Spec struct {
 	// volumes; nil: not known yet. The brain sets them.
 	ImageVolumes []string `json:"image_volumes,omitzero"`
 
-	Command   []string          `json:"command,omitempty"` // replaces the image's ENTRYPOINT and CMD; empty: use the image's
-	Args      []string          `json:"args,omitempty"`    // replaces the image's CMD; appended to Command or the image's ENTRYPOINT
-	Dir       string            `json:"dir,omitempty"`     // working directory; empty: the image's, or /
-	User      string            `json:"user,omitempty"`    // name[:group] or uid[:gid]; empty: the image's
-	Env       map[string]string `json:"env,omitempty"`     // values are secrets and must never be logged
-	MemoryMB  int               `json:"memory_mb"`         // MiB; 0: no limit
-	DiskMB    int               `json:"disk_mb"`           // MiB; 0: no limit
-	CPUWeight int               `json:"cpu_weight"`        // 1 to 100, relative to other instances on the same cell
+	Command   []string          `json:"command,omitempty"`            // replaces the image's ENTRYPOINT and CMD; empty: use the image's
+	Args      []string          `json:"args,omitempty"`               // replaces the image's CMD; appended to Command or the image's ENTRYPOINT
+	Dir       string            `json:"dir,omitempty"`                // working directory; empty: the image's, or /
+	User      string            `json:"user,omitempty"`               // name[:group] or uid[:gid]; empty: the image's
+	Env       map[string]string `json:"env,omitempty" secret:"value"` // the values must never be logged
+	MemoryMB  int               `json:"memory_mb"`                    // MiB; 0: no limit
+	DiskMB    int               `json:"disk_mb"`                      // MiB; 0: no limit
+	CPUWeight int               `json:"cpu_weight"`                   // 1 to 100, relative to other instances on the same cell
 
 	// CPUMilli reserves CPU on the cell, in thousandths of a core. It
 	// affects scheduling only and is not a limit; 0 reserves nothing.

@@ -33,12 +33,12 @@ type Build struct {
 	Image  string `json:"image"`          // name of the new image: cluster/NAME[:TAG]
 	Source string `json:"from,omitempty"` // where the source came from, for display only
 
-	Dockerfile string            `json:"dockerfile,omitempty"` // path in the source; empty: Dockerfile
-	Inline     string            `json:"inline,omitempty"`     // content of the Dockerfile, in place of a file in the source
-	Target     string            `json:"target,omitempty"`     // build stage to stop at; empty: the last one
-	Args       map[string]string `json:"args,omitempty"`       // build arguments, or the environment of buildpacks; values are secrets
-	NoCache    bool              `json:"no_cache,omitempty"`   // don't use the build cache
-	Secrets    map[string]string `json:"secrets,omitempty"`    // names of the project's secrets by the ID that RUN --mount=type=secret uses
+	Dockerfile string            `json:"dockerfile,omitempty"`          // path in the source; empty: Dockerfile
+	Inline     string            `json:"inline,omitempty"`              // content of the Dockerfile, in place of a file in the source
+	Target     string            `json:"target,omitempty"`              // build stage to stop at; empty: the last one
+	Args       map[string]string `json:"args,omitempty" secret:"value"` // build arguments, or the environment of buildpacks
+	NoCache    bool              `json:"no_cache,omitempty"`            // don't use the build cache
+	Secrets    map[string]string `json:"secrets,omitempty"`             // names of the project's secrets by the ID that RUN --mount=type=secret uses
 
 	// Projects are those whose images and cache the build can use, because its user is limited to them;
 	// empty: all. Set by the brain.
@@ -62,7 +62,7 @@ type BuildRequest struct {
 // BuilderConfig is what a build container receives before the source.
 type BuilderConfig struct {
 	Build
-	Token string `json:"token"` // for the registry; valid while the build runs
+	Token string `json:"token" secret:"value"` // for the registry; valid while the build runs
 
 	MemoryMB int `json:"memory_mb"`
 	DiskMB   int `json:"disk_mb"`
@@ -165,13 +165,4 @@ func (r BuildRequest) Task() Task {
 	return Task{Name: JoinName(name, r.Project), App: a, TaskOptions: TaskOptions{
 		Build: &b, ResultFile: BuildResultFile, Timeout: Duration(cmp.Or(time.Duration(r.Timeout), DefaultBuildTimeout)),
 	}}
-}
-
-// redacted returns b without the values of its build arguments.
-func (b Build) redacted() *Build {
-	b.Args = maps.Clone(b.Args)
-	for name := range b.Args {
-		b.Args[name] = HiddenValue
-	}
-	return &b
 }

@@ -16,13 +16,13 @@ type ConfigFile struct {
 	Path string `json:"path"` // in the container
 
 	// Digest identifies the content in the cluster's registry, see FilesImage.
-	Digest string `json:"digest,omitempty"`
+	Digest string `json:"digest,omitempty" secret:"digest"`
 
 	// Source is the file or folder to copy on the user's machine. If it is empty and there is
 	// no Digest, the file contains the text in Content. The client uploads them and sets the
 	// Digest instead; the brain knows only that.
 	Source  string `json:"source,omitempty"`
-	Content string `json:"content,omitempty"`
+	Content string `json:"content,omitempty" secret:"value"`
 
 	Mode string `json:"mode,omitempty"` // of files, such as 0440; empty: that of the source
 	User string `json:"user,omitempty"` // owner, in the format of Spec.User; empty: the user that the app runs as

@@ -33,17 +33,16 @@ type LogDrain struct {
 	LogReceiver
 }
 
-// A LogReceiver is where a LogDrain sends lines. All of it but Format, and the scheme and host of
-// the URL, is secret.
+// A LogReceiver is where a LogDrain sends lines.
 type LogReceiver struct {
 	// URL is syslog://HOST[:514], syslog-tls://HOST[:6514], syslog-udp://HOST[:514], or one with
 	// http or https.
-	URL        string            `json:"url"`
-	Format     LogFormat         `json:"format,omitempty"`      // empty: what the URL suggests
-	Headers    map[string]string `json:"headers,omitempty"`     // of HTTP requests
-	CA         string            `json:"ca,omitempty"`          // PEM certificates that sign the receiver's; empty: the system's CAs
-	ClientCert string            `json:"client_cert,omitempty"` // certificate and key in PEM that the receiver asks for
-	Insecure   bool              `json:"insecure,omitempty"`    // don't verify the receiver's certificate
+	URL        string            `json:"url" secret:"url"`
+	Format     LogFormat         `json:"format,omitempty"`                     // empty: what the URL suggests
+	Headers    map[string]string `json:"headers,omitempty" secret:"value"`     // of HTTP requests
+	CA         string            `json:"ca,omitempty"`                         // PEM certificates that sign the receiver's; empty: the system's CAs
+	ClientCert string            `json:"client_cert,omitempty" secret:"value"` // certificate and key in PEM that the receiver asks for
+	Insecure   bool              `json:"insecure,omitempty"`                   // don't verify the receiver's certificate
 }
 
 // A LogFormat is how a LogReceiver wants to get lines.
@@ -92,29 +91,6 @@ func (d LogDrain) WithDefaults() LogDrain {
 			d.Format = LogJSON
 		}
 	}
-	return d
-}
-
-// Hidden returns d without its secrets. Of the URL it keeps scheme and host.
-func (d LogDrain) Hidden() LogDrain {
-	u, err := url.Parse(d.URL)
-	if err != nil {
-		u = &url.URL{Scheme: HiddenValue}
-	}
-	shown := LogReceiver{URL: u.Scheme + "://" + u.Host, Format: d.Format, CA: d.CA, Insecure: d.Insecure}
-	if strings.Trim(u.Path, "/")+u.RawQuery != "" || u.User != nil {
-		shown.URL += "/" + HiddenValue
-	}
-	if d.ClientCert != "" {
-		shown.ClientCert = HiddenValue
-	}
-	for name := range d.Headers {
-		if shown.Headers == nil {
-			shown.Headers = map[string]string{}
-		}
-		shown.Headers[name] = HiddenValue
-	}
-	d.LogReceiver = shown
 	return d
 }
 

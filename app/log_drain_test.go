@@ -21,8 +21,8 @@ func TestLogDrain(t *testing.T) {
 		{"https://h", "json", "https://h", ""},
 		{"syslog://h/path", "syslog", "syslog://h/(hidden)", "must be only syslog://HOST:PORT"},
 		{"tcp://h", "json", "tcp://h", `unknown scheme "tcp"`},
-		{"h:514", "json", "h://", "invalid URL"},
-		{"https://secret\x00", "", "(hidden)://", "invalid URL"},
+		{"h:514", "json", "(hidden)", "invalid URL"},
+		{"https://secret\x00", "", "(hidden)", "invalid URL"},
 	} {
 		d := app.LogDrain{Name: "x", LogReceiver: app.LogReceiver{URL: tt.url, Headers: map[string]string{"A": "secret"}}}
 		if strings.HasPrefix(tt.url, "syslog") {
@@ -33,7 +33,7 @@ func TestLogDrain(t *testing.T) {
 		if tt.problem == "" && err != nil || tt.problem != "" && (!errors.Is(err, app.ErrInvalid) || !strings.Contains(err.Error(), tt.problem) || strings.Contains(err.Error(), "secret")) {
 			t.Errorf("%q: got %v, want %q", tt.url, err, tt.problem)
 		}
-		if shown := d.Hidden(); string(d.Format) != tt.format || shown.URL != tt.shown || shown.Headers["A"] == "secret" || d.URL != tt.url {
+		if shown := app.HideSecrets(d); string(d.Format) != tt.format || shown.URL != tt.shown || shown.Headers["A"] == "secret" || d.URL != tt.url {
 			t.Errorf("%q: got %+v", tt.url, shown)
 		}
 	}

@@ -41,13 +41,13 @@ const LayersPath = "/layers/"
 
 // A Registry holds the brain's settings for an external image registry.
 type Registry struct {
-	Host      string `json:"host"`                 // host or host:port, as in image names
-	Username  string `json:"username,omitempty"`   // empty: anonymous
-	Password  string `json:"password,omitempty"`   // write-only: never returned by the API
-	PlainHTTP bool   `json:"plain_http,omitempty"` // use HTTP; loopback addresses fall back to it anyway
-	Insecure  bool   `json:"insecure,omitempty"`   // don't verify the registry's certificate
-	CA        string `json:"ca,omitempty"`         // PEM certificates that sign the registry's; empty: the system's CAs
-	Mirror    string `json:"mirror,omitempty"`     // URL of a mirror to try first; Username and Password then apply to it
+	Host      string `json:"host"`                              // host or host:port, as in image names
+	Username  string `json:"username,omitempty"`                // empty: anonymous
+	Password  string `json:"password,omitempty" secret:"value"` // write-only: never returned by the API
+	PlainHTTP bool   `json:"plain_http,omitempty"`              // use HTTP; loopback addresses fall back to it anyway
+	Insecure  bool   `json:"insecure,omitempty"`                // don't verify the registry's certificate
+	CA        string `json:"ca,omitempty"`                      // PEM certificates that sign the registry's; empty: the system's CAs
+	Mirror    string `json:"mirror,omitempty"`                  // URL of a mirror to try first; Username and Password then apply to it
 }
 
 // NormalizeRegistryHost returns host as it appears in image names.

@@ -63,9 +63,9 @@ type RouteOptions struct {
 	RequestHeaders  *HeaderRules `json:"request_headers,omitempty"`
 	ResponseHeaders *HeaderRules `json:"response_headers,omitempty"`
 
-	RedirectHTTPS bool     `json:"redirect_https,omitempty"` // redirect HTTP requests to https
-	BasicAuth     []string `json:"basic_auth,omitempty"`     // "USER:HASH" with a bcrypt hash, as printed by `htpasswd -nB USER`; secret
-	AllowedIPs    []string `json:"allow,omitempty"`          // client addresses and networks (CIDR) that may connect; empty: all
+	RedirectHTTPS bool     `json:"redirect_https,omitempty"`               // redirect HTTP requests to https
+	BasicAuth     []string `json:"basic_auth,omitempty" secret:"password"` // "USER:HASH" with a bcrypt hash, as printed by `htpasswd -nB USER`
+	AllowedIPs    []string `json:"allow,omitempty"`                        // client addresses and networks (CIDR) that may connect; empty: all
 
 	// ErrorPages replace the router's error pages for browsers. Keys are a
 	// status code such as "503", "4xx", "5xx", or "error" for all others;
@@ -77,8 +77,8 @@ type RouteOptions struct {
 // HeaderRules modify the header fields of requests or responses. Remove is
 // applied first.
 type HeaderRules struct {
-	Set    map[string]string `json:"set,omitempty"` // replace existing values
-	Add    map[string]string `json:"add,omitempty"` // keep existing values
+	Set    map[string]string `json:"set,omitempty" secret:"value"` // replace existing values
+	Add    map[string]string `json:"add,omitempty" secret:"value"` // keep existing values
 	Remove []string          `json:"remove,omitempty"`
 }
 

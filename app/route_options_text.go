@@ -32,14 +32,14 @@ func (o *RouteOptions) KeyValues() []string {
 	all.addNumber("rate-burst", o.RateBurst)
 	all.addText("client-rate-limit", o.ClientRateLimit)
 	all.addNumber("client-rate-burst", o.ClientRateBurst)
-	all.addHeaderRules("request-header", o.RequestHeaders, func(string) string { return "****" })
+	all.addHeaderRules("request-header", o.RequestHeaders, func(string) string { return RedactedValue })
 	all.addHeaderRules("response-header", o.ResponseHeaders, func(value string) string { return value })
 	if o.RedirectHTTPS {
 		all.addText("redirect-https", "true")
 	}
 	for _, u := range o.BasicAuth {
 		name, _, _ := strings.Cut(u, ":")
-		all.addText("basic-auth", name+":****")
+		all.addText("basic-auth", name+":"+RedactedValue)
 	}
 	all.addText("allow", strings.Join(o.AllowedIPs, ","))
 	for _, of := range slices.Sorted(maps.Keys(o.ErrorPages)) {

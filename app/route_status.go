@@ -8,15 +8,15 @@ import (
 // A RouteStatus is the current state of a route in the brain's router.
 // Requests and connections are totals of all routers.
 type RouteStatus struct {
-	Host         string          `json:"host,omitempty"`     // "*.x.y" is a wildcard; for a PortRoute, the SNI name
-	Path         string          `json:"path,omitempty"`     // path prefix; empty: all paths
-	ExternalPort int             `json:"external,omitempty"` // of a PortRoute; 0: an HTTP route
-	Protocol     Transport       `json:"protocol,omitempty"` // of a PortRoute
-	Address      netip.Addr      `json:"address,omitzero"`   // of a PortRoute
-	Problem      string          `json:"problem,omitempty"`  // why the port could not be opened
-	Apps         []string        `json:"apps"`               // names of the apps that have this route
-	Options      []string        `json:"options,omitempty"`  // as RouteOptions.KeyValues returns them
-	Backends     []BackendStatus `json:"backends"`           // healthy instances, sorted by app and index; never null
+	Host         string          `json:"host,omitempty"`                    // "*.x.y" is a wildcard; for a PortRoute, the SNI name
+	Path         string          `json:"path,omitempty"`                    // path prefix; empty: all paths
+	ExternalPort int             `json:"external,omitempty"`                // of a PortRoute; 0: an HTTP route
+	Protocol     Transport       `json:"protocol,omitempty"`                // of a PortRoute
+	Address      netip.Addr      `json:"address,omitzero"`                  // of a PortRoute
+	Problem      string          `json:"problem,omitempty"`                 // why the port could not be opened
+	Apps         []string        `json:"apps"`                              // names of the apps that have this route
+	Options      []string        `json:"options,omitempty" secret:"option"` // as RouteOptions.KeyValues returns them
+	Backends     []BackendStatus `json:"backends"`                          // healthy instances, sorted by app and index; never null
 
 	Connections *PortRouteStats `json:"connections,omitempty"` // of a PortRoute
 }

@@ -68,9 +68,3 @@ func (s Schedule) taskTemplate() Task {
 	t.Name, t.App.Name = s.Name, s.Name
 	return t.WithDefaults()
 }
-
-// Redacted returns s without the secrets of its task.
-func (s Schedule) Redacted() Schedule {
-	s.Task = s.Task.Redacted()
-	return s
-}

@@ -2,8 +2,6 @@ package app
 
 import (
 	"cmp"
-	"maps"
-	"net/url"
 	"time"
 )
 
@@ -55,12 +53,12 @@ type Task struct {
 
 // TaskOptions are the settings that a task has in addition to its App.
 type TaskOptions struct {
-	Timeout     Duration `json:"timeout,omitzero"`       // per attempt; 0: none
-	Retries     int      `json:"retries,omitempty"`      // additional attempts after a failure
-	ResultFile  string   `json:"result_file,omitempty"`  // absolute path in the container, read when the process has exited
-	CallbackURL string   `json:"callback_url,omitempty"` // webhook: receives the Completed task by POST
-	TTL         Duration `json:"ttl,omitzero"`           // how long to keep the finished task; 0: DefaultTaskTTL
-	Build       *Build   `json:"build,omitempty"`        // the task builds an image; only the builds API may set this
+	Timeout     Duration `json:"timeout,omitzero"`                    // per attempt; 0: none
+	Retries     int      `json:"retries,omitempty"`                   // additional attempts after a failure
+	ResultFile  string   `json:"result_file,omitempty"`               // absolute path in the container, read when the process has exited
+	CallbackURL string   `json:"callback_url,omitempty" secret:"url"` // webhook: receives the Completed task by POST
+	TTL         Duration `json:"ttl,omitzero"`                        // how long to keep the finished task; 0: DefaultTaskTTL
+	Build       *Build   `json:"build,omitempty"`                     // the task builds an image; only the builds API may set this
 
 	Replace ReplacePolicy `json:"replace,omitempty"` // what to do if there is a finished task of this name
 }
@@ -163,33 +161,3 @@ func (t Task) WithDefaults() Task {
 	t.App = a
 	return t
 }
-
-// Redacted returns t without the values of its environment and build
-// arguments. Of CallbackURL it keeps only the host, because the rest often
-// contains a secret.
-func (t Task) Redacted() Task {
-	t.App = t.App.redacted()
-	if t.Build != nil {
-		t.Build = t.Build.redacted()
-	}
-	if u, err := url.Parse(t.CallbackURL); t.CallbackURL != "" {
-		t.CallbackURL = HiddenValue
-		if err == nil && u.Host != "" {
-			t.CallbackURL = u.Scheme + "://" + u.Host + "/" + HiddenValue
-		}
-	}
-	return t
-}
-
-// redacted returns a without the values of its environment.
-func (a App) redacted() App {
-	env := maps.Clone(a.Env)
-	for name := range env {
-		env[name] = HiddenValue
-	}
-	a.Env = env
-	return a
-}
-
-// HiddenValue replaces secret values in output.
-const HiddenValue = "(hidden)"

@@ -54,7 +54,7 @@ func TestTaskWithDefaultsDropsBrainFields(t *testing.T) {
 
 func TestTaskRedacted(t *testing.T) {
 	x := app.Task{App: app.App{Spec: app.Spec{Env: map[string]string{"KEY": "sesame"}}}, TaskOptions: app.TaskOptions{CallbackURL: "https://user:sesame@example.com/sesame?sesame"}}
-	got := x.Redacted()
+	got := app.HideSecrets(x)
 	if got.App.Env["KEY"] != app.HiddenValue || got.CallbackURL != "https://example.com/"+app.HiddenValue {
 		t.Errorf("%+v", got)
 	}

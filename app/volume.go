@@ -33,7 +33,7 @@ type Volume struct {
 	// Files is the digest of the user's files in the cluster's registry, see FilesImage. A new
 	// volume starts with them. If they change, the changed ones are copied, except those that
 	// the app has changed as well. Empty: it starts with what the image has at Path.
-	Files string `json:"files,omitempty"`
+	Files string `json:"files,omitempty" secret:"digest"`
 
 	// Folder is the folder with the files on the user's machine. The client uploads them and
 	// sets Files instead; the brain knows only that.

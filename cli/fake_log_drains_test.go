@@ -21,7 +21,7 @@ func (f *fakeLogDrains) LogDrains() (all []app.LogDrainStatus) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, d := range f.known {
-		s := app.LogDrainStatus{LogDrain: d.Hidden(), Sent: 1234}
+		s := app.LogDrainStatus{LogDrain: app.HideSecrets(d), Sent: 1234}
 		if strings.Contains(d.URL, "//down") {
 			s.Dropped, s.Problem, s.WaitsFrom = 5, "connection refused", time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 		}

@@ -102,7 +102,7 @@ func (c *call) serviceResource(s cfService) resource {
 	guid, space := s.GUID(), c.projectSpace(s.project()).GUID
 	var drain any
 	if url, err := c.cfg.Key.Decrypt(s.Drain, guid); s.Drain != nil && err == nil {
-		drain = app.LogDrain{LogReceiver: app.LogReceiver{URL: string(url)}}.Hidden().URL
+		drain = app.HideSecrets(app.LogReceiver{URL: string(url)}).URL
 	}
 	return c.newResource("service_instances", guid, s.InstanceName(), s.CreatedAt, s.ChangedAt, s.Metadata, map[string]string{
 		"space": "spaces/" + space, "credentials": "service_instances/" + guid + "/credentials",

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"errors"
 	"fmt"
 	"io"
 
@@ -21,6 +22,16 @@ func (s *Store) Snapshot(w io.Writer) error {
 		return fmt.Errorf("copy the store: %w", err)
 	}
 	return nil
+}
+
+// Copy is Snapshot for the store at path, which no process may have open. It needs no key, and leaves
+// the store of an older version as it is.
+func Copy(path string, w io.Writer) error {
+	db, err := openFile(path, true)
+	if err != nil {
+		return err
+	}
+	return errors.Join((&Store{db: db}).Snapshot(w), db.Close())
 }
 
 // RenewID changes the ID of the store, which is necessary after restoring a

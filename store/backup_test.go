@@ -14,7 +14,8 @@ import (
 
 // TestSnapshotIsOfOneMoment copies a store that is written to all the time.
 func TestSnapshotIsOfOneMoment(t *testing.T) {
-	s := storetest.Open(t)
+	dir := t.TempDir()
+	s := storetest.OpenAt(t, filepath.Join(dir, "brain.db"))
 	var writer sync.WaitGroup
 	stop := make(chan struct{})
 	writer.Go(func() {
@@ -34,7 +35,7 @@ func TestSnapshotIsOfOneMoment(t *testing.T) {
 		if err := s.Snapshot(&b); err != nil {
 			t.Fatal(err)
 		}
-		path := filepath.Join(t.TempDir(), fmt.Sprint(i))
+		path := filepath.Join(dir, fmt.Sprint(i)) // beside the key
 		if err := os.WriteFile(path, b.Bytes(), 0o600); err != nil {
 			t.Fatal(err)
 		}

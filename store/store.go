@@ -1,7 +1,8 @@
 // Package store persists the brain's state in one bbolt file: apps with their
 // revisions, placements, drains and other requests for cells, tasks, schedules,
 // the locations of volumes, encrypted secrets, log drains, features, and settings
-// of projects. When Commit returns without an error, the change is on disk. The
+// of projects. When Commit returns without an error, the change is on disk. Every
+// record is encrypted with the key in KeyFile, beside the store. The
 // package caches nothing and is safe for concurrent use.
 //
 // Begin with Store.
@@ -9,6 +10,7 @@ package store
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -22,16 +24,17 @@ import (
 	bbolterrors "go.etcd.io/bbolt/errors"
 
 	"lattice/app"
+	"lattice/internal/keyfile"
 )
 
 // Schema is the version of the layout this package reads and writes.
-const Schema = "1"
+const Schema = "2"
 
 // lockWait is how long Open waits if another process has the file open.
 const lockWait = 5 * time.Second
 
 var (
-	bucketMeta       = []byte("meta")       // schema, id, network
+	bucketMeta       = []byte("meta")       // schema, key, id and network, the only values that aren't encrypted
 	bucketApps       = []byte("apps")       // App.Name → JSON of App
 	bucketPlacements = []byte("placements") // Placement.ID → JSON of Placement
 	bucketRevisions  = []byte("revisions")  // revisionKey → JSON of Revision
@@ -46,55 +49,89 @@ var (
 	bucketRecords    = []byte("records")    // see Records
 
 	keySchema  = []byte("schema")
+	keyCheck   = []byte("key") // a digest that shows whether a key is the store's
 	keyID      = []byte("id")
 	keyNetwork = []byte("network") // JSON of ClusterNetwork
 )
 
 // A Store is an open database. It must be closed with Close.
 type Store struct {
-	db *bbolt.DB
-	id string
+	db  *bbolt.DB
+	key *keyfile.Key
+	id  string
 }
 
-// Open opens the file at path, and creates it if necessary. It fails if another
-// process has the file open, or if a newer version wrote it.
+// Open opens the file at path, and creates it and its key if necessary. It encrypts a store of
+// version 0.1.0. It fails if another process has the file open, if a newer version wrote it, or if
+// its key is missing.
 func Open(path string) (*Store, error) {
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return nil, fmt.Errorf("create the store's directory: %w", err)
 	}
-	db, err := bbolt.Open(path, 0o600, &bbolt.Options{Timeout: lockWait, FreelistType: bbolt.FreelistMapType})
+	db, err := openFile(path, false)
+	if err != nil {
+		return nil, err
+	}
+	s := &Store{db: db}
+	if err := s.prepare(); err != nil {
+		s.db.Close()
+		return nil, fmt.Errorf("open store %s: %w", path, err)
+	}
+	return s, nil
+}
+
+func openFile(path string, readOnly bool) (*bbolt.DB, error) {
+	db, err := bbolt.Open(path, 0o600, &bbolt.Options{Timeout: lockWait, FreelistType: bbolt.FreelistMapType, ReadOnly: readOnly})
 	if errors.Is(err, bbolterrors.ErrTimeout) {
 		return nil, fmt.Errorf("open store %s: another process has it open: is a brain running already?", path)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("open store %s: %w", path, err)
 	}
-	s := &Store{db: db}
-	if err := db.Update(s.prepare); err != nil {
-		db.Close()
-		return nil, fmt.Errorf("open store %s: %w", path, err)
-	}
-	return s, nil
+	return db, nil
 }
 
-// prepare creates missing buckets and rejects files with another schema.
-func (s *Store) prepare(tx *bbolt.Tx) error {
-	for _, name := range [][]byte{bucketMeta, bucketApps, bucketPlacements, bucketRevisions, bucketOrders, bucketTasks, bucketSchedules, bucketVolumes, bucketFeatures, bucketProjects, bucketSecrets, bucketLogDrains, bucketRecords} {
-		if _, err := tx.CreateBucketIfNotExists(name); err != nil {
-			return err
+// prepare checks the schema and the key, and creates what is missing.
+func (s *Store) prepare() (err error) {
+	schema := s.meta(keySchema)
+	if schema != "" && schema != Schema && schema != plainSchema {
+		return fmt.Errorf("it has schema %s, but this version of lattice uses %s: start the version that wrote it", schema, Schema)
+	}
+	if s.key, err = openKey(s.db.Path(), s.meta(keyCheck)); err != nil {
+		return err
+	}
+	if schema == plainSchema {
+		if err := s.encryptAll(); err != nil {
+			return fmt.Errorf("encrypt it, which needs free space for a copy: %w", err)
 		}
 	}
-	meta := tx.Bucket(bucketMeta)
-	if have := meta.Get(keySchema); have == nil {
-		if err := errors.Join(meta.Put(keySchema, []byte(Schema)), meta.Put(keyID, []byte(app.NewGUID()))); err != nil {
-			return err
+	s.id = cmp.Or(s.meta(keyID), app.NewGUID())
+	return s.db.Update(func(tx *bbolt.Tx) error {
+		for _, name := range [][]byte{
+			bucketMeta, bucketApps, bucketPlacements, bucketRevisions, bucketOrders, bucketTasks, bucketSchedules, bucketVolumes,
+			bucketFeatures, bucketProjects, bucketSecrets, bucketLogDrains, bucketRecords,
+		} {
+			if _, err := tx.CreateBucketIfNotExists(name); err != nil {
+				return err
+			}
 		}
-	} else if string(have) != Schema {
-		return fmt.Errorf("it has schema %s, but this version of lattice uses %s: start the version that wrote it", have, Schema)
-	}
-	s.id = string(meta.Get(keyID))
-	return nil
+		return errors.Join(s.markEncrypted(tx), tx.Bucket(bucketMeta).Put(keyID, []byte(s.id)))
+	})
 }
+
+// meta returns a value of the bucket meta, or "" if there is none.
+func (s *Store) meta(key []byte) (value string) {
+	_ = s.db.View(func(tx *bbolt.Tx) error { // fails only if the store is closed
+		if b := tx.Bucket(bucketMeta); b != nil {
+			value = string(b.Get(key))
+		}
+		return nil
+	})
+	return value
+}
+
+// Key returns the key that encrypts the store, for secrets that stay encrypted in memory, too.
+func (s *Store) Key() *keyfile.Key { return s.key }
 
 // Close closes the file.
 func (s *Store) Close() error { return s.db.Close() }
@@ -110,12 +147,12 @@ func (s *Store) ID() string { return s.id }
 func (s *Store) Load() (app.StoreState, error) {
 	var st app.StoreState
 	err := s.db.View(func(tx *bbolt.Tx) error {
-		st.Damaged = slices.Concat(each(tx, bucketApps, &st.Apps), each(tx, bucketPlacements, &st.Placements),
-			each(tx, bucketRevisions, &st.Revisions), each(tx, bucketOrders, &st.Drains),
-			each(tx, bucketTasks, &st.Tasks), each(tx, bucketSchedules, &st.Schedules),
-			each(tx, bucketVolumes, &st.Volumes), each(tx, bucketFeatures, &st.Features),
-			each(tx, bucketProjects, &st.Projects), each(tx, bucketSecrets, &st.Secrets),
-			each(tx, bucketLogDrains, &st.LogDrains))
+		st.Damaged = slices.Concat(each(s, tx, bucketApps, &st.Apps), each(s, tx, bucketPlacements, &st.Placements),
+			each(s, tx, bucketRevisions, &st.Revisions), each(s, tx, bucketOrders, &st.Drains),
+			each(s, tx, bucketTasks, &st.Tasks), each(s, tx, bucketSchedules, &st.Schedules),
+			each(s, tx, bucketVolumes, &st.Volumes), each(s, tx, bucketFeatures, &st.Features),
+			each(s, tx, bucketProjects, &st.Projects), each(s, tx, bucketSecrets, &st.Secrets),
+			each(s, tx, bucketLogDrains, &st.LogDrains))
 		return loadNetwork(tx, &st.Network)
 	})
 	if err != nil {
@@ -151,11 +188,11 @@ func putNetwork(tx *bbolt.Tx, n *app.ClusterNetwork) error {
 }
 
 // each reads the records of a bucket, and returns those that can't be read.
-func each[T any](tx *bbolt.Tx, bucket []byte, to *[]T) (damaged []app.DamagedRecord) {
+func each[T any](s *Store, tx *bbolt.Tx, bucket []byte, to *[]T) (damaged []app.DamagedRecord) {
 	c := tx.Bucket(bucket).Cursor()
 	for k, v := c.First(); k != nil; k, v = c.Next() {
 		var one T
-		if json.Unmarshal(v, &one) != nil {
+		if json.Unmarshal(s.decrypt(bucket, k, v), &one) != nil {
 			damaged = append(damaged, app.DamagedRecord{Kind: string(bucket), Key: string(k)})
 			continue
 		}
@@ -169,25 +206,25 @@ func each[T any](tx *bbolt.Tx, bucket []byte, to *[]T) (damaged []app.DamagedRec
 func (s *Store) Commit(c app.StoreChange) error {
 	err := s.db.Update(func(tx *bbolt.Tx) error {
 		return errors.Join(
-			putAll(tx, bucketApps, c.PutApps, func(a app.App) string { return a.Name }),
+			putAll(s, tx, bucketApps, c.PutApps, func(a app.App) string { return a.Name }),
 			deleteApps(tx, c.DeleteApps),
-			putAll(tx, bucketPlacements, c.PutPlacements, func(p app.Placement) string { return p.ID }),
+			putAll(s, tx, bucketPlacements, c.PutPlacements, func(p app.Placement) string { return p.ID }),
 			deleteAll(tx, bucketPlacements, c.DeletePlacements),
-			putAll(tx, bucketRevisions, c.PutRevisions, func(r app.Revision) string { return revisionKey(r.App.Name, r.App.Revision) }),
+			putAll(s, tx, bucketRevisions, c.PutRevisions, func(r app.Revision) string { return revisionKey(r.App.Name, r.App.Revision) }),
 			deleteRevisions(tx, c.DeleteRevisions),
-			putAll(tx, bucketOrders, c.PutDrains, func(o app.CellDrain) string { return o.Cell }),
+			putAll(s, tx, bucketOrders, c.PutDrains, func(o app.CellDrain) string { return o.Cell }),
 			deleteAll(tx, bucketOrders, c.DeleteDrains),
-			putAll(tx, bucketTasks, c.PutTasks, func(t app.Task) string { return t.Name }),
+			putAll(s, tx, bucketTasks, c.PutTasks, func(t app.Task) string { return t.Name }),
 			deleteAll(tx, bucketTasks, c.DeleteTasks),
-			putAll(tx, bucketSchedules, c.PutSchedules, func(s app.Schedule) string { return s.Name }),
+			putAll(s, tx, bucketSchedules, c.PutSchedules, func(s app.Schedule) string { return s.Name }),
 			deleteAll(tx, bucketSchedules, c.DeleteSchedules),
-			putAll(tx, bucketVolumes, c.PutVolumes, func(v app.StoredVolume) string { return v.ID }),
+			putAll(s, tx, bucketVolumes, c.PutVolumes, func(v app.StoredVolume) string { return v.ID }),
 			deleteAll(tx, bucketVolumes, c.DeleteVolumes),
-			putAll(tx, bucketFeatures, c.PutFeatures, func(f app.Feature) string { return f.Name }),
-			putAll(tx, bucketProjects, c.PutProjects, func(p app.Project) string { return p.Name }),
-			putAll(tx, bucketSecrets, c.PutSecrets, app.StoredSecret.Key),
+			putAll(s, tx, bucketFeatures, c.PutFeatures, func(f app.Feature) string { return f.Name }),
+			putAll(s, tx, bucketProjects, c.PutProjects, func(p app.Project) string { return p.Name }),
+			putAll(s, tx, bucketSecrets, c.PutSecrets, app.StoredSecret.Key),
 			deleteAll(tx, bucketSecrets, c.DeleteSecrets),
-			putAll(tx, bucketLogDrains, c.PutLogDrains, func(d app.StoredLogDrain) string { return d.Name }),
+			putAll(s, tx, bucketLogDrains, c.PutLogDrains, func(d app.StoredLogDrain) string { return d.Name }),
 			deleteAll(tx, bucketLogDrains, c.DeleteLogDrains),
 			putNetwork(tx, c.PutNetwork),
 		)
@@ -205,13 +242,13 @@ func (s *Store) Commit(c app.StoreChange) error {
 // no slash.
 func revisionKey(name string, number uint64) string { return fmt.Sprintf("%s/%020d", name, number) }
 
-func putAll[T any](tx *bbolt.Tx, bucket []byte, all []T, key func(T) string) error {
+func putAll[T any](s *Store, tx *bbolt.Tx, bucket []byte, all []T, key func(T) string) error {
 	for _, v := range all {
 		data, err := json.Marshal(v)
 		if err != nil {
 			return err
 		}
-		if err := tx.Bucket(bucket).Put([]byte(key(v)), data); err != nil {
+		if err := s.put(tx, bucket, []byte(key(v)), data); err != nil {
 			return err
 		}
 	}
@@ -259,7 +296,7 @@ func (s *Store) Check() error {
 			errs = append(errs, err)
 		}
 		var st app.StoreState
-		for _, d := range slices.Concat(each(tx, bucketApps, &st.Apps), each(tx, bucketPlacements, &st.Placements), each(tx, bucketRevisions, &st.Revisions)) {
+		for _, d := range slices.Concat(each(s, tx, bucketApps, &st.Apps), each(s, tx, bucketPlacements, &st.Placements), each(s, tx, bucketRevisions, &st.Revisions)) {
 			errs = append(errs, fmt.Errorf("%s %q can't be read", d.Kind, d.Key))
 		}
 		for _, a := range st.Apps {
@@ -289,12 +326,12 @@ func (s *Store) Check() error {
 }
 
 // Records returns all small values that were put with PutRecord, by key. They belong to the parts of
-// the brain that translate other APIs, and are separate from the rest.
+// the brain that translate other APIs, and are separate from the rest. A damaged value is nil.
 func (s *Store) Records() (map[string][]byte, error) {
 	all := map[string][]byte{}
 	err := s.db.View(func(tx *bbolt.Tx) error {
 		return tx.Bucket(bucketRecords).ForEach(func(k, v []byte) error {
-			all[string(k)] = bytes.Clone(v)
+			all[string(k)] = s.decrypt(bucketRecords, k, v)
 			return nil
 		})
 	})
@@ -303,7 +340,7 @@ func (s *Store) Records() (map[string][]byte, error) {
 
 // PutRecord stores a value, and returns when it is on disk.
 func (s *Store) PutRecord(key string, value []byte) error {
-	return s.db.Update(func(tx *bbolt.Tx) error { return tx.Bucket(bucketRecords).Put([]byte(key), value) })
+	return s.db.Update(func(tx *bbolt.Tx) error { return s.put(tx, bucketRecords, []byte(key), value) })
 }
 
 // DeleteRecord deletes a value, if there is one.

@@ -158,7 +158,7 @@ func jsonTypeName(t reflect.Type) string {
 // writeJSON sends v as JSON, redacted for viewers.
 func (s *server) writeJSON(c *gin.Context, status int, v any) {
 	if mustRedact(c) {
-		v = redact(v)
+		v = app.Redact(v)
 	}
 	b := getBuffer()
 	defer putBuffer(b)

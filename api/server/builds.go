@@ -50,7 +50,7 @@ func (s *server) createBuild(c *gin.Context) {
 	}
 	r.Projects = who.Projects
 	t, err := s.cfg.Builds.CreateBuild(c.Request.Context(), r)
-	s.respond(c, http.StatusCreated, t.Redacted(), err)
+	s.respond(c, http.StatusCreated, app.HideSecrets(t), err)
 }
 
 func (s *server) listBuilds(c *gin.Context) {
@@ -61,7 +61,7 @@ func (s *server) listBuilds(c *gin.Context) {
 				all = append(all, t)
 			}
 		}
-		return redactAll(all), nil
+		return app.HideSecrets(nonNil(all)), nil
 	})
 }
 

@@ -310,7 +310,7 @@ func (f *liveFeed) snapshot() [][]byte {
 func newLiveApp(st app.Status) liveApp {
 	names := slices.Sorted(maps.Keys(st.App.Env))
 	st.App.Env = nil
-	a := liveApp{api.LiveApp{App: redactApp(st.App), Env: names, URLs: nonNil(st.URLs)}, make(map[string]api.LiveInstance, len(st.Instances))}
+	a := liveApp{api.LiveApp{App: app.Redact(st.App), Env: names, URLs: nonNil(st.URLs)}, make(map[string]api.LiveInstance, len(st.Instances))}
 	for _, in := range st.Instances {
 		v := liveInstance(in)
 		a.instances[v.ID] = v

@@ -197,7 +197,7 @@ func respondOrWatch[T any](s *server, c *gin.Context, keys []changes.Key, get fu
 		shown := get
 		get = func() (T, error) {
 			v, err := shown()
-			return redact(v).(T), err
+			return app.Redact(v), err
 		}
 	}
 	if watching {

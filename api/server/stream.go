@@ -158,7 +158,7 @@ func send[T any](s *stream, values ...T) error {
 // redacted returns v as the client may see it.
 func (s *stream) redacted(v any) any {
 	if s.redact {
-		return redact(v)
+		return app.Redact(v)
 	}
 	return v
 }

@@ -57,11 +57,13 @@ func (s *server) createTask(c *gin.Context) {
 	if err = errors.Join(err, loginErr); err == nil {
 		t, err = s.cfg.Tasks.CreateTask(ctx, t)
 	}
-	s.respond(c, http.StatusCreated, t.Redacted(), err)
+	s.respond(c, http.StatusCreated, app.HideSecrets(t), err)
 }
 
 func (s *server) listTasks(c *gin.Context) {
-	respondOrWatch(s, c, []changes.Key{{Kind: changes.Task}}, func() ([]app.Task, error) { return redactAll(visible(c, s.cfg.Tasks.Tasks(), taskName)), nil })
+	respondOrWatch(s, c, []changes.Key{{Kind: changes.Task}}, func() ([]app.Task, error) {
+		return app.HideSecrets(nonNil(visible(c, s.cfg.Tasks.Tasks(), taskName))), nil
+	})
 }
 
 func taskName(t app.Task) string { return t.Name }
@@ -70,13 +72,13 @@ func (s *server) showTask(c *gin.Context) {
 	name := c.Param("name")
 	respondOrWatch(s, c, []changes.Key{{Kind: changes.Task, Name: name}}, func() (app.Task, error) {
 		t, err := s.cfg.Tasks.Task(name)
-		return t.Redacted(), err
+		return app.HideSecrets(t), err
 	})
 }
 
 func (s *server) cancelTask(c *gin.Context) {
 	t, err := s.cfg.Tasks.CancelTask(c.Request.Context(), c.Param("name"))
-	s.respond(c, http.StatusOK, t.Redacted(), err)
+	s.respond(c, http.StatusOK, app.HideSecrets(t), err)
 }
 
 func (s *server) deleteTask(c *gin.Context) {
@@ -104,12 +106,12 @@ func (s *server) createSchedule(c *gin.Context) {
 	if err = errors.Join(err, loginErr); err == nil {
 		sch, err = s.cfg.Tasks.CreateSchedule(ctx, sch)
 	}
-	s.respond(c, http.StatusCreated, sch.Redacted(), err)
+	s.respond(c, http.StatusCreated, app.HideSecrets(sch), err)
 }
 
 func (s *server) listSchedules(c *gin.Context) {
 	respondOrWatch(s, c, []changes.Key{{Kind: changes.Schedule}}, func() ([]app.Schedule, error) {
-		return redactAll(visible(c, s.cfg.Tasks.Schedules(), func(sch app.Schedule) string { return sch.Name })), nil
+		return app.HideSecrets(nonNil(visible(c, s.cfg.Tasks.Schedules(), func(sch app.Schedule) string { return sch.Name }))), nil
 	})
 }
 
@@ -117,7 +119,7 @@ func (s *server) showSchedule(c *gin.Context) {
 	name := c.Param("name")
 	respondOrWatch(s, c, []changes.Key{{Kind: changes.Schedule, Name: name}}, func() (app.Schedule, error) {
 		sch, err := s.cfg.Tasks.Schedule(name)
-		return sch.Redacted(), err
+		return app.HideSecrets(sch), err
 	})
 }
 
@@ -127,13 +129,4 @@ func (s *server) removeSchedule(c *gin.Context) {
 		return
 	}
 	c.Status(http.StatusNoContent)
-}
-
-// redactAll returns the list without secrets. Its JSON is never null.
-func redactAll[T interface{ Redacted() T }](list []T) []T {
-	out := make([]T, len(list))
-	for i, v := range list {
-		out[i] = v.Redacted()
-	}
-	return out
 }

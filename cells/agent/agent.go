@@ -145,7 +145,7 @@ func New(cfg Config) *Agent {
 		cfg.HostResources = func() app.HostResources { return app.HostResources{} }
 	}
 	return &Agent{
-		cfg: cfg, records: recordStore{cfg.Dir}, prober: newProber(cfg.Runtime),
+		cfg: cfg, records: recordStore{cfg.Dir, cfg.SecretKey}, prober: newProber(cfg.Runtime),
 		startSlots: make(chan struct{}, 2*runtime.NumCPU()), retrySlots: make(chan struct{}, 1), diskScanSlots: make(chan struct{}, maxDiskScans),
 		reportNeeded: notify.NewSignal(), pruneRequests: make(chan app.ImagePrune, 1),
 		instances: map[string]*instance{}, failedStarts: map[string]uint64{}, volumeClaims: newVolumeClaims(),

@@ -13,6 +13,7 @@ import (
 	"lattice/app"
 	"lattice/cells"
 	"lattice/internal/atomicfile"
+	"lattice/internal/keyfile"
 )
 
 // A record is the checkpoint of an instance: what the agent saves to disk so
@@ -33,10 +34,17 @@ type record struct {
 	Cause        app.Cause         `json:"cause,omitempty"`
 	RetryAt      time.Time         `json:"retry_at,omitzero"`
 	Ended        *app.Instance     `json:"ended,omitempty"` // as it is reported, if the process has ended and isn't started again
+
+	// Encrypted is set only on the disk, for a record with secrets: it is the whole record, and the
+	// other fields are redacted.
+	Encrypted []byte `json:"encrypted,omitempty"`
 }
 
 // recordStore keeps one file per record, named after the placement ID.
-type recordStore struct{ dir string }
+type recordStore struct {
+	dir string
+	key *keyfile.Key // nil: load returns records without their secrets
+}
 
 func (r recordStore) path(id string) string { return filepath.Join(r.dir, id+".json") }
 
@@ -45,6 +53,11 @@ func (r recordStore) path(id string) string { return filepath.Join(r.dir, id+".j
 // container is gone as well.
 func (r recordStore) save(rec record) error {
 	data, err := json.Marshal(rec)
+	if err == nil && len(app.SecretsIn(rec)) > 0 {
+		redacted := app.Redact(rec)
+		redacted.Encrypted = r.key.Encrypt(data, rec.Assignment.ID)
+		data, err = json.Marshal(redacted)
+	}
 	if err != nil {
 		return err
 	}
@@ -64,7 +77,7 @@ func DeleteAppRecords(dir string) error {
 	if _, err := os.Stat(dir); errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	r := recordStore{dir}
+	r := recordStore{dir: dir}
 	recs, err := r.load() // unreadable records may belong to tasks
 	errs := []error{err}
 	for _, rec := range recs {
@@ -84,7 +97,7 @@ type StopOrder struct {
 // StopOrders returns how the containers of the instances with a record in dir are stopped, by GUID.
 // Damaged records are left out.
 func StopOrders(dir string) map[string]StopOrder {
-	recs, _ := recordStore{dir}.load()
+	recs, _ := recordStore{dir: dir}.load()
 	all := map[string]StopOrder{}
 	for _, rec := range recs {
 		all[rec.GUID] = StopOrder{rec.StopSignal, time.Duration(rec.Assignment.App.StopGrace)}
@@ -121,11 +134,7 @@ func (r recordStore) load() ([]record, error) {
 		if !strings.HasSuffix(f.Name(), ".json") {
 			continue // incomplete, from a process that was killed
 		}
-		var rec record
-		data, err := os.ReadFile(filepath.Join(r.dir, f.Name()))
-		if err == nil {
-			err = json.Unmarshal(data, &rec)
-		}
+		rec, err := r.read(f.Name())
 		if err != nil {
 			errs = append(errs, damagedRecord{strings.TrimSuffix(f.Name(), ".json"), fmt.Errorf("the record of an instance, %s, can't be read: %w", r.path(strings.TrimSuffix(f.Name(), ".json")), err)})
 			continue
@@ -133,4 +142,27 @@ func (r recordStore) load() ([]record, error) {
 		recs = append(recs, rec)
 	}
 	return recs, errors.Join(errs...)
+}
+
+// read returns the record in a file of r.dir.
+func (r recordStore) read(name string) (rec record, err error) {
+	data, err := os.ReadFile(filepath.Join(r.dir, name))
+	if err == nil {
+		err = json.Unmarshal(data, &rec)
+	}
+	switch {
+	case err != nil || r.key == nil:
+		return rec, err
+	case rec.Encrypted == nil && len(app.SecretsIn(rec)) > 0: // version 0.1.0 wrote it
+		_ = r.save(rec) // on a full disk, the next change encrypts it
+		return rec, nil
+	case rec.Encrypted == nil:
+		return rec, nil
+	}
+	if data, err = r.key.Decrypt(rec.Encrypted, rec.Assignment.ID); err != nil {
+		return rec, err
+	}
+	var whole record
+	err = json.Unmarshal(data, &whole)
+	return whole, err
 }

@@ -1,17 +1,22 @@
 package agent
 
 import (
+	"bytes"
+	"encoding/json"
+	"errors"
 	"os"
 	"path/filepath"
+	"reflect"
 	"testing"
 	"time"
 
 	"lattice/app"
+	"lattice/internal/keyfile"
 )
 
 func TestDeleteAppRecordsKeepsTasks(t *testing.T) {
 	dir := t.TempDir()
-	r := recordStore{dir}
+	r := recordStore{dir: dir}
 	started := time.Now().UTC()
 	for _, rec := range []record{
 		{Assignment: app.Assignment{ID: "app"}, GUID: "g"},
@@ -36,5 +41,36 @@ func TestDeleteAppRecordsKeepsTasks(t *testing.T) {
 	}
 	if err := DeleteAppRecords(filepath.Join(dir, "nothing")); err != nil {
 		t.Errorf("without a folder: %v", err)
+	}
+}
+
+func TestRecordsHaveNoSecretsInClear(t *testing.T) {
+	key, err := keyfile.Open(filepath.Join(t.TempDir(), "key"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	r := recordStore{t.TempDir(), key}
+	want := record{GUID: "g", StopSignal: "SIGINT", Assignment: app.Assignment{ID: "p1"}}
+	want.Assignment.App.Env = map[string]string{"KEY": "marker"}
+	plain, _ := json.Marshal(want) // as version 0.1.0 wrote it
+	if err := os.WriteFile(r.path("p1"), plain, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for range 2 {
+		if got, err := r.load(); err != nil || !reflect.DeepEqual(got, []record{want}) {
+			t.Errorf("got %+v, %v; want %+v", got, err, want)
+		}
+		if data, err := os.ReadFile(r.path("p1")); err != nil || bytes.Contains(data, []byte("marker")) {
+			t.Errorf("the file has %s, %v", data, err)
+		}
+	}
+	if got := StopOrders(r.dir)["g"].Signal; got != "SIGINT" {
+		t.Errorf("without the key, the stop signal is %q", got)
+	}
+	if r.key, err = keyfile.Open(filepath.Join(t.TempDir(), "key")); err != nil {
+		t.Fatal(err)
+	}
+	if got, err := r.load(); len(got) > 0 || !errors.As(err, new(damagedRecord)) {
+		t.Errorf("with another key: got %+v, %v; want a damaged record, because the redacted one must never run", got, err)
 	}
 }

@@ -106,7 +106,7 @@ func TestAppPorts(t *testing.T) {
 }
 
 func TestDamagedRecordsAreSkipped(t *testing.T) {
-	r := recordStore{filepath.Join(t.TempDir(), "instances")}
+	r := recordStore{dir: filepath.Join(t.TempDir(), "instances")}
 	if recs, err := r.load(); err != nil || len(recs) != 0 {
 		t.Fatalf("new folder: %v, %v", recs, err)
 	}

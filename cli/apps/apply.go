@@ -203,7 +203,7 @@ func (a *applyCmd) dryRunStep(ctx context.Context, s applyStep) (r *app.DryRun, 
 	if err != nil {
 		return nil, fmt.Errorf("%s %s: %w", s.Action, s.App, err)
 	}
-	found.App = cmdutil.HideEnv(app.Status{App: found.App}).App
+	found.App = app.HideSecrets(found.App)
 	return &found, nil
 }
 

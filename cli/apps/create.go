@@ -202,7 +202,7 @@ func (c createCmd) run(ctx context.Context, a app.App) error {
 		return err
 	}
 	if c.out != cmdutil.AsTable {
-		return c.out.Encode(c.st.Out, cmdutil.HideEnv(s))
+		return c.out.Encode(c.st.Out, app.HideSecrets(s))
 	}
 	printCreated(c.st, s)
 	return nil

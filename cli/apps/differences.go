@@ -45,7 +45,7 @@ func diffApps(from, to app.App) []difference {
 			if service, ok := app.SecretService(name); ok {
 				what = "Service " + service
 			}
-			add(what, cmdutil.HiddenValue, "another value")
+			add(what, app.HiddenValue, "another value")
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(union(from.Env, to.Env))) {
@@ -53,11 +53,11 @@ func diffApps(from, to app.App) []difference {
 		b, has := to.Env[name]
 		switch {
 		case !had:
-			add("Env "+name, "none", cmdutil.HiddenValue)
+			add("Env "+name, "none", app.HiddenValue)
 		case !has:
-			add("Env "+name, cmdutil.HiddenValue, "none")
+			add("Env "+name, app.HiddenValue, "none")
 		case a != b:
-			add("Env "+name, cmdutil.HiddenValue, "another value") // also in JSON, so it stays
+			add("Env "+name, app.HiddenValue, "another value") // also in JSON, so it stays
 		}
 	}
 	had, has := fileTexts(from), fileTexts(to)

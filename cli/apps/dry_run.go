@@ -23,7 +23,7 @@ type dryRun struct {
 // printDryRun prints the effect of a change. Like the change itself, it fails if there
 // is no room for some instances.
 func printDryRun(st *cmdutil.Streams, as cmdutil.Format, r app.DryRun, changes ...difference) error {
-	r.App = cmdutil.HideEnv(app.Status{App: r.App}).App
+	r.App = app.HideSecrets(r.App)
 	if as != cmdutil.AsTable {
 		if err := as.Encode(st.Out, dryRun{changes, r}); err != nil {
 			return err

@@ -143,7 +143,7 @@ func isDesired(in app.Instance, a app.App) bool {
 func hideAllEnv(apps []app.Status) []app.Status {
 	hidden := make([]app.Status, len(apps)) // never null in JSON
 	for i, s := range apps {
-		hidden[i] = cmdutil.HideEnv(s)
+		hidden[i] = app.HideSecrets(s)
 	}
 	return hidden
 }

@@ -56,7 +56,7 @@ func history(revisions []app.Revision, now app.App) []pastRevision {
 		if i+1 < len(revisions) {
 			p.Changes = append(p.Changes, diffApps(specOnly(revisions[i+1].App), specOnly(r.App))...)
 		}
-		p.App = cmdutil.HideEnv(app.Status{App: r.App}).App
+		p.App = app.HideSecrets(r.App)
 		list[i] = p
 	}
 	return list

@@ -65,7 +65,7 @@ func resultPrinter(st *cmdutil.Streams, out cmdutil.Format) func(app.Status, str
 	return func(s app.Status, text string) error {
 		switch {
 		case out != cmdutil.AsTable:
-			return out.Encode(st.Out, cmdutil.HideEnv(s))
+			return out.Encode(st.Out, app.HideSecrets(s))
 		case text == "" && !st.Quiet:
 			st.Info("'%s status %s' shows the progress.", st.Program, s.App.Name)
 		default:

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"lattice/app"
 	"lattice/cli/cmdutil"
 
 	"github.com/spf13/cobra"
@@ -39,7 +40,7 @@ func newStatus(st *cmdutil.Streams) *cobra.Command {
 				return fmt.Errorf("status of %s: %w", args[0], err)
 			}
 			if !view.env {
-				got = cmdutil.HideEnv(got)
+				got = app.HideSecrets(got)
 			}
 			switch {
 			case *out != cmdutil.AsTable:

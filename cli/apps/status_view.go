@@ -167,7 +167,7 @@ func addLines(t *cmdutil.Table, name string, lines []string, as cmdutil.Style) {
 func (v statusView) envLines(a app.App) []string {
 	var lines []string
 	for _, name := range slices.Sorted(maps.Keys(a.Env)) {
-		value := cmdutil.HiddenValue
+		value := app.HiddenValue
 		if v.env {
 			value = strconv.Quote(a.Env[name])
 		}

@@ -122,22 +122,10 @@ func (b *supportBundle) fetch(ctx context.Context, st *cmdutil.Streams, brain *c
 
 // withoutSecrets returns a without secrets, and records them for redact.
 func (b *supportBundle) withoutSecrets(a app.App) app.App {
-	env := make(map[string]string, len(a.Env))
-	for name, value := range a.Env {
-		b.recordSecret(value)
-		env[name] = cmdutil.HiddenValue
+	for _, secret := range app.SecretsIn(a) {
+		b.recordSecret(secret)
 	}
-	a.Env = env
-	for _, r := range a.Routes {
-		if r.Options == nil {
-			continue
-		}
-		for _, user := range r.Options.BasicAuth {
-			_, hash, _ := strings.Cut(user, ":")
-			b.recordSecret(hash)
-		}
-	}
-	return a
+	return app.HideSecrets(a)
 }
 
 // recordSecret adds a secret to redact. Very short values can't be secrets, and
@@ -209,7 +197,7 @@ func (b *supportBundle) redact(data []byte) []byte {
 	})
 	for _, s := range secrets {
 		for _, written := range jsonSpellings(s) {
-			data = bytes.ReplaceAll(data, written, []byte(cmdutil.HiddenValue))
+			data = bytes.ReplaceAll(data, written, []byte(app.HiddenValue))
 		}
 	}
 	return data

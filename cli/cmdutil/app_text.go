@@ -7,22 +7,6 @@ import (
 	"lattice/app"
 )
 
-// HiddenValue replaces values of environment variables.
-const HiddenValue = "(hidden)"
-
-// HideEnv returns s without the values of its environment variables.
-func HideEnv(s app.Status) app.Status {
-	if len(s.App.Env) == 0 {
-		return s
-	}
-	env := make(map[string]string, len(s.App.Env))
-	for name := range s.App.Env {
-		env[name] = HiddenValue
-	}
-	s.App.Env = env
-	return s
-}
-
 // RoutesText lists the HTTP routes as they are typed.
 func RoutesText(a app.App) string {
 	switch {

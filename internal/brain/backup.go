@@ -95,11 +95,7 @@ func storeSnapshot(ctx context.Context, cfg config.BrainConfig) ([]byte, error) 
 		}
 		return b.Bytes(), nil
 	}
-	s, err := store.Open(filepath.Join(cfg.DataDir, "brain", storeFile))
-	if err != nil {
-		return nil, err
-	}
-	err = errors.Join(s.Snapshot(&b), s.Close())
+	err := store.Copy(filepath.Join(cfg.DataDir, "brain", storeFile), &b)
 	return b.Bytes(), err
 }
 

@@ -33,7 +33,6 @@ import (
 	"lattice/internal/changes"
 	"lattice/internal/config"
 	"lattice/internal/ingress"
-	"lattice/internal/keyfile"
 	"lattice/internal/notify"
 	"lattice/internal/pki"
 	"lattice/internal/run"
@@ -56,20 +55,19 @@ type brain struct {
 	version string
 	log     *slog.Logger
 
-	ca       *pki.CA
-	appsCA   *pki.AppsCA
-	secrets  *pki.Secrets
-	users    *pki.Users
-	store    *store.Store
-	storeKey *keyfile.Key // of the secrets in the store
-	sched    *scheduler.Scheduler
-	logs     *logs.Store
-	access   *cell.LogQueue // lines of this router's access log that aren't in logs yet
-	drains   *logDrains
-	journal  *events.Journal
-	routers  *routerTracker // on cells
-	tunnels  *tunnelTracker
-	members  *cluster.Cluster
+	ca      *pki.CA
+	appsCA  *pki.AppsCA
+	secrets *pki.Secrets
+	users   *pki.Users
+	store   *store.Store
+	sched   *scheduler.Scheduler
+	logs    *logs.Store
+	access  *cell.LogQueue // lines of this router's access log that aren't in logs yet
+	drains  *logDrains
+	journal *events.Journal
+	routers *routerTracker // on cells
+	tunnels *tunnelTracker
+	members *cluster.Cluster
 
 	netd          cell.Netd // nil: there is a cell in this process, which has the tunnel
 	tunnelKeys    *cell.TunnelKeys
@@ -139,9 +137,6 @@ func openBrain(cfg config.BrainConfig, localCell, version string, log *slog.Logg
 	b.leaveOut(errors.Join(b.secrets.Damaged(), b.users.Damaged()))
 	stored, err := b.openStore(filepath.Join(dir, "brain.db"))
 	if err != nil {
-		return nil, err
-	}
-	if b.storeKey, err = keyfile.Open(filepath.Join(dir, "store.key")); err != nil {
 		return nil, err
 	}
 	if b.journal, err = events.Open(filepath.Join(dir, "events"), events.Limits{}, log.With("part", "events")); err != nil {
@@ -375,7 +370,7 @@ func (b *brain) serveAPI(ctx context.Context) error {
 	defer endStreams()
 	log := b.log.With("part", "api")
 	handler := server.New(server.Config{
-		Apps: appsAPI{b.sched, b}, Cells: cellsAPI{b.sched, b}, Tasks: tasksAPI{b.sched, b}, Volumes: b.sched, VolumeCopies: b.volumes, Projects: b.sched, Secrets: secretsAPI{b.sched, b.storeKey}, Images: imagesAPI{b}, Builds: buildsAPI{b}, Registry: b.registry, Logs: b.logs, LogDrains: b.drains, Enrollment: trustAPI{b}, Auth: authAPI{b.secrets}, Store: b.store, CLIDownloads: newCLIDownloads(filepath.Join(b.cfg.DataDir, "clients")),
+		Apps: appsAPI{b.sched, b}, Cells: cellsAPI{b.sched, b}, Tasks: tasksAPI{b.sched, b}, Volumes: b.sched, VolumeCopies: b.volumes, Projects: b.sched, Secrets: secretsAPI{b.sched, b.store.Key()}, Images: imagesAPI{b}, Builds: buildsAPI{b}, Registry: b.registry, Logs: b.logs, LogDrains: b.drains, Enrollment: trustAPI{b}, Auth: authAPI{b.secrets}, Store: b.store, CLIDownloads: newCLIDownloads(filepath.Join(b.cfg.DataDir, "clients")),
 		Info:         api.Info{Version: b.version, Domain: b.cfg.Domain, RouterURL: b.ingress.HTTPURL(b.cfg.Domain), HTTPSURL: b.ingress.HTTPSURL(b.cfg.Domain), AppsCA: string(b.appsCA.PEM()), Cluster: b.store.ID(), SSH: b.ssh.info(), ReservedPorts: b.reservedPorts(), RouterPorts: b.routerPorts()},
 		ExecSessions: execAPI{b.broker, b}, SSHKeys: sshKeysAPI{b.ssh.keys},
 		Events: b.journal, Routes: routesAPI{b}, CellRouters: routersAPI{b}, Doctor: doctorAPI{b}, Log: log, Done: streams,
@@ -383,7 +378,7 @@ func (b *brain) serveAPI(ctx context.Context) error {
 	})
 	if b.cfg.CloudFoundry || b.cfg.Receptor {
 		cf, err := cloudfoundry.New(cloudfoundry.Config{
-			API: handler, SSH: b.ssh.info(), Records: b.store, Key: b.storeKey, Cluster: b.store.ID(), Log: log,
+			API: handler, SSH: b.ssh.info(), Records: b.store, Key: b.store.Key(), Cluster: b.store.ID(), Log: log,
 			Dir: filepath.Join(b.cfg.DataDir, "brain", "cloudfoundry"), MaxUpload: int64(b.cfg.MaxBuildSourceMB) << 20,
 			Domain: b.cfg.Domain, Builder: b.cfg.CFBuilder, RunImage: b.cfg.CFRunImage,
 		})

@@ -52,7 +52,7 @@ type runningDrain struct {
 
 func (b *brain) openLogDrains(dir string) (*logDrains, error) {
 	d := &logDrains{
-		sched: b.sched, lines: b.logs, key: b.storeKey, log: b.log.With("part", "log drains"), path: filepath.Join(dir, "log-drains.json"),
+		sched: b.sched, lines: b.logs, key: b.store.Key(), log: b.log.With("part", "log drains"), path: filepath.Join(dir, "log-drains.json"),
 		running: map[string]*runningDrain{}, states: map[string]drain.State{},
 	}
 	data, err := os.ReadFile(d.path)
@@ -208,7 +208,7 @@ func (d *logDrains) PutLogDrain(ctx context.Context, want app.LogDrain, dryRun b
 	if err != nil {
 		return false, err
 	}
-	if err := d.sched.PutLogDrain(ctx, app.StoredLogDrain{LogDrain: want.Hidden(), Encrypted: d.key.Encrypt(secret, logDrainKey(want.Name))}); err != nil {
+	if err := d.sched.PutLogDrain(ctx, app.StoredLogDrain{LogDrain: app.HideSecrets(want), Encrypted: d.key.Encrypt(secret, logDrainKey(want.Name))}); err != nil {
 		return false, err
 	}
 	d.mu.Lock()

@@ -156,7 +156,7 @@ func afterAttempt(c app.CallbackStatus, err error, now time.Time) app.CallbackSt
 // secret.
 func (c *webhookSender) post(ctx context.Context, t app.Task) error {
 	address := t.CallbackURL
-	t = t.Redacted()
+	t = app.HideSecrets(t)
 	t.Callback = nil
 	body, err := json.Marshal(t)
 	if err != nil {

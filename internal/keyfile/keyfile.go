@@ -28,13 +28,20 @@ type Key struct {
 
 // Open reads the key in the file at path, and creates it if there is none.
 func Open(path string) (*Key, error) {
-	key, err := os.ReadFile(path)
-	switch {
-	case errors.Is(err, fs.ErrNotExist):
-		key = make([]byte, keyBytes)
+	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
+		key := make([]byte, keyBytes)
 		rand.Read(key)
-		err = atomicfile.WriteFile(path, key)
-	case err == nil && len(key) != keyBytes:
+		if err := atomicfile.WriteFile(path, key); err != nil {
+			return nil, err
+		}
+	}
+	return Read(path)
+}
+
+// Read is Open for a key that must exist. If it doesn't, the error is fs.ErrNotExist.
+func Read(path string) (*Key, error) {
+	key, err := os.ReadFile(path)
+	if err == nil && len(key) != keyBytes {
 		err = fmt.Errorf("the key %s is damaged: it has %d bytes instead of %d; restore it from a backup, or delete it and set everything again that it encrypts", path, len(key), keyBytes)
 	}
 	if err != nil {
