@@ -25,8 +25,9 @@ const TunnelPort = 51820
 // The first 16th of the range is for the addresses of apps; each cell has a
 // subnet of the rest for its containers.
 type ClusterNetwork struct {
-	Range netip.Prefix           `json:"range"` // IPv4, /8 to /18
-	Cells map[string]NetworkCell `json:"cells"` // by ID
+	Range netip.Prefix           `json:"range"`           // IPv4, /8 to /18
+	Cells map[string]NetworkCell `json:"cells"`           // by ID
+	Nodes map[string]Node        `json:"nodes,omitempty"` // by ID of the cell; "" for a brain without one
 
 	// Domains are those, besides the cluster's, whose names lead containers to the
 	// routers if an app has a route for them.

@@ -104,6 +104,9 @@ type CellNetwork struct {
 	Domains []string `json:"domains,omitempty"` // see ClusterNetwork
 
 	Egress map[string]Egress `json:"egress,omitempty"` // by project; others may connect to everything outside
+
+	Nodes   Node             `json:"nodes,omitzero"`   // all of the cluster, merged: closed to containers
+	Sources ContainerSources `json:"sources,omitzero"` // for the cell's router
 }
 
 // ImagePrune tells cells to delete unused images. Cells act on each request
@@ -214,6 +217,7 @@ type CellReport struct {
 	HostResources HostResources `json:"host,omitzero"`
 
 	Tunnel Tunnel `json:"tunnel,omitzero"`
+	Node   Node   `json:"node,omitzero"`
 
 	// Checksum identifies Instances apart from their usage. While it stays the same, a cell may send
 	// Usage instead of Instances, in the same order. The API's client sets both.

@@ -18,10 +18,14 @@ type PrivateNetwork struct {
 	Egress map[string]app.Egress
 
 	// Containers can't connect to ControlPorts, over TCP and UDP, neither on
-	// this host nor on Nodes, which are the addresses of all machines of the
-	// cluster.
+	// this host nor on Machines, which are all addresses of all machines of the
+	// cluster. Nor can they connect to the range of host ports there.
 	ControlPorts []uint16
-	Nodes        []netip.Addr
+	Machines     []netip.Addr
+
+	// Nodes are the addresses that brain and cells advertise. Only they can
+	// connect to host ports.
+	Nodes []netip.Addr
 
 	// NoHostPorts closes the host ports of containers in Subnet: all routers
 	// reach these at their own addresses.

@@ -1,14 +1,51 @@
 package router
 
 import (
+	"net"
 	"net/netip"
 	"strings"
+
+	"lattice/app"
 )
+
+// SetContainerSources sets how the router recognizes containers. It applies to new connections.
+func (r *Router) SetContainerSources(s app.ContainerSources) { r.sources.Store(&s) }
+
+// Peer returns the address at the other end of a client's connection. A container always has one in the
+// private network, on whichever cell it runs, so that it never passes for its machine.
+func (r *Router) Peer(conn *net.TCPConn) net.Addr {
+	peer := conn.RemoteAddr()
+	if tcp, ok := peer.(*net.TCPAddr); ok {
+		if from := r.sources.Load().Unmasked(tcp.AddrPort()); from != tcp.AddrPort() {
+			return net.TCPAddrFromAddrPort(from)
+		}
+	}
+	return peer
+}
 
 // IsTrustedProxy reports whether a is the address of a trusted proxy.
 // X-Forwarded-For, -Host, -Proto and Forwarded are only forwarded if they come
-// from one.
-func (r *Router) IsTrustedProxy(a netip.Addr) bool { return containsAddr(r.TrustedProxies, a) }
+// from one. A network such as 10.0.0.0/8 that happens to include the private one doesn't make the
+// containers of all projects trusted.
+func (r *Router) IsTrustedProxy(a netip.Addr) bool {
+	for _, n := range r.TrustedProxies {
+		if !n.Contains(a) {
+			continue
+		}
+		if private := r.sources.Load().Range; !private.Contains(a) || n.Bits() >= private.Bits() {
+			return true
+		}
+	}
+	return false
+}
+
+// ExpectsProxyHeader reports whether connections from peer begin with a PROXY protocol header.
+func (r *Router) ExpectsProxyHeader(peer netip.Addr) bool {
+	if r.ProxyProtocol && len(r.TrustedProxies) == 0 {
+		return !r.sources.Load().Range.Contains(peer)
+	}
+	return r.ProxyProtocol && r.IsTrustedProxy(peer)
+}
 
 // ClientBehindProxies returns the address of the client: the last one in the
 // X-Forwarded-For headers that is not a trusted proxy. peer is the address that

@@ -29,11 +29,11 @@ type Options struct {
 
 	// TrustedProxies are the networks of proxies in front of the router. Only their
 	// X-Forwarded-For, -Host, -Proto and Forwarded headers are used; those of other
-	// clients are discarded.
+	// clients are discarded. Containers only count as part of networks within the private one.
 	TrustedProxies []netip.Prefix
 
 	// ProxyProtocol means that connections begin with a PROXY protocol header: those
-	// of TrustedProxies, or all connections if there are none.
+	// of TrustedProxies, or if there are none, all connections except those of containers.
 	ProxyProtocol bool
 
 	// Ports are where clients reach the router. Redirects lead to the HTTPS port; 0 is 443.
@@ -59,6 +59,7 @@ type Router struct {
 	*Balancer
 
 	table    atomic.Pointer[Table]
+	sources  atomic.Pointer[app.ContainerSources]
 	changed  notify.Broadcast // of the table
 	counters counters
 	held     heldRequests
@@ -74,6 +75,7 @@ func New(o Options) *Router {
 	}
 	r := &Router{Options: o, Balancer: NewBalancer(o.Log, o.OnUnreachable), appStats: make(map[string]*appStats)}
 	r.table.Store(newTable())
+	r.SetContainerSources(app.ContainerSources{})
 	return r
 }
 

@@ -52,7 +52,7 @@ func (s *Scheduler) Report(r app.CellReport) error {
 	s.removeStoppedStrays(r)
 	s.noticeVolumes(before, r)
 	s.changed.Notify()
-	if matters || r.Tunnel != before.Tunnel || !r.HostResources.Equal(before.HostResources) {
+	if matters || r.Tunnel != before.Tunnel || !r.Node.Equal(before.Node) || !r.HostResources.Equal(before.HostResources) {
 		s.planRequested.Notify()
 	}
 	return nil

@@ -60,6 +60,41 @@ func (s *Scheduler) JoinNetwork(name string, t app.Tunnel) {
 	}
 }
 
+// SetLocalNode sets where the brain, and a cell in its process, accept connections. cell is its ID, or "".
+func (s *Scheduler) SetLocalNode(cell string, n app.Node) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.localNodes = map[string]app.Node{cell: n}
+	s.planRequested.Notify()
+}
+
+// ContainerSources returns how the router of the brain recognizes containers. cell is as for SetLocalNode.
+// changes.Peer announces changes.
+func (s *Scheduler) ContainerSources(cell string) app.ContainerSources {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.network.ContainerSources(cell)
+}
+
+// currentNodes returns the nodes as they have last reported themselves, without those that are gone. The
+// caller holds s.mu.
+func (s *Scheduler) currentNodes(cells []app.Cell) map[string]app.Node {
+	nodes := map[string]app.Node{}
+	for id, n := range s.network.Nodes {
+		if _, known := s.knownCells[id]; known || time.Since(s.started) <= s.cfg.RestartGrace {
+			nodes[id] = n
+		}
+	}
+	for _, c := range cells {
+		if n := s.reports[c.ID].Node; len(n.ControlPorts) > 0 {
+			nodes[c.ID] = n.Normalized()
+		}
+	}
+	maps.Copy(nodes, s.localNodes)
+	maps.DeleteFunc(nodes, func(_ string, n app.Node) bool { return len(n.ControlPorts) == 0 })
+	return nodes
+}
+
 // NodeNetwork returns the part of the private network of a node that has joined, or nil if it
 // has none yet.
 func (s *Scheduler) NodeNetwork(name string) *app.CellNetwork {
@@ -68,8 +103,8 @@ func (s *Scheduler) NodeNetwork(name string) *app.CellNetwork {
 	return s.cellNetwork(name)
 }
 
-// updateNetwork returns the private network with subnets for new cells, the tunnels that cells
-// have reported, and whether they need host ports, or nil if nothing has changed. Cells that
+// updateNetwork returns the private network with subnets for new cells, the tunnels and nodes that
+// cells have reported, and whether they need host ports, or nil if nothing has changed. Cells that
 // are gone lose their tunnel.
 func (s *Scheduler) updateNetwork(cells []app.Cell) *app.ClusterNetwork {
 	s.mu.Lock()
@@ -109,10 +144,13 @@ func (s *Scheduler) updateNetwork(cells []app.Cell) *app.ClusterNetwork {
 			changed[c.ID] = now
 		}
 	}
-	if len(missing)+len(changed) == 0 {
+	nodes := s.currentNodes(cells)
+	sameNodes := maps.EqualFunc(nodes, s.network.Nodes, app.Node.Equal)
+	if len(missing)+len(changed) == 0 && sameNodes {
 		return nil
 	}
 	n := s.network.WithCells(missing)
+	n.Nodes = nodes
 	for _, id := range missing {
 		if c, ok := n.Cells[id]; ok { // else the range is full
 			needs, _ := s.cfg.NeedsHostPorts(id)
@@ -121,7 +159,7 @@ func (s *Scheduler) updateNetwork(cells []app.Cell) *app.ClusterNetwork {
 		}
 	}
 	maps.Copy(n.Cells, changed)
-	if len(changed) == 0 && len(n.Cells) == len(s.network.Cells) {
+	if len(changed) == 0 && len(n.Cells) == len(s.network.Cells) && sameNodes {
 		return nil
 	}
 	return &n
@@ -195,11 +233,12 @@ func (s *Scheduler) SetDomain(_ context.Context, domain string, added bool) erro
 func (s *Scheduler) applyNetwork(n app.ClusterNetwork) {
 	before := s.network
 	s.network, s.peers = n, n.Peers()
+	otherNodes := !maps.EqualFunc(before.Nodes, n.Nodes, app.Node.Equal) || len(n.Nodes) > 0 && len(before.Cells) != len(n.Cells)
 	for id, c := range n.Cells {
-		if known, ok := before.Cells[id]; !ok || c.NoHostPorts != known.NoHostPorts || !slices.Equal(before.Domains, n.Domains) {
+		if known, ok := before.Cells[id]; !ok || c.NoHostPorts != known.NoHostPorts || !slices.Equal(before.Domains, n.Domains) || otherNodes {
 			s.notifyCell(id)
 		}
-		if before.Cells[id] != c {
+		if before.Cells[id] != c || otherNodes {
 			s.changes.Publish(changes.Peer, id)
 		}
 	}
@@ -212,6 +251,7 @@ func (s *Scheduler) cellNetwork(cell string) *app.CellNetwork {
 		return nil
 	}
 	n := &app.CellNetwork{Range: s.network.Range, Subnet: c.Subnet, NoHostPorts: c.NoHostPorts, Domains: s.network.Domains, Egress: map[string]app.Egress{}}
+	n.Nodes, n.Sources = app.MergeNodes(slices.Collect(maps.Values(s.network.Nodes))...), s.network.ContainerSources(cell)
 	for name, p := range s.projects {
 		if p.Egress != nil {
 			n.Egress[name] = *p.Egress

@@ -150,3 +150,22 @@ func TestCellsLearnWhatProjectsMayConnectTo(t *testing.T) {
 		}
 	}
 }
+
+// Each cell learns the addresses and ports of all nodes, also from a brain that has only just started.
+func TestCellsLearnOfAllNodes(t *testing.T) {
+	node := func(address string, port uint16) app.Node {
+		return app.Node{Addresses: []netip.Addr{netip.MustParseAddr(address)}, ControlPorts: []uint16{port}}
+	}
+	st, members := storetest.Open(t), newFakeMembers(aliveCell("a", 1000), aliveCell("b", 1000))
+	s := startWith(t, scheduler.Config{Store: st, Members: members.get, NetworkRange: netip.MustParsePrefix("10.192.0.0/11")})
+	brain, b := node("192.0.2.9", 2222), node("192.0.2.2", 9100)
+	s.SetLocalNode("", brain)
+	until(t, s, "a knows the brain and b", func() bool {
+		_ = s.Report(app.CellReport{Cell: "b", Node: b}) // fails until the cell is known
+		w, err := s.DesiredState("a")
+		return err == nil && w.Network != nil && w.Network.Nodes.Equal(app.MergeNodes(brain, b)) && len(w.Network.Sources.Cells) == 1
+	})
+	if loaded, err := st.Load(); err != nil || !loaded.Network.Nodes["b"].Equal(b) {
+		t.Errorf("stored: %+v %v", loaded.Network, err)
+	}
+}

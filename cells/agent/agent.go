@@ -86,6 +86,8 @@ type PrivateNetwork interface {
 	Nameserver() netip.Addr
 	// Tunnel is how other cells reach this one.
 	Tunnel() app.Tunnel
+	// Node is where the cell accepts connections that are not for apps.
+	Node() app.Node
 }
 
 // noPrivateNetwork is for cells without one.
@@ -96,6 +98,7 @@ func (noPrivateNetwork) Contains(netip.Addr) bool               { return false }
 func (noPrivateNetwork) HasHostPorts(netip.Addr) bool           { return true }
 func (noPrivateNetwork) Nameserver() netip.Addr                 { return netip.Addr{} }
 func (noPrivateNetwork) Tunnel() app.Tunnel                     { return app.Tunnel{} }
+func (noPrivateNetwork) Node() app.Node                         { return app.Node{} }
 
 const (
 	usageInterval = 5 * time.Second

@@ -20,6 +20,9 @@ const (
 	maxReportWait   = 3 * time.Second        // for a report that must not be missed
 )
 
+// ReportSoon triggers a report, because something outside of the agent has changed.
+func (a *Agent) ReportSoon() { a.reportNeeded.Notify() }
+
 // changed triggers a report.
 func (a *Agent) changed() {
 	a.reportNeeded.Notify()
@@ -44,7 +47,11 @@ func (a *Agent) report(ctx context.Context) {
 		case <-time.After(jitter(max(app.MinReportInterval, time.Duration(a.reportInterval.Load())))):
 		}
 		start := time.Now()
-		err := a.cfg.Brain.SendReport(ctx, app.CellReport{Cell: a.cfg.ID, Instances: a.Instances(), Strays: a.strays(), Images: a.reportedImages(), HostStatus: a.hostStatus(), Volumes: a.volumeClaims.list(), Tunnel: a.cfg.PrivateNetwork.Tunnel(), HostResources: a.cfg.HostResources()})
+		err := a.cfg.Brain.SendReport(ctx, app.CellReport{
+			Cell: a.cfg.ID, Instances: a.Instances(), Strays: a.strays(), Images: a.reportedImages(), HostStatus: a.hostStatus(),
+			Volumes: a.volumeClaims.list(), HostResources: a.cfg.HostResources(),
+			Tunnel: a.cfg.PrivateNetwork.Tunnel(), Node: a.cfg.PrivateNetwork.Node(),
+		})
 		if err != nil && ctx.Err() == nil {
 			a.cfg.Log.Debug("can't send the report", "err", err)
 			wait.Sleep(ctx)

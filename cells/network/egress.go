@@ -43,8 +43,7 @@ func (n *Network) egressChains(refuse []expr.Any) []ruleChain {
 	all := []ruleChain{}
 	for i, project := range n.limited {
 		name := fmt.Sprintf("%s%d", egressChain, i)
-		limited := []expr.Any{ipAddress(sourceOffset, reg1), &expr.Lookup{SourceRegister: reg1, SetName: limitedSet(i), SetID: setID(limitedSet(i))}}
-		first.rules = append(first.rules, concatExprs(limited, verdict(expr.VerdictGoto, name)))
+		first.rules = append(first.rules, concatExprs(inSet(sourceOffset, limitedSet(i)), verdict(expr.VerdictGoto, name)))
 		e := n.private.Egress[project]
 		var rules [][]expr.Any
 		for _, r := range e.Allow {

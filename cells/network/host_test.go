@@ -87,7 +87,7 @@ func check(t testing.TB, err error) {
 
 // A request is a command for a node.
 type request struct {
-	Op   string // listen, dial, try, time, addresses, echo, hold, use
+	Op   string // listen, tell-port, dial, try, time, addresses, echo, hold, use
 	Addr string // of hold and use: network and address, separated by a space
 }
 
@@ -110,6 +110,8 @@ func runNode(name string, in io.Reader, out io.Writer) error {
 		switch q.Op {
 		case "listen":
 			err = serve(name, q.Addr)
+		case "tell-port":
+			err = serveWith(q.Addr, func(_, port string, _ int64) string { return port })
 		case "dial":
 			r.Out, err = dial(q.Addr, 20*time.Second)
 		case "try":
@@ -145,6 +147,10 @@ func runNode(name string, in io.Reader, out io.Writer) error {
 // serve accepts connections. Once the client has sent everything, it responds
 // with name, the client's address and the number of bytes.
 func serve(name, addr string) error {
+	return serveWith(addr, func(host, _ string, sent int64) string { return fmt.Sprintf("%s sees %s, %d bytes", name, host, sent) })
+}
+
+func serveWith(addr string, response func(host, port string, sent int64) string) error {
 	ln, err := net.Listen("tcp4", addr)
 	if err != nil {
 		return err
@@ -158,8 +164,8 @@ func serve(name, addr string) error {
 			go func() {
 				defer c.Close()
 				sent, _ := io.Copy(io.Discard, c)
-				host, _, _ := net.SplitHostPort(c.RemoteAddr().String())
-				fmt.Fprintf(c, "%s sees %s, %d bytes", name, host, sent)
+				host, port, _ := net.SplitHostPort(c.RemoteAddr().String())
+				io.WriteString(c, response(host, port, sent))
 			}()
 		}
 	}()

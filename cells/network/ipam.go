@@ -78,7 +78,7 @@ func (n *Network) markAttached(h *allocation) {
 	for i, p := range h.proxies {
 		if p != nil && !p.serving {
 			p.serving = true
-			p.serve(netip.AddrPortFrom(h.lease.IP, uint16(h.lease.Ports[i].Container)), func(from netip.Addr) bool { return n.mayConnect(from, h.lease) })
+			p.serve(netip.AddrPortFrom(h.lease.IP, uint16(h.lease.Ports[i].Container)), n.mayUseHostPort)
 		}
 	}
 }

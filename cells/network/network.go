@@ -73,6 +73,7 @@ type Network struct {
 	sizes          []int                  // numbers of instances for which the table has a map
 	groups         groups                 // of containers
 	limited        []string               // projects with an Egress, in order
+	sources        map[string]string      // elements of sourcesMap
 	groupNumbers   map[string]uint32      // that stand for groups in the table
 
 	chosen map[string]map[netip.Addr]netip.Addr // by project and Service.Addresses: where connections go

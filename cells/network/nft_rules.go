@@ -52,7 +52,7 @@ type ruleChain struct {
 // containers except through host ports.
 //
 // With a private network, the last two rules only apply to addresses outside of
-// it, and there are also the privateChains.
+// it, and there are also the sourcePortRules and the privateChains.
 func (n *Network) chains() []ruleChain {
 	n.mu.Lock()
 	cell, hasBridge, private := cellIP(n.subnet), n.hasBridge, n.private.Range
@@ -76,6 +76,9 @@ func (n *Network) chains() []ruleChain {
 		toOutside, fromOutside = inPrefix(destinationOffset, expr.CmpOpNeq, private), inPrefix(sourceOffset, expr.CmpOpNeq, private)
 	}
 	postrouting := [][]expr.Any{concatExprs(itself, snat(cell)), concatExprs(container, out(expr.CmpOpNeq), toOutside, masq)}
+	if private.IsValid() {
+		postrouting = slices.Insert(postrouting, 1, n.sourcePortRules(private)...)
+	}
 	if hasBridge {
 		postrouting = slices.Insert(postrouting, 0, concatExprs(container, onBridge, dnatted, masq))
 	}

@@ -188,6 +188,7 @@ func (n *Network) wantedElements() elements {
 	es := n.containerElements()
 	n.mu.Lock()
 	defer n.mu.Unlock()
+	es[sourcesMap] = n.sources
 	for name, values := range n.services {
 		if es[name] == nil {
 			es[name] = make(map[string]string, len(values))
@@ -283,7 +284,9 @@ const (
 	groupMap      = "group"      // address of a container → number of its group
 	reachSet      = "reach"      // number of a group, and an address that its containers may connect to
 	controlSet    = "control"    // ports of lattice
-	nodesSet      = "nodes"      // addresses of machines
+	nodesSet      = "nodes"      // addresses that may connect to host ports
+	machinesSet   = "machines"   // all addresses of the cluster's machines
+	sourcesMap    = "sources"    // address of a machine → the one from which this host reaches it
 	chosenMap     = "chosen"     // address of a container, and one that a user has chosen for an app of its project → instance
 	refusedSet    = "refused"    // connections that an Egress refused: from, to, protocol and port
 	limitedPrefix = "limited"    // see limitedSet
@@ -303,7 +306,7 @@ func (n *Network) setNames() []string {
 	defer n.mu.Unlock()
 	names := []string{portsMap, containersSet}
 	if n.private.Range.IsValid() {
-		names = append(names, groupMap, reachSet, controlSet, nodesSet, refusedSet, chosenMap)
+		names = append(names, groupMap, reachSet, controlSet, nodesSet, machinesSet, sourcesMap, refusedSet, chosenMap)
 		for _, size := range n.sizes {
 			names = append(names, sizeMap(size))
 		}
@@ -317,7 +320,7 @@ func (n *Network) setNames() []string {
 // setID identifies a set within a batch. The library's own IDs aren't safe for
 // concurrent use.
 func setID(name string) uint32 {
-	names := []string{portsMap, containersSet, groupMap, reachSet, controlSet, nodesSet, refusedSet, chosenMap}
+	names := []string{portsMap, containersSet, groupMap, reachSet, controlSet, nodesSet, machinesSet, sourcesMap, refusedSet, chosenMap}
 	if i := slices.Index(names, name); i >= 0 {
 		return uint32(i + 1)
 	}
@@ -339,13 +342,15 @@ func (n *Network) set(name string) *nftables.Set {
 		s.Concatenation, s.KeyType = true, nftables.MustConcatSetType(ip, ip)
 	case groupMap:
 		s.IsMap, s.KeyType, s.DataType = true, ip, mark
+	case sourcesMap:
+		s.IsMap, s.KeyType, s.DataType = true, ip, ip
 	case chosenMap:
 		s.IsMap, s.Concatenation, s.KeyType, s.DataType = true, true, nftables.MustConcatSetType(ip, ip), ip
 	case reachSet:
 		s.Concatenation, s.KeyType = true, nftables.MustConcatSetType(mark, ip)
 	case controlSet:
 		s.KeyType = port
-	case nodesSet:
+	case nodesSet, machinesSet:
 		s.KeyType = ip
 	case refusedSet:
 		s.Concatenation, s.KeyType = true, nftables.MustConcatSetType(ip, ip, nftables.TypeInetProto, port)

@@ -136,6 +136,7 @@ func TestPrivateTableIsAsDocumented(t *testing.T) {
 	}
 
 	chain control {
+		tcp dport 61000-64999 goto refuse
 		tcp dport @control goto refuse
 		udp dport @control goto refuse
 	}
@@ -156,7 +157,7 @@ func TestPrivateTableIsAsDocumented(t *testing.T) {
 		oifname "lo" goto refuse
 		iifname != "lat-0123abcd*" accept
 		ip daddr 169.254.169.254 goto refuse
-		ip daddr @nodes jump control
+		ip daddr @machines jump control
 		oifname != "lat-0123abcd*" ip daddr != 10.128.0.0/10 jump egress
 		oifname != "lat-0123abcd*" ip daddr != 10.128.0.0/10 accept
 		meta mark set ip saddr map @group meta mark . ip daddr @reach meta mark set 0x00000000 accept
@@ -176,6 +177,9 @@ func TestPrivateTableIsAsDocumented(t *testing.T) {
 	}
 }
 `
+		if got := run(t, "nft list ruleset"); !strings.Contains(got, "snat to ip daddr map @sources:1024-32767") {
+			t.Errorf("containers get no source ports of their own:\n%s", got)
+		}
 		if _, got, _ := strings.Cut(run(t, "nft list ruleset"), "\n\n\tchain services"); "\tchain services"+got != want {
 			t.Errorf("got\n%s\nwant\n%s", got, want)
 		}

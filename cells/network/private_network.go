@@ -52,6 +52,7 @@ func (n *Network) SetPrivateNetwork(ctx context.Context, p cells.PrivateNetwork)
 	}
 	regrouped := !reflect.DeepEqual(newGroups(p.Services), oldGroups)
 	rewrite := !n.privateDone || p.Range != old.Range || p.Subnet != old.Subnet || p.NoHostPorts != old.NoHostPorts || regrouped || !reflect.DeepEqual(p.Egress, old.Egress)
+	rewrite = n.findSources(p.Machines) || rewrite
 	n.privateDone = false
 	n.savePrivateNetwork(p)
 	if err := n.changeSubnet(p.Subnet); err != nil {
@@ -325,9 +326,11 @@ func addControl(es elements, p cells.PrivateNetwork) {
 	for _, port := range p.ControlPorts {
 		es.add(controlSet, binaryutil.BigEndian.PutUint16(port), nil)
 	}
-	for _, ip := range p.Nodes {
-		if ip.Is4() {
-			es.add(nodesSet, ip.AsSlice(), nil)
+	for set, addresses := range map[string][]netip.Addr{nodesSet: p.Nodes, machinesSet: p.Machines} {
+		for _, ip := range addresses {
+			if ip.Is4() {
+				es.add(set, ip.AsSlice(), nil)
+			}
 		}
 	}
 }
@@ -364,21 +367,12 @@ func (n *Network) addReach(es elements, groups []string, ip netip.Addr) {
 // number encodes a number as nftables expects it in keys and marks.
 func number(i uint32) []byte { return binaryutil.NativeEndian.PutUint32(i) }
 
-// mayConnect reports whether a connection from the address to a container may
-// pass a proxy. Those that don't pass one are checked by nftables.
-func (n *Network) mayConnect(from netip.Addr, to cells.Lease) bool {
+// mayUseHostPort reports whether a connection from the address may pass a proxy. The table keeps
+// containers and strangers away, but only knows IPv4.
+func (n *Network) mayUseHostPort(from netip.Addr) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if !n.private.Range.IsValid() || from.IsLoopback() {
-		return true
-	}
-	for _, h := range n.allocations {
-		if h.lease.IP == from {
-			_, ok := n.services[reachSet][string(n.reachKey(n.groups.of(h.lease.App), to.IP))]
-			return ok || projectOf(h.lease.App) == projectOf(to.App)
-		}
-	}
-	return true // not a container
+	return !n.private.Range.IsValid() || from.Is4() || from.IsLoopback() || slices.Contains(n.private.Nodes, from)
 }
 
 // closeConnections deletes the conntrack entries of connections that are no

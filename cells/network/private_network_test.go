@@ -20,6 +20,7 @@ func privateNetwork() cells.PrivateNetwork {
 	return cells.PrivateNetwork{
 		Range: prefixOf("10.128.0.0/10"), Subnet: prefixOf("10.128.1.0/24"),
 		ControlPorts: []uint16{7443}, Nodes: []netip.Addr{netip.MustParseAddr(outsideIP)},
+		Machines: []netip.Addr{netip.MustParseAddr(hostIP), netip.MustParseAddr(outsideIP)},
 	}
 }
 
@@ -394,10 +395,9 @@ func TestPrivateNetworkBesideAnotherFirewall(t *testing.T) {
 		n := newNetwork(t, Config{})
 		check(t, n.SetPrivateNetwork(t.Context(), privateNetwork()))
 		a, b, other := newAppContainer(t, n, "a", "a"), newAppContainer(t, n, "b", "b"), newAppContainer(t, n, "other", "b.shop")
-		a.reaches(b.at(hostIP), "b", "10.128.1.1") // through the proxy
-		if out, _ := a.ask("try", other.at(hostIP)); out != "" {
-			t.Errorf("a reaches another project: %s", out)
-		}
+		hostReaches(t, b.at(hostIP), "b", "10.128.1.1") // through the proxy, which would hide who a container is
+		a.refused(b.at(hostIP))
+		a.refused(other.at(hostIP))
 		_, command, _ := strings.Cut(n.Warning(), "run: ")
 		run(t, command)
 		check(t, n.Repair(t.Context()))

@@ -40,6 +40,7 @@ const (
 //		reject
 //	}
 //	chain control {
+//		tcp dport HOSTPORTS goto refuse
 //		tcp dport @control goto refuse
 //		udp dport @control goto refuse
 //	}
@@ -57,7 +58,7 @@ const (
 //		oifname "lo" goto refuse
 //		iifname != LINKS accept
 //		ip daddr 169.254.169.254 goto refuse
-//		ip daddr @nodes jump control
+//		ip daddr @machines jump control
 //		oifname != LINKS ip daddr != RANGE jump egress
 //		oifname != LINKS ip daddr != RANGE accept
 //		meta mark set ip saddr map @group meta mark . ip daddr @reach meta mark set 0 accept
@@ -75,6 +76,7 @@ const (
 //	}
 //
 // Host ports are for routers on other nodes, so everybody else gets no answer.
+// That includes the containers of these nodes, which would arrive with their address.
 // Packets to an address that nobody has are routed to lo. The mark only carries
 // the group's number from one lookup to the next.
 func (n *Network) privateChains(private netip.Prefix) []ruleChain {
@@ -93,7 +95,7 @@ func (n *Network) privateChains(private netip.Prefix) []ruleChain {
 		fresh        = ctBits(expr.CtKeySTATE, expr.CtStateBitNEW, expr.CmpOpNeq)
 		straight     = ctBits(expr.CtKeySTATUS, ctStatusDNAT, expr.CmpOpEq)
 		metadata     = inPrefix(destinationOffset, expr.CmpOpEq, netip.PrefixFrom(netip.AddrFrom4([4]byte{169, 254, 169, 254}), 32))
-		toNode       = []expr.Any{ipAddress(destinationOffset, reg1), &expr.Lookup{SourceRegister: reg1, SetName: nodesSet, SetID: setID(nodesSet)}}
+		hostPorts    = concatExprs(protocol(unix.IPPROTO_TCP), portBetween(uint16(n.cfg.FirstPort), uint16(n.cfg.LastPort)))
 		fromStranger = []expr.Any{ipAddress(sourceOffset, reg1), &expr.Lookup{SourceRegister: reg1, SetName: nodesSet, SetID: setID(nodesSet), Invert: true}}
 		notFromHost  = []expr.Any{
 			&expr.Fib{Register: reg1, FlagSADDR: true, ResultADDRTYPE: true},
@@ -120,13 +122,14 @@ func (n *Network) privateChains(private netip.Prefix) []ruleChain {
 			{&expr.Reject{Type: unix.NFT_REJECT_ICMP_UNREACH, Code: icmpPortUnreachable}},
 		}},
 		{n.regularChain(controlChain), [][]expr.Any{
+			concatExprs(hostPorts, refuse),
 			concatExprs(protocol(unix.IPPROTO_TCP), toControlPort(), refuse),
 			concatExprs(protocol(unix.IPPROTO_UDP), toControlPort(), refuse),
 		}},
 		{n.chain("foreign", filter, nftables.ChainHookPrerouting, nftables.ChainPriorityRaw),
 			[][]expr.Any{concatExprs(ifname(expr.MetaKeyIIFNAME, expr.CmpOpNeq, n.prefix), inPrefix(sourceOffset, expr.CmpOpEq, private), noRouteBack(), verdict(expr.VerdictDrop, ""))}},
 		{n.chain("strangers", filter, nftables.ChainHookPrerouting, nftables.ChainPriorityRaw), [][]expr.Any{concatExprs(
-			ifname(expr.MetaKeyIIFNAME, expr.CmpOpNeq, n.prefix), protocol(unix.IPPROTO_TCP), portBetween(uint16(n.cfg.FirstPort), uint16(n.cfg.LastPort)), fromStranger,
+			ifname(expr.MetaKeyIIFNAME, expr.CmpOpNeq, n.prefix), hostPorts, fromStranger,
 			fibLocal(), notFromHost, verdict(expr.VerdictDrop, ""),
 		)}},
 		{n.chain("boundaries", filter, nftables.ChainHookForward, nftables.ChainPriorityFilter), [][]expr.Any{
@@ -134,7 +137,7 @@ func (n *Network) privateChains(private netip.Prefix) []ruleChain {
 			concatExprs(toLo, refuse),
 			concatExprs(ifname(expr.MetaKeyIIFNAME, expr.CmpOpNeq, n.prefix), accept),
 			concatExprs(metadata, refuse),
-			concatExprs(toNode, toControl),
+			concatExprs(inSet(destinationOffset, machinesSet), toControl),
 			concatExprs(toOthers, toEgress),
 			concatExprs(toOthers, accept),
 			concatExprs(mayReach(), accept),
@@ -149,6 +152,11 @@ func (n *Network) privateChains(private netip.Prefix) []ruleChain {
 		{n.chain("from_host_to_nobody", filter, nftables.ChainHookOutput, nftables.ChainPriorityFilter),
 			[][]expr.Any{concatExprs(toLo, toPrivate, fresh, straight, notFibLocal, refuse)}},
 	}...)
+}
+
+// inSet matches packets whose address at the offset is in a set.
+func inSet(offset uint32, set string) []expr.Any {
+	return []expr.Any{ipAddress(offset, reg1), &expr.Lookup{SourceRegister: reg1, SetName: set, SetID: setID(set)}}
 }
 
 const icmpPortUnreachable = 3

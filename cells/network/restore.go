@@ -46,6 +46,7 @@ func (n *Network) Restore(ctx context.Context, leases []cells.Lease) error {
 	n.mu.Unlock()
 	if private.Range.IsValid() {
 		n.setServices(private)
+		n.findSources(private.Machines)
 	}
 	conflicts := n.restoreLeases(leases)
 	lost, err := n.repairLinks(ctx)
@@ -123,7 +124,7 @@ func (n *Network) Repair(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if !changed {
+	if changed = n.findSources(n.private.Machines) || changed; !changed {
 		if err := n.checkTable(); err != nil {
 			n.log.Warn("nftables table was changed, rewriting it", "addr", n.table.Name, "reason", err)
 			changed = true

@@ -51,9 +51,10 @@ import (
 type brain struct {
 	ingress *ingress.Ingress
 
-	cfg     config.BrainConfig
-	version string
-	log     *slog.Logger
+	cfg       config.BrainConfig
+	localCell string // ID of the cell in this process; empty: none
+	version   string
+	log       *slog.Logger
 
 	ca      *pki.CA
 	appsCA  *pki.AppsCA
@@ -116,6 +117,7 @@ func openBrain(cfg config.BrainConfig, localCell, version string, log *slog.Logg
 		}
 	}
 	b := &brain{ingress: ingress.New(cfg.Router, localCell, log), tunnels: newTunnelTracker(node, time.Now()), cfg: cfg, version: version, log: log}
+	b.localCell = localCell
 	defer func() {
 		if err != nil {
 			b.close()
@@ -286,6 +288,9 @@ func (b *brain) addParts(g *run.Group, members *cluster.Cluster) {
 	g.Add("gossip", members.Run)
 	g.Add("presence", b.watchMembership)
 	g.Add("gossip keys", b.rotateKeys)
+	g.Add("ports", func(ctx context.Context) error {
+		return cell.WatchNode(ctx, b.ingress, b.log, func(n app.Node) { b.sched.SetLocalNode(b.localCell, n) })
+	})
 	g.Add("scheduler", b.sched.Run)
 	g.Add("callbacks", newWebhookSender(b.sched, b.log.With("part", "callbacks")).Run)
 	g.Add("logs", b.logs.Run)
@@ -318,6 +323,9 @@ func (b *brain) syncRoutes(ctx context.Context) error {
 		heard := !settled && b.allReported(time.Since(began)) // must be checked before reading the feed
 		names, changed := feed.Next()
 		apps, gone := b.sched.StatusesOf(names[changes.Routes])
+		if !settled || len(names[changes.Peer]) > 0 {
+			b.ingress.Router.SetContainerSources(b.sched.ContainerSources(b.localCell))
+		}
 		if now := b.tunnels.localTunnels(b.sched.NetworkPeers()); !maps.Equal(now, reached) {
 			reached, apps = now, b.sched.Statuses()
 		}

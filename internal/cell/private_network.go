@@ -21,43 +21,39 @@ import (
 	"lattice/cells/netd/control"
 	"lattice/cluster"
 	"lattice/internal/backoff"
-	"lattice/internal/config"
 	"lattice/internal/notify"
 	"lattice/internal/run"
 )
 
-const (
-	apiPort            = 7443                 // the default
-	minNetworkInterval = 5 * time.Millisecond // between two updates of the private network
-)
+const minNetworkInterval = 5 * time.Millisecond // between two updates of the private network
 
 // A privateNetwork connects the containers of the cell with other apps. It tells
 // the kernel, and lattice-netd, what the brain and the cell know about them.
 type privateNetwork struct {
-	net          Network
-	netd         Netd // nil: there is no name server and no tunnel
-	log          *slog.Logger
-	id           string // of the cell
-	advertise    string
-	tunnelName   string   // of the network interface
-	controlPorts []uint16 // of brain and cells; closed to containers
-	keys         *TunnelKeys
-	logEvent     func(stream, name string, index int, source, text string) // set before run
-	changed      notify.Signal
-	members      *cluster.Cluster // set before Join and run
-	routes       *routerSync      // knows the apps and the other cells
+	net        Network
+	netd       Netd // nil: there is no name server and no tunnel
+	log        *slog.Logger
+	id         string // of the cell
+	advertise  string
+	tunnelName string // of the network interface
+	keys       *TunnelKeys
+	logEvent   func(stream, name string, index int, source, text string) // set before run
+	changed    notify.Signal
+	members    *cluster.Cluster // set before Join and run
+	routes     *routerSync      // knows the apps and the other cells
 
 	applyMu sync.Mutex // held while a change is put into effect; locked first
 	mu      sync.Mutex // guards what follows; locked last
 	member  *app.CellNetwork
-	isNew   bool // Join has not put member into effect
-	noNames bool // lattice-netd can't answer, for example because another program has its port
+	node    app.Node // of this process; zero if a brain in it takes care of that
+	isNew   bool     // Join has not put member into effect
+	noNames bool     // lattice-netd can't answer, for example because another program has its port
 }
 
 func newPrivateNetwork(c *Cell, routes *routerSync) *privateNetwork {
 	return &privateNetwork{
 		net: c.net, netd: c.netd, log: c.log.With("part", "private network"), id: c.cfg.ID, advertise: c.cfg.Advertise, tunnelName: TunnelName(c.cfg.Common),
-		controlPorts: controlPorts(c.cfg), keys: NewTunnelKeys(filepath.Join(c.dir("network"), "tunnel-key")), changed: notify.NewSignal(), routes: routes,
+		keys: NewTunnelKeys(filepath.Join(c.dir("network"), "tunnel-key")), changed: notify.NewSignal(), routes: routes,
 	}
 }
 
@@ -84,6 +80,9 @@ func (p *privateNetwork) setCell(n *app.CellNetwork) {
 	defer p.mu.Unlock()
 	if n != nil && !reflect.DeepEqual(p.member, n) {
 		p.member, p.isNew = n, true
+		if in := p.routes.ingress; in != nil {
+			in.Router.SetContainerSources(n.Sources)
+		}
 	}
 }
 
@@ -133,6 +132,21 @@ func (p *privateNetwork) Tunnel() app.Tunnel {
 	}
 }
 
+// Node implements agent.PrivateNetwork.
+func (p *privateNetwork) Node() app.Node {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.node
+}
+
+// setNode sets what Node returns.
+func (p *privateNetwork) setNode(n app.Node) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.node = n
+	p.changed.Notify()
+}
+
 // run applies all changes until ctx is done.
 func (p *privateNetwork) run(ctx context.Context) error {
 	retry := backoff.Backoff{First: 100 * time.Millisecond, Longest: 10 * time.Second}
@@ -169,7 +183,11 @@ func (p *privateNetwork) config(member app.CellNetwork) control.Config {
 	routes := p.routes
 	routes.mu.Lock()
 	defer routes.mu.Unlock()
-	n := cells.PrivateNetwork{Range: member.Range, Subnet: member.Subnet, ControlPorts: p.controlPorts, Nodes: p.nodes(routes), NoHostPorts: member.NoHostPorts, Egress: member.Egress}
+	n := cells.PrivateNetwork{
+		Range: member.Range, Subnet: member.Subnet, Nodes: p.nodes(routes), NoHostPorts: member.NoHostPorts, Egress: member.Egress,
+	}
+	closed := app.MergeNodes(member.Nodes, p.Node(), app.Node{Addresses: n.Nodes, ControlPorts: p.knownPorts(routes)})
+	n.ControlPorts, n.Machines = closed.ControlPorts, closed.Addresses
 	subnets := map[string]netip.Prefix{}
 	for _, c := range routes.peers {
 		if c.Cell != p.id {
@@ -252,18 +270,14 @@ func (rs *routerSync) tunnelKey() string {
 	return ""
 }
 
-// controlPorts returns the ports of all nodes that are not for apps. The nodes of
-// a cluster use the same ones.
-func controlPorts(c config.CellConfig) []uint16 {
-	ports := []uint16{apiPort, app.TunnelPort}
-	for _, addr := range []string{c.Gossip, c.Layers, c.Join} {
-		_, text, _ := net.SplitHostPort(addr)
-		if port, err := strconv.ParseUint(text, 10, 16); err == nil {
-			ports = append(ports, uint16(port))
-		}
+// knownPorts returns the control ports that no node reports: the tunnel's, which isn't in its process,
+// and the API's, in case the brain has an earlier version.
+func (p *privateNetwork) knownPorts(routes *routerSync) []uint16 {
+	brain, _ := routes.client.RegistryEndpoint()
+	if port, err := strconv.ParseUint(brain.Port(), 10, 16); err == nil {
+		return []uint16{app.TunnelPort, uint16(port)}
 	}
-	slices.Sort(ports)
-	return slices.Compact(ports)
+	return []uint16{app.TunnelPort}
 }
 
 // nodes returns the addresses of all nodes of the cluster: those that gossip knows
@@ -282,7 +296,7 @@ func (p *privateNetwork) nodes(routes *routerSync) []netip.Addr {
 	if ip, err := netip.ParseAddr(brain.Hostname()); err == nil {
 		all = append(all, ip)
 	}
-	all = slices.DeleteFunc(all, func(ip netip.Addr) bool { return !ip.Is4() })
+	all = slices.DeleteFunc(all, func(ip netip.Addr) bool { return !ip.IsValid() })
 	slices.SortFunc(all, netip.Addr.Compare)
 	return slices.Compact(all)
 }

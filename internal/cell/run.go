@@ -64,6 +64,7 @@ func Run(ctx context.Context, cfg config.CellConfig, host OpenHost, version stri
 		return err
 	}
 	g.Add("membership", func(ctx context.Context) error { return c.followMembership(ctx, members) })
+	g.Add("ports", c.watchNode)
 	c.AddParts(g)
 	g.Add("debug log", func(ctx context.Context) error { return debug.Run(ctx, brainLogs{c.client, cfg.ID}) })
 	g.Add("start", func(ctx context.Context) error {

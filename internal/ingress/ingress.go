@@ -22,6 +22,7 @@ import (
 	"lattice/app"
 	"lattice/internal/config"
 	"lattice/internal/run"
+	"lattice/internal/sockets"
 	"lattice/internal/systemd"
 	"lattice/router"
 	"lattice/router/certs"
@@ -275,6 +276,10 @@ func (in *Ingress) RouterPorts() router.Ports {
 	}
 	return p
 }
+
+// ServesApps reports whether a socket of this machine is at a port for HTTP or HTTPS, or belongs to a
+// TCP or UDP route.
+func (in *Ingress) ServesApps(s sockets.Socket) bool { return in.L4.ServesApps(s) }
 
 // OtherPorts returns the open ports that aren't for apps, with a description of each.
 func (in *Ingress) OtherPorts() map[int]string {

@@ -133,7 +133,7 @@ func (s *server) handleConn(conn net.Conn) {
 	if s.tlsConfig != nil || s.router.ProxyProtocol {
 		s.connGroup.Go(func() { s.handshake(tcp) })
 	} else {
-		s.assignToLoop(tcp, tcp.RemoteAddr(), nil, nil)
+		s.assignToLoop(tcp, s.router.Peer(tcp), nil, nil)
 	}
 }
 

@@ -55,8 +55,8 @@ func (s *server) handshake(conn *net.TCPConn) {
 
 // readProxyHeader returns the address of the client, and the data that follows the header.
 func (s *server) readProxyHeader(conn *net.TCPConn) (early []byte, peer net.Addr, err error) {
-	peer = conn.RemoteAddr()
-	if r := s.router; !r.ProxyProtocol || len(r.TrustedProxies) > 0 && !r.IsTrustedProxy(addrOf(peer)) {
+	peer = s.router.Peer(conn)
+	if !s.router.ExpectsProxyHeader(addrOf(peer)) {
 		return nil, peer, nil
 	}
 	buf := make([]byte, 0, smallBufferSize)

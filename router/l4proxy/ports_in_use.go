@@ -29,11 +29,7 @@ func (p *Proxy) PortsInUse() ([]app.PortInUse, error) {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	others := slices.DeleteFunc(append(tcp, udp...), func(s sockets.Socket) bool {
-		key := keyOf(s)
-		l := p.listeners[key]
-		return l != nil && l.sockets[s.Address.Addr()] != nil || key.protocol == app.TCP && p.cfg.Ports.Has(key.port)
-	})
+	others := slices.DeleteFunc(append(tcp, udp...), p.servesApps)
 	inUse, owners := portsInUse(others, local), map[string]bool{}
 	for i := range inUse {
 		owners[inUse[i].By] = true
@@ -43,6 +39,20 @@ func (p *Proxy) PortsInUse() ([]app.PortInUse, error) {
 		inUse[i].By = p.programs[inUse[i].By]
 	}
 	return inUse, nil
+}
+
+// ServesApps reports whether a socket of this machine belongs to a route, or is at one of Config.Ports.
+func (p *Proxy) ServesApps(s sockets.Socket) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.servesApps(s)
+}
+
+// servesApps is ServesApps for callers that hold p.mu.
+func (p *Proxy) servesApps(s sockets.Socket) bool {
+	key := keyOf(s)
+	l := p.listeners[key]
+	return l != nil && l.sockets[s.Address.Addr()] != nil || key.protocol == app.TCP && p.cfg.Ports.Has(key.port)
 }
 
 func keyOf(s sockets.Socket) listenerKey {
