@@ -32,6 +32,11 @@ func (r HostResources) AllowedPath(name string, write bool) string {
 	return ""
 }
 
+// WritablePaths returns the entries of r.Paths in which apps may write.
+func (r HostResources) WritablePaths() []string {
+	return slices.DeleteFunc(slices.Clone(r.Paths), func(p string) bool { return strings.HasSuffix(p, ":ro") })
+}
+
 // GPUs returns the names of the cell's GPUs, in order.
 func (r HostResources) GPUs() []string {
 	return slices.DeleteFunc(slices.Clone(r.Devices), func(name string) bool {

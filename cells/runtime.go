@@ -160,9 +160,10 @@ type File struct {
 
 // A HostMount is a file or folder of the host itself that is mounted into a container.
 type HostMount struct {
-	Dir      string // on the host
-	Root     string // Dir or a folder above it; no link leads out of it
-	Path     string // in the container
+	Dir      string   // on the host
+	Root     string   // Dir or a folder above it; no link leads out of it
+	Writable []string // all directories of the host that apps can change; links in them aren't followed on the way to Root
+	Path     string   // in the container
 	ReadOnly bool
 }
 

@@ -4,11 +4,11 @@ import (
 	"context"
 	"errors"
 	"io"
-	"os"
 
 	"golang.org/x/sys/unix"
 
 	"lattice/app"
+	"lattice/internal/safefs"
 )
 
 // VolumeContent returns the folder from which files are moved to a new volume,
@@ -19,11 +19,13 @@ func VolumeContent(dir string) string {
 
 // SyncVolume writes everything on the file system of dir to the disk.
 func SyncVolume(dir string) error {
-	f, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(unix.Syncfs(int(f.Fd())), f.Close())
+	return safefs.In(dir, func(d *safefs.Dir) error {
+		f, err := d.File()
+		if err != nil {
+			return err
+		}
+		return errors.Join(unix.Syncfs(int(f.Fd())), f.Close())
+	})
 }
 
 // Volumes manages storage that outlives containers. Methods may be called

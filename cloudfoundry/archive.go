@@ -5,7 +5,6 @@ import (
 	"bytes"
 	"errors"
 	"io"
-	"os"
 	"path"
 	"slices"
 )
@@ -28,8 +27,8 @@ type archive struct {
 }
 
 // openArchive opens a ZIP file. The error is errTooManyFiles if that would take too much memory.
-func openArchive(name string) (*archive, error) {
-	f, err := os.Open(name)
+func (s *Server) openArchive(name string) (*archive, error) {
+	f, err := s.openUpload(name)
 	if err != nil {
 		return nil, err
 	}

@@ -5,9 +5,7 @@ import (
 	"cmp"
 	"compress/gzip"
 	"io"
-	"os"
 	"path"
-	"path/filepath"
 	"strconv"
 	"strings"
 	"time"
@@ -210,12 +208,12 @@ func (c *call) uploadDroplet() (any, error) {
 	if b.State != "AWAITING_UPLOAD" {
 		return nil, unprocessable("Droplet may be uploaded only once. Create a new droplet to upload bits.")
 	}
-	name := filepath.Join(c.cfg.Dir, app.NewGUID()+".tgz")
+	name := app.NewGUID() + ".tgz"
 	if _, err := c.receiveBits(name); err != nil {
 		return nil, err
 	}
-	defer os.Remove(name)
-	f, err := os.Open(name)
+	defer c.removeUpload(name)
+	f, err := c.openUpload(name)
 	if err != nil {
 		return nil, err
 	}

@@ -10,7 +10,6 @@ import (
 	"math"
 	"mime/multipart"
 	"net/http"
-	"os"
 	"path/filepath"
 	"slices"
 	"time"
@@ -111,9 +110,6 @@ func (c *call) showPackage() (any, error) {
 	return c.packageResource(p).body, nil
 }
 
-// sourceFile returns the path of a package's source, a ZIP file.
-func (s *Server) sourceFile(guid string) string { return filepath.Join(s.cfg.Dir, guid+".zip") }
-
 func (c *call) changePackage() (any, error) {
 	var in struct{ Metadata metadata }
 	_, p, err := c.pathPackage(c.r.PathValue("package"))
@@ -133,7 +129,7 @@ func (c *call) deletePackage() (any, error) {
 }
 
 func (s *Server) removePackage(guid string) error {
-	if err := os.Remove(s.sourceFile(guid)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := s.removeUpload(sourceFile(guid)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	return s.packages.delete(guid)
@@ -146,7 +142,7 @@ func (c *call) copyPackage(guid string, a cfApp) (any, error) {
 	}
 	p.GUID, p.App, p.CreatedAt = app.NewGUID(), a.GUID, time.Now()
 	if p.Type == "bits" {
-		if err := os.Link(c.sourceFile(guid), c.sourceFile(p.GUID)); err != nil {
+		if err := c.linkUpload(sourceFile(guid), sourceFile(p.GUID)); err != nil {
 			return nil, sourceError(err)
 		}
 	}
@@ -169,7 +165,7 @@ func (c *call) downloadPackage() (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	f, err := os.Open(c.sourceFile(p.GUID))
+	f, err := c.openUpload(sourceFile(p.GUID))
 	if err != nil {
 		return nil, sourceError(err)
 	}
@@ -197,17 +193,17 @@ func (c *call) uploadPackage() (any, error) {
 	case p.State == "READY":
 		return nil, unprocessable("Bits may be uploaded only once. Create a new package to upload different bits.")
 	}
-	file := c.sourceFile(p.GUID)
+	file := sourceFile(p.GUID)
 	checksum, err := c.receiveBits(file)
 	if err != nil {
 		return nil, err
 	}
 	if err := c.checkArchive(file); err != nil {
-		return nil, errors.Join(err, os.Remove(file))
+		return nil, errors.Join(err, c.removeUpload(file))
 	}
 	p, err = c.packages.update(p.GUID, func(p *packageRecord) error {
 		if p.GUID == "" { // deleted meanwhile
-			return errors.Join(notFound("Package"), os.Remove(file))
+			return errors.Join(notFound("Package"), c.removeUpload(file))
 		}
 		p.State, p.Checksum = "READY", checksum
 		return nil
@@ -222,7 +218,7 @@ func (c *call) checkArchive(file string) error {
 		return err
 	}
 	defer release()
-	source, err := openArchive(file)
+	source, err := c.openArchive(file)
 	switch {
 	case errors.Is(err, errTooManyFiles):
 		return err
@@ -249,11 +245,8 @@ func (c *call) receiveBits(file string) (string, error) {
 	if err != nil {
 		return "", unprocessable("Upload must include bits")
 	}
-	if err := os.MkdirAll(c.cfg.Dir, 0o700); err != nil {
-		return "", err
-	}
 	sum := sha256.New()
-	err = atomicfile.Write(file, 0o600, func(w io.Writer) error {
+	err = atomicfile.Write(filepath.Join(c.cfg.Dir, file), 0o600, func(w io.Writer) error {
 		_, err := io.Copy(io.MultiWriter(w, sum), part)
 		return err
 	})

@@ -51,8 +51,8 @@ func (c *call) stage(b *buildRecord, a cfApp, from lifecycle) error {
 	if err != nil {
 		return err
 	}
-	file := c.sourceFile(b.Package)
-	source, err := openArchive(file)
+	file := sourceFile(b.Package)
+	source, err := c.openArchive(file)
 	if err != nil {
 		return sourceError(err)
 	}
@@ -77,7 +77,7 @@ func (c *call) stage(b *buildRecord, a cfApp, from lifecycle) error {
 	go func() { // ends when r is closed
 		_, err := w.Write(nil) // waits for the first read, so that a build that waits for a cell takes no memory
 		if err == nil {
-			err = writeSource(w, file, build.Inline != "")
+			err = c.writeSource(w, file, build.Inline != "")
 		}
 		w.CloseWithError(err)
 	}()
@@ -179,8 +179,8 @@ func (s *Server) sendSource(as *client.Client, task string, source io.ReadCloser
 }
 
 // writeSource converts a ZIP file to a gzipped tar file. With everything, no .dockerignore applies.
-func writeSource(w io.Writer, file string, everything bool) error {
-	source, err := openArchive(file)
+func (s *Server) writeSource(w io.Writer, file string, everything bool) error {
+	source, err := s.openArchive(file)
 	if err != nil {
 		return err
 	}

@@ -8,6 +8,7 @@ import (
 
 	"lattice/app"
 	"lattice/cells"
+	"lattice/internal/safefs"
 )
 
 // appHost is a host whose apps answer a command check, and may use any disk.
@@ -17,7 +18,12 @@ type appHost struct {
 	used  atomic.Int64
 }
 
-func (h *appHost) DiskUsage(context.Context, string) (int64, error) { return h.used.Load(), nil }
+func (h *appHost) DiskUsage(context.Context, string) (int64, error) {
+	if h.used.Load() < 0 {
+		return 0, safefs.ErrTooDeep
+	}
+	return h.used.Load(), nil
+}
 
 func (h *appHost) ExecSync(context.Context, string, []string) (int, string, error) {
 	if h.fails.Add(-1) >= 0 {
@@ -52,6 +58,7 @@ func TestCauses(t *testing.T) {
 		{name: "completed", then: exits(cells.Exit{Code: 0}), cause: app.CauseCompleted},
 		{name: "out of memory", then: exits(cells.Exit{Code: 137, OOMKilled: true}), cause: app.CauseMemory},
 		{name: "too much disk", then: func(h *appHost) { h.used.Store(1 << 30) }, cause: app.CauseDisk},
+		{name: "hides its files", then: func(h *appHost) { h.used.Store(-1) }, cause: app.CauseDisk},
 		{name: "check fails", then: func(h *appHost) { h.fails.Store(1) }, cause: app.CauseUnhealthy},
 		{name: "no such command", broken: cells.ErrCommand, cause: app.CauseCommand},
 		{name: "no such image", broken: cells.ErrImage, cause: app.CauseImage},

@@ -9,6 +9,7 @@ import (
 
 	"lattice/app"
 	"lattice/internal/backoff"
+	"lattice/internal/safefs"
 )
 
 // How often the disk usage of an instance is measured. Each scan visits all of
@@ -34,6 +35,8 @@ func (in *instance) enforceDiskQuota(ctx context.Context) error {
 		case errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil && a.DiskMB > 0 && !warned:
 			warned = true
 			in.agent.cfg.Log.Warn("instance has too many files to enforce its disk limit", "app", a.Name, "instance", in.rec.Assignment.Index, "took", took)
+		case errors.Is(err, safefs.ErrTooDeep) && a.DiskMB > 0: // or it could hide any amount of data down there
+			return &causedError{fmt.Errorf("its disk usage can't be measured: %w", safefs.ErrTooDeep), app.CauseDisk}
 		case err == nil:
 			in.mu.Lock()
 			in.status.DiskBytes = used

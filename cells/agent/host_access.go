@@ -20,7 +20,9 @@ func hostMounts(a app.App, allowed app.HostResources) ([]cells.HostMount, error)
 	var mounts []cells.HostMount
 	for _, v := range a.Volumes {
 		if v.IsHostPath() {
-			mounts = append(mounts, cells.HostMount{Dir: v.Source, Root: allowed.AllowedPath(v.Source, !v.ReadOnly), Path: v.Path, ReadOnly: v.ReadOnly})
+			mounts = append(mounts, cells.HostMount{
+				Dir: v.Source, Root: allowed.AllowedPath(v.Source, !v.ReadOnly), Writable: allowed.WritablePaths(), Path: v.Path, ReadOnly: v.ReadOnly,
+			})
 		}
 	}
 	slices.SortFunc(mounts, func(x, y cells.HostMount) int { return strings.Compare(x.Path, y.Path) })

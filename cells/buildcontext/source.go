@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/internal/safefs"
 	"lattice/internal/tarball"
 )
 
@@ -65,32 +66,32 @@ func unpack(conn io.Reader, dir string, o Owner) (order app.BuilderConfig, err e
 	if err != nil {
 		return order, fmt.Errorf("read the build order: %w", err)
 	}
-	if err := os.MkdirAll(dir, 0o755); err != nil {
+	root, err := safefs.Make(dir, 0o755)
+	if err != nil {
 		return order, err
 	}
+	defer root.Close()
 	z, err := gzip.NewReader(r)
 	if err != nil {
 		return order, fmt.Errorf("the build context is not compressed with gzip: %w", err)
 	}
 	limit := &limitReader{r: z, left: int64(order.DiskMB) << 20, most: order.DiskMB}
 	skipped := func(name, why string) { fmt.Printf("left out %s: %s\n", name, why) }
-	if err := tarball.Extract(limit, dir, tarball.Options{Skipped: skipped}); err != nil {
+	if err := tarball.ExtractInto(limit, root, tarball.Options{Skipped: skipped}); err != nil {
 		return order, fmt.Errorf("unpack the build context: %w", err)
 	}
-	return order, chownAll(dir, o)
+	return order, chownAll(root, o)
 }
 
 // chownAll changes the owner of all files.
-func chownAll(dir string, o Owner) error {
+func chownAll(root *safefs.Dir, o Owner) error {
 	if o == (Owner{}) {
 		return nil
 	}
-	root, err := os.OpenRoot(dir)
-	if err != nil {
+	if err := root.Lchown(".", o.UID, o.GID); err != nil {
 		return err
 	}
-	defer root.Close()
-	return walk(root, func(name string) error { return root.Lchown(name, o.UID, o.GID) })
+	return root.Walk(func(e safefs.Entry) error { return e.Dir.Lchown(e.Name(), o.UID, o.GID) })
 }
 
 // A lineReader returns io.EOF at the end of the first line.

@@ -3,12 +3,10 @@ package containerd
 import (
 	"errors"
 	"fmt"
-	"io/fs"
 	"log/slog"
 	"net"
 	"net/http"
 	"net/http/httputil"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -20,6 +18,7 @@ import (
 
 	"lattice/app"
 	"lattice/cells"
+	"lattice/internal/safefs"
 )
 
 const (
@@ -61,7 +60,7 @@ func (r *Runtime) prepareBuild(s cells.Spec, spec *specs.Spec, base uint32) erro
 	}
 	spec.Mounts = append(spec.Mounts, specs.Mount{
 		Destination: filepath.Dir(app.RegistrySocket), Type: "bind", Source: r.registrySocketDir(s.GUID),
-		Options: []string{"bind", "rw", "nosuid", "nodev", "noexec"},
+		Options: []string{"bind", "ro", "nosuid", "nodev", "noexec"},
 	})
 	if s.Build != cells.BuildDockerfile {
 		return nil
@@ -76,7 +75,11 @@ func (r *Runtime) prepareBuild(s cells.Spec, spec *specs.Spec, base uint32) erro
 	if s.OwnCache { // others could have put something into it, or find out what is in it
 		cache = filepath.Join(r.containerDir(s.GUID), "builds")
 	}
-	if err := errors.Join(os.MkdirAll(cache, 0o700), os.Chown(cache, int(base), int(base))); err != nil {
+	dir, err := safefs.Make(cache, 0o700)
+	if err == nil {
+		err = errors.Join(dir.Lchown(".", int(base), int(base)), dir.Close())
+	}
+	if err != nil {
 		return fmt.Errorf("create the folder of the build cache: %w", err)
 	}
 	// The whole folder is mounted, because runc needs to find itself in it.
@@ -118,19 +121,21 @@ type registrySockets struct {
 // brain's registry. The build authenticates with its own token; the cell's
 // credentials are not used.
 func (r *Runtime) serveRegistry(guid string, base uint32) error {
-	dir := r.registrySocketDir(guid)
-	path := filepath.Join(dir, filepath.Base(app.RegistrySocket))
-	if err := os.MkdirAll(dir, 0o711); err != nil {
-		return err
-	}
-	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) { // left over from an earlier process
-		return err
-	}
-	ln, err := net.Listen("unix", path)
+	dir, err := safefs.Make(r.registrySocketDir(guid), 0o711)
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(os.Chown(dir, int(base), int(base)), os.Chown(path, int(base), int(base)), os.Chmod(path, 0o600)); err != nil {
+	defer dir.Close()
+	// After a restart, the old socket is still there, and the directory belongs to the build if 0.1.0 has started it.
+	name := filepath.Base(app.RegistrySocket)
+	if err := errors.Join(dir.Lchown(".", 0, 0), dir.Chmod(".", 0o711), dir.RemoveAll(name)); err != nil {
+		return err
+	}
+	ln, err := net.Listen("unix", dir.Path(name))
+	if err != nil {
+		return err
+	}
+	if err := errors.Join(dir.Lchown(name, int(base), int(base)), dir.Chmod(name, 0o600)); err != nil {
 		return errors.Join(err, ln.Close())
 	}
 	log := r.cfg.Log.With("instance", guid)
@@ -189,5 +194,5 @@ func (r *Runtime) closeRegistrySocket(guid string) error {
 			return err
 		}
 	}
-	return os.RemoveAll(r.registrySocketDir(guid))
+	return safefs.RemoveAll(r.registrySocketDir(guid))
 }

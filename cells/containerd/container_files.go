@@ -15,9 +15,11 @@ import (
 	"strings"
 
 	"github.com/containerd/containerd/v2/core/mount"
-	continuity "github.com/containerd/continuity/fs"
+	"golang.org/x/sys/unix"
 
 	"lattice/cells"
+	"lattice/internal/safefs"
+	"lattice/internal/tarball"
 )
 
 // A volume is a host folder that is mounted at path in the container.
@@ -29,22 +31,22 @@ type volume struct {
 // writeEtcFiles writes the container's /etc/hosts, /etc/hostname and
 // /etc/resolv.conf.
 func (r *Runtime) writeEtcFiles(s cells.Spec, uidBase uint32) error {
-	dir := r.containerDir(s.GUID)
-	if err := os.Mkdir(dir, 0o711); err != nil {
+	dir, err := safefs.Make(r.containerDir(s.GUID), 0o711)
+	if err != nil {
 		return fmt.Errorf("create the container's folder: %w", err)
 	}
+	defer dir.Close()
 	if s.Lease.NetworkOf != "" {
 		return r.linkEtcFiles(s)
 	}
 	resolv := "nameserver " + s.Nameserver.String() + "\noptions ndots:0\n"
 	if s.Lease.HostNetwork {
-		text, err := os.ReadFile("/etc/resolv.conf")
-		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		text, err := readHostFile("/etc/resolv.conf")
+		if err != nil {
 			return fmt.Errorf("read the host's resolv.conf: %w", err)
 		}
 		resolv = strings.TrimSuffix(string(text), "\n") + "\n" // a line may follow
 	} else if !s.Nameserver.IsValid() {
-		var err error
 		if resolv, err = hostResolvConf(); err != nil {
 			return err
 		}
@@ -71,15 +73,28 @@ func (r *Runtime) writeEtcFiles(s cells.Spec, uidBase uint32) error {
 		"hosts":       hosts,
 		"resolv.conf": resolv,
 	} {
-		path := filepath.Join(dir, file)
-		if err := os.WriteFile(path, []byte(text), 0o644); err != nil {
+		if err := writeOwned(dir, file, []byte(text), 0o644, int(uidBase), int(uidBase)); err != nil {
 			return fmt.Errorf("write the container's files: %w", err)
-		}
-		if err := os.Chown(path, int(uidBase), int(uidBase)); err != nil {
-			return fmt.Errorf("change the owner of the container's files: %w", err)
 		}
 	}
 	return nil
+}
+
+// writeOwned creates a file for a user of a container, given by the host's IDs.
+func writeOwned(dir *safefs.Dir, name string, content []byte, mode fs.FileMode, uid, gid int) error {
+	if err := dir.WriteFile(name, bytes.NewReader(content)); err != nil {
+		return err
+	}
+	return errors.Join(dir.Lchown(name, uid, gid), dir.Chmod(name, mode))
+}
+
+// readHostFile reads a part of the host's configuration. A missing file counts as empty.
+func readHostFile(path string) ([]byte, error) {
+	text, err := os.ReadFile(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	return text, err
 }
 
 // hostResolvConf returns the part of the host's resolv.conf that also works in
@@ -87,8 +102,8 @@ func (r *Runtime) writeEtcFiles(s cells.Spec, uidBase uint32) error {
 func hostResolvConf() (string, error) {
 	// The second file contains the upstream servers of systemd-resolved.
 	for _, file := range []string{"/etc/resolv.conf", "/run/systemd/resolve/resolv.conf"} {
-		b, err := os.ReadFile(file)
-		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		b, err := readHostFile(file)
+		if err != nil {
 			return "", fmt.Errorf("read the host's resolv.conf: %w", err)
 		}
 		if text, usable := withoutLoopback(b); usable {
@@ -124,17 +139,13 @@ func (r *Runtime) createVolumes(ctx context.Context, guid string, img *image, pa
 		return nil, nil
 	}
 	var vols []volume
-	err := r.withRootfs(ctx, guid, img, func(root string) error {
+	err := r.withRootfs(ctx, guid, img, func(root *safefs.Dir) error {
 		for i, p := range paths {
 			v := volume{path: filepath.Clean("/" + p), dir: filepath.Join(r.containerDir(guid), fmt.Sprintf("volume-%d", i))}
 			if v.path == "/" {
 				return errors.New("/ can't be a volume")
 			}
-			src, err := continuity.RootPath(root, v.path)
-			if err != nil {
-				return fmt.Errorf("volume %s: %w", v.path, err)
-			}
-			if err := errors.Join(fillVolume(v.dir, src, uidBase), setVolumeBase(v.dir, uidBase)); err != nil {
+			if err := createVolume(ctx, v, root, uidBase); err != nil {
 				return fmt.Errorf("volume %s: %w", v.path, err)
 			}
 			vols = append(vols, v)
@@ -144,25 +155,41 @@ func (r *Runtime) createVolumes(ctx context.Context, guid string, img *image, pa
 	return vols, err
 }
 
-func fillVolume(dir, src string, uidBase uint32) error {
-	if err := os.Mkdir(dir, 0o755); err != nil {
+func createVolume(ctx context.Context, v volume, image *safefs.Dir, uidBase uint32) error {
+	dir, err := safefs.Make(v.dir, 0o755)
+	if err != nil {
 		return err
 	}
-	if st, err := os.Stat(src); err == nil && st.IsDir() {
-		if err := continuity.CopyDir(dir, src); err != nil {
-			return err
-		}
+	defer dir.Close()
+	content, err := openInImage(image, v.path)
+	if content != nil {
+		defer content.Close()
+		err = tarball.Copy(dir, content)
 	}
-	return filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {
-		if err != nil {
-			return err
-		}
-		return changeOwner(path, func(id uint32) int { return hostID(uidBase, int(id)) })
-	})
+	if err != nil {
+		return err
+	}
+	return changeOwners(ctx, dir, uidBase, func(id uint32) int { return hostID(uidBase, int(id)) })
 }
 
+// openInImage opens a directory of an image, or returns nil if it has none at that path.
+func openInImage(image *safefs.Dir, path string) (*safefs.Dir, error) {
+	name, err := image.Resolve(path)
+	var dir *safefs.Dir
+	if err == nil {
+		dir, err = image.OpenDir(name)
+	}
+	if isMissing(err) {
+		return nil, nil
+	}
+	return dir, err
+}
+
+// isMissing reports whether err says that a path doesn't exist.
+func isMissing(err error) bool { return errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ENOTDIR) }
+
 // withRootfs mounts the image read-only and calls f with the folder.
-func (r *Runtime) withRootfs(ctx context.Context, guid string, img *image, f func(root string) error) error {
+func (r *Runtime) withRootfs(ctx context.Context, guid string, img *image, f func(root *safefs.Dir) error) error {
 	key := "view-" + guid
 	sn := r.client.SnapshotService(r.snapshotter)
 	ctx, done, err := r.client.WithLease(ctx) // protects the view from garbage collection
@@ -171,10 +198,15 @@ func (r *Runtime) withRootfs(ctx context.Context, guid string, img *image, f fun
 	}
 	mounts, err := sn.View(ctx, key, img.parent)
 	if err == nil {
-		err = errors.Join(mount.WithReadonlyTempMount(ctx, mounts, f), sn.Remove(context.WithoutCancel(ctx), key))
+		err = errors.Join(withMounted(ctx, mounts, f), sn.Remove(context.WithoutCancel(ctx), key))
 	}
 	if err = errors.Join(err, done(context.WithoutCancel(ctx))); err != nil {
 		return fmt.Errorf("read files of image %s: %w", img.Name, err)
 	}
 	return nil
+}
+
+// withMounted mounts a file system read-only and calls f with it.
+func withMounted(ctx context.Context, mounts []mount.Mount, f func(root *safefs.Dir) error) error {
+	return mount.WithReadonlyTempMount(ctx, mounts, func(root string) error { return safefs.In(root, f) })
 }

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 
 	"github.com/opencontainers/runtime-spec/specs-go"
 	"golang.org/x/sys/unix"
@@ -17,6 +18,7 @@ import (
 
 	"lattice/app"
 	"lattice/cells"
+	"lattice/internal/safefs"
 )
 
 // labelDevices has the names of the devices that a container uses, separated by spaces.
@@ -121,50 +123,72 @@ func (r *Runtime) addDevices(ctx context.Context, spec *specs.Spec, s cells.Spec
 	return names, r.mountDevices(spec, s.GUID, base)
 }
 
-// addDevicePath adds a device, or all devices in a folder.
+// addDevicePath adds a device, or all devices in a directory.
 func addDevicePath(spec *specs.Spec, d app.Device) error {
-	found := false
-	err := filepath.WalkDir(d.Path, func(file string, entry fs.DirEntry, err error) error {
-		if err != nil || entry.IsDir() {
-			return err
-		}
-		if entry.Type()&fs.ModeSymlink != 0 && file != d.Path {
-			return nil // such as those in /dev/dri/by-path
-		}
-		var st unix.Stat_t
-		if err := unix.Stat(file, &st); err != nil {
-			return err
-		}
+	before := len(spec.Linux.Devices)
+	err := eachHostFile(d.Path, func(rel string, info fs.FileInfo) {
+		st := info.Sys().(*syscall.Stat_t)
 		kind := map[uint32]string{unix.S_IFCHR: "c", unix.S_IFBLK: "b"}[st.Mode&unix.S_IFMT]
-		if kind == "" {
-			return nil
+		if kind == "" { // such as the links in /dev/dri/by-path
+			return
 		}
-		found = true
 		major, minor, mode := int64(unix.Major(st.Rdev)), int64(unix.Minor(st.Rdev)), fs.FileMode(st.Mode&0o777)
 		spec.Linux.Devices = append(spec.Linux.Devices, specs.LinuxDevice{
-			Path: d.Target + strings.TrimPrefix(file, d.Path), Type: kind, Major: major, Minor: minor, FileMode: &mode,
+			Path: filepath.Join(d.Target, rel), Type: kind, Major: major, Minor: minor, FileMode: &mode,
 			UID: &spec.Process.User.UID, GID: &spec.Process.User.GID,
 		})
 		spec.Linux.Resources.Devices = append(spec.Linux.Resources.Devices, specs.LinuxDeviceCgroup{Allow: true, Type: kind, Major: &major, Minor: &minor, Access: d.Access})
-		return nil
 	})
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return fmt.Errorf("the device %s doesn't exist on this cell: plug it in, or load its driver", d.Path)
-	case err == nil && !found:
+	case err == nil && len(spec.Linux.Devices) == before:
 		return fmt.Errorf("%s is not a device, and has none in it: mount it as a volume", d.Path)
 	}
 	return err
+}
+
+// eachHostFile calls visit for a file in /dev, or for all files in a directory there. On the way to it,
+// only links of root are followed, such as those in /dev/serial/by-id: apps can make others in /dev/shm.
+func eachHostFile(path string, visit func(rel string, info fs.FileInfo)) error {
+	handle, err := safefs.Follow(path, func(link string, info fs.FileInfo) error {
+		if info.Sys().(*syscall.Stat_t).Uid != 0 {
+			return fmt.Errorf("%s is a symbolic link that doesn't belong to root: name the device itself", link)
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	defer handle.Close()
+	info, err := handle.Stat()
+	if err != nil {
+		return err
+	}
+	if !info.IsDir() {
+		visit(".", info)
+		return nil
+	}
+	dir, err := safefs.OpenHandle(handle)
+	if err != nil {
+		return err
+	}
+	defer dir.Close()
+	return dir.WalkSorted(func(e safefs.Entry) error {
+		visit(e.Path, e)
+		return nil
+	})
 }
 
 // mountDevices replaces the devices of the spec by mounts of device nodes that belong to users of
 // the container. With a user namespace, runc would mount the host's nodes by their path, whatever
 // their numbers, and their owners would be unknown in the container.
 func (r *Runtime) mountDevices(spec *specs.Spec, guid string, base uint32) error {
-	dir := filepath.Join(r.containerDir(guid), "devices")
-	if err := os.Mkdir(dir, 0o711); err != nil {
+	dir, err := safefs.Make(filepath.Join(r.containerDir(guid), "devices"), 0o711)
+	if err != nil {
 		return fmt.Errorf("create device nodes: %w", err)
 	}
+	defer dir.Close()
 	for i, d := range spec.Linux.Devices {
 		kind := map[string]uint32{"b": unix.S_IFBLK, "c": unix.S_IFCHR, "u": unix.S_IFCHR, "p": unix.S_IFIFO}[d.Type]
 		mode := fs.FileMode(0o660)
@@ -178,14 +202,14 @@ func (r *Runtime) mountDevices(spec *specs.Spec, guid string, base uint32) error
 		if d.GID != nil {
 			gid = int(*d.GID)
 		}
-		node := filepath.Join(dir, fmt.Sprint(i))
-		err := unix.Mknod(node, kind, int(unix.Mkdev(uint32(d.Major), uint32(d.Minor))))
-		err = cmp.Or(err, os.Chown(node, hostID(base, uid), hostID(base, gid)))
-		err = cmp.Or(err, os.Chmod(node, mode))
+		node := fmt.Sprint(i)
+		err := dir.Mknod(node, kind, unix.Mkdev(uint32(d.Major), uint32(d.Minor)))
+		err = cmp.Or(err, dir.Lchown(node, hostID(base, uid), hostID(base, gid)))
+		err = cmp.Or(err, dir.Chmod(node, mode))
 		if err != nil {
 			return fmt.Errorf("create the device node %s: %w", d.Path, err)
 		}
-		spec.Mounts = append(spec.Mounts, specs.Mount{Destination: d.Path, Type: "bind", Source: node, Options: []string{"bind", "nosuid", "noexec"}})
+		spec.Mounts = append(spec.Mounts, specs.Mount{Destination: d.Path, Type: "bind", Source: dir.Path(node), Options: []string{"bind", "nosuid", "noexec"}})
 	}
 	spec.Linux.Devices = nil
 	return nil

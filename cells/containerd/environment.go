@@ -2,7 +2,6 @@ package containerd
 
 import (
 	"context"
-	"os"
 	"path/filepath"
 
 	"github.com/containerd/containerd/v2/client"
@@ -14,6 +13,7 @@ import (
 	"github.com/opencontainers/runtime-spec/specs-go"
 
 	"lattice/cells"
+	"lattice/internal/safefs"
 )
 
 // A container's environment has secrets, and containerd keeps its spec in a database on the disk. So the
@@ -71,7 +71,11 @@ func (r *Runtime) fullSpec(ctx context.Context, c client.Container) (spec *specs
 	}
 	// Version 0.1.0 gave VCAP_SERVICES to lattice-init in a file.
 	if p := spec.Process; len(p.Args) > 1 && p.Args[0] == cells.InitPath && p.Args[1] == "-env" {
-		variable, err := os.ReadFile(filepath.Join(r.secretsDir(c.ID()), "lattice-env"))
+		var variable []byte
+		err := safefs.In(r.secretsDir(c.ID()), func(dir *safefs.Dir) (err error) {
+			variable, err = dir.ReadFile("lattice-env", 16<<20)
+			return err
+		})
 		if err != nil {
 			return nil, err
 		}

@@ -18,6 +18,7 @@ import (
 
 	"lattice/app"
 	"lattice/cells"
+	"lattice/internal/safefs"
 )
 
 // Exec starts a command in the container. ctx only applies to the start.
@@ -161,7 +162,11 @@ func (r *Runtime) NetNS(ctx context.Context, guid string) (cells.NetNS, error) {
 	if err != nil {
 		return cells.NetNS{}, err
 	}
-	conf, err := os.ReadFile(filepath.Join(r.containerDir(guid), "resolv.conf"))
+	var conf []byte
+	err = safefs.In(r.containerDir(guid), func(dir *safefs.Dir) error {
+		conf, err = dir.ReadStart("resolv.conf", 64<<10) // the container can make it as large as it likes
+		return err
+	})
 	if err != nil {
 		return cells.NetNS{}, fmt.Errorf("read the resolv.conf of container %s: %w", guid, err)
 	}
@@ -171,7 +176,7 @@ func (r *Runtime) NetNS(ctx context.Context, guid string) (cells.NetNS, error) {
 // parseNameservers returns the nameservers of a resolv.conf, at most three as
 // in other resolvers. The container may have changed the file.
 func parseNameservers(conf []byte) (all []netip.Addr) {
-	for line := range strings.Lines(string(conf[:min(len(conf), 64<<10)])) {
+	for line := range strings.Lines(string(conf)) {
 		f := strings.Fields(line)
 		if len(f) < 2 || f[0] != "nameserver" || len(all) == 3 {
 			continue

@@ -1,13 +1,12 @@
 package containerd
 
 import (
+	"archive/tar"
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
-	"os"
 	"path/filepath"
 	"strings"
 
@@ -18,6 +17,7 @@ import (
 
 	"lattice/app"
 	"lattice/cells"
+	"lattice/internal/safefs"
 	"lattice/internal/tarball"
 )
 
@@ -32,7 +32,7 @@ func isFilesImage(name string) bool {
 func (r *Runtime) addFiles(ctx context.Context, spec *specs.Spec, s cells.Spec, img *image, base uint32) error {
 	for i, f := range s.Files {
 		dest := filepath.Join(r.containerDir(s.GUID), fmt.Sprintf("file-%d", i))
-		if err := r.copyFile(ctx, s, f, img, dest, base); err != nil {
+		if err := r.copyFile(ctx, s, f, img, filepath.Base(dest), base); err != nil {
 			return fmt.Errorf("config file %s: %w", f.Path, err)
 		}
 		access := "ro"
@@ -46,7 +46,8 @@ func (r *Runtime) addFiles(ctx context.Context, spec *specs.Spec, s cells.Spec, 
 	return nil
 }
 
-func (r *Runtime) copyFile(ctx context.Context, s cells.Spec, f cells.File, img *image, dest string, base uint32) error {
+// copyFile unpacks f as name in the container's directory.
+func (r *Runtime) copyFile(ctx context.Context, s cells.Spec, f cells.File, img *image, name string, base uint32) error {
 	u, err := r.resolveUser(ctx, s.GUID, img, cmp.Or(f.User, s.User))
 	if err != nil {
 		return err
@@ -55,18 +56,26 @@ func (r *Runtime) copyFile(ctx context.Context, s cells.Spec, f cells.File, img 
 	if err != nil {
 		return err
 	}
-	err = tarball.Extract(from, dest, tarball.Options{Skipped: func(string, string) {}})
-	if err = errors.Join(err, from.Close()); err != nil {
+	defer from.Close()
+	adjust := func(e safefs.Entry) error {
+		err := e.Dir.Lchown(e.Name(), hostID(base, u.Uid), hostID(base, u.Gid))
+		if err == nil && f.Mode != 0 && e.Mode().IsRegular() {
+			err = e.Dir.Chmod(e.Name(), f.Mode)
+		}
 		return err
 	}
-	return filepath.WalkDir(dest, func(path string, d fs.DirEntry, err error) error {
-		if err == nil {
-			err = os.Lchown(path, hostID(base, u.Uid), hostID(base, u.Gid))
+	return safefs.In(r.containerDir(s.GUID), func(dir *safefs.Dir) error {
+		if err := tarball.ExtractAs(from, dir, name, tarball.Options{}); err != nil {
+			return err
 		}
-		if err == nil && f.Mode != 0 && d.Type().IsRegular() {
-			err = os.Chmod(path, f.Mode)
+		info, err := dir.Lstat(name)
+		if err != nil || !info.IsDir() && !info.Mode().IsRegular() { // runc would mount what a link points to on the host
+			return errors.New("it is neither a regular file nor a directory")
 		}
-		return err
+		if err := adjust(safefs.Entry{FileInfo: info, Dir: dir}); err != nil || !info.IsDir() {
+			return err
+		}
+		return safefs.In(dir.Path(name), func(top *safefs.Dir) error { return top.Walk(adjust) })
 	})
 }
 
@@ -89,8 +98,29 @@ func (r *Runtime) openFiles(ctx context.Context, name string) (io.ReadCloser, er
 	if err != nil {
 		return nil, newPullError(name, err)
 	}
+	if err := checkExpansion(io.NewSectionReader(ra, 0, ra.Size())); err != nil {
+		return nil, errors.Join(err, ra.Close())
+	}
 	return struct {
 		io.Reader
 		io.Closer
 	}{io.NewSectionReader(ra, 0, ra.Size()), ra}, nil
+}
+
+// checkExpansion returns an error if the files in a tar archive are larger than the archive. With sparse
+// files, a few bytes could fill the disk.
+func checkExpansion(archive *io.SectionReader) error {
+	files := tar.NewReader(archive)
+	for left := archive.Size(); ; {
+		h, err := files.Next()
+		switch {
+		case errors.Is(err, io.EOF):
+			return nil
+		case err != nil:
+			return fmt.Errorf("read the uploaded files: %w", err)
+		case h.Size > left:
+			return fmt.Errorf("%.100q is larger than the upload that contains it", h.Name)
+		}
+		left -= max(0, h.Size)
+	}
 }

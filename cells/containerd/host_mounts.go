@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lattice/cells"
+	"lattice/internal/safefs"
 )
 
 // nobody is the host's user without any rights. The root of a container is this user in
@@ -76,16 +77,18 @@ func (r *Runtime) attachHostPath(m cells.HostMount, target string, user, base ui
 	}
 	defer source.Close()
 	info, err := source.Stat()
-	if err == nil {
-		err = os.MkdirAll(filepath.Dir(target), 0o711)
-	}
 	if err != nil {
 		return err
 	}
+	mounts, err := safefs.Make(filepath.Dir(target), 0o711)
+	if err != nil {
+		return err
+	}
+	defer mounts.Close()
 	if info.IsDir() {
-		err = os.Mkdir(target, 0o700)
+		err = mounts.Mkdir(filepath.Base(target), 0o700)
 	} else {
-		err = os.WriteFile(target, nil, 0o600)
+		err = mounts.WriteFile(filepath.Base(target), strings.NewReader(""))
 	}
 	if err != nil {
 		return err
@@ -95,7 +98,28 @@ func (r *Runtime) attachHostPath(m cells.HostMount, target string, user, base ui
 		return err
 	}
 	defer unix.Close(tree)
+	if err := restrictTree(tree, m.ReadOnly, base != 0); err != nil {
+		return err
+	}
 	return os.NewSyscallError("move_mount", unix.MoveMount(tree, "", unix.AT_FDCWD, target, unix.MOVE_MOUNT_F_EMPTY_PATH))
+}
+
+// restrictTree applies the options of a mount to the file systems that are mounted in it, too. runc only
+// changes the top one.
+func restrictTree(tree int, readOnly, noDevices bool) error {
+	attr := unix.MountAttr{Attr_set: unix.MOUNT_ATTR_NOSUID}
+	if readOnly {
+		attr.Attr_set |= unix.MOUNT_ATTR_RDONLY
+		attr.Propagation = unix.MS_PRIVATE // a disk that the host mounts later would be writable
+	}
+	if noDevices {
+		attr.Attr_set |= unix.MOUNT_ATTR_NODEV
+	}
+	err := unix.MountSetattr(tree, "", unix.AT_EMPTY_PATH|unix.AT_RECURSIVE, &attr)
+	if errors.Is(err, unix.ENOSYS) {
+		return nil // before Linux 5.12
+	}
+	return os.NewSyscallError("mount_setattr", err)
 }
 
 // ownerOnHost returns the host's ID of a user of a container, in folders of the host.
@@ -106,10 +130,10 @@ func ownerOnHost(user, base uint32) int {
 	return int(user)
 }
 
-// openBeneath opens m.Dir. Links are followed only within m.Root. A missing folder is created,
-// as by Docker.
+// openBeneath returns a handle of m.Dir. Links are followed only within m.Root. A missing directory is
+// created, as by Docker.
 func openBeneath(m cells.HostMount, owner int) (*os.File, error) {
-	at, err := os.OpenFile(m.Root, unix.O_PATH, 0)
+	at, err := openAllowed(m.Root, m.Writable)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("%s doesn't exist on this cell: create it, or mount its disk", m.Root)
 	}
@@ -121,13 +145,10 @@ func openBeneath(m cells.HostMount, owner int) (*os.File, error) {
 		return at, nil
 	}
 	defer at.Close()
-	how := unix.OpenHow{Flags: unix.O_PATH | unix.O_CLOEXEC, Resolve: unix.RESOLVE_BENEATH | unix.RESOLVE_NO_MAGICLINKS}
-	open := func(name string) (int, error) { return unix.Openat2(int(at.Fd()), name, &how) }
-	fd, err := open(inside)
+	source, err := safefs.Handle(at, inside, safefs.Beneath)
 	if errors.Is(err, unix.ENOENT) && !m.ReadOnly {
-		err = createFolders(open, inside, owner)
-		if err == nil {
-			fd, err = open(inside)
+		if err = createFolders(at, inside, owner); err == nil {
+			source, err = safefs.Handle(at, inside, safefs.Beneath)
 		}
 	}
 	switch {
@@ -135,36 +156,60 @@ func openBeneath(m cells.HostMount, owner int) (*os.File, error) {
 		return nil, fmt.Errorf("a link in it leads out of %s, which apps may use", m.Root)
 	case errors.Is(err, unix.ENOENT):
 		return nil, errors.New("it doesn't exist on this cell: create it")
-	case err != nil:
-		return nil, os.NewSyscallError("open", err)
 	}
-	return os.NewFile(uintptr(fd), m.Dir), nil
+	return source, err
 }
 
-// createFolders creates the folders of a path that are missing. open opens the existing ones.
-func createFolders(open func(string) (int, error), name string, owner int) error {
-	parts := strings.Split(name, "/")
-	for i := range parts {
-		dir := strings.Join(parts[:i+1], "/")
-		fd, err := open(dir)
-		if err == nil {
-			unix.Close(fd)
-			continue
+// openAllowed returns a handle of a path that the cell's owner has allowed. It follows the owner's links,
+// but none in a writable directory: if one allowed path is inside another, an app can replace it by a link.
+func openAllowed(path string, writable []string) (*os.File, error) {
+	return safefs.Follow(path, func(link string, _ fs.FileInfo) error {
+		for _, dir := range writable {
+			resolved, err := safefs.Follow(dir, func(string, fs.FileInfo) error { return nil })
+			if err != nil {
+				continue // such as a disk that isn't mounted
+			}
+			resolved.Close()
+			if resolved.Name() != "/" && isBelow(link, resolved.Name()) { // with /, apps may use everything anyway
+				return fmt.Errorf("%s is a symbolic link in %s, which apps can change: allow its target with --allow-path, and use that", link, dir)
+			}
 		}
-		parent, err := open(filepath.Dir(dir))
-		if err != nil {
+		return nil
+	})
+}
+
+// createFolders creates the missing directories of a path below the handle at.
+func createFolders(at *os.File, name string, owner int) error {
+	root, err := safefs.OpenHandle(at)
+	if err != nil {
+		return err
+	}
+	defer root.Close()
+	path := "."
+	for element := range strings.SplitSeq(name, "/") {
+		path = filepath.Join(path, element)
+		err := root.Mkdir(path, 0o755)
+		if err == nil {
+			err = chownIfEmpty(root, path, owner)
+		}
+		if err != nil && !errors.Is(err, fs.ErrExist) {
 			return err
-		}
-		err = unix.Mkdirat(parent, parts[i], 0o755)
-		if err == nil {
-			err = unix.Fchownat(parent, parts[i], owner, owner, unix.AT_SYMLINK_NOFOLLOW)
-		}
-		unix.Close(parent)
-		if err != nil && !errors.Is(err, unix.EEXIST) {
-			return os.NewSyscallError("mkdir", err)
 		}
 	}
 	return nil
+}
+
+// chownIfEmpty gives a new directory to its owner, unless an app has put something else in its place.
+func chownIfEmpty(root *safefs.Dir, name string, owner int) error {
+	dir, err := root.OpenDir(name)
+	if err != nil {
+		return err
+	}
+	defer dir.Close()
+	if empty, err := dir.IsEmpty(); !empty {
+		return err
+	}
+	return dir.Lchown(".", owner, owner)
 }
 
 // cloneForContainer returns a detached copy of the mount in which the users of the container

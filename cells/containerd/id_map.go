@@ -1,7 +1,9 @@
 package containerd
 
 import (
+	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"strconv"
@@ -9,6 +11,8 @@ import (
 
 	"github.com/opencontainers/runtime-spec/specs-go"
 	"golang.org/x/sys/unix"
+
+	"lattice/internal/safefs"
 )
 
 // The users of a container are other ones on the host. Its IDs below rangeSize are in a range that
@@ -39,20 +43,35 @@ func hostID(base uint32, id int) int {
 	return id - rangeSize + highIDs
 }
 
-// changeOwner changes the owner and the group of a file, and keeps its mode.
-func changeOwner(path string, change func(id uint32) int) error {
-	st, err := os.Lstat(path)
+// changeOwners changes the owners and groups of a volume's files, and records base as that of their IDs.
+// Other containers may be changing the files meanwhile.
+func changeOwners(ctx context.Context, dir *safefs.Dir, base uint32, change func(id uint32) int) error {
+	err := dir.Walk(func(e safefs.Entry) error {
+		if err := changeOwner(e.Dir, e.Name(), e, change); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+		return ctx.Err()
+	})
+	var info fs.FileInfo
+	if err == nil {
+		info, err = dir.Stat(".")
+	}
+	if err == nil {
+		err = changeOwner(dir, ".", info, change) // last: without the attribute, it says whether the work is finished
+	}
 	if err != nil {
+		return fmt.Errorf("change the owners of its files: %w", err)
+	}
+	return setVolumeBase(dir, base)
+}
+
+// changeOwner changes the owner and the group of a file, and keeps its mode.
+func changeOwner(dir *safefs.Dir, name string, info fs.FileInfo, change func(id uint32) int) error {
+	sys := info.Sys().(*syscall.Stat_t)
+	if err := dir.Lchown(name, change(sys.Uid), change(sys.Gid)); err != nil || info.Mode()&(fs.ModeSetuid|fs.ModeSetgid) == 0 {
 		return err
 	}
-	sys := st.Sys().(*syscall.Stat_t)
-	if err := os.Lchown(path, change(sys.Uid), change(sys.Gid)); err != nil {
-		return err
-	}
-	if st.Mode()&fs.ModeSymlink != 0 {
-		return nil
-	}
-	return os.Chmod(path, st.Mode()) // chown removed setuid and setgid
+	return dir.Chmod(name, info.Mode()) // chown has removed these bits
 }
 
 // ownersAttribute is an attribute of a volume's folder with the base of the IDs that own its files:
@@ -62,14 +81,19 @@ const ownersAttribute = "trusted.lattice.owners"
 // volumeBase returns the base of the IDs that own the files of a volume. Volumes without the
 // attribute are new, or from a version that only knew IDs below rangeSize: they have those of their
 // folder.
-func volumeBase(dir string) (uint32, error) {
+func volumeBase(dir *safefs.Dir) (uint32, error) {
+	f, err := dir.File()
+	if err != nil {
+		return 0, err
+	}
+	defer f.Close()
 	value := make([]byte, 10)
-	if n, err := unix.Lgetxattr(dir, ownersAttribute, value); err == nil {
+	if n, err := unix.Fgetxattr(int(f.Fd()), ownersAttribute, value); err == nil {
 		base, err := strconv.ParseUint(string(value[:n]), 10, 32)
 		return uint32(base), err
 	}
 	var st unix.Stat_t
-	if err := unix.Lstat(dir, &st); err != nil {
+	if err := unix.Fstat(int(f.Fd()), &st); err != nil {
 		return 0, err
 	}
 	base := uint32(0)
@@ -79,8 +103,13 @@ func volumeBase(dir string) (uint32, error) {
 	return base, setVolumeBase(dir, base)
 }
 
-func setVolumeBase(dir string, base uint32) error {
-	err := unix.Lsetxattr(dir, ownersAttribute, []byte(strconv.FormatUint(uint64(base), 10)), 0)
+func setVolumeBase(dir *safefs.Dir, base uint32) error {
+	f, err := dir.File()
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	err = unix.Fsetxattr(int(f.Fd()), ownersAttribute, []byte(strconv.FormatUint(uint64(base), 10)), 0)
 	if errors.Is(err, unix.ENOTSUP) {
 		return nil // volumeBase then looks at the folder each time
 	}

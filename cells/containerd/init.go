@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lattice/cells"
+	"lattice/internal/safefs"
 )
 
 // withInit returns the container's command with lattice-init as its parent, unless it doesn't want
@@ -67,8 +68,10 @@ func findCommand(pid int, p *specs.Process, base uint32) error {
 			file = filepath.Join(p.Cwd, file)
 		}
 		switch err := canExecute(root, file, p.User, base); {
-		case errors.Is(err, unix.EACCES), errors.Is(err, unix.EISDIR):
-			reason = err
+		case errors.Is(err, unix.EACCES):
+			reason = unix.EACCES
+		case errors.Is(err, unix.EISDIR):
+			reason = unix.EISDIR
 		case !errors.Is(err, unix.ENOENT) && !errors.Is(err, unix.ENOTDIR):
 			return nil // it can, or lattice-init finds out why not
 		}
@@ -81,13 +84,13 @@ func findCommand(pid int, p *specs.Process, base uint32) error {
 
 // canExecute returns why a user can't execute a file below root.
 func canExecute(root *os.File, file string, u specs.User, base uint32) error {
-	fd, err := unix.Openat2(int(root.Fd()), file, &unix.OpenHow{Flags: unix.O_PATH | unix.O_CLOEXEC, Resolve: unix.RESOLVE_IN_ROOT})
+	f, err := safefs.Handle(root, file, safefs.InRoot)
 	if err != nil {
 		return err
 	}
-	defer unix.Close(fd)
+	defer f.Close()
 	var st unix.Stat_t
-	if err := unix.Fstat(fd, &st); err != nil {
+	if err := unix.Fstat(int(f.Fd()), &st); err != nil {
 		return err
 	}
 	inGroup := func(gid uint32) bool { return int(st.Gid) == hostID(base, int(gid)) }

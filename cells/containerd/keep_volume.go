@@ -4,15 +4,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
 
-	continuity "github.com/containerd/continuity/fs"
 	"golang.org/x/sys/unix"
 
 	"lattice/app"
 	"lattice/cells"
+	"lattice/internal/safefs"
 )
 
 // KeepVolume moves what a container has written to a volume of its image into
@@ -27,37 +28,39 @@ func (r *Runtime) KeepVolume(ctx context.Context, guid, path, dir string) error 
 		return err
 	}
 	i := slices.IndexFunc(vols, func(v volume) bool { return v.path == path && filepath.Dir(v.dir) == r.containerDir(guid) })
-	if empty, err := isEmpty(dir); err != nil || !empty || i < 0 {
+	to, err := safefs.Open(dir)
+	if err != nil {
+		return err
+	}
+	defer to.Close()
+	if empty, err := to.IsEmpty(); err != nil || !empty || i < 0 {
 		return err
 	}
 	if err := r.deleteTask(ctx, guid); err != nil {
 		return err
 	}
-	err = chownTree(ctx, vols[i].dir, 0)
-	if err == nil || errors.Is(err, os.ErrNotExist) { // an earlier call has moved it
-		err = moveFolder(vols[i].dir, cells.VolumeContent(dir))
-	}
-	if err != nil {
+	if err := stageImageVolume(ctx, to, vols[i].dir); err != nil {
 		return fmt.Errorf("keep volume %s of container %s: %w", path, guid, err)
 	}
-	return moveContent(dir)
+	return moveContent(to)
 }
 
-// moveFolder renames a folder, or copies it to another file system.
-func moveFolder(from, to string) error {
-	err := os.Rename(from, to)
-	if errors.Is(err, os.ErrNotExist) {
+// stageImageVolume moves a container's directory to where moveContent finds it, or copies it if that is on
+// another file system.
+func stageImageVolume(ctx context.Context, volume *safefs.Dir, path string) error {
+	from, err := safefs.Open(path)
+	if errors.Is(err, fs.ErrNotExist) { // an earlier call has moved it
 		return nil
 	}
-	if !errors.Is(err, unix.EXDEV) {
+	if err != nil {
 		return err
 	}
-	temp := filepath.Join(filepath.Dir(to), ".fill-"+filepath.Base(to))
-	if err := os.RemoveAll(temp); err != nil {
+	defer from.Close()
+	if err := chownTree(ctx, from, 0); err != nil {
 		return err
 	}
-	if err := continuity.CopyDir(temp, from); err != nil {
-		return errors.Join(err, os.RemoveAll(temp))
+	if err := os.Rename(path, cells.VolumeContent(volume.Path("."))); !errors.Is(err, unix.EXDEV) {
+		return err
 	}
-	return os.Rename(temp, to)
+	return stageContent(volume, from)
 }

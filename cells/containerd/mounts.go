@@ -4,19 +4,18 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"sync"
 	"syscall"
 
-	continuity "github.com/containerd/continuity/fs"
 	"github.com/moby/sys/user"
 	"github.com/opencontainers/runtime-spec/specs-go"
 	"golang.org/x/sys/unix"
 
 	"lattice/cells"
+	"lattice/internal/safefs"
+	"lattice/internal/tarball"
 )
 
 // addMounts adds the folders that outlive the container. If the file system
@@ -69,120 +68,108 @@ func (r *Runtime) prepareVolume(ctx context.Context, guid string, img *image, m 
 	lock, _ := r.volumeLocks.LoadOrStore(m.Dir, &sync.Mutex{}) // other containers may use it, too
 	lock.(*sync.Mutex).Lock()
 	defer lock.(*sync.Mutex).Unlock()
+	dir, err := safefs.Open(m.Dir)
+	if err != nil {
+		return err
+	}
+	defer dir.Close()
 	if m.Files != "" {
-		if err := r.copyFiles(ctx, m, u); err != nil {
+		if err := r.copyFiles(ctx, dir, m, u); err != nil {
 			return err
 		}
-		return chownTree(ctx, m.Dir, owner)
+		return chownTree(ctx, dir, owner)
 	}
-	if err := moveContent(m.Dir); err != nil { // an earlier process was interrupted
+	if err := moveContent(dir); err != nil { // an earlier process was interrupted
 		return err
 	}
-	empty, err := isEmpty(m.Dir)
+	empty, err := dir.IsEmpty()
 	if err == nil && empty {
-		err = r.fillFromImage(ctx, guid, img, m, u)
+		err = r.withRootfs(ctx, guid, img, func(root *safefs.Dir) error { return fillFromImage(dir, root, m.Path, u) })
 	}
 	if err != nil {
 		return err
 	}
-	return chownTree(ctx, m.Dir, owner)
+	return chownTree(ctx, dir, owner)
 }
 
-func isEmpty(dir string) (bool, error) {
-	d, err := os.Open(dir)
+// fillFromImage copies what the image has at path to a volume. It copies everything or nothing.
+func fillFromImage(dir, image *safefs.Dir, path string, u *user.ExecUser) error {
+	content, err := openInImage(image, path)
 	if err != nil {
-		return false, err
+		return err
 	}
-	defer d.Close()
-	_, err = d.Readdirnames(1)
-	if errors.Is(err, io.EOF) {
-		return true, nil
+	if content == nil {
+		return giveToUser(dir, u)
 	}
-	return false, err
+	defer content.Close()
+	if err := stageContent(dir, content); err != nil {
+		return err
+	}
+	return moveContent(dir)
 }
 
-// fillFromImage copies what the image has at the volume's path. It copies
-// everything or nothing.
-func (r *Runtime) fillFromImage(ctx context.Context, guid string, img *image, m cells.Mount, u *user.ExecUser) error {
-	return r.withRootfs(ctx, guid, img, func(root string) error {
-		src, err := continuity.RootPath(root, m.Path)
-		if err != nil {
-			return err
-		}
-		if st, err := os.Stat(src); err != nil || !st.IsDir() {
-			return giveToUser(m.Dir, u)
-		}
-		temp := filepath.Join(filepath.Dir(m.Dir), ".fill-"+filepath.Base(m.Dir))
-		if err := os.RemoveAll(temp); err != nil {
-			return err
-		}
-		err = fillVolume(temp, src, 0)
+// stageContent copies a directory to where moveContent finds it, completely or not at all.
+func stageContent(volume, content *safefs.Dir) error {
+	parent, name := filepath.Split(cells.VolumeContent(volume.Path(".")))
+	temp := ".fill-" + name
+	return safefs.In(parent, func(volumes *safefs.Dir) error {
+		err := errors.Join(volumes.RemoveAll(temp), volumes.Mkdir(temp, 0o755))
 		if err == nil {
-			err = os.Rename(temp, cells.VolumeContent(m.Dir))
+			err = safefs.In(volumes.Path(temp), func(to *safefs.Dir) error { return tarball.Copy(to, content) })
+		}
+		if err == nil {
+			err = volumes.Rename(temp, name)
 		}
 		if err != nil {
-			return errors.Join(err, os.RemoveAll(temp))
+			return errors.Join(err, volumes.RemoveAll(temp))
 		}
-		return moveContent(m.Dir)
+		return nil
 	})
 }
 
 // giveToUser changes the owner of an empty folder that belongs to root.
-func giveToUser(dir string, u *user.ExecUser) error {
+func giveToUser(dir *safefs.Dir, u *user.ExecUser) error {
 	base, err := volumeBase(dir)
 	if err != nil {
 		return err
 	}
-	var st unix.Stat_t
-	if err := unix.Lstat(dir, &st); err != nil || st.Uid != base {
+	if info, err := dir.Stat("."); err != nil || info.Sys().(*syscall.Stat_t).Uid != base {
 		return err
 	}
-	return os.Lchown(dir, hostID(base, u.Uid), hostID(base, u.Gid))
+	return dir.Lchown(".", hostID(base, u.Uid), hostID(base, u.Gid))
 }
 
 // moveContent moves what was copied for a volume into its folder, if there is
 // anything. The folder itself must stay, because containers may have mounted it.
-func moveContent(dir string) error {
-	from := cells.VolumeContent(dir)
-	st, err := os.Lstat(from)
+func moveContent(dir *safefs.Dir) error {
+	staged := cells.VolumeContent(dir.Path("."))
+	from, err := safefs.Open(staged)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	entries, err2 := os.ReadDir(from)
-	if err := errors.Join(err, err2); err != nil {
+	if err != nil {
+		return err
+	}
+	defer from.Close()
+	st, err1 := from.Stat(".")
+	entries, err2 := from.ReadDir(0)
+	if err := errors.Join(err1, err2); err != nil {
 		return err
 	}
 	for _, e := range entries {
-		to := filepath.Join(dir, e.Name())
-		if _, err := os.Lstat(to); err == nil {
-			continue // another container was faster
-		}
-		if err := os.Rename(filepath.Join(from, e.Name()), to); err != nil {
+		if err := from.Move(e.Name(), dir); err != nil && !errors.Is(err, fs.ErrExist) { // another container may have been faster
 			return err
 		}
 	}
 	owner := st.Sys().(*syscall.Stat_t)
-	return errors.Join(os.Lchown(dir, int(owner.Uid), int(owner.Gid)), os.Chmod(dir, st.Mode()), setVolumeBase(dir, 0), os.RemoveAll(from))
+	return errors.Join(dir.Lchown(".", int(owner.Uid), int(owner.Gid)), dir.Chmod(".", st.Mode()), setVolumeBase(dir, 0), safefs.RemoveAll(staged))
 }
 
 // chownTree moves the owners of a volume's files to the IDs with the given base.
-func chownTree(ctx context.Context, dir string, base uint32) error {
+func chownTree(ctx context.Context, dir *safefs.Dir, base uint32) error {
 	now, err := volumeBase(dir)
 	if err != nil || now == base {
 		return err
 	}
-	move := func(id uint32) int { return movedID(id, now, base) }
-	err = filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
-		if err = errors.Join(err, ctx.Err()); err != nil || path == dir {
-			return err
-		}
-		return changeOwner(path, move)
-	})
-	if err == nil {
-		err = changeOwner(dir, move) // last: without the attribute, it says whether the work is finished
-	}
-	if err != nil {
-		return fmt.Errorf("change the owners of its files: %w", err)
-	}
-	return setVolumeBase(dir, base)
+	return changeOwners(ctx, dir, base, func(id uint32) int { return movedID(id, now, base) })
 }

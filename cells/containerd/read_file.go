@@ -4,20 +4,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"io/fs"
-	"os"
 	"path/filepath"
 	"strings"
 
-	"github.com/containerd/containerd/v2/core/mount"
 	"github.com/containerd/containerd/v2/pkg/oci"
-	continuity "github.com/containerd/continuity/fs"
 	"github.com/containerd/errdefs"
 	"github.com/containerd/typeurl/v2"
-	"golang.org/x/sys/unix"
 
 	"lattice/app"
+	"lattice/internal/safefs"
 )
 
 // ReadFile returns a file of a container whose process has ended, as the
@@ -28,7 +23,7 @@ func (r *Runtime) ReadFile(ctx context.Context, guid, path string, most int64) (
 	ctx = r.context(ctx)
 	data, err := r.readFile(ctx, guid, filepath.Clean("/"+path), most)
 	switch {
-	case errors.Is(err, fs.ErrNotExist), errors.Is(err, unix.ENOTDIR):
+	case isMissing(err):
 		return nil, fmt.Errorf("file %s %w", path, app.ErrNotFound)
 	case errors.Is(err, app.ErrInvalid):
 		return nil, err
@@ -55,7 +50,7 @@ func (r *Runtime) readFile(ctx context.Context, guid, path string, most int64) (
 	if err != nil {
 		return nil, err
 	}
-	err = mount.WithReadonlyTempMount(ctx, mounts, func(root string) error {
+	err = withMounted(ctx, mounts, func(root *safefs.Dir) error {
 		data, err = readInContainer(root, volumes, path, most)
 		return err
 	})
@@ -77,52 +72,74 @@ func (r *Runtime) bindMounts(ctx context.Context, guid string) ([]volume, error)
 	}
 	var vols []volume
 	for _, m := range spec.Mounts {
-		if m.Type == "bind" {
+		if m.Type == "bind" && m.Source != "/sys" { // the host's root could read more there than the container
 			vols = append(vols, volume{path: m.Destination, dir: m.Source})
 		}
 	}
 	return vols, nil
 }
 
-// readInContainer reads a file in root, or in the volume mounted over it. The
-// files no longer change, so resolved links stay valid.
-func readInContainer(root string, volumes []volume, path string, most int64) ([]byte, error) {
-	full, err := continuity.RootPath(root, path)
-	if err != nil {
-		return nil, err
-	}
-	inside := "/" + strings.TrimPrefix(strings.TrimPrefix(full, root), "/")
-	covers := ""
-	for _, v := range volumes {
-		rest, in := strings.CutPrefix(inside, v.path)
-		if in && (rest == "" || rest[0] == '/') && len(v.path) > len(covers) {
-			covers = v.path
-			if full, err = continuity.RootPath(v.dir, rest); err != nil {
-				return nil, err
-			}
+// readInContainer reads a file in root, or in a volume that was mounted over it. Other containers may be
+// changing that volume.
+func readInContainer(root *safefs.Dir, volumes []volume, path string, most int64) (data []byte, err error) {
+	for i, v := range volumes {
+		if name, err := root.Resolve(v.path); err == nil { // runc follows links to the mount point
+			volumes[i].path = filepath.Join("/", name)
 		}
 	}
-	return readRegularFile(full, path, most)
+	resolved, err := safefs.Resolve(path, func(p string) (target string, err error) {
+		err = inContainer(root, volumes, p, func(dir *safefs.Dir, name string) error {
+			target, err = dir.LinkTarget(name)
+			return err
+		})
+		return target, err
+	})
+	if err != nil {
+		return nil, err
+	}
+	err = inContainer(root, volumes, resolved, func(dir *safefs.Dir, name string) error {
+		data, err = dir.ReadFile(name, most)
+		if errors.Is(err, safefs.ErrNotRegular) {
+			return app.Invalid("%s is not a regular file", path)
+		}
+		if errors.Is(err, safefs.ErrTooLarge) {
+			size := most + 1
+			if info, err := dir.Lstat(name); err == nil {
+				size = max(size, info.Size())
+			}
+			return app.Invalid("%s has %d bytes, the limit is %d", path, size, most)
+		}
+		return err
+	})
+	return data, err
 }
 
-// readRegularFile reads a file that an app created: it could also be a pipe, a
-// device or endless.
-func readRegularFile(full, path string, most int64) ([]byte, error) {
-	info, err := os.Lstat(full)
-	if err != nil {
-		return nil, err
+// inContainer calls f with the directory that holds an absolute path of a container, and the name in it.
+func inContainer(root *safefs.Dir, volumes []volume, path string, f func(dir *safefs.Dir, name string) error) error {
+	var covers volume
+	for _, v := range volumes {
+		if isBelow(path, v.path) && len(v.path) >= len(covers.path) {
+			covers = v
+		}
 	}
-	if !info.Mode().IsRegular() {
-		return nil, app.Invalid("%s is not a regular file", path)
+	name := filepath.Join(".", strings.TrimPrefix(path, covers.path))
+	if covers.dir == "" {
+		return f(root, name)
 	}
-	f, err := os.Open(full)
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-	data, err := io.ReadAll(io.LimitReader(f, most+1))
-	if err == nil && int64(len(data)) > most {
-		return nil, app.Invalid("%s has %d bytes, the limit is %d", path, max(info.Size(), int64(len(data))), most)
-	}
-	return data, err
+	return safefs.In(filepath.Dir(covers.dir), func(parent *safefs.Dir) error {
+		if name == "." { // what is mounted may be a file
+			return f(parent, filepath.Base(covers.dir))
+		}
+		dir, err := parent.OpenDir(filepath.Base(covers.dir))
+		if err != nil {
+			return err
+		}
+		defer dir.Close()
+		return f(dir, name)
+	})
+}
+
+// isBelow reports whether the clean, absolute path is dir or in it.
+func isBelow(path, dir string) bool {
+	return path == dir || dir == "/" || strings.HasPrefix(path, dir+"/")
 }

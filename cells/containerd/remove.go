@@ -4,11 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 
 	tasksapi "github.com/containerd/containerd/api/services/tasks/v1"
 	"github.com/containerd/errdefs"
 	"github.com/containerd/errdefs/pkg/errgrpc"
+
+	"lattice/internal/safefs"
 )
 
 // Remove deletes everything of a container except its logs. It continues if a
@@ -28,7 +29,7 @@ func (r *Runtime) Remove(ctx context.Context, guid string) error {
 		r.removeCgroup(guid),
 		r.closeRegistrySocket(guid),
 		r.removeSecrets(guid),
-		os.RemoveAll(r.containerDir(guid)),
+		safefs.RemoveAll(r.containerDir(guid)),
 	)
 	if err != nil {
 		return fmt.Errorf("remove container %s: %w", guid, err)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -13,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lattice/cells"
+	"lattice/internal/safefs"
 )
 
 // secretsDir is where the files with a container's secrets are mounted from.
@@ -26,10 +28,11 @@ func (r *Runtime) addSecrets(ctx context.Context, spec *specs.Spec, s cells.Spec
 	if len(s.Secrets) == 0 {
 		return nil
 	}
-	dir := r.secretsDir(s.GUID)
-	if err := mountMemory(dir); err != nil {
+	dir, err := mountMemory(r.secretsDir(s.GUID))
+	if err != nil {
 		return fmt.Errorf("keep secrets in memory: %w", err)
 	}
+	defer dir.Close()
 	for i, f := range s.Secrets {
 		u, err := r.resolveUser(ctx, s.GUID, img, cmp.Or(f.User, "0:0"))
 		if err != nil {
@@ -39,12 +42,11 @@ func (r *Runtime) addSecrets(ctx context.Context, spec *specs.Spec, s cells.Spec
 		if err != nil {
 			return fmt.Errorf("mode of the secret %s: %w", f.Secret, err)
 		}
-		file := filepath.Join(dir, strconv.Itoa(i))
-		err = os.WriteFile(file, f.Content, 0o600)
-		if err = errors.Join(err, os.Chown(file, hostID(base, u.Uid), hostID(base, u.Gid)), os.Chmod(file, os.FileMode(mode))); err != nil {
+		name := strconv.Itoa(i)
+		if err := writeOwned(dir, name, f.Content, fs.FileMode(mode), hostID(base, u.Uid), hostID(base, u.Gid)); err != nil {
 			return fmt.Errorf("write the secret %s: %w", f.Secret, err)
 		}
-		spec.Mounts = append(spec.Mounts, secretMount(file, f.Path))
+		spec.Mounts = append(spec.Mounts, secretMount(dir.Path(name), f.Path))
 	}
 	return nil
 }
@@ -53,17 +55,20 @@ func secretMount(file, at string) specs.Mount {
 	return specs.Mount{Destination: at, Type: "bind", Source: file, Options: []string{"bind", "ro", "nosuid", "nodev", "noexec"}}
 }
 
-// mountMemory mounts a tmpfs at dir. The kernel must not swap it to a disk, if it is new enough to
-// be told so (6.4).
-func mountMemory(dir string) error {
+// mountMemory mounts a tmpfs at dir and opens it. The kernel must not swap it to a disk, if it is new
+// enough to be told so (6.4).
+func mountMemory(dir string) (*safefs.Dir, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return err
+		return nil, err
 	}
 	err := unix.Mount("tmpfs", dir, "tmpfs", unix.MS_NOSUID|unix.MS_NODEV|unix.MS_NOEXEC, "mode=0700,noswap")
 	if errors.Is(err, unix.EINVAL) {
 		err = unix.Mount("tmpfs", dir, "tmpfs", unix.MS_NOSUID|unix.MS_NODEV|unix.MS_NOEXEC, "mode=0700")
 	}
-	return err
+	if err != nil {
+		return nil, err
+	}
+	return safefs.Open(dir)
 }
 
 // removeSecrets undoes addSecrets. It is no error if there are no secrets.
@@ -73,5 +78,5 @@ func (r *Runtime) removeSecrets(guid string) error {
 	if err != nil && !errors.Is(err, unix.EINVAL) && !errors.Is(err, unix.ENOENT) {
 		return fmt.Errorf("remove secrets: %w", err)
 	}
-	return os.RemoveAll(dir)
+	return safefs.RemoveAll(dir)
 }

@@ -14,17 +14,20 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lattice/cells"
+	"lattice/internal/safefs"
 )
 
 // linkEtcFiles gives a container the files of the one whose network it uses. A VPN client, for example,
 // names another DNS server there while it runs.
 func (r *Runtime) linkEtcFiles(s cells.Spec) error {
-	for _, name := range etcFiles {
-		if err := os.Link(filepath.Join(r.containerDir(s.Lease.NetworkOf), name), filepath.Join(r.containerDir(s.GUID), name)); err != nil {
-			return fmt.Errorf("share the files of the network: %w", err)
+	return safefs.In(filepath.Dir(r.containerDir(s.GUID)), func(containers *safefs.Dir) error {
+		for _, name := range etcFiles {
+			if err := containers.Link(filepath.Join(s.Lease.NetworkOf, name), filepath.Join(s.GUID, name)); err != nil {
+				return fmt.Errorf("share the files of the network: %w", err)
+			}
 		}
-	}
-	return nil
+		return nil
+	})
 }
 
 // joinNetwork runs the container in the network of a process, which belongs to the user namespace of

@@ -5,15 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"io/fs"
-	"os"
 	"strings"
 	"sync"
-	"syscall"
 
-	continuity "github.com/containerd/continuity/fs"
 	"github.com/moby/sys/user"
+
+	"lattice/internal/safefs"
 )
 
 // maxAccountsFile limits how much of an image's /etc/passwd and /etc/group is
@@ -37,19 +34,17 @@ func (r *Runtime) resolveUser(ctx context.Context, guid string, img *image, spec
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if !f.loaded {
-		err := r.withRootfs(ctx, guid, img, func(root string) (err error) {
+		err := r.withRootfs(ctx, guid, img, func(root *safefs.Dir) (err error) {
 			if f.passwd, err = readInRoot(root, "/etc/passwd"); err != nil {
 				return err
 			}
 			if f.group, err = readInRoot(root, "/etc/group"); err != nil {
 				return err
 			}
-			program, err := continuity.RootPath(root, "/init")
-			if err != nil {
-				return err
+			if program, err := root.Resolve("/init"); err == nil {
+				st, err := root.Lstat(program)
+				f.hasInit = err == nil && st.Mode().IsRegular() && st.Mode()&0o111 != 0
 			}
-			st, err := os.Stat(program)
-			f.hasInit = err == nil && st.Mode().IsRegular() && st.Mode()&0o111 != 0
 			return nil
 		})
 		if err != nil {
@@ -69,24 +64,14 @@ func (r *Runtime) resolveUser(ctx context.Context, guid string, img *image, spec
 	return u, nil
 }
 
-// readInRoot reads a file of the image. Symbolic links can't leave the image. A
-// missing file counts as empty.
-func readInRoot(root, name string) ([]byte, error) {
-	path, err := continuity.RootPath(root, name)
-	if err != nil {
-		return nil, err
+// readInRoot reads a file of the image. What is missing, or not a regular file, counts as empty.
+func readInRoot(root *safefs.Dir, path string) (data []byte, err error) {
+	name, err := root.Resolve(path)
+	if err == nil {
+		data, err = root.ReadStart(name, maxAccountsFile)
 	}
-	// Images may contain FIFOs, so don't block on open.
-	f, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK|syscall.O_NOFOLLOW, 0)
-	if errors.Is(err, fs.ErrNotExist) {
+	if isMissing(err) || errors.Is(err, safefs.ErrNotRegular) {
 		return nil, nil
 	}
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-	if st, err := f.Stat(); err != nil || !st.Mode().IsRegular() {
-		return nil, err
-	}
-	return io.ReadAll(io.LimitReader(f, maxAccountsFile))
+	return data, err
 }

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"os"
 	"path"
 	"path/filepath"
 	"strings"
@@ -18,30 +17,26 @@ import (
 
 	"lattice/app"
 	"lattice/cells"
+	"lattice/internal/safefs"
 )
 
 // copyFiles copies the user's files to a volume: all to a new one, later those
 // that have changed on the user's machine. Files that the app has changed as
 // well are kept, and remembered as conflicts.
-func (r *Runtime) copyFiles(ctx context.Context, m cells.Mount, u *user.ExecUser) error {
+func (r *Runtime) copyFiles(ctx context.Context, root *safefs.Dir, m cells.Mount, u *user.ExecUser) error {
 	before, err := cells.ReadVolumeFiles(m.Dir)
 	if err != nil || before.Digest == m.Files {
 		return err
 	}
-	if empty, err := isEmpty(m.Dir); err != nil {
+	if empty, err := root.IsEmpty(); err != nil {
 		return err
 	} else if empty && before.Digest == "" {
-		if err := giveToUser(m.Dir, u); err != nil {
+		if err := giveToUser(root, u); err != nil {
 			return err
 		}
 	}
-	root, err := os.OpenRoot(m.Dir)
-	if err != nil {
-		return err
-	}
-	defer root.Close()
 	open := func() (io.ReadCloser, error) { return r.openFiles(ctx, app.QualifiedImage(app.FilesImage(m.Files))) }
-	after, err := mergeFiles(open, root, before.Files)
+	after, err := mergeFiles(ctx, open, root, before.Files)
 	if err != nil {
 		return fmt.Errorf("copy files to it: %w", err)
 	}
@@ -76,7 +71,7 @@ func mergeFile(base, user, volume string) fileAction {
 
 // mergeFiles copies a stream of tarball.WriteContent to a volume. base is what
 // was copied before, by path.
-func mergeFiles(open func() (io.ReadCloser, error), volume *os.Root, base map[string]string) (cells.VolumeFiles, error) {
+func mergeFiles(ctx context.Context, open func() (io.ReadCloser, error), volume *safefs.Dir, base map[string]string) (cells.VolumeFiles, error) {
 	after := cells.VolumeFiles{Files: map[string]string{}}
 	toCopy := map[string]bool{}
 	err := eachFile(open, func(name string, h *tar.Header, content io.Reader) error {
@@ -84,15 +79,17 @@ func mergeFiles(open func() (io.ReadCloser, error), volume *os.Root, base map[st
 		if err != nil {
 			return err
 		}
-		after.Files[name] = user
-		switch mergeFile(base[name], user, stateInVolume(volume, name)) {
+		if after.Files[name] = user; user == base[name] {
+			return nil // no need to read the app's file, however large it has become
+		}
+		switch mergeFile(base[name], user, stateInVolume(ctx, volume, name)) {
 		case copyFile:
 			toCopy[name] = true
 		case conflictingFile:
 			after.Conflicts = append(after.Conflicts, name)
 			after.Files[name] = base[name]
 		}
-		return nil
+		return ctx.Err()
 	})
 	if err != nil || len(toCopy) == 0 {
 		return after, err
@@ -151,7 +148,7 @@ func fileState(mode fs.FileMode, link string, content io.Reader) (string, error)
 
 // stateInVolume is fileState for a path in a volume, or "" if there is nothing.
 // What can't be read is different from any file of the user, so it is kept.
-func stateInVolume(volume *os.Root, name string) string {
+func stateInVolume(ctx context.Context, volume *safefs.Dir, name string) string {
 	info, err := volume.Lstat(name)
 	if errors.Is(err, fs.ErrNotExist) {
 		return ""
@@ -172,11 +169,12 @@ func stateInVolume(volume *os.Root, name string) string {
 		}
 		return "unknown"
 	}
-	f, err := volume.OpenFile(name, os.O_RDONLY|syscall.O_NONBLOCK, 0)
+	f, err := volume.Open(name)
 	if err != nil {
 		return "unknown"
 	}
 	defer f.Close()
+	defer context.AfterFunc(ctx, func() { f.Close() })() // a sparse file can take days to read
 	state, err := fileState(info.Mode(), "", f)
 	if err != nil {
 		return "unknown"
@@ -187,7 +185,7 @@ func stateInVolume(volume *os.Root, name string) string {
 // writeToVolume writes a file in one step, because other containers may be
 // using the volume. It belongs to whom the replaced file belongs to, or else the
 // folder.
-func writeToVolume(volume *os.Root, name string, h *tar.Header, content io.Reader) error {
+func writeToVolume(volume *safefs.Dir, name string, h *tar.Header, content io.Reader) error {
 	mode := h.FileInfo().Mode()
 	dir := path.Dir(name)
 	if err := makeFolders(volume, dir); err != nil {
@@ -210,7 +208,7 @@ func writeToVolume(volume *os.Root, name string, h *tar.Header, content io.Reade
 	case mode&fs.ModeSymlink != 0:
 		err = volume.Symlink(h.Linkname, temp)
 	default:
-		err = writeNew(volume, temp, content)
+		err = volume.WriteFile(temp, content)
 	}
 	if err != nil {
 		return err
@@ -226,18 +224,9 @@ func writeToVolume(volume *os.Root, name string, h *tar.Header, content io.Reade
 	return err
 }
 
-func writeNew(volume *os.Root, name string, content io.Reader) error {
-	f, err := volume.OpenFile(name, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = io.Copy(f, content)
-	return errors.Join(err, f.Close())
-}
-
 // makeFolders creates a folder that the app has deleted, with its parents. They
 // belong to whom the folder around them belongs to.
-func makeFolders(volume *os.Root, dir string) error {
+func makeFolders(volume *safefs.Dir, dir string) error {
 	if _, err := volume.Stat(dir); !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}

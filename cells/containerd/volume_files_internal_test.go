@@ -8,6 +8,7 @@ import (
 	"slices"
 	"testing"
 
+	"lattice/internal/safefs"
 	"lattice/internal/tarball"
 )
 
@@ -39,12 +40,12 @@ func TestMergeFile(t *testing.T) {
 // merge copies a folder to a volume and returns what the next call needs, and the conflicts.
 func merge(t *testing.T, from, volume string, base map[string]string) (map[string]string, []string) {
 	t.Helper()
-	root, err := os.OpenRoot(volume)
+	root, err := safefs.Open(volume)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer root.Close()
-	after, err := mergeFiles(func() (io.ReadCloser, error) {
+	after, err := mergeFiles(t.Context(), func() (io.ReadCloser, error) {
 		var b bytes.Buffer
 		err := tarball.WriteContent(&b, from, "", func(string, string) {})
 		return io.NopCloser(&b), err

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"path/filepath"
 	"slices"
 
@@ -15,6 +14,7 @@ import (
 
 	"lattice/app"
 	"lattice/cells"
+	"lattice/internal/safefs"
 	"lattice/internal/tarball"
 )
 
@@ -44,7 +44,7 @@ func (v *Volumes) Pack(id string, w io.Writer, progress func(int64)) error {
 	if err != nil {
 		return err
 	}
-	err = tarball.WriteExact(&meter{w: z, progress: progress}, dir)
+	err = safefs.In(dir, func(d *safefs.Dir) error { return tarball.WriteExact(&meter{w: z, progress: progress}, d) })
 	if err = errors.Join(err, z.Close()); err != nil {
 		return fmt.Errorf("read volume %s: %w", all[i].VolumeKey, err)
 	}
@@ -73,20 +73,26 @@ func (v *Volumes) Unpack(id string, k app.VolumeKey, r io.Reader) error {
 	if !k.IsValid() || !app.IsVolumeID(id) {
 		return app.Invalid("invalid volume %s with ID %q", k, id)
 	}
-	temp, dir := filepath.Join(v.dir, incomingPrefix+id), filepath.Join(v.dir, app.VolumeDir(id, k))
+	root, err := safefs.Open(v.dir)
+	if err != nil {
+		return fmt.Errorf("write volume %s: %w", k, err)
+	}
+	defer root.Close()
+	temp, name := incomingPrefix+id, app.VolumeDir(id, k)
+	dir := root.Path(name)
 	in := bufio.NewReader(r)
-	err := errors.Join(os.RemoveAll(temp), os.Mkdir(temp, 0o755))
+	err = errors.Join(root.RemoveAll(temp), root.Mkdir(temp, 0o755))
 	if err == nil {
 		err = readRecord(in, dir)
 	}
 	if err == nil {
-		err = unpack(temp, in)
+		err = unpack(root.Path(temp), in)
 	}
 	if err == nil {
-		err = os.Rename(temp, dir)
+		err = root.Rename(temp, name)
 	}
 	if err != nil {
-		return errors.Join(fmt.Errorf("write volume %s: %w", k, err), os.RemoveAll(temp), cells.RemoveVolumeFiles(dir))
+		return errors.Join(fmt.Errorf("write volume %s: %w", k, err), root.RemoveAll(temp), cells.RemoveVolumeFiles(dir))
 	}
 	return cells.SyncVolume(v.dir)
 }
@@ -138,7 +144,7 @@ func unpack(dir string, r io.Reader) error {
 		return err
 	}
 	defer z.Close()
-	if err := tarball.Extract(z, dir, tarball.Options{KeepOwners: true, Exact: true, Skipped: func(string, string) {}}); err != nil {
+	if err := tarball.Extract(z, dir, tarball.Options{KeepOwners: true, Exact: true}); err != nil {
 		return err
 	}
 	return cells.SyncVolume(dir)

@@ -10,7 +10,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -19,6 +18,7 @@ import (
 	"lattice/app"
 	"lattice/cells"
 	"lattice/internal/du"
+	"lattice/internal/safefs"
 )
 
 // trashPrefix is the name prefix of folders that are being deleted.
@@ -39,14 +39,20 @@ type Volumes struct {
 // Open returns the volumes in dir, which must survive a reboot. NFS volumes are
 // mounted below the state folder, which doesn't have to.
 func Open(dir, state string) (*Volumes, error) {
-	if err := os.MkdirAll(dir, 0o700); err != nil {
+	root, err := safefs.Make(dir, 0o700)
+	if err != nil {
 		return nil, fmt.Errorf("create the folder for volumes: %w", err)
 	}
+	defer root.Close()
+	entries, err := root.ReadDir(0)
+	if err != nil {
+		return nil, fmt.Errorf("list volumes: %w", err)
+	}
 	v := &Volumes{dir: dir, mounts: MountDir(state), holders: map[nfsMount]map[string]bool{}, locks: map[nfsMount]chan struct{}{}}
-	for _, pattern := range []string{trashPrefix + "*", ".fill-*", incomingPrefix + "*"} { // left over from a killed process
-		left, _ := filepath.Glob(filepath.Join(dir, pattern)) // the pattern is valid
-		for _, name := range left {
-			if err := os.RemoveAll(name); err != nil {
+	for _, e := range entries {
+		hasPrefix := func(prefix string) bool { return strings.HasPrefix(e.Name(), prefix) }
+		if slices.ContainsFunc([]string{trashPrefix, ".fill-", incomingPrefix}, hasPrefix) { // left over from a killed process
+			if err := root.RemoveAll(e.Name()); err != nil {
 				return nil, fmt.Errorf("delete the remains of a volume: %w", err)
 			}
 		}
@@ -63,8 +69,14 @@ func (v *Volumes) Open(id string, k app.VolumeKey, must bool) (string, error) {
 	}
 	v.opening.Lock()
 	defer v.opening.Unlock()
-	dir := filepath.Join(v.dir, app.VolumeDir(id, k))
-	switch _, err := os.Lstat(dir); {
+	root, err := safefs.Open(v.dir)
+	if err != nil {
+		return "", fmt.Errorf("open volume %s: %w", k, err)
+	}
+	defer root.Close()
+	name := app.VolumeDir(id, k)
+	dir := root.Path(name)
+	switch _, err := root.Lstat(name); {
 	case err == nil:
 		return dir, nil
 	case !errors.Is(err, fs.ErrNotExist):
@@ -76,14 +88,14 @@ func (v *Volumes) Open(id string, k app.VolumeKey, must bool) (string, error) {
 	}
 	switch i := slices.IndexFunc(all, func(r app.ReportedVolume) bool { return r.ID == id }); {
 	case i >= 0:
-		if err := os.Rename(filepath.Join(v.dir, app.VolumeDir(id, all[i].VolumeKey)), dir); err != nil {
+		if err := root.Rename(app.VolumeDir(id, all[i].VolumeKey), name); err != nil {
 			return "", fmt.Errorf("rename volume %s: %w", all[i].VolumeKey, err)
 		}
 		return dir, nil
 	case must:
 		return "", fmt.Errorf("the folder of volume %s is %w", k, app.ErrNotFound)
 	}
-	if err := os.Mkdir(dir, 0o755); err != nil {
+	if err := root.Mkdir(name, 0o755); err != nil {
 		return "", fmt.Errorf("create volume %s: %w", k, err)
 	}
 	return dir, nil
@@ -92,7 +104,11 @@ func (v *Volumes) Open(id string, k app.VolumeKey, must bool) (string, error) {
 // List returns the named volumes sorted by app, name and index. Other files in
 // the folder are ignored.
 func (v *Volumes) List() ([]app.ReportedVolume, error) {
-	entries, err := os.ReadDir(v.dir)
+	var entries []fs.DirEntry
+	err := safefs.In(v.dir, func(root *safefs.Dir) (err error) {
+		entries, err = root.ReadDir(0)
+		return err
+	})
 	if err != nil {
 		return nil, fmt.Errorf("list volumes: %w", err)
 	}
@@ -123,16 +139,22 @@ func (v *Volumes) Remove(id string) error {
 	if err != nil {
 		return err
 	}
-	gone := filepath.Join(v.dir, trashPrefix+id)
+	root, err := safefs.Open(v.dir)
+	if err != nil {
+		return fmt.Errorf("delete volume %s: %w", id, err)
+	}
+	defer root.Close()
+	gone := trashPrefix + id
 	for _, r := range all {
 		if r.ID == id { // renaming it first makes the deletion atomic
-			dir := filepath.Join(v.dir, app.VolumeDir(id, r.VolumeKey))
-			if err := errors.Join(os.Rename(dir, gone), os.RemoveAll(cells.VolumeContent(dir)), cells.RemoveVolumeFiles(dir)); err != nil {
+			name := app.VolumeDir(id, r.VolumeKey)
+			dir := root.Path(name)
+			if err := errors.Join(root.Rename(name, gone), safefs.RemoveAll(cells.VolumeContent(dir)), cells.RemoveVolumeFiles(dir)); err != nil {
 				return fmt.Errorf("delete volume %s: %w", r.VolumeKey, err)
 			}
 		}
 	}
-	if err := os.RemoveAll(gone); err != nil {
+	if err := root.RemoveAll(gone); err != nil {
 		return fmt.Errorf("delete volume %s: %w", id, err)
 	}
 	return nil

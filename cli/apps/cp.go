@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path"
 	"runtime"
 	"strings"
 
@@ -154,7 +155,7 @@ func copyFrom(ctx context.Context, st *cmdutil.Streams, in execTarget, from, to 
 	r, w := io.Pipe()
 	unpacked := make(chan error, 1)
 	go func() {
-		err := tarball.Extract(r, to, tarball.Options{KeepOwners: archive, Skipped: skipWarner(st)})
+		err := tarball.Extract(r, to, tarball.Options{KeepOwners: archive, Skipped: skipWarner(st), Only: topName(from)})
 		r.CloseWithError(err)
 		unpacked <- err
 	}()
@@ -168,6 +169,16 @@ func copyFrom(ctx context.Context, st *cmdutil.Streams, in execTarget, from, to 
 		return cmdutil.Fail(cmdutil.ExitFile, local)
 	}
 	return err
+}
+
+// topName returns what a path in a container is called in the stream, or "" if only the container knows.
+// A container can send anything, and must not replace other files than the one that was asked for.
+func topName(from string) string {
+	name := path.Base(path.Clean(from))
+	if strings.HasSuffix(from, "/.") || name == "." || name == ".." || name == "/" {
+		return ""
+	}
+	return name
 }
 
 // errLocal means that the local side failed to accept data.

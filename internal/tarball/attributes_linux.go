@@ -3,25 +3,30 @@ package tarball
 import (
 	"archive/tar"
 	"errors"
+	"fmt"
 	"os"
-	"path/filepath"
 	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"lattice/internal/safefs"
 )
 
 // xattrPrefix is that of extended attributes in PAX records, as in GNU tar.
 const xattrPrefix = "SCHILY.xattr."
 
 // readAttributes returns the extended attributes of a file or folder, with its ACLs.
-func readAttributes(file string) (map[string]string, error) {
+func readAttributes(f *os.File) (map[string]string, error) {
 	names := make([]byte, 64<<10) // the kernel's limit
-	n, err := unix.Llistxattr(file, names)
+	n, err := unix.Flistxattr(int(f.Fd()), names)
 	if errors.Is(err, unix.ENOTSUP) {
 		return nil, nil
 	}
 	if err != nil {
-		return nil, &os.PathError{Op: "read the attributes of", Path: file, Err: err}
+		return nil, fmt.Errorf("read its attributes: %w", err)
+	}
+	if n == 0 {
+		return nil, nil
 	}
 	var all map[string]string
 	value := make([]byte, 64<<10)
@@ -29,9 +34,9 @@ func readAttributes(file string) (map[string]string, error) {
 		if name == "" || name == "security.selinux" { // every machine labels files itself
 			continue
 		}
-		n, err := unix.Lgetxattr(file, name, value)
+		n, err := unix.Fgetxattr(int(f.Fd()), name, value)
 		if err != nil {
-			return nil, &os.PathError{Op: "read the attribute " + name + " of", Path: file, Err: err}
+			return nil, fmt.Errorf("read its attribute %s: %w", name, err)
 		}
 		if all == nil {
 			all = map[string]string{}
@@ -42,7 +47,7 @@ func readAttributes(file string) (map[string]string, error) {
 }
 
 // writeAttributes sets the extended attributes of a file or folder.
-func writeAttributes(root *os.Root, name string, h *tar.Header) error {
+func writeAttributes(root *safefs.Dir, name string, h *tar.Header) error {
 	var f *os.File
 	for key, value := range h.PAXRecords {
 		attr, ok := strings.CutPrefix(key, xattrPrefix)
@@ -51,7 +56,7 @@ func writeAttributes(root *os.Root, name string, h *tar.Header) error {
 		}
 		if f == nil {
 			var err error
-			if f, err = root.Open(name); err != nil {
+			if f, err = openEntry(root, name, h.Typeflag == tar.TypeDir); err != nil {
 				return err
 			}
 			defer f.Close()
@@ -64,14 +69,9 @@ func writeAttributes(root *os.Root, name string, h *tar.Header) error {
 }
 
 // makePipe creates a named pipe.
-func makePipe(root *os.Root, name string, mode os.FileMode) error {
-	dir, err := root.Open(filepath.Dir(name))
-	if err != nil {
+func makePipe(root *safefs.Dir, name string, mode os.FileMode) error {
+	if err := root.Mknod(name, unix.S_IFIFO|0o600, 0); err != nil {
 		return err
-	}
-	defer dir.Close()
-	if err := unix.Mkfifoat(int(dir.Fd()), filepath.Base(name), 0o600); err != nil {
-		return &os.PathError{Op: "mkfifo", Path: name, Err: err}
 	}
 	return root.Chmod(name, mode)
 }

@@ -6,10 +6,12 @@ import (
 	"archive/tar"
 	"errors"
 	"os"
+
+	"lattice/internal/safefs"
 )
 
-func readAttributes(string) (map[string]string, error) { return nil, nil }
+func readAttributes(*os.File) (map[string]string, error) { return nil, nil }
 
-func writeAttributes(*os.Root, string, *tar.Header) error { return nil }
+func writeAttributes(*safefs.Dir, string, *tar.Header) error { return nil }
 
-func makePipe(*os.Root, string, os.FileMode) error { return errors.ErrUnsupported }
+func makePipe(*safefs.Dir, string, os.FileMode) error { return errors.ErrUnsupported }

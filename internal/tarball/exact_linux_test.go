@@ -1,6 +1,7 @@
 package tarball_test
 
 import (
+	"archive/tar"
 	"bytes"
 	"fmt"
 	"io/fs"
@@ -13,6 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"lattice/internal/safefs"
 	"lattice/internal/tarball"
 )
 
@@ -91,7 +93,7 @@ func TestExactCopy(t *testing.T) {
 		t.Log("this file system has no extended attributes")
 	}
 	var b bytes.Buffer
-	if err := tarball.WriteExact(&b, src); err != nil {
+	if err := safefs.In(src, func(d *safefs.Dir) error { return tarball.WriteExact(&b, d) }); err != nil {
 		t.Fatal(err)
 	}
 	if err := os.Mkdir(dest, 0o700); err != nil {
@@ -107,5 +109,12 @@ func TestExactCopy(t *testing.T) {
 	var st unix.Stat_t
 	if err := unix.Stat(filepath.Join(dest, "holes"), &st); err != nil || st.Blocks > 1000 {
 		t.Errorf("the file with a hole takes %d blocks, %v", st.Blocks, err)
+	}
+}
+
+func TestPipeInPlaceOfDirectoryDoesNotBlock(t *testing.T) {
+	pipes := stream(t, tar.Header{Name: "p", Typeflag: tar.TypeFifo}, tar.Header{Name: "p/q", Typeflag: tar.TypeFifo})
+	if err := tarball.Extract(pipes, t.TempDir(), tarball.Options{Exact: true}); err == nil {
+		t.Error("no error")
 	}
 }

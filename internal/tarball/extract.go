@@ -14,38 +14,57 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"lattice/internal/safefs"
 )
 
 // Options configure Extract.
 type Options struct {
 	KeepOwners bool                   // preserve owners and setuid bits; else files belong to the caller
 	Exact      bool                   // also restore named pipes, extended attributes, holes in files, and dest itself
-	Skipped    func(name, why string) // called for each entry that is skipped
+	Skipped    func(name, why string) // called for each entry that is skipped; may be nil
+	Only       string                 // the name of the one file or directory that the stream may contain; empty: any
 }
 
-// Extract unpacks a stream of Write to dest like cp: into dest if it is a folder, else with
-// that name. Nothing is written outside of the folder, whatever the stream contains, not even
-// through symbolic links in it.
+// Extract unpacks a stream of Write to dest like cp: into dest if it is a directory, else with that
+// name. The caller must trust the path. Nothing is written outside of dest, whatever the stream contains.
 func Extract(r io.Reader, dest string, o Options) error {
-	x := extractor{Options: o}
-	dir, isDir := dest, false
-	if info, err := os.Stat(dest); err == nil {
-		isDir = info.IsDir()
+	dir, err := safefs.Open(dest)
+	if err == nil {
+		defer dir.Close()
+		return ExtractInto(r, dir, o)
 	}
-	slash := strings.HasSuffix(filepath.ToSlash(dest), "/")
-	if !isDir {
-		if slash {
-			return fmt.Errorf("%s is not an existing folder", dest)
-		}
-		dir, x.rename = filepath.Split(filepath.Clean(dest))
-		dir = cmp.Or(dir, ".")
-	}
-	root, err := os.OpenRoot(dir)
-	if err != nil {
+	if !errors.Is(err, fs.ErrNotExist) && !isFile(dest) {
 		return err
 	}
-	defer root.Close()
-	x.root = root
+	if strings.HasSuffix(filepath.ToSlash(dest), "/") {
+		return fmt.Errorf("%s is not an existing folder", dest)
+	}
+	parent, name := filepath.Split(filepath.Clean(dest))
+	return safefs.In(cmp.Or(parent, "."), func(dir *safefs.Dir) error { return ExtractAs(r, dir, name, o) })
+}
+
+// isFile reports whether something other than a directory is at a trusted path.
+func isFile(path string) bool {
+	info, err := os.Stat(filepath.Clean(path))
+	return err == nil && !info.IsDir()
+}
+
+// ExtractInto unpacks a stream into dir. With Options.Only, it changes nothing else in there.
+func ExtractInto(r io.Reader, dir *safefs.Dir, o Options) error { return ExtractAs(r, dir, o.Only, o) }
+
+// ExtractAs unpacks a stream with one file or directory, which gets the given name in dir. It changes
+// nothing else in dir, not even through links in the stream. If name is empty, it is ExtractInto.
+func ExtractAs(r io.Reader, dir *safefs.Dir, name string, o Options) error {
+	x := extractor{Options: o, root: dir, as: name}
+	if x.Skipped == nil {
+		x.Skipped = func(string, string) {}
+	}
+	defer func() {
+		if x.root != dir {
+			x.root.Close()
+		}
+	}()
 	tr := tar.NewReader(r)
 	for {
 		h, err := tr.Next()
@@ -65,11 +84,16 @@ func Extract(r io.Reader, dest string, o Options) error {
 	return x.finish()
 }
 
-// An extractor is the state of one call of Extract.
+// An extractor is the state of one call of ExtractAs.
 type extractor struct {
 	Options
-	root   *os.Root
-	rename string // replaces the first path element of each entry; empty: keep it
+	root *safefs.Dir
+	as   string // the name of the stream's one file or directory; empty: it may have many
+
+	// Set by the first entry if as is set.
+	top     string // its name in the stream
+	entered bool   // it is a directory, and root is that directory now
+	created bool   // it didn't exist before
 
 	folders []folder
 }
@@ -84,17 +108,50 @@ type folder struct {
 // destination returns the path of an entry in root.
 func (x *extractor) destination(name string) (string, error) {
 	clean := path.Clean(name)
-	if !fs.ValidPath(clean) {
-		return "", fmt.Errorf("the stream contains the path %.200q, which is outside of the folder: stopped unpacking", name)
+	top, rest, _ := strings.Cut(clean, "/")
+	switch {
+	case !fs.ValidPath(clean):
+	case x.as == "", x.entered && x.top == ".":
+		return filepath.FromSlash(clean), nil
+	case x.entered && top == x.top:
+		return filepath.FromSlash(cmp.Or(rest, ".")), nil
+	case clean == x.top:
+		return x.as, nil
 	}
-	if x.rename != "" {
-		_, rest, _ := strings.Cut(clean, "/")
-		clean = path.Join(x.rename, rest)
+	return "", fmt.Errorf("the stream contains the path %.200q, which is outside of the folder or file being copied: stopped unpacking", name)
+}
+
+// begin looks at the first entry of a stream with one file or directory. A directory becomes the root,
+// so that no link in it can reach what is beside it.
+func (x *extractor) begin(h *tar.Header) error {
+	top, rest, _ := strings.Cut(path.Clean(h.Name), "/")
+	if x.top = cmp.Or(x.Only, top); top != x.top || !fs.ValidPath(top) || rest == "" && h.Typeflag != tar.TypeDir {
+		return nil
 	}
-	return filepath.FromSlash(clean), nil
+	err := x.root.Mkdir(x.as, 0o755)
+	if x.created = err == nil; err != nil && !errors.Is(err, fs.ErrExist) {
+		return err
+	}
+	if target, err := x.root.LinkTarget(x.as); err != nil || target != "" { // an earlier stream may have left it
+		return cmp.Or(err, fmt.Errorf("%s is a symbolic link and can't be replaced by a directory", x.root.Path(x.as)))
+	}
+	inner, err := x.root.OpenDir(x.as)
+	if err != nil {
+		return err
+	}
+	x.root, x.entered = inner, true
+	return nil
 }
 
 func (x *extractor) entry(h *tar.Header, content io.Reader) error {
+	if h.Typeflag == tar.TypeXGlobalHeader {
+		return nil
+	}
+	if x.as != "" && x.top == "" {
+		if err := x.begin(h); err != nil {
+			return err
+		}
+	}
 	name, err := x.destination(h.Name)
 	if err != nil {
 		return err
@@ -105,6 +162,9 @@ func (x *extractor) entry(h *tar.Header, content io.Reader) error {
 	}
 	switch h.Typeflag {
 	case tar.TypeDir:
+		if x.as != "" && !x.entered { // the first entry may have been a link of the same name
+			return fmt.Errorf("the stream contains %.200q twice: stopped unpacking", h.Name)
+		}
 		err = x.makeFolder(name, mode, h)
 	case tar.TypeReg:
 		err = x.writeFile(name, mode, h, content)
@@ -119,8 +179,6 @@ func (x *extractor) entry(h *tar.Header, content io.Reader) error {
 				err = x.root.Link(first, name)
 			}
 		}
-	case tar.TypeXGlobalHeader:
-		return nil
 	case tar.TypeFifo:
 		if !x.Exact {
 			x.Skipped(h.Name, "it is a pipe")
@@ -162,7 +220,7 @@ func (x *extractor) allowedMode(m fs.FileMode) fs.FileMode {
 }
 
 func (x *extractor) makeFolder(name string, mode fs.FileMode, h *tar.Header) error {
-	if info, err := x.root.Stat(name); err == nil && info.IsDir() && !x.Exact && (name == "." || !x.createdFolder(name)) {
+	if info, err := x.root.Stat(name); err == nil && info.IsDir() && !x.Exact && (name != "." || !x.created) {
 		return nil // existing folders keep their mode
 	}
 	if err := x.root.MkdirAll(name, 0o700); err != nil {
@@ -172,20 +230,15 @@ func (x *extractor) makeFolder(name string, mode fs.FileMode, h *tar.Header) err
 	return nil
 }
 
-// createdFolder reports whether this extractor created the folder.
-func (x *extractor) createdFolder(name string) bool {
-	return slices.ContainsFunc(x.folders, func(f folder) bool { return f.name == name })
-}
-
 func (x *extractor) writeFile(name string, mode fs.FileMode, h *tar.Header, content io.Reader) error {
 	if err := x.removeExisting(name); err != nil {
 		return err
 	}
-	f, err := x.root.OpenFile(name, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
+	f, err := x.root.Create(name)
 	if err != nil {
 		return err
 	}
-	if x.Exact {
+	if x.Exact && h.Size >= holeBytes {
 		err = copySparse(f, content)
 	} else {
 		_, err = io.Copy(f, content)
@@ -196,9 +249,12 @@ func (x *extractor) writeFile(name string, mode fs.FileMode, h *tar.Header, cont
 	return x.root.Chtimes(name, h.ModTime, h.ModTime)
 }
 
+// holeBytes is the size of the holes that copySparse makes.
+const holeBytes = 64 << 10
+
 // copySparse copies r to an empty file, and makes holes of zeros.
 func copySparse(f *os.File, r io.Reader) error {
-	buf, zeros, size := make([]byte, 64<<10), make([]byte, 64<<10), int64(0)
+	buf, zeros, size := make([]byte, holeBytes), make([]byte, holeBytes), int64(0)
 	for {
 		n, err := io.ReadFull(r, buf)
 		if !bytes.Equal(buf[:n], zeros[:n]) {

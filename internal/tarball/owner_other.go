@@ -4,9 +4,10 @@ package tarball
 
 import (
 	"io/fs"
-	"os"
+
+	"lattice/internal/safefs"
 )
 
 func inodeOf(fs.FileInfo) (inode, bool) { return inode{}, false }
 
-func chown(*os.Root, string, int, int) error { return nil }
+func chown(*safefs.Dir, string, int, int) error { return nil }

@@ -4,8 +4,9 @@ package tarball
 
 import (
 	"io/fs"
-	"os"
 	"syscall"
+
+	"lattice/internal/safefs"
 )
 
 // inodeOf returns the file's inode, and whether it has several names.
@@ -18,4 +19,4 @@ func inodeOf(info fs.FileInfo) (inode, bool) {
 }
 
 // chown changes the owner of a file, not following links.
-func chown(root *os.Root, name string, uid, gid int) error { return root.Lchown(name, uid, gid) }
+func chown(root *safefs.Dir, name string, uid, gid int) error { return root.Lchown(name, uid, gid) }

@@ -13,6 +13,8 @@ import (
 	"path"
 	"path/filepath"
 	"strings"
+
+	"lattice/internal/safefs"
 )
 
 // Write writes the file or folder name as a tar stream, whose entries start with the last
@@ -45,11 +47,26 @@ func WriteContent(w io.Writer, name, without string, skipped func(path, why stri
 	return x.tree(name, "content", func(rel string, _ bool) (take, enter bool) { return rel != without, rel != without })
 }
 
-// WriteExact writes the content of a folder whose files don't change, so that Extract with
-// Options.Exact makes an equal one. Only sockets and devices are left out.
-func WriteExact(w io.Writer, dir string) error {
+// WriteExact writes the content of a directory, so that ExtractInto with Options.Exact makes an
+// equal one. Only sockets and devices are left out. If its files change meanwhile, the copy may be
+// inconsistent, but contains nothing from outside of it.
+func WriteExact(w io.Writer, dir *safefs.Dir) error {
 	x := writer{tw: tar.NewWriter(w), links: map[inode]string{}, skipped: func(string, string) {}, exact: true}
-	return x.tree(dir, ".", func(string, bool) (bool, bool) { return true, true })
+	return x.directory(dir, ".", func(string, bool) (bool, bool) { return true, true })
+}
+
+// Copy makes the empty directory to equal to from, apart from sockets and devices.
+func Copy(to, from *safefs.Dir) error {
+	r, w := io.Pipe()
+	written := make(chan struct{})
+	go func() {
+		defer close(written)
+		w.CloseWithError(WriteExact(w, from))
+	}()
+	err := ExtractInto(r, to, Options{KeepOwners: true, Exact: true})
+	r.Close()
+	<-written
+	return err
 }
 
 // A writer is the state of writing one stream.
@@ -61,82 +78,130 @@ type writer struct {
 	exact       bool
 }
 
-// tree writes the file or folder name, whose entries start with top.
+// A source is a file to be written.
+type source struct {
+	fs.FileInfo
+	path string                   // for messages
+	link string                   // the target of a symbolic link
+	open func() (*os.File, error) // a regular file or a directory
+}
+
+// tree writes the file or directory name, whose entries start with top. The caller has chosen name, so
+// links in it are followed.
 func (x writer) tree(name, top string, wanted func(rel string, dir bool) (take, enter bool)) error {
-	root := filepath.Clean(name)
-	if info, err := os.Lstat(name); err == nil && info.Mode()&fs.ModeSymlink != 0 {
-		if target, err := filepath.EvalSymlinks(name); err == nil { // follow a link that was named explicitly
-			root = target
+	info, err := os.Stat(name)
+	if err == nil && info.IsDir() {
+		return safefs.In(name, func(d *safefs.Dir) error { return x.directory(d, top, wanted) })
+	}
+	file := source{FileInfo: info, path: name, open: func() (*os.File, error) { return os.Open(name) }}
+	if err != nil { // it may be a link to nothing
+		if file.FileInfo, err = os.Lstat(name); err != nil {
+			return err
+		}
+		if file.link, err = os.Readlink(name); err != nil {
+			return err
 		}
 	}
-	err := filepath.WalkDir(root, func(p string, d fs.DirEntry, err error) error {
-		if err != nil {
+	if take, _ := wanted(".", false); take {
+		if err := x.entry(file, top); err != nil {
 			return err
 		}
-		rel, err := filepath.Rel(root, p)
-		if err != nil {
-			return err
-		}
-		take, enter := wanted(filepath.ToSlash(rel), d.IsDir())
+	}
+	return x.tw.Close()
+}
+
+// directory writes d with its content.
+func (x writer) directory(d *safefs.Dir, top string, wanted func(rel string, dir bool) (take, enter bool)) error {
+	visit := func(e safefs.Entry, name string) (err error) {
+		take, enter := wanted(e.Path, e.IsDir())
 		if take {
-			err = x.entry(p, path.Join(top, filepath.ToSlash(rel)), d)
+			var file source
+			if file, err = sourceOf(e, name); err == nil {
+				err = x.entry(file, path.Join(top, e.Path))
+			}
 		}
-		if err == nil && d.IsDir() && !enter {
-			return filepath.SkipDir
+		if err == nil && e.IsDir() && !enter {
+			return fs.SkipDir
 		}
 		return err
-	})
-	if err != nil {
+	}
+	walk := d.WalkSorted
+	if x.exact {
+		walk = d.Walk
+	}
+	info, err := d.Stat(".")
+	if err == nil {
+		err = visit(safefs.Entry{FileInfo: info, Dir: d, Path: "."}, ".")
+	}
+	if err == nil {
+		err = walk(func(e safefs.Entry) error { return visit(e, e.Name()) })
+	}
+	if err != nil && !errors.Is(err, fs.SkipDir) {
 		return err
 	}
 	return x.tw.Close()
 }
 
-// entry writes one entry.
-func (x writer) entry(file, name string, d fs.DirEntry) error {
-	info, err := d.Info()
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil // removed in the meantime
+// sourceOf returns the file that is called name in e.Dir.
+func sourceOf(e safefs.Entry, name string) (file source, err error) {
+	file = source{FileInfo: e.FileInfo, path: e.Dir.Path(name), open: func() (*os.File, error) { return openEntry(e.Dir, name, e.IsDir()) }}
+	if e.Mode()&fs.ModeSymlink != 0 {
+		file.link, err = e.Dir.Readlink(name)
 	}
+	return file, err
+}
+
+// openEntry opens a regular file or a directory for reading.
+func openEntry(d *safefs.Dir, name string, isDir bool) (*os.File, error) {
+	if !isDir {
+		return d.Open(name)
+	}
+	sub, err := d.OpenDir(name)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	target := ""
-	switch mode := info.Mode(); {
-	case mode&fs.ModeSymlink != 0:
-		if target, err = os.Readlink(file); err != nil {
-			return err
-		}
-	case mode&fs.ModeNamedPipe != 0 && x.exact:
+	defer sub.Close()
+	return sub.File()
+}
+
+// entry writes one entry.
+func (x writer) entry(file source, name string) error {
+	switch mode := file.Mode(); {
+	case mode&fs.ModeSymlink != 0, mode&fs.ModeNamedPipe != 0 && x.exact:
 	case mode&(fs.ModeDevice|fs.ModeNamedPipe|fs.ModeSocket|fs.ModeIrregular) != 0:
-		x.skipped(file, "it is a device, pipe or socket")
+		x.skipped(file.path, "it is a device, pipe or socket")
 		return nil
 	}
-	h, err := tar.FileInfoHeader(info, filepath.ToSlash(target))
+	h, err := tar.FileInfoHeader(file, filepath.ToSlash(file.link))
 	if err != nil {
 		return err
 	}
 	h.Name, h.Format = name, tar.FormatPAX
-	if d.IsDir() {
+	if file.IsDir() {
 		h.Name += "/"
 	}
 	if x.contentOnly {
 		h = &tar.Header{Typeflag: h.Typeflag, Name: h.Name, Linkname: h.Linkname, Size: h.Size, Mode: portableMode(h.Mode), Format: tar.FormatPAX}
-	} else if first, again := hardLink(info, name, x.links); again {
+	} else if first, again := hardLink(file, name, x.links); again {
 		h.Typeflag, h.Linkname, h.Size = tar.TypeLink, first, 0
 	}
-	if x.exact && (h.Typeflag == tar.TypeReg || h.Typeflag == tar.TypeDir) {
-		if h.PAXRecords, err = readAttributes(file); err != nil {
-			return err
-		}
+	if h.Typeflag != tar.TypeReg && (h.Typeflag != tar.TypeDir || !x.exact) {
+		return x.tw.WriteHeader(h)
 	}
-	if err := x.tw.WriteHeader(h); err != nil {
+	f, err := file.open()
+	if err != nil {
 		return err
 	}
-	if h.Typeflag != tar.TypeReg {
-		return nil
+	defer f.Close()
+	if x.exact {
+		if h.PAXRecords, err = readAttributes(f); err != nil {
+			return fmt.Errorf("%s: %w", file.path, err)
+		}
 	}
-	return writeContent(x.tw, file, h.Size)
+	if err := x.tw.WriteHeader(h); err != nil || file.IsDir() {
+		return err
+	}
+	return writeContent(x.tw, f, file.path, h.Size)
 }
 
 // portableMode removes the write permission of a file's group unless all others have it, too:
@@ -150,12 +215,7 @@ func portableMode(mode int64) int64 {
 
 // writeContent writes size bytes of the file. It fails if the file has shrunk; if it has
 // grown, the rest is left out.
-func writeContent(w io.Writer, file string, size int64) error {
-	f, err := os.Open(file)
-	if err != nil {
-		return err
-	}
-	defer f.Close()
+func writeContent(w io.Writer, f *os.File, file string, size int64) error {
 	switch n, err := io.Copy(w, io.LimitReader(f, size)); {
 	case err != nil:
 		return fmt.Errorf("read %s: %w", file, err)

@@ -191,3 +191,55 @@ func FuzzExtract(f *testing.F) {
 		}
 	})
 }
+
+func stream(t *testing.T, entries ...tar.Header) *bytes.Buffer {
+	t.Helper()
+	var b bytes.Buffer
+	tw := tar.NewWriter(&b)
+	for _, h := range entries {
+		h.Mode = 0o755
+		if err := tw.WriteHeader(&h); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := tw.Close(); err != nil {
+		t.Fatal(err)
+	}
+	return &b
+}
+
+// A stream that is unpacked under a new name, or of which one name is expected, can't touch its neighbours.
+func TestExtractLeavesNeighboursAlone(t *testing.T) {
+	dir := tar.Header{Name: "a/", Typeflag: tar.TypeDir}
+	link := func(name, target string) tar.Header {
+		return tar.Header{Name: name, Typeflag: tar.TypeSymlink, Linkname: target}
+	}
+	for name, entries := range map[string][]tar.Header{
+		"top is a link":       {link("a", "."), {Name: "a/marker"}},
+		"link, then a folder": {link("a", "."), dir, {Name: "a/marker"}},
+		"link to the parent":  {dir, link("a/up", ".."), {Name: "a/up/marker"}},
+		"second name":         {dir, {Name: "marker"}},
+		"hard link":           {dir, {Name: "a/h", Typeflag: tar.TypeLink, Linkname: "marker"}},
+	} {
+		for to, only := range map[string]string{"new": "", ".": "a"} {
+			top := t.TempDir()
+			write(t, filepath.Join(top, "marker"), "marker", 0o600)
+			if err := tarball.Extract(stream(t, entries...), filepath.Join(top, to), tarball.Options{Only: only}); err == nil {
+				t.Errorf("%s, to %s: no error", name, to)
+			}
+			_ = tarball.Extract(stream(t, dir, tar.Header{Name: "a/marker"}), top, tarball.Options{Only: "a"}) // through what is left
+			if got, err := os.ReadFile(filepath.Join(top, "marker")); string(got) != "marker" {
+				t.Errorf("%s, to %s: the neighbour has %q, %v", name, to, got, err)
+			}
+		}
+	}
+}
+
+func TestCopyContentToNewDirectory(t *testing.T) {
+	dir := t.TempDir()
+	write(t, filepath.Join(dir, "src/sub/file"), "x", 0o644)
+	if err := copyTo(t, dir+"/src/.", filepath.Join(dir, "new")); err != nil {
+		t.Fatal(err)
+	}
+	assertSameTree(t, filepath.Join(dir, "src"), filepath.Join(dir, "new"))
+}

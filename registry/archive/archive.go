@@ -24,6 +24,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/tarball"
 
 	"lattice/app"
+	"lattice/internal/safefs"
 )
 
 // An Image is an image in a file. Close it after use.
@@ -39,7 +40,7 @@ func (i *Image) Close() error {
 	if i.tempDir == "" {
 		return nil
 	}
-	return os.RemoveAll(i.tempDir)
+	return safefs.RemoveAll(i.tempDir)
 }
 
 // Open reads the image in a file. want selects one of several by name, and may be empty
@@ -207,7 +208,7 @@ func openOCI(path, want string) (_ *Image, err error) {
 
 // unpack extracts an archive to a folder; paths can't lead out of it.
 func unpack(path, dir string) error {
-	root, err := os.OpenRoot(dir)
+	root, err := safefs.Open(dir)
 	if err != nil {
 		return err
 	}
@@ -224,12 +225,10 @@ func unpack(path, dir string) error {
 		if err := root.MkdirAll(filepath.Dir(name), 0o700); err != nil {
 			return err
 		}
-		f, err := root.OpenFile(name, os.O_CREATE|os.O_WRONLY|os.O_TRUNC, 0o600)
-		if err != nil {
+		if err := root.RemoveAll(name); err != nil { // the last entry of a name counts
 			return err
 		}
-		_, err = io.Copy(f, r)
-		return errors.Join(err, f.Close())
+		return root.WriteFile(name, r)
 	})
 }
 
