@@ -74,6 +74,11 @@ type RouteOptions struct {
 	ErrorPages map[string]string `json:"error_pages,omitempty"`
 }
 
+// Restricts reports whether o, which may be nil, keeps some requests from the app.
+func (o *RouteOptions) Restricts() bool {
+	return o != nil && (len(o.BasicAuth)+len(o.AllowedIPs) > 0 || o.RateLimit != "" || o.ClientRateLimit != "" || o.RedirectHTTPS)
+}
+
 // HeaderRules modify the header fields of requests or responses. Remove is
 // applied first.
 type HeaderRules struct {

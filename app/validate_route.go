@@ -22,6 +22,21 @@ const (
 	bcryptHashLength  = 60
 )
 
+// Limits for the bcrypt cost of routes' passwords. Each step doubles the time of a check.
+const (
+	MaxPasswordCost        = 12 // of new hashes
+	MaxCheckedPasswordCost = 17 // of those that an earlier version accepted; it is also the most that htpasswd makes
+)
+
+// PasswordCost returns the cost of a bcrypt hash, or 0 if it is none.
+func PasswordCost(hash string) int {
+	if len(hash) < len("$2y$05") {
+		return 0
+	}
+	cost, _ := strconv.Atoi(hash[4:6])
+	return cost
+}
+
 func (p *problems) routeOptions(r Route) {
 	o := r.Options
 	if o == nil {

@@ -10,15 +10,25 @@ import (
 	"time"
 )
 
-// CheckAccess applies the access rules of the route except basic auth: allowed networks,
+// CheckAccess applies the access rules except basic auth: allowed networks,
 // the redirect to HTTPS and rate limits. It returns nil if the request is allowed.
 // It also reads what the load balancer needs to know.
 func (pr *Request) CheckAccess(info RequestInfo) *ErrorResponse {
-	p := pr.Policy
-	if p == nil {
+	for _, route := range pr.guards {
+		if errResp := pr.checkRules(route, info); errResp != nil {
+			return errResp
+		}
+	}
+	if pr.Policy == nil {
 		return nil
 	}
 	pr.readBalancerKeys(info)
+	return pr.checkRules(pr.route, info)
+}
+
+// checkRules applies the access rules of one route, which has a Policy.
+func (pr *Request) checkRules(route *Route, info RequestInfo) *ErrorResponse {
+	p := route.Policy
 	if !p.hasAccessRules {
 		return nil
 	}
@@ -32,8 +42,8 @@ func (pr *Request) CheckAccess(info RequestInfo) *ErrorResponse {
 	if wait := p.rateLimit.acquire(now); wait > 0 {
 		return rateLimited("too many requests to the app, try again later", wait)
 	}
-	if p.clientRateLimit.rate > 0 {
-		if wait := p.clientRateLimit.acquire(now, info.ClientIP()); wait > 0 {
+	if p.clientRateLimit != nil {
+		if wait := route.budget.clients.acquire(now, p.clientRateLimit, info.ClientIP()); wait > 0 {
 			return rateLimited("too many requests from this address, try again later", wait)
 		}
 	}

@@ -120,21 +120,22 @@ func TestRateLimiter(t *testing.T) {
 }
 
 func TestClientRateLimiterEvicts(t *testing.T) {
-	l := newClientRateLimiter("1/h", 1)
+	l, limit := new(clientBuckets), newClientRate("1/h", 1)
 	at := func(i int) netip.Addr { return netip.AddrFrom4([4]byte{10, byte(i >> 16), byte(i >> 8), byte(i)}) }
 	for i := range 3 * maxTrackedClients {
-		if wait := l.acquire(time.Duration(i), at(i)); wait > 0 {
+		if wait := l.acquire(time.Duration(i), newClientRate("1/h", 1), at(i)); wait > 0 {
 			t.Fatalf("client %d must wait for %v", i, wait)
 		}
 	}
+	l.acquire(3*maxTrackedClients, limit, at(3*maxTrackedClients-1))
 	if len(l.buckets) != maxTrackedClients {
 		t.Errorf("%d clients are remembered, want %d", len(l.buckets), maxTrackedClients)
 	}
-	if l.acquire(3*maxTrackedClients, at(3*maxTrackedClients-1)) == 0 {
+	if l.acquire(3*maxTrackedClients, limit, at(3*maxTrackedClients-1)) == 0 {
 		t.Error("the last client has no limit")
 	}
 	a, b := netip.MustParseAddr("2001:db8::1"), netip.MustParseAddr("2001:db8::2")
-	if l.acquire(time.Hour, a) > 0 || l.acquire(time.Hour, b) == 0 {
+	if l.acquire(time.Hour, limit, a) > 0 || l.acquire(time.Hour, limit, b) == 0 {
 		t.Error("two addresses of one network are not one client")
 	}
 }

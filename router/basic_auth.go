@@ -4,100 +4,165 @@ import (
 	"crypto/sha256"
 	"encoding/base64"
 	"net/http"
+	"runtime"
 	"strings"
 	"sync"
+	"sync/atomic"
+	"time"
 
 	"golang.org/x/crypto/bcrypt"
+
+	"lattice/app"
 )
 
+// Password checks are expensive. The routes of a project take turns, and so do the projects.
 const (
-	maxVerified       = 1000 // cached valid credentials
-	maxPasswordChecks = 2    // at the same time: bcrypt is expensive
-	maxWaitingChecks  = 64   // requests that wait for a password check
+	maxWaitingChecks        = 64  // requests that wait for a password check of one route
+	maxProjectWaitingChecks = 512 // of all routes of a project
+	passwordWaitTimeout     = 10 * time.Second
 )
+
+// A turnstile admits as many callers at a time as its capacity, in the order of their arrival.
+type turnstile chan struct{}
+
+// enter waits for a turn, and returns false if the timeout comes first. Otherwise leave must be called.
+func (t turnstile) enter(timeout <-chan time.Time) bool {
+	select {
+	case t <- struct{}{}:
+		return true
+	case <-timeout:
+		return false
+	}
+}
+
+func (t turnstile) leave() { <-t }
+
+// hashingSlots limit the password checks of all projects. Hashes above app.MaxPasswordCost, which only routes of
+// earlier versions have, wait in a queue of their own.
+type hashingSlots struct{ normal, costly turnstile }
+
+func newHashingSlots() hashingSlots {
+	return hashingSlots{make(turnstile, max(1, runtime.GOMAXPROCS(0)/2)), make(turnstile, 1)}
+}
 
 // basicAuth checks the user names and passwords of a route.
 type basicAuth struct {
-	hashes     map[string][]byte // bcrypt, by user name
-	dummyHash  []byte            // checked for unknown users
-	checkSlots chan struct{}     // limits concurrent password checks
+	hashes    map[string]string // bcrypt, by user name
+	dummyHash string            // checked for unknown users
+	turn      turnstile
+	waiting   atomic.Int64 // requests
 
-	mu       sync.Mutex                 // guards the fields below
-	verified map[[sha256.Size]byte]bool // hashes of valid credentials
-	waiting  int
+	mu       sync.Mutex                   // guards verified
+	verified map[string][sha256.Size]byte // hash of the last valid password, by user name
 }
 
-// newBasicAuth parses "USER:HASH" lines. It returns nil if there are none.
+// newBasicAuth parses "USER:HASH" lines. It returns nil if there are none. Users whose hash takes too long to
+// check can't log in.
 func newBasicAuth(lines []string) *basicAuth {
 	if len(lines) == 0 {
 		return nil
 	}
-	a := &basicAuth{hashes: make(map[string][]byte), checkSlots: make(chan struct{}, maxPasswordChecks), verified: make(map[[sha256.Size]byte]bool)}
+	a := &basicAuth{hashes: make(map[string]string), turn: make(turnstile, 1), verified: make(map[string][sha256.Size]byte)}
 	for _, l := range lines {
-		name, hash, _ := strings.Cut(l, ":")
-		a.dummyHash = []byte(hash)
-		a.hashes[name] = a.dummyHash
+		if name, hash, _ := strings.Cut(l, ":"); app.PasswordCost(hash) <= app.MaxCheckedPasswordCost {
+			a.hashes[name], a.dummyHash = hash, hash
+		}
 	}
 	return a
 }
 
-// IsVerified reports whether authenticate has accepted this Authorization header already.
-func (a *basicAuth) IsVerified(authorization string) bool {
-	name, password, _ := parseBasicAuth(authorization)
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return a.verified[credentialsHash(name, password)]
-}
-
-func credentialsHash(name, password string) [sha256.Size]byte {
-	return sha256.Sum256([]byte(name + "\x00" + password))
-}
-
-// Authenticate checks an Authorization header, which can take long. It returns nil if the
-// credentials are valid.
-func (a *basicAuth) Authenticate(authorization, host string) *ErrorResponse {
-	name, password, ok := parseBasicAuth(authorization)
-	if !ok {
-		return unauthorized(host)
-	}
-	sum := credentialsHash(name, password)
-	a.mu.Lock()
-	cached := a.verified[sum]
-	busy := !cached && a.waiting >= maxWaitingChecks
-	if !cached && !busy {
-		a.waiting++
-	}
-	a.mu.Unlock()
-	switch {
-	case cached:
+// PasswordCheck returns nil if the request needs no password, or has one that was accepted before. Otherwise it
+// returns a function that checks the password and returns nil if it is valid. That can take long, and doesn't use pr or info.
+func (pr *Request) PasswordCheck(info RequestInfo) func() *ErrorResponse {
+	if pr.guards == nil && (pr.Policy == nil || pr.Policy.basicAuth == nil) {
 		return nil
-	case busy:
-		return &ErrorResponse{Status: http.StatusServiceUnavailable, Cause: "auth_busy", Message: "too many logins at the same time, try again later"}
 	}
-	valid := a.checkPassword(name, password)
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	a.waiting--
-	if !valid {
-		return unauthorized(host)
+	name, password, given := parseBasicAuth(FirstHeader(info, "Authorization"))
+	var unverified []*Route
+	for _, routes := range [][]*Route{pr.guards, {pr.route}} {
+		for _, route := range routes {
+			if p := route.Policy; p != nil && p.basicAuth != nil && !p.basicAuth.isVerified(name, password) {
+				unverified = append(unverified, route)
+			}
+		}
 	}
-	if len(a.verified) >= maxVerified {
-		clear(a.verified)
+	if unverified == nil {
+		return nil
 	}
-	a.verified[sum] = true
-	return nil
+	host, slots, routes := strings.Clone(pr.target.Host), pr.Router.hashing, unverified
+	return func() *ErrorResponse {
+		if !given {
+			return unauthorized(host)
+		}
+		for _, route := range routes {
+			switch valid, checked := route.Policy.basicAuth.authenticate(name, password, route.budget, slots); {
+			case !checked:
+				const message = "too many logins at the same time, try again later"
+				return &ErrorResponse{Status: http.StatusServiceUnavailable, Cause: "auth_busy", Message: message}
+			case !valid:
+				return unauthorized(host)
+			}
+		}
+		return nil
+	}
 }
 
-// checkPassword takes as long for unknown users as for others, so that the time
-// doesn't reveal which names exist.
-func (a *basicAuth) checkPassword(name, password string) bool {
-	a.checkSlots <- struct{}{}
-	defer func() { <-a.checkSlots }()
+// isVerified reports whether authenticate has accepted this password already.
+func (a *basicAuth) isVerified(name, password string) bool {
+	sum := sha256.Sum256([]byte(password))
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.verified[name] == sum
+}
+
+// authenticate checks a password when it is its turn. checked is false if too many others wait.
+func (a *basicAuth) authenticate(name, password string, project *projectBudget, slots hashingSlots) (valid, checked bool) {
+	defer a.waiting.Add(-1)
+	defer project.waitingForChecks.Add(-1)
+	inRoute, inProject := a.waiting.Add(1), project.waitingForChecks.Add(1)
+	if inRoute > maxWaitingChecks || inProject > maxProjectWaitingChecks {
+		return false, false
+	}
+	timeout := time.After(passwordWaitTimeout)
+	if !a.turn.enter(timeout) {
+		return false, false
+	}
+	defer a.turn.leave()
+	if a.isVerified(name, password) { // browsers send many requests at once
+		return true, true
+	}
 	hash, known := a.hashes[name]
-	if !known {
+	if !known { // it takes as long as for others, so that the time doesn't reveal which names exist
 		hash = a.dummyHash
 	}
-	return bcrypt.CompareHashAndPassword(hash, []byte(password)) == nil && known
+	valid, checked = project.compareHash(hash, password, slots, timeout)
+	if valid && known {
+		a.mu.Lock()
+		defer a.mu.Unlock()
+		a.verified[name] = sha256.Sum256([]byte(password))
+	}
+	return valid && known, checked
+}
+
+// compareHash runs bcrypt when it is the project's turn. Afterwards the project pauses for as long as that took,
+// so it uses half a core at most.
+func (b *projectBudget) compareHash(hash, password string, slots hashingSlots, timeout <-chan time.Time) (valid, checked bool) {
+	if !b.passwordTurn.enter(timeout) {
+		return false, false
+	}
+	slot := slots.normal
+	if app.PasswordCost(hash) > app.MaxPasswordCost {
+		slot = slots.costly
+	}
+	if !slot.enter(timeout) {
+		b.passwordTurn.leave()
+		return false, false
+	}
+	defer slot.leave()
+	began := time.Now()
+	err := bcrypt.CompareHashAndPassword([]byte(hash), []byte(password))
+	time.AfterFunc(time.Since(began), b.passwordTurn.leave)
+	return err == nil, true
 }
 
 func unauthorized(host string) *ErrorResponse {

@@ -5,6 +5,7 @@
 //
 //   - What happens to a request: startRequest in http1/client_conn.go.
 //   - Which route it matches: Table.Lookup in table.go.
+//   - Whose access rules it has to pass, however its path is spelled: path_guards.go.
 //   - Which instance it gets: Assignment.Pick in balancer.go, for HTTP and TCP; the
 //     policies (round robin, least connections, hash) are in balancing_policies.go.
 //   - When it is sent to another instance: Request.RetryAfter in request.go.

@@ -11,7 +11,7 @@ type ErrorResponse struct {
 	Cause   string // for X-Cf-RouterError
 	Message string // explains the error to the user
 
-	Awaited bool // an instance is starting: the request can wait for it, see Router.Hold
+	Awaited bool // an instance is starting: the request can wait for it, see Request.Hold
 
 	headers [][2]string // additional headers
 	html    string      // error page, sent instead of message; may be empty

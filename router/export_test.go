@@ -1,6 +1,10 @@
 package router
 
-import "lattice/app"
+import (
+	"net/url"
+
+	"lattice/app"
+)
 
 // BuildTable returns the table of a new TableBuilder.
 func BuildTable(statuses []app.Status, domain string, local func(cell string) bool) *Table {
@@ -17,4 +21,17 @@ func (t *Table) LookupPort(host string, port int) []string {
 		return r.Apps
 	}
 	return nil
+}
+
+// Guards returns the routes whose access rules a request has to pass, as host and path.
+func (t *Table) Guards(host, rawPath string) []string {
+	path, _ := url.PathUnescape(rawPath)
+	serving := t.Lookup(host, path)
+	var all []string
+	for _, r := range append(t.otherGuards(host, rawPath, serving), serving) {
+		if r != nil && r.Policy != nil {
+			all = append(all, r.Host+r.Path)
+		}
+	}
+	return all
 }

@@ -9,28 +9,35 @@ import (
 // start, requests wait for it instead of getting a 503.
 const (
 	HoldTimeout  = 30 * time.Second
-	maxHeld      = 1000
-	maxHeldBytes = 16 << 20
+	maxHeld      = 1000     // requests of one project
+	maxHeldBytes = 16 << 20 // the same
+	heldProjects = 4        // all projects together may hold that many times as much
 )
 
 // heldRequests counts what waits.
 type heldRequests struct{ requests, bytes atomic.Int64 }
 
-// Hold reports whether one more request may wait, for which size bytes are kept in memory. If so,
-// Unhold must be called with the same size.
-func (r *Router) Hold(size int) bool {
-	requests, bytes := r.held.requests.Add(1), r.held.bytes.Add(int64(size))
-	if requests <= maxHeld && bytes <= maxHeldBytes {
-		return true
-	}
-	r.Unhold(size)
-	return false
+// add counts requests of a size, and reports whether all that waits is within the limits of some projects.
+func (h *heldRequests) add(requests int64, size int, projects int64) bool {
+	count, bytes := h.requests.Add(requests), h.bytes.Add(requests*int64(size))
+	return count <= projects*maxHeld && bytes <= projects*maxHeldBytes
 }
 
-// Unhold is called when a request no longer waits.
-func (r *Router) Unhold(size int) {
-	r.held.requests.Add(-1)
-	r.held.bytes.Add(-int64(size))
+// Hold reports whether the request, which has a route, may wait while size bytes are kept in memory. If so,
+// Unhold must be called with the same size.
+func (pr *Request) Hold(size int) bool {
+	pr.heldIn = pr.route.budget
+	inProject, inAll := pr.heldIn.held.add(1, size, 1), pr.Router.held.add(1, size, heldProjects)
+	if !inProject || !inAll {
+		pr.Unhold(size)
+	}
+	return inProject && inAll
+}
+
+// Unhold is called when the request no longer waits.
+func (pr *Request) Unhold(size int) {
+	pr.heldIn.held.add(-1, size, 1)
+	pr.Router.held.add(-1, size, heldProjects)
 }
 
 // HeldRequests returns the number of requests that wait.

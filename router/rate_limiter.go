@@ -8,10 +8,10 @@ import (
 	"lattice/app"
 )
 
-// maxTrackedClients limits the memory of a clientRateLimiter. If there are more
+// maxTrackedClients limits the memory of a project's clientBuckets. If there are more
 // clients, those with the fewest recent requests are evicted, based on a small
 // sample.
-const maxTrackedClients = 10_000
+const maxTrackedClients = 50_000
 
 // A tokenBucket limits the rate of requests.
 type tokenBucket struct {
@@ -60,53 +60,62 @@ func (l *rateLimiter) acquire(now time.Duration) (wait time.Duration) {
 	return l.bucket.acquire(now, l.rate, l.burst)
 }
 
-// A clientRateLimiter limits the requests of each client.
-type clientRateLimiter struct {
-	rate, burst float64
-	mu          *sync.Mutex // guards buckets
-	buckets     map[netip.Addr]*tokenBucket
+// A clientRate is a route's limit for each client. Its address identifies the route's buckets.
+type clientRate struct{ rate, burst float64 }
+
+// newClientRate returns nil if there is no limit.
+func newClientRate(rate string, burst int) *clientRate {
+	if l := newRateLimiter(rate, burst); l.rate > 0 {
+		return &clientRate{l.rate, l.burst}
+	}
+	return nil
 }
 
-func newClientRateLimiter(rate string, burst int) clientRateLimiter {
-	l := newRateLimiter(rate, burst)
-	c := clientRateLimiter{rate: l.rate, burst: l.burst}
-	if l.rate > 0 {
-		c.mu, c.buckets = l.mu, make(map[netip.Addr]*tokenBucket)
-	}
-	return c
+// clientBuckets limit the requests of each client to each route of a project. The zero value is ready to use.
+type clientBuckets struct {
+	mu      sync.Mutex // guards buckets
+	buckets map[clientKey]*tokenBucket
+}
+
+type clientKey struct {
+	limit  *clientRate
+	client netip.Addr
 }
 
 // acquire returns 0 if the request is allowed, and otherwise how long to wait.
-func (l *clientRateLimiter) acquire(now time.Duration, client netip.Addr) (wait time.Duration) {
+func (l *clientBuckets) acquire(now time.Duration, limit *clientRate, client netip.Addr) (wait time.Duration) {
 	if client.Is6() { // a customer usually has a whole /64
 		if p, err := client.Prefix(64); err == nil {
 			client = p.Addr()
 		}
 	}
+	key := clientKey{limit, client}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	b := l.buckets[client]
+	b := l.buckets[key]
 	if b == nil {
-		if len(l.buckets) >= maxTrackedClients {
+		if l.buckets == nil {
+			l.buckets = make(map[clientKey]*tokenBucket)
+		} else if len(l.buckets) >= maxTrackedClients {
 			l.evict(now)
 		}
 		b = &tokenBucket{updatedAt: now}
-		l.buckets[client] = b
+		l.buckets[key] = b
 	}
-	return b.acquire(now, l.rate, l.burst)
+	return b.acquire(now, limit.rate, limit.burst)
 }
 
 // evict makes room for another client. l.mu must be held.
-func (l *clientRateLimiter) evict(now time.Duration) {
+func (l *clientBuckets) evict(now time.Duration) {
 	const samples = 16
-	var least netip.Addr
+	var least clientKey
 	lowest, n := 0.0, 0
-	for client, b := range l.buckets {
-		used := b.used - (now-b.updatedAt).Seconds()*l.rate
+	for key, b := range l.buckets {
+		used := b.used - (now-b.updatedAt).Seconds()*key.limit.rate
 		if used <= 0 {
-			delete(l.buckets, client)
+			delete(l.buckets, key)
 		} else if n == 0 || used < lowest {
-			least, lowest = client, used
+			least, lowest = key, used
 		}
 		if n++; n == samples {
 			break

@@ -18,9 +18,11 @@ type Request struct {
 
 	table     *Table
 	route     *Route
-	Policy    *Policy     // of route; nil: it has no options
-	IsHTTPS   bool        // the client uses HTTPS; only set if there is a policy
-	upstreams []*Upstream // instances the request may go to; never empty
+	guards    []*Route       // other routes whose access rules apply, too; see path_guards.go
+	heldIn    *projectBudget // see Hold
+	Policy    *Policy        // of route; nil: it has no options
+	IsHTTPS   bool           // the client uses HTTPS; only set if there is a policy
+	upstreams []*Upstream    // instances the request may go to; never empty
 
 	Status   int  // of the response
 	Complete bool // the response was sent completely
@@ -36,6 +38,7 @@ type Target struct {
 	HTTPS         bool   // the client uses TLS
 	Host          string // Host header, with or without a port
 	Path          string // unescaped
+	RawPath       string // as the instance gets it
 	WantsInstance bool   // the request has X-Cf-App-Instance
 	Instance      string // value of X-Cf-App-Instance
 }
@@ -44,7 +47,14 @@ type Target struct {
 // route or no instance.
 func (pr *Request) FindRoute(target Target) *ErrorResponse {
 	pr.target = target
-	return pr.findRouteIn(pr.Router.table.Load())
+	if errResp := pr.findRouteIn(pr.Router.table.Load()); errResp != nil {
+		return errResp
+	}
+	if !isPlainHost(target.Host) {
+		return &ErrorResponse{Status: http.StatusBadRequest, Cause: "bad_request", Message: "the Host header is not a host name"}
+	}
+	pr.guards = pr.table.otherGuards(target.Host, target.RawPath, pr.route)
+	return nil
 }
 
 func (pr *Request) findRouteIn(t *Table) *ErrorResponse {

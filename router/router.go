@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"weak"
 
 	"lattice/app"
 	"lattice/internal/notify"
@@ -63,9 +64,11 @@ type Router struct {
 	changed  notify.Broadcast // of the table
 	counters counters
 	held     heldRequests
+	hashing  hashingSlots
 
-	mu       sync.Mutex           // guards appStats; held during Swap
-	appStats map[string]*appStats // by app
+	mu       sync.Mutex                             // guards the fields below; held during Swap
+	appStats map[string]*appStats                   // by app
+	budgets  map[string]weak.Pointer[projectBudget] // by project
 }
 
 // New returns a Router whose table is empty until the first Swap.
@@ -74,6 +77,7 @@ func New(o Options) *Router {
 		o.Log = slog.New(slog.DiscardHandler)
 	}
 	r := &Router{Options: o, Balancer: NewBalancer(o.Log, o.OnUnreachable), appStats: make(map[string]*appStats)}
+	r.budgets, r.hashing = make(map[string]weak.Pointer[projectBudget]), newHashingSlots()
 	r.table.Store(newTable())
 	r.SetContainerSources(app.ContainerSources{})
 	return r

@@ -21,6 +21,7 @@ type Table struct {
 	exactHosts    hostShards // by host
 	wildcardHosts hostShards // by the part after "*."; nil: no wildcards
 	routeCount    int
+	guardedCount  int // routes with access rules or a password
 
 	// The difference to the parent table, if a TableBuilder made this one.
 	id, parent     *tableID
@@ -47,6 +48,7 @@ type Route struct {
 	Policy    *Policy        // nil: the route has no options
 	nextTurn  *atomic.Uint64 // for round robin; shared with later versions of the route
 	upstreams atomic.Pointer[[]*Upstream]
+	budget    *projectBudget // set when the table is put into service
 }
 
 // newTable returns an empty table.
@@ -129,6 +131,7 @@ type hostRoutes struct {
 	catchAll    *Route            // without a path; may be nil
 	paths       map[string]*Route // by Path; may be nil
 	longestPath int               // length of the longest key of paths
+	guarded     []guardedRoute    // replaced, never modified
 	owner       *tableID          // the table it was created for; it must not be modified for others
 }
 

@@ -21,7 +21,7 @@ type tableEdit struct {
 func editTable(t *Table) tableEdit {
 	next := &Table{
 		seed: t.seed, exactHosts: slices.Clone(t.exactHosts), wildcardHosts: slices.Clone(t.wildcardHosts), routeCount: t.routeCount,
-		id: new(tableID), parent: t.id,
+		guardedCount: t.guardedCount, id: new(tableID), parent: t.id,
 	}
 	return tableEdit{next, make(map[*map[string]*hostRoutes]bool)}
 }
@@ -34,6 +34,7 @@ func (e *tableEdit) put(r *Route) {
 	if h.get(r.Path) == nil {
 		e.routeCount++
 	}
+	e.setGuard(h, r.Path, r)
 	if r.Path == "" {
 		h.catchAll = r
 		return
@@ -51,6 +52,7 @@ func (e *tableEdit) remove(host, path string) {
 	h := e.editableHost((*shard)[key])
 	(*shard)[key] = h
 	e.routeCount--
+	e.setGuard(h, path, nil)
 	if path == "" {
 		h.catchAll = nil
 	} else {
@@ -63,6 +65,16 @@ func (e *tableEdit) remove(host, path string) {
 	if h.catchAll == nil && len(h.paths) == 0 {
 		delete(*shard, key)
 	}
+}
+
+// setGuard updates h.guarded for the route r, which replaces the one with this path. nil removes it.
+func (e *tableEdit) setGuard(h *hostRoutes, path string, r *Route) {
+	e.guardedCount -= len(h.guarded)
+	h.guarded = slices.DeleteFunc(slices.Clone(h.guarded), func(g guardedRoute) bool { return g.Path == path })
+	if r != nil && r.Policy != nil && r.Policy.options.Restricts() {
+		h.guarded = append(h.guarded, guardedRoute{r, readPath(nil, path).segments})
+	}
+	e.guardedCount += len(h.guarded)
 }
 
 // shard returns the shard of a host, copied if necessary so that it can be
@@ -95,7 +107,7 @@ func (e *tableEdit) editableHost(h *hostRoutes) *hostRoutes {
 	case h.owner == e.id:
 		return h
 	}
-	return &hostRoutes{h.catchAll, maps.Clone(h.paths), h.longestPath, e.id}
+	return &hostRoutes{h.catchAll, maps.Clone(h.paths), h.longestPath, h.guarded, e.id}
 }
 
 // An appRoute is the contribution of one app to the route with this host and
@@ -108,12 +120,21 @@ type appRoute struct {
 	awaited    bool      // Status.Awaited
 }
 
-// addApp adds an app to the route. If several apps have options the first one's apply.
+// addApp adds an app to the route. If several apps have options the first one's apply, see preferredOptions.
 func (r *Route) addApp(name string, ar *appRoute) {
 	r.Apps = append(r.Apps, name)
 	r.Backends = append(r.Backends, ar.backends...)
 	r.awaited = r.awaited || ar.awaited
-	if r.Policy == nil {
+	if r.Policy == nil || preferredOptions(r.Policy.options, ar.options) != r.Policy.options {
 		r.Policy = newPolicy(ar.options)
 	}
+}
+
+// preferredOptions returns the options for a route that is defined twice: the first, unless only the second
+// restrict access. Either may be nil.
+func preferredOptions(first, second *app.RouteOptions) *app.RouteOptions {
+	if first == nil || !first.Restricts() && second.Restricts() {
+		return second
+	}
+	return first
 }

@@ -30,6 +30,9 @@ func appRoutes(s *app.Status, domain string, ports Ports, local func(cell string
 			routes = append(routes, appRoute{rule.host, rule.path, rule.options, backends, rule.since, s.Awaited})
 			continue
 		}
+		if !isPortHost(rule.host) { // there, a port that is open to all stays so
+			routes[at].options = preferredOptions(routes[at].options, rule.options)
+		}
 		for _, b := range backends {
 			if !slices.ContainsFunc(routes[at].backends, func(other *app.Backend) bool { return *other == *b }) {
 				routes[at].backends = append(routes[at].backends, b)

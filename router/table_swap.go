@@ -24,6 +24,9 @@ func (r *Router) applyTable(old, t *Table) (unused []*Upstream) {
 			route.nextTurn.Store(old.nextTurn.Load())
 			route.Policy = route.Policy.reuseIfSame(old.Policy)
 		}
+		if route.budget == nil {
+			route.budget = r.budgetOf(route.Apps[0])
+		}
 		r.retainStats(route)
 		ups := r.Retain(route.Backends)
 		for _, up := range ups {

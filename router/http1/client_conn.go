@@ -181,7 +181,7 @@ func (l *eventLoop) startRequest(c *clientConn) (more bool) {
 	}
 	c.consumed = c.req.Size
 	errResp := c.routeRequest()
-	if errResp != nil && errResp.Awaited && l.router.Hold(cap(c.buf)) {
+	if errResp != nil && errResp.Awaited && c.proxyReq.Hold(cap(c.buf)) {
 		c.setPhase(phaseHeld, l.now)
 		return false
 	}
@@ -196,7 +196,7 @@ func (l *eventLoop) retryHeld(c *clientConn) {
 	if errResp != nil && errResp.Awaited && l.now-c.phaseStart < router.HoldTimeout {
 		return
 	}
-	l.router.Unhold(cap(c.buf))
+	c.proxyReq.Unhold(cap(c.buf))
 	c.phaseStart, c.proxyReq.Arrived = l.now, l.now
 	l.checkRequest(c, errResp)
 }
@@ -222,9 +222,11 @@ func (l *eventLoop) checkRequest(c *clientConn, errResp *router.ErrorResponse) {
 	if errResp == nil {
 		errResp = c.proxyReq.CheckAccess(c)
 	}
-	if p := c.proxyReq.Policy; p != nil && errResp == nil && p.BasicAuth != nil && !p.BasicAuth.IsVerified(router.FirstHeader(c, "Authorization")) {
-		l.checkPassword(c)
-		return
+	if errResp == nil {
+		if check := c.proxyReq.PasswordCheck(c); check != nil {
+			l.checkPassword(c, check)
+			return
+		}
 	}
 	l.forwardRequest(c, errResp)
 }
@@ -276,11 +278,10 @@ func (l *eventLoop) rejectHead(c *clientConn, err error) {
 }
 
 // checkPassword checks the client's password in a goroutine, because that takes long.
-func (l *eventLoop) checkPassword(c *clientConn) {
+func (l *eventLoop) checkPassword(c *clientConn, check func() *router.ErrorResponse) {
 	c.setPhase(phaseCheckingPassword, l.now)
-	auth, authorization, host := c.proxyReq.Policy.BasicAuth, router.FirstHeader(c, "Authorization"), string(c.req.Host)
 	l.server.connGroup.Go(func() {
-		errResp := auth.Authenticate(authorization, host)
+		errResp := check()
 		l.post(func() {
 			if c.phase == phaseCheckingPassword {
 				defer l.recoverPanic(c)

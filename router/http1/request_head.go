@@ -24,7 +24,7 @@ func (c *clientConn) routeRequest() *router.ErrorResponse {
 		return &router.ErrorResponse{Status: http.StatusBadRequest, Cause: "empty_host", Message: "the request has no Host header: send one"}
 	}
 	path, _, _ := bytes.Cut(c.req.Target, []byte("?"))
-	target := router.Target{HTTPS: c.server.scheme == "https", Host: unsafeString(c.req.Host), Path: unsafeString(path)}
+	target := router.Target{HTTPS: c.server.scheme == "https", Host: unsafeString(c.req.Host), Path: unsafeString(path), RawPath: unsafeString(path)}
 	if bytes.IndexByte(path, '%') >= 0 {
 		plain, err := url.PathUnescape(string(path))
 		if err != nil {
@@ -181,7 +181,7 @@ func (c *clientConn) upgradeHeader() *message.Field {
 		return nil
 	}
 	u := c.req.Get(message.Upgrade)
-	if u == nil || bytes.Contains(bytes.ToLower(u.Value), []byte("h2c")) {
+	if u == nil || router.UpgradeHidesRequests(unsafeString(u.Value)) {
 		return nil
 	}
 	return u

@@ -7,6 +7,7 @@ import (
 	"log"
 	"log/slog"
 	"net/http"
+	"strings"
 	"time"
 
 	"lattice/router"
@@ -60,10 +61,10 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 func (pr *request) assignOrWait() *router.ErrorResponse {
 	changed := pr.Router.TableChanged()
 	errResp := pr.assign()
-	if errResp == nil || !errResp.Awaited || !pr.Router.Hold(0) {
+	if errResp == nil || !errResp.Awaited || !pr.Hold(0) {
 		return errResp
 	}
-	defer pr.Router.Unhold(0)
+	defer pr.Unhold(0)
 	timeout := time.NewTimer(router.HoldTimeout)
 	defer timeout.Stop()
 	for errResp != nil && errResp.Awaited {
@@ -90,7 +91,13 @@ func (pr *request) assign() *router.ErrorResponse {
 	if pr.in.Host == "" {
 		return &router.ErrorResponse{Status: http.StatusBadRequest, Cause: "empty_host", Message: "the request has no Host header: send one"}
 	}
+	if strings.Contains(pr.in.RequestURI, " ") { // possible in HTTP/2; in the request line of HTTP/1 it would end the target
+		return &router.ErrorResponse{Status: http.StatusBadRequest, Cause: "bad_request", Message: "the request target contains a space"}
+	}
 	target := router.Target{HTTPS: requestScheme(pr.in) == "https", Host: pr.in.Host, Path: pr.in.URL.Path}
+	if target.RawPath = rawPath(pr.in.RequestURI); target.RawPath == "" {
+		target.RawPath = escapedPath(pr.in.URL)
+	}
 	if want := pr.in.Header["X-Cf-App-Instance"]; len(want) > 0 {
 		target.WantsInstance, target.Instance = true, want[0]
 	}
@@ -101,8 +108,8 @@ func (pr *request) assign() *router.ErrorResponse {
 	if errResp := pr.CheckAccess(info); errResp != nil {
 		return errResp
 	}
-	if p := pr.Policy; p != nil && p.BasicAuth != nil {
-		if errResp := p.BasicAuth.Authenticate(router.FirstHeader(info, "Authorization"), pr.in.Host); errResp != nil {
+	if check := pr.PasswordCheck(info); check != nil {
+		if errResp := check(); errResp != nil {
 			return errResp
 		}
 	}

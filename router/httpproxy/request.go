@@ -3,6 +3,7 @@ package httpproxy
 import (
 	"net/http"
 	"net/http/httputil"
+	"net/url"
 	"os"
 	"strconv"
 	"strings"
@@ -36,9 +37,16 @@ func (pr *request) rewrite(p *httputil.ProxyRequest) {
 	in, out := p.In, p.Out
 	out.URL.Scheme = "http"
 	out.URL.Opaque = rawPath(in.RequestURI)
+	if out.URL.Opaque == "" {
+		out.URL.RawPath = escapedPath(in.URL)
+	}
 	out.URL.RawQuery = in.URL.RawQuery
 	out.Trailer = in.Trailer // must be the same map: its values are set after the body was read
 
+	if router.UpgradeHidesRequests(out.Header.Get("Upgrade")) {
+		out.Header.Del("Upgrade")
+		out.Header.Del("Connection")
+	}
 	pr.setForwardedHeaders(in, out)
 	if out.Header["X-Request-Start"] == nil {
 		out.Header["X-Request-Start"] = []string{strconv.FormatInt(time.Now().UnixMilli(), 10)}
@@ -61,6 +69,19 @@ func rawPath(target string) string {
 	}
 	path, _, _ := strings.Cut(target, "?")
 	return path
+}
+
+// escapedPath returns the path of u with the escapes that the client sent. URL.EscapedPath loses them, and with
+// that encoded slashes, if the path also has characters that need escaping.
+func escapedPath(u *url.URL) string {
+	if escaped := u.EscapedPath(); u.RawPath == "" || u.RawPath == escaped {
+		return escaped
+	}
+	parts := strings.Split(u.RawPath, "%")
+	for i, part := range parts {
+		parts[i] = (&url.URL{Path: part}).EscapedPath()
+	}
+	return strings.Join(parts, "%")
 }
 
 // addressToInstance sets the address and the headers that depend on the instance.

@@ -1,0 +1,28 @@
+package router
+
+import (
+	"sync/atomic"
+	"weak"
+
+	"lattice/app"
+)
+
+// A projectBudget has what the routes of one project share, so that they can't take the router's CPU
+// and memory from other projects, however many they are.
+type projectBudget struct {
+	passwordTurn     turnstile    // one password check at a time
+	waitingForChecks atomic.Int64 // requests
+	clients          clientBuckets
+	held             heldRequests
+}
+
+// budgetOf returns the budget of an app's project. It lives as long as a route refers to it. r.mu must be held.
+func (r *Router) budgetOf(appName string) *projectBudget {
+	_, project := app.SplitName(appName)
+	b := r.budgets[project].Value()
+	if b == nil {
+		b = &projectBudget{passwordTurn: make(turnstile, 1)}
+		r.budgets[project] = weak.Make(b)
+	}
+	return b
+}
