@@ -14,6 +14,7 @@ const (
 	DefaultBuildMemoryMB = 1024
 	DefaultBuildDiskMB   = 8192
 	DefaultBuildTimeout  = 30 * time.Minute
+	MaxProjectBuilds     = 8 // unfinished ones, for users other than admins
 	MaxBuildArgs         = 256
 	MaxBuildArgBytes     = 32 << 10
 	MaxInlineBytes       = 64 << 10 // of Build.Inline
@@ -63,6 +64,8 @@ type BuildRequest struct {
 type BuilderConfig struct {
 	Build
 	Token string `json:"token" secret:"value"` // for the registry; valid while the build runs
+
+	Project string `json:"project,omitempty"` // of the task
 
 	MemoryMB int `json:"memory_mb"`
 	DiskMB   int `json:"disk_mb"`

@@ -72,6 +72,10 @@ func FilesImage(digest string) string { return ClusterImagePrefix + FilesRepo + 
 // FilesRepo is the repository of these images in the cluster's registry.
 const FilesRepo = "lattice-files"
 
+// IsFilesRepo reports whether a repository is FilesRepo, or one of those below it that hold the uploads of users who
+// are limited to projects.
+func IsFilesRepo(repo string) bool { return strings.HasPrefix(repo+"/", FilesRepo+"/") }
+
 // FileDigests returns the digests of all files that containers of s need.
 func (s *Spec) FileDigests() []string {
 	var all []string

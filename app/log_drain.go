@@ -30,6 +30,10 @@ type LogDrain struct {
 	// have it no more. Empty: somebody added it.
 	ApplySet string `json:"set,omitempty"`
 
+	// Restricted is set by the brain unless an admin has set the receiver: the drain then follows the project's rules
+	// for outgoing connections.
+	Restricted bool `json:"restricted,omitempty"`
+
 	LogReceiver
 }
 

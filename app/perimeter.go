@@ -3,7 +3,9 @@ package app
 import (
 	"context"
 	"net/netip"
+	"path"
 	"slices"
+	"strings"
 )
 
 // Rights are those of the user for whom Lattice does something. The zero value has an admin's.
@@ -18,6 +20,13 @@ type Rights struct {
 // HasProject reports whether the user has access to a project.
 func (r Rights) HasProject(name string) bool {
 	return len(r.Projects) == 0 || slices.Contains(r.Projects, name)
+}
+
+// HasRepo reports whether the user has access to a repository of the cluster's registry. Those
+// of a project begin with its name and a slash. Users who are limited to projects have no others.
+func (r Rights) HasRepo(name string) bool {
+	project, rest, _ := strings.Cut(name, "/")
+	return len(r.Projects) == 0 || rest != "" && path.Clean(name) == name && r.HasProject(project)
 }
 
 type rightsKey struct{}

@@ -61,6 +61,10 @@ type TaskOptions struct {
 	Build       *Build   `json:"build,omitempty"`                     // the task builds an image; only the builds API may set this
 
 	Replace ReplacePolicy `json:"replace,omitempty"` // what to do if there is a finished task of this name
+
+	// Restricted is set by the brain unless an admin has created the task: its callback, and the pulls of a build, then
+	// follow the project's rules for outgoing connections.
+	Restricted bool `json:"restricted,omitempty"`
 }
 
 // A ReplacePolicy says what becomes of a finished task when another one of the same name is created.

@@ -11,8 +11,6 @@ import (
 	"time"
 
 	"github.com/opencontainers/go-digest"
-
-	"lattice/internal/backoff"
 )
 
 const (
@@ -27,11 +25,12 @@ const (
 // It bypasses the upload API of the distribution library and writes to its storage
 // directly. An upload would create many small files and sync each of them, the first
 // before a layer's first byte can arrive.
-func (r *Registry) downloadBlob(ctx context.Context, x ref, dgst string, f *download) error {
+func (r *Registry) downloadBlob(ctx context.Context, x ref, dgst string, as puller, f *download) error {
 	if _, err := r.repository(ctx, x.localRepo()); err != nil { // validates the name, which becomes a path
 		return err
 	}
-	return r.trySources(ctx, x, loginChoice{}, func(u *repoClient) error {
+	release, hurrying := f.release, f.hurrying
+	return r.trySources(ctx, x, as, func(u *repoClient) error {
 		b, err := u.blob(ctx, dgst)
 		if err != nil {
 			return err
@@ -54,7 +53,8 @@ func (r *Registry) downloadBlob(ctx context.Context, x ref, dgst string, f *down
 		if err != nil {
 			return err
 		}
-		r.waitUntilIdle(ctx)
+		release()
+		r.waitUntilIdle(ctx, hurrying)
 		return r.commitBlob(ctx, x.localRepo(), to, digest.Digest(dgst))
 	})
 }
@@ -82,14 +82,18 @@ func writeDownload(to io.Writer, from io.Reader, f *download) error {
 
 // waitUntilIdle waits until there are no downloads. Hashing and syncing a layer while others
 // arrive would slow down the cells that wait for those.
-func (r *Registry) waitUntilIdle(ctx context.Context) {
+func (r *Registry) waitUntilIdle(ctx context.Context, hurrying <-chan struct{}) {
 	r.lastReceived.Store(time.Now().UnixNano())
 	for latest := time.Now().Add(maxCommitDelay); ; {
 		since := time.Since(time.Unix(0, r.lastReceived.Load()))
 		if since >= idleTime || time.Now().After(latest) {
 			return
 		}
-		if !backoff.Sleep(ctx, idleTime-since) {
+		select {
+		case <-time.After(idleTime - since):
+		case <-hurrying:
+			return
+		case <-ctx.Done():
 			return
 		}
 	}

@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
-	"net/http"
 	"os"
 	"path/filepath"
+	"time"
 
 	"lattice/app"
 	"lattice/internal/atomicfile"
@@ -35,16 +35,11 @@ func (r *Registry) loadBuildInfo() error {
 	return nil
 }
 
-// recordBuildInfo records how a pushed manifest was built, if a build pushed it.
-func (r *Registry) recordBuildInfo(repo, dgst string, req *http.Request) {
-	if dgst == "" || r.cfg.BuildInfo == nil {
-		return
-	}
-	how := r.cfg.BuildInfo(req)
-	if how == nil {
-		return
-	}
-	r.updateBuildInfo(func(all map[string]app.BuildInfo) { all[repo+"@"+dgst] = *how })
+// recordBuildInfo records how a manifest that a build has pushed was built.
+func (r *Registry) recordBuildInfo(repo, dgst string, by Caller) {
+	b := by.Build
+	how := app.BuildInfo{At: time.Now().UTC(), BuiltWith: b.BuiltWith(), Buildpacks: b.Builder != "", Source: b.Source, Task: by.Name}
+	r.updateBuildInfo(func(all map[string]app.BuildInfo) { all[repo+"@"+dgst] = how })
 }
 
 func (r *Registry) buildInfoOf(repo, dgst string) *app.BuildInfo {

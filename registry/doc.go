@@ -7,6 +7,10 @@
 // Cells pull only from here, authenticated by their certificate. How to reach other
 // registries, and with what credentials, is known to this package alone.
 //
+// Everything in it has an owner, and knowing a digest grants nothing: access.go decides who
+// may use a repository, grants.go who gets an image from the cache, and files.go keeps the
+// config files of projects apart.
+//
 // Start reading at Registry.ServeHTTP (serve.go). A missing layer is then handled by
 // download.go, sources.go (which registry or mirror to ask, as which user) and
 // repo_client.go (the connection); blob_commit.go stores it. Prune, in gc.go, deletes

@@ -21,6 +21,10 @@ type download struct {
 	mu      sync.Mutex // guards the fields below
 	changed notify.Broadcast
 	progress
+
+	release  func()        // frees its slot
+	hurry    func()        // closes hurrying
+	hurrying chan struct{} // somebody waits for the commit
 }
 
 // progress is the state of a download.
@@ -52,11 +56,15 @@ func (f *download) snapshot() (progress, <-chan struct{}) {
 // streamBlob downloads a blob and sends it to the client while it arrives. sent is
 // false if nothing was sent: because the blob is stored by now, or because of err. If
 // the client disconnects, the download continues.
-func (r *Registry) streamBlob(w http.ResponseWriter, req *http.Request, x ref, dgst string) (sent bool, err error) {
+func (r *Registry) streamBlob(w http.ResponseWriter, req *http.Request, x ref, dgst string, as puller) (sent bool, err error) {
 	if err := digest.Digest(dgst).Validate(); err != nil {
 		return false, app.Invalid("invalid digest %.100q", dgst)
 	}
-	f := r.joinDownload(x, dgst)
+	release, err := acquire(req.Context(), &r.transfers, r.slotOwner(x, as))
+	if err != nil {
+		return false, err
+	}
+	f := r.joinDownload(x, dgst, as, release)
 	now, news := f.snapshot()
 	for ; now.path == "" && !now.done; now, news = f.snapshot() {
 		select {
@@ -82,20 +90,24 @@ func (r *Registry) streamBlob(w http.ResponseWriter, req *http.Request, x ref, d
 	return true, nil
 }
 
-// joinDownload returns the running download of a blob, or starts one.
-func (r *Registry) joinDownload(x ref, dgst string) *download {
+// joinDownload returns the running download of a blob, or starts one. It calls release when no more bytes
+// are to be fetched for the caller.
+func (r *Registry) joinDownload(x ref, dgst string, as puller, release func()) *download {
 	key := x.localRepo() + "@" + dgst
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if f := r.downloads[key]; f != nil {
+		release()
 		return f
 	}
-	f := &download{progress: progress{size: -1}}
+	f := &download{progress: progress{size: -1}, release: release, hurrying: make(chan struct{})}
+	f.hurry = sync.OnceFunc(func() { close(f.hurrying) })
 	r.downloads[key] = f
 	r.gcLock.RLock() // never blocks, because the caller holds it too
 	r.background.Go(func() {
 		defer r.gcLock.RUnlock()
-		err := r.downloadBlob(r.baseCtx, x, dgst, f)
+		defer release()
+		err := r.downloadBlob(r.baseCtx, x, dgst, as, f)
 		if now, _ := f.snapshot(); err != nil && now.complete { // no client waits for the result any more
 			r.cfg.Log.Warn("layer was served but not stored", "repository", x.localRepo(), "digest", dgst, "err", err)
 		}

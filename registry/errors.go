@@ -24,6 +24,13 @@ var errNoTLS = errors.New("it does not use TLS")
 // errNotPushed is the cause if an image of our own registry was never pushed.
 var errNotPushed = errors.New("not in the registry")
 
+// A refusedError says why a project may not connect to an address.
+type refusedError string
+
+func (e refusedError) Error() string { return string(e) }
+
+func isRefused(err error) bool { return errors.As(err, new(refusedError)) }
+
 // A pullError says in one sentence why an image is unavailable.
 type pullError struct {
 	ref     ref
@@ -63,9 +70,12 @@ func describeError(r ref, s source, err error) string {
 	var record tls.RecordHeaderError
 	var status *transport.Error
 	var timeout net.Error
+	var refused refusedError
 	switch text := err.Error(); {
 	case errors.Is(err, app.ErrInvalid):
 		return text
+	case errors.As(err, &refused):
+		return fmt.Sprintf("%s can't be used: %v. An admin can allow it for all projects with 'ltc registry add %s'", host, refused, r.host)
 	case errors.As(err, &dns) && dns.IsNotFound:
 		return fmt.Sprintf("%s does not exist: no such host; check the name", host)
 	case errors.As(err, &dns):

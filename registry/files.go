@@ -2,18 +2,102 @@ package registry
 
 import (
 	"context"
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/distribution/distribution/v3"
+	"github.com/distribution/distribution/v3/manifest/ocischema"
+	"github.com/distribution/distribution/v3/registry/storage"
+	"github.com/distribution/reference"
+	"github.com/opencontainers/go-digest"
 
 	"lattice/app"
 )
 
-// UseFiles records that an app uses files that were uploaded, so that they are kept. It returns
-// app.ErrInvalid if they aren't there.
-func (r *Registry) UseFiles(ctx context.Context, digest string) error {
+// filesRepo returns the repository that app.FilesRepo stands for in the requests of a user. Cells pull the files of
+// all projects from app.FilesRepo itself. Users who are limited to projects get one for their set of projects instead,
+// so they can't find out what others have uploaded, even if they guess the content.
+func filesRepo(of app.Rights) string {
+	if len(of.Projects) == 0 {
+		return app.FilesRepo
+	}
+	return app.FilesRepo + "/" + digest.FromString(strings.Join(slices.Sorted(slices.Values(of.Projects)), " ")).Encoded()[:32]
+}
+
+// UseFiles makes uploaded files available to cells, and records that an app uses them, so that they are kept. It
+// returns app.ErrInvalid unless the user of ctx has uploaded them, or has an app that uses them.
+func (r *Registry) UseFiles(ctx context.Context, dgst string) error {
 	r.gcLock.RLock()
 	defer r.gcLock.RUnlock()
-	if !r.hasManifest(ctx, app.FilesRepo, digest) {
-		return app.Invalid("the cluster doesn't have the files with the digest %.80q: upload them first, as 'ltc apply' and 'ltc create' do", digest)
+	rights := app.RightsFromContext(ctx)
+	if err := r.shareFilesInUse(ctx, rights, dgst); err != nil {
+		return err
 	}
-	r.recordUse(app.FilesRepo, digest)
-	return nil
+	from := filesRepo(rights)
+	if !r.hasManifest(ctx, from, dgst) {
+		return app.Invalid("the cluster doesn't have the files with the digest %.80q: upload them first, as 'ltc apply' and 'ltc create' do", dgst)
+	}
+	r.recordUse(from, dgst)
+	return r.linkFiles(ctx, from, app.FilesRepo, dgst)
+}
+
+// shareFilesInUse adds files to a user's repository if an app in one of the user's projects has them, whoever has
+// uploaded them.
+func (r *Registry) shareFilesInUse(ctx context.Context, with app.Rights, dgst string) error {
+	to := filesRepo(with)
+	if r.hasManifest(ctx, to, dgst) || !r.hasManifest(ctx, app.FilesRepo, dgst) ||
+		!anyInProject(r.cfg.InUse()[app.FilesRepo+"@"+dgst], with.Projects...) {
+		return nil
+	}
+	return r.linkFiles(ctx, app.FilesRepo, to, dgst)
+}
+
+// linkFiles adds an image of files to another repository, without copying its content.
+func (r *Registry) linkFiles(ctx context.Context, from, to, dgst string) error {
+	r.recordUse(to, dgst)
+	if r.hasManifest(ctx, to, dgst) {
+		return nil
+	}
+	m, err := r.storedManifest(ctx, from, dgst)
+	if err != nil {
+		return err
+	}
+	if _, ok := m.(*ocischema.DeserializedManifest); !ok { // an index could refer to the files of others
+		return app.Invalid("%s is not the digest of files: upload them as 'ltc apply' and 'ltc create' do", dgst)
+	}
+	repo, err := r.repository(ctx, to)
+	if err != nil {
+		return err
+	}
+	for _, d := range m.References() {
+		if err := mountBlob(ctx, repo, from, d.Digest); err != nil {
+			return err
+		}
+	}
+	manifests, err := repo.Manifests(ctx)
+	if err == nil {
+		_, err = manifests.Put(ctx, m)
+	}
+	return err
+}
+
+// mountBlob adds a blob of another repository to repo.
+func mountBlob(ctx context.Context, repo distribution.Repository, from string, d digest.Digest) error {
+	named, err := reference.WithName(from)
+	if err != nil {
+		return err
+	}
+	source, err := reference.WithDigest(named, d)
+	if err != nil {
+		return err
+	}
+	upload, err := repo.Blobs(ctx).Create(ctx, storage.WithMountFrom(source))
+	if _, mounted := errors.AsType[distribution.ErrBlobMounted](err); mounted {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	return errors.Join(app.Invalid("the part %s of the files is missing: upload them again", d), upload.Cancel(ctx))
 }

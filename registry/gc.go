@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/distribution/distribution/v3/registry/storage"
@@ -51,7 +52,11 @@ func (r *Registry) Prune(ctx context.Context, rule PruneOptions) (app.PruneResul
 	if err != nil && !isPathNotFound(err) {
 		return p, fmt.Errorf("delete unused layers: %w", err)
 	}
-	return p, nil
+	inUse := r.cfg.InUse()
+	return p, r.grants.retain(func(key string) bool {
+		repo, dgst, _ := strings.Cut(key, "@")
+		return len(inUse[key]) > 0 || r.hasManifest(context.WithoutCancel(ctx), repo, dgst)
+	})
 }
 
 // gcLockTimeout is how long Prune waits for a moment without pulls and pushes.

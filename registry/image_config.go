@@ -23,8 +23,8 @@ type ImageConfig struct {
 	Check   *app.Check // its HEALTHCHECK; nil: none
 }
 
-// ImageConfig returns the configuration of an image with a digest. owner and as choose the login as in
-// Resolve.
+// ImageConfig returns the configuration of an image with a digest that Resolve has returned. ctx, owner and as are
+// as there. Without an owner, the image is fetched as for a cell.
 func (r *Registry) ImageConfig(ctx context.Context, image, dgst, owner string, as app.PullCredentials) (ImageConfig, error) {
 	x, err := parseRef(image)
 	if err != nil {
@@ -34,7 +34,7 @@ func (r *Registry) ImageConfig(ctx context.Context, image, dgst, owner string, a
 	defer r.gcLock.RUnlock()
 	ctx, cancel := context.WithTimeout(ctx, resolveTimeout)
 	defer cancel()
-	data, err := r.imageConfig(ctx, x, dgst, loginChoice{as, owner})
+	data, err := r.imageConfig(ctx, x, dgst, newPuller(ctx, owner, as))
 	var c ImageConfig
 	if err == nil {
 		c, err = parseImageConfig(data)
@@ -80,7 +80,7 @@ const maxManifests = 50
 
 // imageConfig returns the configuration of an image for our platform, or of any if it has none for
 // that. What has to be downloaded for it is stored for the cells, which need it, too.
-func (r *Registry) imageConfig(ctx context.Context, x ref, dgst string, as loginChoice) ([]byte, error) {
+func (r *Registry) imageConfig(ctx context.Context, x ref, dgst string, as puller) ([]byte, error) {
 	next, other := []digest.Digest{digest.Digest(dgst)}, digest.Digest("")
 	for range maxManifests {
 		if len(next) == 0 && other != "" {
@@ -117,22 +117,14 @@ type manifest struct {
 	Manifests []ocispec.Descriptor `json:"manifests"`
 }
 
-func (r *Registry) readManifest(ctx context.Context, x ref, dgst string, as loginChoice) (m manifest, err error) {
+func (r *Registry) readManifest(ctx context.Context, x ref, dgst string, as puller) (m manifest, err error) {
 	x.tag, x.digest = "", dgst
 	if x.host != "" && !r.hasManifest(ctx, x.localRepo(), dgst) {
-		if _, err := r.fetchManifest(ctx, x, as); err != nil {
+		if _, _, err := r.fetchManifest(ctx, x, as); err != nil {
 			return m, err
 		}
 	}
-	repo, err := r.repository(ctx, x.localRepo())
-	if err != nil {
-		return m, err
-	}
-	stored, err := repo.Manifests(ctx)
-	if err != nil {
-		return m, err
-	}
-	read, err := stored.Get(ctx, digest.Digest(dgst))
+	read, err := r.storedManifest(ctx, x.localRepo(), dgst)
 	if err != nil {
 		return m, err
 	}
@@ -144,7 +136,7 @@ func (r *Registry) readManifest(ctx context.Context, x ref, dgst string, as logi
 }
 
 // readBlob returns a small blob.
-func (r *Registry) readBlob(ctx context.Context, x ref, dgst digest.Digest, as loginChoice) (data []byte, err error) {
+func (r *Registry) readBlob(ctx context.Context, x ref, dgst digest.Digest, as puller) (data []byte, err error) {
 	repo, err := r.repository(ctx, x.localRepo())
 	if err != nil {
 		return nil, err
@@ -153,7 +145,7 @@ func (r *Registry) readBlob(ctx context.Context, x ref, dgst digest.Digest, as l
 	if data, err = blobs.Get(ctx, dgst); !errors.Is(err, distribution.ErrBlobUnknown) || x.host == "" {
 		return data, err
 	}
-	err = r.trySources(ctx, x, as, func(u *repoClient) error {
+	err = r.lookUp(ctx, x, as, func(u *repoClient) error {
 		b, err := u.blob(ctx, dgst.String())
 		if err != nil {
 			return err

@@ -2,13 +2,16 @@ package registry_test
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
+	"net/netip"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -112,6 +115,7 @@ type testBrain struct {
 	*registry.Registry
 	upstreams *registry.Upstreams
 	host      string
+	offLimits sync.Map            // addresses to which no project may connect
 	inUse     map[string][]string // by registry.ImageKey
 }
 
@@ -124,8 +128,19 @@ func newBrain(t *testing.T, dir string) *testBrain {
 	}
 	b.Registry, err = registry.Open(registry.Config{
 		Dir: dir, Upstreams: b.upstreams, Log: slog.New(slog.DiscardHandler),
-		Authorize: func(*http.Request, bool) error { return nil },
-		CellOf:    func(r *http.Request) string { return r.Header.Get("X-Test-Cell") },
+		Authenticate: func(r *http.Request) (registry.Caller, error) {
+			who := registry.Caller{Cell: r.Header.Get("X-Test-Cell")}
+			if text := r.Header.Get("X-Test-Caller"); text != "" {
+				return who, json.Unmarshal([]byte(text), &who)
+			}
+			return who, nil
+		},
+		CheckDestination: func(_, _ string, to netip.AddrPort) error {
+			if _, closed := b.offLimits.Load(to.String()); closed {
+				return app.Forbidden("%v is off limits", to)
+			}
+			return nil
+		},
 		Peers: func(cells []string) (at []string) {
 			for _, c := range cells {
 				at = append(at, c+":7947")

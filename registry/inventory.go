@@ -146,8 +146,7 @@ func (r *Registry) lastUsedAt(name, dgst string) time.Time {
 // index.
 func (r *Registry) setSize(ctx context.Context, s *imageInfo, m distribution.Manifest) {
 	s.subject = subjectOf(s, m)
-	switch m.(type) {
-	case *manifestlist.DeserializedManifestList, *ocischema.DeserializedImageIndex:
+	if isIndex(m) {
 		for _, d := range m.References() {
 			s.children = append(s.children, d.Digest)
 		}
@@ -159,6 +158,14 @@ func (r *Registry) setSize(ctx context.Context, s *imageInfo, m distribution.Man
 			s.Partial = true
 		}
 	}
+}
+
+func isIndex(m distribution.Manifest) bool {
+	switch m.(type) {
+	case *manifestlist.DeserializedManifestList, *ocischema.DeserializedImageIndex:
+		return true
+	}
+	return false
 }
 
 // subjectOf returns the digest of the image to which a manifest is attached: as it says itself, or by

@@ -1,6 +1,7 @@
 package registry
 
 import (
+	"context"
 	"math/rand/v2"
 	"net/http"
 	"slices"
@@ -28,25 +29,36 @@ type holder struct {
 // redirectToPeers redirects a cell to other cells that have the layer, if there are any,
 // and reports whether it did. Which cells have a layer is kept in memory only; after a
 // restart the brain learns it again as it sends layers.
-func (r *Registry) redirectToPeers(w http.ResponseWriter, req *http.Request, name, dgst string) bool {
-	if req.Header.Get(app.LayerPeersHeader) == "" {
-		return false
-	}
-	asks := r.cfg.CellOf(req)
-	if asks == "" {
+func (r *Registry) redirectToPeers(w http.ResponseWriter, req *http.Request, asks, name, dgst string) bool {
+	if asks == "" || req.Header.Get(app.LayerPeersHeader) == "" {
 		return false
 	}
 	if size, ok := r.blobSize(req.Context(), name, dgst); ok && size < minSharedLayer {
 		return false
 	}
 	places := r.cfg.Peers(r.holders(dgst, asks))
-	if len(places) == 0 {
+	if len(places) == 0 || !r.hasVerifiedBlob(req.Context(), name, dgst) {
 		return false
 	}
 	r.recordHolder(dgst, asks, delayAfterRedirect)
 	w.Header().Set(app.LayerPeersHeader, strings.Join(places[:min(maxPeers, len(places))], ","))
 	w.WriteHeader(http.StatusSeeOther)
 	return true
+}
+
+// hasVerifiedBlob reports whether a repository has a blob, and waits for one that only remains to be committed. Peers
+// serve any layer by its digest, so without this an image could get a layer of another project's by naming it.
+func (r *Registry) hasVerifiedBlob(ctx context.Context, name, dgst string) bool {
+	r.mu.Lock()
+	f := r.downloads[name+"@"+dgst]
+	r.mu.Unlock()
+	if f != nil {
+		if now, _ := f.snapshot(); now.complete {
+			f.hurry()
+			return waitForDownload(ctx, f) == nil
+		}
+	}
+	return r.hasBlob(ctx, name, dgst)
 }
 
 // recordHolder remembers that a cell will have a layer after a delay.

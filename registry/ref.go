@@ -81,9 +81,8 @@ func LocalRepo(image string) (string, error) {
 	return r.localRepo(), err
 }
 
-// IsOwnRepo reports whether a LocalRepo is for images that were pushed to the cluster, not for those of
-// another registry.
-func IsOwnRepo(repo string) bool { return refOfLocalRepo(repo).host == "" }
+// isCache reports whether a LocalRepo has images of another registry, not those that were pushed to the cluster.
+func isCache(repo string) bool { return refOfLocalRepo(repo).host != "" }
 
 // refOfLocalRepo is the reverse of ref.localRepo.
 func refOfLocalRepo(name string) ref {

@@ -7,6 +7,7 @@ import (
 	"io"
 	"log/slog"
 	"net/http"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"sync"
@@ -24,6 +25,7 @@ import (
 	"github.com/sirupsen/logrus"
 
 	"lattice/app"
+	"lattice/internal/ratelimit"
 )
 
 // Config of a Registry. All fields are required.
@@ -32,15 +34,16 @@ type Config struct {
 	Upstreams *Upstreams
 	Log       *slog.Logger
 
-	// Authorize returns an error if the request must be refused. push is true
-	// for requests that write.
-	Authorize func(r *http.Request, push bool) error
+	// Authenticate returns who has sent a request. Its error is shown to the client.
+	Authenticate func(*http.Request) (Caller, error)
 
-	// CellOf returns the ID of the cell that sent the request, "" if it is a user.
+	// CheckDestination returns an error unless the registry may connect to an address for the restricted users of a
+	// project. It isn't asked about registries that an admin has added.
+	CheckDestination func(project, protocol string, to netip.AddrPort) error
+
 	// Peers returns the addresses where those of the cells that are up serve layers
 	// to others, in the form of app.LayersHeader.
-	CellOf func(r *http.Request) string
-	Peers  func(cells []string) []string
+	Peers func(cells []string) []string
 
 	// MaxAge is how long an unused image of another registry is kept. It is deleted
 	// earlier while DiskFull returns true.
@@ -49,10 +52,6 @@ type Config struct {
 
 	// InUse returns the names of the apps that need an image, by ImageKey.
 	InUse func() map[string][]string
-
-	// BuildInfo returns how the image that a request pushes was built, nil if it was
-	// not built here.
-	BuildInfo func(r *http.Request) *app.BuildInfo
 }
 
 // ImageKey identifies an image in Config.InUse. It is "" if the name is invalid.
@@ -71,6 +70,11 @@ type Registry struct {
 	store   distribution.Namespace
 	driver  driver.StorageDriver
 	handler *handlers.App
+
+	grants  *grantTable
+	uploads uploadTable
+
+	requests, lookups, transfers ratelimit.Slots[string] // see maxRequests, maxLookups and maxDownloads
 
 	lastReceived atomic.Int64   // when the last download completed, in Unix nanoseconds
 	committing   sync.Mutex     // held while a blob is committed: one at a time, to leave disk and CPU to the brain
@@ -114,14 +118,19 @@ func Open(cfg Config) (*Registry, error) {
 	r := &Registry{
 		cfg: cfg, store: ns, driver: disk, handler: handlers.NewApp(context.Background(), c),
 		clients: map[string]cachedClient{}, downloads: map[string]*download{}, layerHolders: map[string][]holder{}, lastUsed: map[string]time.Time{},
-		buildInfo: map[string]app.BuildInfo{},
+		buildInfo: map[string]app.BuildInfo{}, grants: newGrantTable(cfg.Dir), uploads: uploadTable{byOwner: map[string][]*upload{}},
 	}
+	r.requests.PerKey, r.lookups.PerKey, r.transfers.PerKey = maxRequests, maxLookups, maxDownloads
 	r.baseCtx, r.stop = context.WithCancel(context.Background())
 	err = os.RemoveAll(r.incomingDir()) // incomplete downloads of a process that was killed
 	if err == nil {
 		err = os.MkdirAll(r.incomingDir(), 0o700)
 	}
-	return r, errors.Join(err, r.loadLastUsed(), r.loadBuildInfo())
+	damaged, grantsErr := r.grants.load()
+	if damaged {
+		cfg.Log.Warn("the list of who may use cached images is damaged", "file", r.grants.path)
+	}
+	return r, errors.Join(err, grantsErr, r.loadLastUsed(), r.loadBuildInfo())
 }
 
 // Close cancels downloads and waits until the completed ones are committed.
@@ -152,6 +161,19 @@ func (r *Registry) hasManifest(ctx context.Context, name, dgst string) bool {
 	}
 	ok, err := ms.Exists(ctx, digest.Digest(dgst))
 	return err == nil && ok
+}
+
+// storedManifest returns a manifest of a repository.
+func (r *Registry) storedManifest(ctx context.Context, name, dgst string) (distribution.Manifest, error) {
+	repo, err := r.repository(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	ms, err := repo.Manifests(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return ms.Get(ctx, digest.Digest(dgst))
 }
 
 // storeManifest stores a manifest and, if x has no digest, points its tag to it.
@@ -199,21 +221,24 @@ const resolveTimeout = 25 * time.Second
 
 // Resolve returns the current digest of an image. If its registry is down, the digest
 // that the tag had last is used. If a login is given, only that login is tried, else those
-// that were set for apps, tasks and schedules in the project of owner, as given to SetLogin. Errors
+// that were set for apps, tasks and schedules in the project of owner, as given to SetLogin. ctx carries
+// the app.Rights of the user, which decide about the cache and about connections. Errors
 // caused by the image or its registry wrap the app's error for unavailable images.
 func (r *Registry) Resolve(ctx context.Context, image, owner string, as app.PullCredentials) (dgst string, err error) {
 	x, err := parseRef(image)
 	if err != nil {
 		return "", err
 	}
-	if !r.cfg.Upstreams.isAllowed(x) {
-		return "", app.Invalid("the image %s may not run here; 'ltc registry allowed' lists the allowed images", image)
+	if err := r.cfg.Upstreams.checkAllowed(x); err != nil {
+		return "", err
 	}
 	r.gcLock.RLock()
 	defer r.gcLock.RUnlock()
 	ctx, cancel := context.WithTimeout(ctx, resolveTimeout)
 	defer cancel()
 	switch {
+	case x.host == "" && isCache(x.repo):
+		return "", app.Invalid("the image %s is in another registry: name it without %s", image, app.ClusterImagePrefix)
 	case x.host == "" && as.Username != "":
 		return "", app.Invalid("the image %s is in the cluster's own registry: it needs no login", image)
 	case x.host == "" && x.digest != "" && r.hasManifest(ctx, x.repo, x.digest):
@@ -222,10 +247,8 @@ func (r *Registry) Resolve(ctx context.Context, image, owner string, as app.Pull
 		if dgst = r.localDigest(ctx, x); dgst == "" {
 			return "", &pullError{x, "it is not in the cluster's registry; 'ltc images' lists the images there, 'ltc push' adds one", errNotPushed}
 		}
-	case x.digest != "" && as.Username == "" && r.hasManifest(ctx, x.localRepo(), x.digest):
-		dgst = x.digest
 	default:
-		dgst, err = r.fetchManifest(ctx, x, loginChoice{as, owner})
+		dgst, err = r.resolveUpstream(ctx, x, newPuller(ctx, owner, as))
 	}
 	if err != nil {
 		return "", err
@@ -234,21 +257,48 @@ func (r *Registry) Resolve(ctx context.Context, image, owner string, as app.Pull
 	return dgst, nil
 }
 
-// fetchManifest downloads and stores the manifest of an image from another registry.
-func (r *Registry) fetchManifest(ctx context.Context, x ref, as loginChoice) (dgst string, err error) {
-	err = r.trySources(ctx, x, as, func(u *repoClient) error {
+// resolveUpstream returns the digest of an image of another registry, with its manifest in the cache, if p may have it.
+// It is the only place that gives grants.
+func (r *Registry) resolveUpstream(ctx context.Context, x ref, p puller) (string, error) {
+	repo := x.localRepo()
+	if x.digest != "" && p.Username == "" && r.hasManifest(ctx, repo, x.digest) && r.isGranted(ctx, p, repo, x.digest) {
+		return x.digest, r.grants.add(repo+"@"+x.digest, p, false)
+	}
+	dgst, public, err := r.fetchManifest(ctx, x, p)
+	if err != nil && !errors.Is(err, context.Canceled) && !isDenied(err) && !isRefused(err) {
+		if dgst = r.cachedDigest(context.WithoutCancel(ctx), x, p); dgst != "" {
+			r.cfg.Log.Warn("registry failed, using the last known digest of the image", "image", x.String(), "err", err)
+			err = nil
+		}
+	}
+	if err != nil {
+		return "", err
+	}
+	return dgst, r.grants.add(repo+"@"+dgst, p, public)
+}
+
+// cachedDigest returns the digest that p gets for an image while its registry is down, "" if there is none.
+func (r *Registry) cachedDigest(ctx context.Context, x ref, p puller) string {
+	repo, dgst := x.localRepo(), x.digest
+	if dgst == "" {
+		dgst = r.localDigest(ctx, x)
+	}
+	if dgst != "" && r.hasManifest(ctx, repo, dgst) && (r.grants.snapshot()[repo+"@"+dgst].Public || r.isGranted(ctx, p, repo, dgst)) {
+		return dgst
+	}
+	return ""
+}
+
+// fetchManifest downloads and stores the manifest of an image from another registry. public says that it took no
+// project's login.
+func (r *Registry) fetchManifest(ctx context.Context, x ref, p puller) (dgst string, public bool, err error) {
+	err = r.lookUp(ctx, x, p, func(u *repoClient) error {
 		body, kind, err := u.manifest(ctx, x.reference())
 		if err == nil {
 			dgst, err = r.storeManifest(ctx, x, body, kind)
 		}
+		public = err == nil && !u.private
 		return err
 	})
-	if err == nil {
-		return dgst, nil
-	}
-	if old := r.localDigest(context.WithoutCancel(ctx), x); x.digest == "" && old != "" && !errors.Is(err, context.Canceled) && !isDenied(err) {
-		r.cfg.Log.Warn("registry failed, using the last known digest of the tag", "image", x.String(), "err", err)
-		return old, nil
-	}
-	return "", err
+	return dgst, public, err
 }

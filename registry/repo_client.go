@@ -19,11 +19,11 @@ import (
 
 	"lattice/app"
 	"lattice/internal/backoff"
+	"lattice/internal/egress"
 )
 
 const (
 	maxManifestBytes = 4 << 20          // bytes, the usual limit of registries
-	dialTimeout      = 10 * time.Second // for TCP and for TLS
 	headerTimeout    = time.Minute      // until a response begins
 	stallTimeout     = 30 * time.Second // without a byte, before a download is resumed
 	maxResumes       = 5                // in a row without a byte in between
@@ -36,10 +36,11 @@ type repoClient struct {
 	ref     ref
 	baseURL string // URL of the repository
 	http    *http.Client
+	private bool // see source
 }
 
 // newRepoClient connects to the registry and logs in.
-func newRepoClient(ctx context.Context, r ref, s source) (*repoClient, error) {
+func newRepoClient(ctx context.Context, r ref, s source, dialer egress.Dialer) (*repoClient, error) {
 	host, plain := r.host, s.PlainHTTP
 	if s.Mirror != "" {
 		u, err := url.Parse(s.Mirror)
@@ -56,7 +57,7 @@ func newRepoClient(ctx context.Context, r ref, s source) (*repoClient, error) {
 	if err != nil {
 		return nil, app.Invalid("invalid registry %.100q: %v", host, err)
 	}
-	raw, err := newTransport(s)
+	raw, err := newTransport(s, dialer)
 	if err != nil {
 		return nil, err
 	}
@@ -71,7 +72,8 @@ func newRepoClient(ctx context.Context, r ref, s source) (*repoClient, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &repoClient{ref: r, baseURL: "https://" + reg.RegistryStr() + "/v2/" + r.repo, http: &http.Client{Transport: rt}}, nil
+	base := "https://" + reg.RegistryStr() + "/v2/" + r.repo
+	return &repoClient{ref: r, baseURL: base, http: &http.Client{Transport: rt}, private: s.private}, nil
 }
 
 // scopes returns the access to request at login: pull, or nothing without a repository.
@@ -107,21 +109,19 @@ func isLoopback(host string) bool {
 }
 
 // newTransport returns a transport with the TLS settings of the registry.
-func newTransport(s source) (*http.Transport, error) {
-	t := &http.Transport{
-		Proxy:       http.ProxyFromEnvironment,
-		DialContext: (&net.Dialer{Timeout: dialTimeout, KeepAlive: 15 * time.Second}).DialContext, TLSHandshakeTimeout: dialTimeout,
-		ResponseHeaderTimeout: headerTimeout, IdleConnTimeout: 30 * time.Second, MaxIdleConnsPerHost: 8, DisableCompression: true,
-		TLSClientConfig: &tls.Config{InsecureSkipVerify: s.Insecure}, //nolint:gosec // the user asked for it
-	}
+func newTransport(s source, dialer egress.Dialer) (http.RoundTripper, error) {
+	secure := &tls.Config{InsecureSkipVerify: s.Insecure} //nolint:gosec // the user asked for it
 	if s.CA != "" {
 		pool := x509.NewCertPool()
 		if !pool.AppendCertsFromPEM([]byte(s.CA)) {
 			return nil, app.Invalid("the CA of the registry %s contains no PEM certificate", s.Host)
 		}
-		t.TLSClientConfig.RootCAs = pool
+		secure.RootCAs = pool
 	}
-	return t, nil
+	return dialer.Transport(func(t *http.Transport) {
+		t.TLSClientConfig, t.ResponseHeaderTimeout, t.MaxResponseHeaderBytes = secure, headerTimeout, 64<<10
+		t.IdleConnTimeout, t.MaxIdleConnsPerHost, t.DisableCompression = 30*time.Second, 8, true
+	}), nil
 }
 
 // manifestMediaTypes lists the formats of manifests that we can read.
@@ -278,8 +278,8 @@ func (b *blobReader) Close() error {
 func testConnection(ctx context.Context, r app.Registry) error {
 	ctx, cancel := context.WithTimeout(ctx, resolveTimeout)
 	defer cancel()
-	s, x := source{r, r.Password}, ref{host: r.Host}
-	u, err := newRepoClient(ctx, x, s)
+	s, x := source{Registry: r, password: r.Password}, ref{host: r.Host}
+	u, err := newRepoClient(ctx, x, s, egress.Dialer{}) // only admins add registries
 	if err == nil {
 		err = u.ping(ctx)
 	}

@@ -5,7 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"net/http"
-	"regexp"
+	"net/url"
 
 	"github.com/google/go-containerregistry/pkg/v1/remote/transport"
 	"github.com/opencontainers/go-digest"
@@ -13,100 +13,145 @@ import (
 	"lattice/app"
 )
 
-// Paths of the distribution API: of one manifest or blob, and of anything in a
-// repository.
-var objectPath, repoPath = regexp.MustCompile(`^/v2/(.+)/(manifests|blobs)/([^/]+)$`), regexp.MustCompile(`^/v2/(.+)/(manifests|blobs|tags|referrers)/`)
-
-// RequestedRepo returns the local repository that a request is about, "" if there is none.
-func RequestedRepo(req *http.Request) string {
-	m := repoPath.FindStringSubmatch(req.URL.Path)
-	if m == nil {
-		return ""
-	}
-	if ns := req.URL.Query().Get("ns"); ns != "" && ns != app.ClusterRegistryHost && !isPush(req) && objectPath.MatchString(req.URL.Path) { // the parameter that containerd sends to mirrors
-		return ref{host: app.NormalizeRegistryHost(ns), repo: m[1]}.localRepo()
-	}
-	return m[1]
-}
-
-func isPush(req *http.Request) bool {
-	return req.Method != http.MethodGet && req.Method != http.MethodHead
-}
-
 // ServeHTTP serves stored images and downloads the ones of other registries on demand.
 func (r *Registry) ServeHTTP(w http.ResponseWriter, req *http.Request) {
-	push := isPush(req)
-	if err := r.cfg.Authorize(req, push); err != nil {
+	who, err := r.cfg.Authenticate(req)
+	q, known := parseRequest(req)
+	if q.repo == app.FilesRepo {
+		q.repo = filesRepo(who.Rights)
+	}
+	switch {
+	case err != nil:
+	case known:
+		err = r.authorize(who, q)
+	case len(who.Projects) > 0:
+		err = who.errOtherProject(who.Name)
+	}
+	switch {
+	case err != nil:
 		w.Header().Set("WWW-Authenticate", `Basic realm="lattice"`)
 		writeError(w, http.StatusUnauthorized, "UNAUTHORIZED", err)
 		return
+	case !known:
+		writeError(w, http.StatusNotFound, "UNSUPPORTED", errors.New("the registry has no such path"))
+		return
+	}
+	if who.Restricted {
+		release, err := r.requests.Acquire(req.Context(), who.Name)
+		if err != nil {
+			return // the client is gone
+		}
+		defer release()
 	}
 	r.gcLock.RLock()
 	defer r.gcLock.RUnlock()
-	m := objectPath.FindStringSubmatch(req.URL.Path)
-	if m == nil || push {
-		r.serveLocal(w, req)
-		return
+	switch {
+	case q.isPull() && q.what == manifestResource:
+		r.serveManifest(w, req, who, q)
+	case q.isPull():
+		r.serveBlob(w, req, who, q)
+	case isCache(q.repo):
+		host := refOfLocalRepo(q.repo).host
+		writeError(w, http.StatusForbidden, "DENIED", app.Invalid("%s is another registry: push as NAME or TEAM/NAME", host))
+	case q.what == uploadResource && q.method == http.MethodPost:
+		r.startUpload(w, req, who, q)
+	default:
+		r.forward(w, req, q, req.URL.Query())
+		if q.what == manifestResource && q.method == http.MethodPut {
+			r.recordPush(who, q.repo, w.Header().Get("Docker-Content-Digest"))
+		}
 	}
-	name, what, target := m[1], m[2], m[3]
-	if in := RequestedRepo(req); in != name {
-		name = in
-		req.URL.Path = "/v2/" + name + "/" + what + "/" + target
+}
+
+// authorize is Caller.authorize, and also keeps builds to the images that may run.
+func (r *Registry) authorize(who Caller, q request) error {
+	if err := who.authorize(q); err != nil || who.Build == nil || q.repo == "" || who.builds(q.repo) {
+		return err
 	}
-	x := refOfLocalRepo(name)
+	return r.cfg.Upstreams.checkAllowed(refOfLocalRepo(q.repo))
+}
+
+// forward lets the library serve q, with no other parameters than these: it would also take them from the body.
+func (r *Registry) forward(w http.ResponseWriter, req *http.Request, q request, params url.Values) {
+	req = req.Clone(req.Context())
+	req.URL.Path, req.URL.RawPath, req.URL.RawQuery = q.path(), "", params.Encode()
+	req.Form, req.PostForm = params, url.Values{}
+	r.handler.ServeHTTP(w, req)
+}
+
+func (r *Registry) serveManifest(w http.ResponseWriter, req *http.Request, who Caller, q request) {
 	var err error
-	switch blob := what == "blobs" && req.Method == http.MethodGet; {
-	case blob && r.redirectToPeers(w, req, name, target):
-		return
-	case blob:
-		defer r.recordSent(req, target)
-		if x.host == "" || r.hasBlob(req.Context(), name, target) {
-			break
+	switch x := refOfLocalRepo(q.repo); {
+	case x.host != "":
+		if x.tag = q.target; q.byDigest() {
+			x.tag, x.digest = "", q.target
 		}
-		var sent bool
-		if sent, err = r.streamBlob(w, req, x, target); sent {
-			return
-		}
-	case what == "manifests" && x.host != "":
-		err = r.ensureManifest(req.Context(), x, target)
+		q.target, err = r.resolveUpstream(req.Context(), x, who.puller()) // the tag may move before it is read again
+	case app.IsFilesRepo(q.repo):
+		err = r.shareFilesInUse(req.Context(), who.Rights, q.target)
 	}
 	if err != nil {
-		status, code := http.StatusBadGateway, "UNKNOWN"
-		if errors.Is(err, app.ErrInvalid) || isNotFound(err) {
-			status, code = http.StatusNotFound, "NAME_UNKNOWN"
-		}
-		writeError(w, status, code, err)
+		writePullError(w, err)
 		return
 	}
-	if what == "manifests" && digest.Digest(target).Validate() == nil {
-		r.recordUse(name, target)
+	if q.byDigest() && r.hasManifest(req.Context(), q.repo, q.target) {
+		r.recordUse(q.repo, q.target)
 	}
-	r.handler.ServeHTTP(w, req)
+	r.forward(w, req, q, url.Values{})
+}
+
+func (r *Registry) serveBlob(w http.ResponseWriter, req *http.Request, who Caller, q request) {
+	if !r.mayReadBlob(req.Context(), who, q.repo, q.target) {
+		writeError(w, http.StatusNotFound, "BLOB_UNKNOWN", errors.New("the blob is not part of an image that was pulled for this project"))
+		return
+	}
+	if q.method == http.MethodGet {
+		if r.redirectToPeers(w, req, who.Cell, q.repo, q.target) {
+			return
+		}
+		defer r.recordSent(req, who.Cell, q.target)
+		if isCache(q.repo) && !r.hasBlob(req.Context(), q.repo, q.target) {
+			sent, err := r.streamBlob(w, req, refOfLocalRepo(q.repo), q.target, who.puller())
+			if err != nil {
+				writePullError(w, err)
+			}
+			if sent || err != nil {
+				return
+			}
+		}
+	}
+	r.forward(w, req, q, url.Values{})
+}
+
+// mayReadBlob reports whether a caller who has access to a repository may have one of its blobs.
+func (r *Registry) mayReadBlob(ctx context.Context, who Caller, repo, dgst string) bool {
+	return !isCache(repo) || r.isGranted(ctx, who.puller(), repo, dgst)
 }
 
 // recordSent remembers that a cell has downloaded a layer, so that it can serve others.
-func (r *Registry) recordSent(req *http.Request, dgst string) {
+func (r *Registry) recordSent(req *http.Request, cell, dgst string) {
 	if req.Context().Err() == nil && req.Header.Get("Range") == "" {
-		r.recordHolder(dgst, r.cfg.CellOf(req), delayAfterSend)
+		r.recordHolder(dgst, cell, delayAfterSend)
 	}
 }
 
-// serveLocal serves pushes, tag lists and whatever else the library supports, but refuses
-// to write to the repositories that cache other registries.
-func (r *Registry) serveLocal(w http.ResponseWriter, req *http.Request) {
-	if m := repoPath.FindStringSubmatch(req.URL.Path); m != nil {
-		if x := refOfLocalRepo(m[1]); x.host != "" {
-			writeError(w, http.StatusForbidden, "DENIED", app.Invalid("%s is another registry: push as NAME or TEAM/NAME", x.host))
-			return
-		}
+// recordPush records a manifest that was pushed. dgst is empty if it was refused.
+func (r *Registry) recordPush(who Caller, repo, dgst string) {
+	switch {
+	case dgst == "":
+	case who.Build != nil:
+		r.recordBuildInfo(repo, dgst, who)
+	case app.IsFilesRepo(repo):
+		r.recordUse(repo, dgst) // its app is still to be created
 	}
-	r.handler.ServeHTTP(w, req)
-	if m := objectPath.FindStringSubmatch(req.URL.Path); m != nil && req.Method == http.MethodPut {
-		r.recordBuildInfo(m[1], w.Header().Get("Docker-Content-Digest"), req)
-		if m[1] == app.FilesRepo {
-			r.recordUse(m[1], m[3]) // its app is still to be created
-		}
+}
+
+func writePullError(w http.ResponseWriter, err error) {
+	if errors.Is(err, app.ErrInvalid) || isNotFound(err) {
+		writeError(w, http.StatusNotFound, "NAME_UNKNOWN", err)
+		return
 	}
+	writeError(w, http.StatusBadGateway, "UNKNOWN", err)
 }
 
 // writeError responds with an error in the format of the distribution API.
@@ -130,19 +175,6 @@ func isNotFound(err error) bool {
 func isDenied(err error) bool {
 	var status *transport.Error
 	return errors.As(err, &status) && (status.StatusCode == http.StatusUnauthorized || status.StatusCode == http.StatusForbidden || status.StatusCode == http.StatusNotFound)
-}
-
-// ensureManifest downloads a manifest unless it is stored already.
-func (r *Registry) ensureManifest(ctx context.Context, x ref, target string) error {
-	if digest.Digest(target).Validate() == nil {
-		if x.digest = target; r.hasManifest(ctx, x.localRepo(), target) {
-			return nil
-		}
-	} else {
-		x.tag = target
-	}
-	_, err := r.fetchManifest(ctx, x, loginChoice{})
-	return err
 }
 
 // hasBlob reports whether a blob is stored.

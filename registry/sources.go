@@ -1,13 +1,17 @@
 package registry
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"maps"
+	"net/netip"
 	"slices"
 	"time"
 
 	"lattice/app"
+	"lattice/internal/egress"
 )
 
 // A source is one way to get an image: from its registry or from a mirror, with a login
@@ -15,23 +19,45 @@ import (
 type source struct {
 	app.Registry
 	password string
+	private  bool     // the login belongs to a project
+	rules    []string // see Registry.rulesFor
 }
 
-// A loginChoice says which logins may be used to get an image, besides that of its registry.
-type loginChoice struct {
-	app.PullCredentials        // if set, only this one
-	owner               string // else those set for owners in its project; "": all
+// A puller is on whose behalf another registry is asked.
+type puller struct {
+	app.Rights
+	app.PullCredentials        // if set, only this login is used
+	project             string // else the logins of this project and of the registry; "": of all projects
+	forCell             bool   // which only asks for parts of images that the brain has assigned to it
 }
 
-func (c loginChoice) allows(owner string) bool {
-	_, theirs := app.SplitName(owner)
-	_, mine := app.SplitName(c.owner)
-	return c.owner == "" || mine == theirs
+// newPuller returns the puller for the user of ctx. owner is as in SetLogin.
+func newPuller(ctx context.Context, owner string, login app.PullCredentials) puller {
+	p := puller{Rights: app.RightsFromContext(ctx), PullCredentials: login, forCell: owner == ""}
+	if owner != "" {
+		_, p.project = app.SplitName(owner)
+	}
+	return p
+}
+
+func (p puller) mayUseLoginOf(owner string) bool {
+	return p.project == "" || anyInProject([]string{owner}, p.project)
+}
+
+// slotOwner returns the project whose limits apply to what p does with an image; "": none.
+func (r *Registry) slotOwner(x ref, p puller) string {
+	if p.Restricted {
+		return cmp.Or(p.project, app.DefaultProject)
+	}
+	if rules := r.rulesFor(x, p); len(rules) > 0 {
+		return rules[0]
+	}
+	return ""
 }
 
 // key identifies the source of one repository.
 func (s source) key(x ref) string {
-	return x.name() + "\x00" + s.Mirror + "\x00" + s.Username + "\x00" + s.password
+	return x.name() + "\x00" + s.Mirror + "\x00" + s.Username + "\x00" + s.password + fmt.Sprint(s.private, s.rules)
 }
 
 // sources returns the ways to get an image in the order in which to try them. If a login
@@ -39,7 +65,7 @@ func (s source) key(x ref) string {
 // first, then that of the registry. A mirror comes before the registry behind it, which
 // is never sent the mirror's login. If there is an error, passwords are missing that can't be
 // decrypted.
-func (s *Upstreams) sources(r ref, given loginChoice) ([]source, error) {
+func (s *Upstreams) sources(r ref, given puller) ([]source, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	known := s.current.Registries[r.host]
@@ -52,9 +78,9 @@ func (s *Upstreams) sources(r ref, given loginChoice) ([]source, error) {
 			err = errors.Join(err, damaged)
 			known.Username = "" // the image may be public
 		}
-		all = append(all, source{known.Registry, password})
+		all = append(all, source{Registry: known.Registry, password: password})
 		known.Username = ""
-		origins = append(origins, source{known.Registry, ""})
+		origins = append(origins, source{Registry: known.Registry})
 	}
 	if known.Mirror == "" {
 		return all, err
@@ -67,10 +93,10 @@ func (s *Upstreams) sources(r ref, given loginChoice) ([]source, error) {
 
 // logins returns a source for each login that was set for the image. The caller holds
 // s.mu.
-func (s *Upstreams) logins(r ref, given loginChoice, known app.Registry) (all []source, err error) {
+func (s *Upstreams) logins(r ref, given puller, known app.Registry) (all []source, err error) {
 	as := func(username, password string) {
 		known.Username = username
-		all = append(all, source{known, password})
+		all = append(all, source{Registry: known, password: password, private: true})
 	}
 	if given.Username != "" {
 		as(given.Username, given.Password)
@@ -78,7 +104,7 @@ func (s *Upstreams) logins(r ref, given loginChoice, known app.Registry) (all []
 	}
 	for _, key := range slices.Sorted(maps.Keys(s.current.Logins)) {
 		l := s.current.Logins[key]
-		if l.Repo != r.name() || !given.allows(l.Owner) {
+		if l.Repo != r.name() || !given.mayUseLoginOf(l.Owner) {
 			continue
 		}
 		password, damaged := s.decrypt(l.EncryptedPassword, key)
@@ -103,10 +129,24 @@ const (
 	mirrorTimeout   = 5 * time.Second // to connect to a mirror, before falling back to its registry
 )
 
+// lookUp is trySources for something small, within the limit of the project.
+func (r *Registry) lookUp(ctx context.Context, x ref, p puller, try func(*repoClient) error) error {
+	release, err := acquire(ctx, &r.lookups, r.slotOwner(x, p))
+	if err != nil {
+		return &pullError{x, "the project is waiting for too many other images; try again later", err}
+	}
+	defer release()
+	return r.trySources(ctx, x, p, try)
+}
+
 // trySources calls try with a client for each source of the image until one succeeds. Its
 // error is a sentence for users.
-func (r *Registry) trySources(ctx context.Context, x ref, as loginChoice, try func(*repoClient) error) error {
+func (r *Registry) trySources(ctx context.Context, x ref, as puller, try func(*repoClient) error) error {
 	all, damaged := r.cfg.Upstreams.sources(x, as)
+	rules := r.rulesFor(x, as)
+	for i := range all {
+		all[i].rules = rules
+	}
 	var mirror, origin error // the first error of each
 	for _, s := range r.failedLast(x, all) {
 		u, err := r.clientFor(ctx, x, s)
@@ -170,12 +210,30 @@ func (r *Registry) clientFor(ctx context.Context, x ref, s source) (*repoClient,
 		ctx, cancel = context.WithTimeout(ctx, mirrorTimeout)
 		defer cancel()
 	}
-	u, err := newRepoClient(ctx, x, s)
+	u, err := newRepoClient(ctx, x, s, r.dialer(s.rules))
 	if err != nil {
 		return nil, err
 	}
 	r.cacheClient(s.key(x), u)
 	return u, nil
+}
+
+// dialer returns one that connects where any of the projects may, or anywhere if there are none.
+func (r *Registry) dialer(projects []string) egress.Dialer {
+	if len(projects) == 0 {
+		return egress.Dialer{}
+	}
+	return egress.Dialer{Check: func(protocol string, to netip.AddrPort) (err error) {
+		for _, project := range projects {
+			if err = r.cfg.CheckDestination(project, protocol, to); err == nil {
+				return nil
+			}
+		}
+		if len(projects) > 1 { // the error would name a project to the others
+			err = fmt.Errorf("the rules for outgoing connections don't allow %v", to)
+		}
+		return refusedError(err.Error())
+	}}
 }
 
 // cacheClient remembers the client of a source, or with nil that the source failed.

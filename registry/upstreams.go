@@ -240,9 +240,18 @@ func (s *Upstreams) SetAllowed(patterns []string) error {
 	return s.update(func(f *upstreamsFile) error { f.Allowed = slices.Clone(patterns); return nil })
 }
 
-// CheckAllowed returns an error if an image may not run; repo is its LocalRepo.
-func (s *Upstreams) CheckAllowed(repo string) error {
-	if r := refOfLocalRepo(repo); !s.isAllowed(r) {
+// isTrusted reports whether an admin has chosen a registry, or it is Docker Hub, which is where names without a host
+// are looked up. Users can't make the brain connect elsewhere by naming it.
+func (s *Upstreams) isTrusted(host string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	_, added := s.current.Registries[host]
+	return added || host == "docker.io"
+}
+
+// checkAllowed returns an error if an image may not run.
+func (s *Upstreams) checkAllowed(r ref) error {
+	if !s.isAllowed(r) {
 		return app.Invalid("the image %s may not run here; 'ltc registry allowed' lists the allowed images", r.name())
 	}
 	return nil

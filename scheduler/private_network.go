@@ -60,6 +60,18 @@ func (s *Scheduler) JoinNetwork(name string, t app.Tunnel) {
 	}
 }
 
+// Perimeter returns the private network, and the addresses and control ports that nodes have reported.
+func (s *Scheduler) Perimeter() app.Perimeter {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	all := app.MergeNodes(slices.Collect(maps.Values(s.network.Nodes))...)
+	p := app.Perimeter{Private: s.network.Range, Machines: all.Addresses}
+	for _, port := range all.ControlPorts {
+		p.Ports = append(p.Ports, app.PortRange{First: port, Last: port})
+	}
+	return p
+}
+
 // SetLocalNode sets where the brain, and a cell in its process, accept connections. cell is its ID, or "".
 func (s *Scheduler) SetLocalNode(cell string, n app.Node) {
 	s.mu.Lock()

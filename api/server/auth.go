@@ -109,6 +109,7 @@ func (s *server) authorizeUser(c *gin.Context, who Caller, r route, known bool) 
 			return
 		}
 		c.Set(callerKey, who)
+		c.Request = c.Request.WithContext(app.WithRights(c.Request.Context(), who.Rights()))
 		if _, ok := c.Get(callerContextKey); !ok && who.Name != "" && !who.CredentialsSince.IsZero() {
 			c.Set(callerContextKey, s.userContexts.get(who.Name))
 		}

@@ -67,7 +67,13 @@ func (s *server) listBuilds(c *gin.Context) {
 
 func (s *server) uploadSource(c *gin.Context) {
 	most := s.cfg.Builds.MaxSourceBytes()
-	err := s.cfg.Builds.UploadSource(c.Request.Context(), c.Param("name"), http.MaxBytesReader(c.Writer, c.Request.Body, most))
+	t, err := s.cfg.Tasks.Task(c.Param("name"))
+	if err == nil {
+		err = callerOf(c).CheckSession(t)
+	}
+	if err == nil {
+		err = s.cfg.Builds.UploadSource(c.Request.Context(), t.Name, http.MaxBytesReader(c.Writer, c.Request.Body, most))
+	}
 	var big *http.MaxBytesError
 	if errors.As(err, &big) {
 		err = api.Errorf(api.ErrTooLarge, "the compressed source is larger than %d MiB: exclude files in .dockerignore, or start the brain with a larger --max-build-source", most>>20)

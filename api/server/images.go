@@ -99,7 +99,7 @@ func (who Caller) visibleImages(all []app.StoredImage) []app.StoredImage {
 	var list []app.StoredImage
 	for _, i := range all {
 		i.UsedBy = slices.DeleteFunc(slices.Clone(i.UsedBy), func(name string) bool { return !who.Sees(name) })
-		if repo, own := app.ClusterRepo(i.Name); len(i.UsedBy) > 0 || own && who.HasRepo(repo) {
+		if repo, own := app.ClusterRepo(i.Name); len(i.UsedBy) > 0 || own && who.Rights().HasRepo(repo) {
 			list = append(list, i)
 		}
 	}

@@ -33,7 +33,7 @@ func (s *server) putLogDrain(c *gin.Context) {
 	err := readStrict(c, &d)
 	dryRun, flagErr := boolQuery(c, "dry_run")
 	if err = errors.Join(err, flagErr); err == nil {
-		d.Name = c.Param("name")
+		d.Name, d.Restricted = c.Param("name"), callerOf(c).Rights().Restricted
 		d = d.WithDefaults()
 		if err = d.Validate(); err == nil {
 			err = s.checkLogDrain(c, d.AllProjects)

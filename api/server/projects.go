@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"net/http"
-	"path"
 	"slices"
 	"strings"
 
@@ -44,23 +43,19 @@ func (s *server) changeProject(c *gin.Context) {
 	s.respond(c, http.StatusOK, p, err)
 }
 
-// HasProject reports whether the caller has access to a project.
-func (who Caller) HasProject(name string) bool {
-	return len(who.Projects) == 0 || slices.Contains(who.Projects, name)
+// Rights returns what the brain needs to know to act for the caller.
+func (who Caller) Rights() app.Rights {
+	return app.Rights{Restricted: who.Role != RoleAdmin, Projects: who.Projects}
 }
+
+// HasProject reports whether the caller has access to a project.
+func (who Caller) HasProject(name string) bool { return who.Rights().HasProject(name) }
 
 // Sees reports whether the caller has access to the project of an app, task or schedule with
 // this unique name, which need not exist.
 func (who Caller) Sees(name string) bool {
 	_, project := app.SplitName(name)
 	return who.HasProject(project)
-}
-
-// HasRepo reports whether the caller has access to a repository of the cluster's registry. Those
-// of a project begin with its name and a slash. Users who are limited to projects have no others.
-func (who Caller) HasRepo(name string) bool {
-	project, rest, _ := strings.Cut(name, "/")
-	return len(who.Projects) == 0 || rest != "" && path.Clean(name) == name && who.HasProject(project)
 }
 
 // NotFound is the error for an app, task or schedule that the caller doesn't see, whether it
@@ -76,20 +71,24 @@ func (who Caller) checkBuild(r app.BuildRequest) error {
 		return api.Errorf(api.ErrForbidden, "%s has no access to the project %s, only to %s: choose it with --project", who.Name, project, who.projectsText())
 	}
 	for _, image := range []string{r.Image, r.Builder} {
-		if repo, own := app.ClusterRepo(image); image != "" && own && !who.HasRepo(repo) {
+		if repo, own := app.ClusterRepo(image); image != "" && own && !who.Rights().HasRepo(repo) {
 			return api.Errorf(api.ErrForbidden, "%s can't use the image %s: of the cluster's images, only those named %s%s/NAME belong to the project", who.Name, image, app.ClusterImagePrefix, project)
 		}
 	}
 	return nil
 }
 
-// CheckSession returns an ErrForbidden if the caller may not open sessions in the container of a
-// task: a build may be able to use the images of other projects.
+// CheckSession returns an ErrForbidden if the caller may not run code in the container of a task, in a session or as
+// the source of a build: a build uses the registry with the rights of the user who started it.
 func (who Caller) CheckSession(t app.Task) error {
-	if t.Build == nil || len(who.Projects) == 0 || len(t.Build.Projects) > 0 && !slices.ContainsFunc(t.Build.Projects, func(p string) bool { return !who.HasProject(p) }) {
+	if t.Build == nil || who.Role == RoleAdmin {
 		return nil
 	}
-	return api.Errorf(api.ErrForbidden, "%s is a build, which can use the images of all projects, and %s only has access to %s: ask an admin to look into it", t.Name, who.Name, who.projectsText())
+	foreign := slices.ContainsFunc(t.Build.Projects, func(p string) bool { return !who.HasProject(p) })
+	if !t.Restricted || foreign || len(t.Build.Projects) == 0 && len(who.Projects) > 0 {
+		return app.Forbidden("%s is a build of a user with more rights than %s: ask an admin to look into it", t.Name, who.Name)
+	}
+	return nil
 }
 
 func (who Caller) projectsText() string {
@@ -133,7 +132,7 @@ func (s *server) checkChange(c *gin.Context, before, after app.App) error {
 	if !who.HasProject(project) {
 		return api.Errorf(api.ErrForbidden, "%s has no access to the project %s, only to %s: choose it with --project, or add it to the name", who.Name, project, who.projectsText())
 	}
-	if repo, own := app.ClusterRepo(after.Image); own && after.Image != before.Image && !who.HasRepo(repo) {
+	if repo, own := app.ClusterRepo(after.Image); own && after.Image != before.Image && !who.Rights().HasRepo(repo) {
 		return api.Errorf(api.ErrForbidden, "%s can't use the image %s: of the cluster's images, only those named %s%s/NAME belong to the project", who.Name, after.Image, app.ClusterImagePrefix, project)
 	}
 	for _, other := range after.PlacementRules.Avoid { // it would tell where that runs

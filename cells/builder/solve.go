@@ -110,7 +110,7 @@ func (e *engine) closeFiles() (err error) {
 const inlineDir = "/dockerfile" // has the Dockerfile if it isn't in the source
 
 // options returns the options for the Dockerfile frontend.
-func options(b app.Build) map[string]string {
+func options(b app.BuilderConfig) map[string]string {
 	o := map[string]string{
 		"filename": b.DockerfilePath(),
 		"cmdline":  "", // a "# syntax=" line would download another frontend, but this one supports everything that the stable ones do
@@ -123,6 +123,9 @@ func options(b app.Build) map[string]string {
 	}
 	for name, value := range b.Args {
 		o["build-arg:"+name] = value
+	}
+	if b.Project != app.DefaultProject { // RUN --mount=type=cache must not show, or change, what another project has put there
+		o["build-arg:BUILDKIT_CACHE_MOUNT_NS"] = b.Project + "/" + b.Args["BUILDKIT_CACHE_MOUNT_NS"]
 	}
 	return o
 }
@@ -147,7 +150,7 @@ func (e *engine) solve(ctx context.Context, order app.BuilderConfig, dir string,
 	id, log := identity.NewID(), &buildLog{steps: map[digest.Digest]*step{}}
 	printed := make(chan error, 1)
 	go func() { printed <- e.printProgress(context.WithoutCancel(ctx), id, log, out) }()
-	done, err := e.solver.Solve(ctx, id, s.ID(), frontend.SolveRequest{Frontend: "dockerfile.v0", FrontendOpt: options(order.Build)}, 0,
+	done, err := e.solver.Solve(ctx, id, s.ID(), frontend.SolveRequest{Frontend: "dockerfile.v0", FrontendOpt: options(order)}, 0,
 		llbsolver.ExporterRequest{Exporters: []exporter.ExporterInstance{push}}, nil, nil, true, nil, "")
 	if printErr := <-printed; err == nil {
 		err = printErr

@@ -42,6 +42,9 @@ func (s appsAPI) withAddresses(sts []app.Status) []app.Status {
 // Create also pins the image to a digest, and deletes the log of a former app
 // with the same name.
 func (s appsAPI) Create(ctx context.Context, a app.App) (app.App, error) {
+	if err := s.b.checkNFSServers(ctx, a.Name, nil, a.Volumes); err != nil {
+		return a, err
+	}
 	a, undo, err := s.b.pinImage(ctx, ownerApp+a.Name, a)
 	if err != nil {
 		return a, err
@@ -58,6 +61,9 @@ func (s appsAPI) Create(ctx context.Context, a app.App) (app.App, error) {
 // request has a registry login.
 func (s appsAPI) Update(ctx context.Context, a app.App, o app.RolloutOptions, pull bool) (app.App, error) {
 	now, err := s.Scheduler.Status(a.Name)
+	if err == nil {
+		err = s.b.checkNFSServers(ctx, a.Name, now.App.Volumes, a.Volumes)
+	}
 	if err != nil {
 		return a, err
 	}
@@ -98,11 +104,14 @@ type tasksAPI struct {
 // CreateTask also pins the image, and deletes the log of a former app or task
 // with the same name.
 func (s tasksAPI) CreateTask(ctx context.Context, t app.Task) (app.Task, error) {
+	if err := s.b.checkNFSServers(ctx, t.Name, nil, t.App.Volumes); err != nil {
+		return t, err
+	}
 	spec, undo, err := s.b.pinImage(ctx, ownerTask+t.Name, t.App)
 	if err != nil {
 		return t, err
 	}
-	t.App = spec
+	t.App, t.Restricted = spec, app.RightsFromContext(ctx).Restricted
 	if t, err = s.Scheduler.CreateTask(ctx, t); err != nil {
 		undo()
 		return t, err
@@ -115,11 +124,14 @@ func (s tasksAPI) CreateTask(ctx context.Context, t app.Task) (app.Task, error) 
 
 // CreateSchedule also pins the image, for all tasks of the schedule.
 func (s tasksAPI) CreateSchedule(ctx context.Context, x app.Schedule) (app.Schedule, error) {
+	if err := s.b.checkNFSServers(ctx, x.Name, nil, x.Task.App.Volumes); err != nil {
+		return x, err
+	}
 	spec, undo, err := s.b.pinImage(ctx, ownerSchedule+x.Name, x.Task.App)
 	if err != nil {
 		return x, err
 	}
-	x.Task.App = spec
+	x.Task.App, x.Task.Restricted = spec, app.RightsFromContext(ctx).Restricted
 	if x, err = s.Scheduler.CreateSchedule(ctx, x); err != nil {
 		undo()
 	}

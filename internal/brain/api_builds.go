@@ -10,10 +10,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/http"
 	"strings"
+	"sync"
 	"time"
 
+	"lattice/api"
 	"lattice/api/server"
 	"lattice/app"
 	"lattice/internal/backoff"
@@ -33,7 +34,46 @@ func (s buildsAPI) CreateBuild(ctx context.Context, r app.BuildRequest) (app.Tas
 	if err := t.Validate(); err != nil {
 		return t, err
 	}
+	if app.RightsFromContext(ctx).Restricted {
+		_, project := app.SplitName(t.Name)
+		done, err := s.b.newBuilds.reserve(project, s.b.sched.Tasks)
+		if err != nil {
+			return app.Task{}, err
+		}
+		defer done()
+	}
 	return tasksAPI{s.b.sched, s.b}.CreateTask(ctx, t)
+}
+
+// A buildCounter counts the builds that are being created, which takes as long as their builder's registry does.
+type buildCounter struct {
+	mu        sync.Mutex
+	byProject map[string]int
+}
+
+// reserve returns an error if a project has too many unfinished builds. Call done when the new one is among the tasks.
+func (c *buildCounter) reserve(project string, tasks func() []app.Task) (done func(), err error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	n := c.byProject[project]
+	for _, t := range tasks() {
+		if _, of := app.SplitName(t.Name); of == project && t.Build != nil && t.State != app.Completed {
+			n++
+		}
+	}
+	if n >= app.MaxProjectBuilds {
+		return nil, api.Errorf(api.ErrTooManyRequests, "the project %s has %d unfinished builds, which is the limit: wait for one, or cancel it",
+			project, n)
+	}
+	if c.byProject == nil {
+		c.byProject = map[string]int{}
+	}
+	c.byProject[project]++
+	return func() {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.byProject[project]--
+	}, nil
 }
 
 // SendSource sends the build context to the builder in the container of a
@@ -71,6 +111,7 @@ func (s buildsAPI) waitForContainer(ctx context.Context, name string) (app.Insta
 		target, err := execAPI{s.b.broker, s.b}.FindTask(name)
 		if err == nil {
 			order := app.BuilderConfig{Build: *t.Build, Token: s.b.buildToken(t), MemoryMB: t.App.MemoryMB, DiskMB: t.App.DiskMB}
+			_, order.Project = app.SplitName(name)
 			return target, order, nil
 		}
 		if !errors.Is(err, app.ErrConflict) {
@@ -174,42 +215,6 @@ func (b *brain) buildToken(t app.Task) string {
 	return t.Name + "." + base64.RawURLEncoding.EncodeToString(mac.Sum(nil))
 }
 
-// authorizeBuild checks a registry request of a build, which can push its own
-// image and pull all images that are allowed to run here.
-func (b *brain) authorizeBuild(r *http.Request, push bool) error {
-	_, token, ok := r.BasicAuth()
-	if !ok {
-		token = strings.TrimPrefix(r.Header.Get("Authorization"), "Bearer ")
-	}
-	t, err := b.buildByToken(token)
-	if err != nil {
-		return err
-	}
-	repo := registry.RequestedRepo(r)
-	if repo == "" { // GET /v2/
-		return nil
-	}
-	own, err := registry.LocalRepo(t.Build.Image)
-	limited := server.Caller{Name: "this build", Projects: t.Build.Projects}
-	switch {
-	case err != nil:
-		return err
-	case len(limited.Projects) > 0 && repo != app.FilesRepo && registry.IsOwnRepo(repo):
-		if err := checkRepoAccess(limited, r); err != nil {
-			return err
-		}
-	}
-	switch {
-	case repo == own:
-		return nil
-	case push:
-		return app.Unauthorized("this build can only push %s", t.Build.Image)
-	case repo == app.FilesRepo:
-		return app.Unauthorized("builds can't read the files of apps")
-	}
-	return b.registries.CheckAllowed(repo)
-}
-
 // buildByToken returns the running build that a token belongs to.
 func (b *brain) buildByToken(token string) (app.Task, error) {
 	name := token[:max(0, strings.LastIndexByte(token, '.'))]
@@ -218,23 +223,6 @@ func (b *brain) buildByToken(token string) (app.Task, error) {
 		return t, app.Unauthorized("this is not the token of a running build")
 	}
 	return t, nil
-}
-
-// builtImage returns how an image that a build pushes was built, or nil if the
-// request is not from a build. It is registry.Config.BuildInfo.
-func (b *brain) builtImage(r *http.Request) *app.BuildInfo {
-	if r.Header.Get(app.BuildHeader) == "" {
-		return nil
-	}
-	_, token, ok := r.BasicAuth()
-	if !ok {
-		token = strings.TrimPrefix(r.Header.Get("Authorization"), "Bearer ")
-	}
-	t, err := b.buildByToken(token)
-	if err != nil {
-		return nil
-	}
-	return &app.BuildInfo{At: time.Now().UTC(), BuiltWith: t.Build.BuiltWith(), Buildpacks: t.Build.Builder != "", Source: t.Build.Source, Task: t.Name}
 }
 
 var _ server.Builds = buildsAPI{}

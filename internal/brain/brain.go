@@ -76,6 +76,7 @@ type brain struct {
 
 	registries *registry.Upstreams
 	registry   *registry.Registry
+	newBuilds  buildCounter
 
 	unreadImages sync.Map // digests of images that apps got while their configuration couldn't be read
 
@@ -292,7 +293,7 @@ func (b *brain) addParts(g *run.Group, members *cluster.Cluster) {
 		return cell.WatchNode(ctx, b.ingress, b.log, func(n app.Node) { b.sched.SetLocalNode(b.localCell, n) })
 	})
 	g.Add("scheduler", b.sched.Run)
-	g.Add("callbacks", newWebhookSender(b.sched, b.log.With("part", "callbacks")).Run)
+	g.Add("callbacks", newWebhookSender(b.sched, b.senderDialer, b.log.With("part", "callbacks")).Run)
 	g.Add("logs", b.logs.Run)
 	g.Add("log of the router", func(ctx context.Context) error { return b.access.Ship(ctx, logSink{b.logs}) })
 	g.Add("log drains", b.drains.Run)

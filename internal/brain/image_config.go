@@ -31,7 +31,7 @@ func (b *brain) withImageConfig(ctx context.Context, a app.App) app.App {
 func (b *brain) findImageConfigs(ctx context.Context) error {
 	for {
 		for _, a := range b.sched.WithoutImageVolumes() {
-			c, err := b.registry.ImageConfig(ctx, a.Image, a.Digest, ownerApp+a.Name, app.PullCredentials{})
+			c, err := b.registry.ImageConfig(ctx, a.Image, a.Digest, "", app.PullCredentials{})
 			if err == nil {
 				if _, isNew := b.unreadImages.Load(a.Digest); !isNew {
 					c.Check = nil

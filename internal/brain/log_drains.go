@@ -18,6 +18,7 @@ import (
 	"lattice/app"
 	"lattice/internal/atomicfile"
 	"lattice/internal/backoff"
+	"lattice/internal/egress"
 	"lattice/internal/keyfile"
 	"lattice/logs"
 	"lattice/logs/drain"
@@ -31,11 +32,12 @@ const updateLogDrains = time.Second
 // logDrains runs the log drains, and implements api.LogDrains. The scheduler and the store have their secrets only
 // encrypted.
 type logDrains struct {
-	sched *scheduler.Scheduler
-	lines *logs.Store
-	key   *keyfile.Key
-	log   *slog.Logger
-	path  string // of the file with their states
+	sched  *scheduler.Scheduler
+	lines  *logs.Store
+	key    *keyfile.Key
+	log    *slog.Logger
+	dialer func(name string, restricted bool) egress.Dialer
+	path   string // of the file with their states
 
 	mu      sync.Mutex // guards what follows
 	running map[string]*runningDrain
@@ -45,6 +47,7 @@ type logDrains struct {
 // A runningDrain runs until stop returns. If it can't be started, it only has a problem.
 type runningDrain struct {
 	stored  app.StoredLogDrain
+	rules   app.Project // when it was started: its connection may be against later ones
 	drain   *drain.Drain
 	stop    func()
 	problem string
@@ -53,7 +56,7 @@ type runningDrain struct {
 func (b *brain) openLogDrains(dir string) (*logDrains, error) {
 	d := &logDrains{
 		sched: b.sched, lines: b.logs, key: b.store.Key(), log: b.log.With("part", "log drains"), path: filepath.Join(dir, "log-drains.json"),
-		running: map[string]*runningDrain{}, states: map[string]drain.State{},
+		dialer: b.senderDialer, running: map[string]*runningDrain{}, states: map[string]drain.State{},
 	}
 	data, err := os.ReadFile(d.path)
 	if err == nil {
@@ -96,7 +99,7 @@ func (d *logDrains) update(ctx context.Context) {
 		wanted[s.Name] = s
 	}
 	for name, r := range d.running {
-		if !reflect.DeepEqual(r.stored, wanted[name]) {
+		if !reflect.DeepEqual(r.stored, wanted[name]) || !reflect.DeepEqual(r.rules, d.rulesOf(r.stored)) {
 			d.stop(name)
 		}
 	}
@@ -112,16 +115,25 @@ func (d *logDrains) update(ctx context.Context) {
 	}
 }
 
+// rulesOf returns the settings that decide where a drain may connect.
+func (d *logDrains) rulesOf(s app.StoredLogDrain) app.Project {
+	if !s.Restricted {
+		return app.Project{}
+	}
+	_, project := app.SplitName(s.Name)
+	return d.sched.Project(project)
+}
+
 // start starts a drain. The caller holds d.mu.
 func (d *logDrains) start(ctx context.Context, s app.StoredLogDrain) *runningDrain {
-	r := &runningDrain{stored: s, stop: func() {}}
+	r := &runningDrain{stored: s, rules: d.rulesOf(s), stop: func() {}}
 	from, known := d.states[s.Name]
 	if !known {
 		from.Position = d.lines.Last()
 	}
 	full, err := d.decrypt(s)
 	if err == nil {
-		r.drain, err = drain.New(full, d.lines, from)
+		r.drain, err = drain.New(full, d.lines, from, d.dialer(s.Name, s.Restricted))
 	}
 	if err != nil {
 		d.log.Error("can't start a log drain", "drain", s.Name, "err", err)
@@ -189,7 +201,7 @@ func (d *logDrains) LogDrains() []app.LogDrainStatus {
 // PutLogDrain adds or replaces a log drain. A new one begins with the lines that arrive from now on. It reports whether
 // that changes anything. With dryRun, it does no more than that.
 func (d *logDrains) PutLogDrain(ctx context.Context, want app.LogDrain, dryRun bool) (changed bool, err error) {
-	if _, err := drain.New(want, d.lines, drain.State{}); err != nil {
+	if _, err := drain.New(want, d.lines, drain.State{}, d.dialer(want.Name, want.Restricted)); err != nil {
 		return false, err
 	}
 	from := drain.State{Position: d.lines.Last()}
@@ -197,7 +209,7 @@ func (d *logDrains) PutLogDrain(ctx context.Context, want app.LogDrain, dryRun b
 		if s.Name != want.Name {
 			continue
 		}
-		if have, err := d.decrypt(s); err == nil && have.Equal(want) {
+		if have, err := d.decrypt(s); err == nil && have.Equal(want) && (want.Restricted || !have.Restricted) {
 			return false, nil
 		}
 	}

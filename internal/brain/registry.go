@@ -2,9 +2,9 @@ package brain
 
 import (
 	"context"
-	"crypto/x509"
 	"net"
 	"net/http"
+	"net/netip"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -16,7 +16,6 @@ import (
 	"lattice/app"
 	"lattice/internal/cell"
 	"lattice/internal/doctor"
-	"lattice/internal/pki"
 	"lattice/registry"
 )
 
@@ -31,7 +30,10 @@ func (b *brain) openRegistry() (err error) {
 	b.leaveOut(damaged)
 	b.registry, err = registry.Open(registry.Config{
 		Dir: filepath.Join(dir, "images"), Upstreams: b.registries, Log: b.log.With("part", "registry"),
-		Authorize: b.authorizeRegistry, CellOf: b.callingCell, Peers: b.layerPeers, InUse: b.imagesInUse, BuildInfo: b.builtImage,
+		Authenticate: b.registryCaller, Peers: b.layerPeers, InUse: b.imagesInUse,
+		CheckDestination: func(project, protocol string, to netip.AddrPort) error {
+			return b.checkDestination(b.sched.Project(project), protocol, to)
+		},
 		MaxAge: b.cfg.ImageAge, DiskFull: doctor.DiskFull(b.cfg.DataDir, b.cfg.ImageDisk),
 	})
 	if err == nil {
@@ -40,66 +42,39 @@ func (b *brain) openRegistry() (err error) {
 	return err
 }
 
-// authorizeRegistry checks a request to the registry. Cells authenticate with
-// their certificate, users with their token as the password and any user name.
-// It is registry.Config.Authorize.
-func (b *brain) authorizeRegistry(r *http.Request, push bool) error {
-	if r.Header.Get(app.BuildHeader) != "" {
-		return b.authorizeBuild(r, push)
-	}
-	if t := r.TLS; t != nil && len(t.VerifiedChains) > 0 {
-		return b.authorizeCell(t.VerifiedChains[0][0], push)
-	}
+// registryCaller returns who has sent a request to the registry. Cells authenticate with their
+// certificate, users and builds with their token as the password and any user name. It is
+// registry.Config.Authenticate.
+func (b *brain) registryCaller(r *http.Request) (registry.Caller, error) {
 	_, token, ok := r.BasicAuth()
 	if !ok {
 		token = strings.TrimPrefix(r.Header.Get("Authorization"), "Bearer ")
 	}
-	if token == "" {
-		return app.Unauthorized("log in with any user name and your token as the password")
+	switch {
+	case r.Header.Get(app.BuildHeader) != "": // first, because it comes with the certificate of the build's cell
+		t, err := b.buildByToken(token)
+		if err != nil {
+			return registry.Caller{}, err
+		}
+		return registry.Caller{Name: t.Name, Rights: app.Rights{Restricted: t.Restricted, Projects: t.Build.Projects}, Build: t.Build}, nil
+	case r.TLS != nil && len(r.TLS.VerifiedChains) > 0:
+		id, in, err := b.secrets.Cell(r.TLS.VerifiedChains[0][0])
+		if err == nil {
+			err = context.Cause(in)
+		}
+		return registry.Caller{Cell: id}, err
+	case token == "":
+		return registry.Caller{}, app.Unauthorized("log in with any user name and your token as the password")
 	}
 	role, err := authAPI{b.secrets}.Role(token)
 	who := server.Caller{Name: adminName, Role: role}
 	if err != nil {
-		if who, err = (usersAPI{b.users, b.ca}).UserByToken(token); err != nil {
-			return err
-		}
+		who, err = usersAPI{b.users, b.ca}.UserByToken(token)
 	}
-	switch {
-	case who.Role == server.RoleJoin:
-		return app.Unauthorized("this token has no access to the registry")
-	case push && who.Role == server.RoleViewer:
-		return app.Unauthorized("%s has read-only access and can't push images", who.Name)
-	case who.Role == server.RoleViewer && registry.RequestedRepo(r) == app.FilesRepo:
-		return app.Unauthorized("%s can't read the files of apps, which may contain passwords", who.Name)
+	if err == nil && who.Role == server.RoleJoin {
+		err = app.Unauthorized("this token has no access to the registry")
 	}
-	return checkRepoAccess(who, r)
-}
-
-// checkRepoAccess returns an error if a user who is limited to projects requests a repository
-// that belongs to none of them.
-func checkRepoAccess(who server.Caller, r *http.Request) error {
-	if len(who.Projects) == 0 || r.URL.Path == "/v2/" || r.URL.Path == "/v2" { // a test of the login
-		return nil
-	}
-	has := func(repo string) bool { // who knows the digest of files has had them
-		return who.HasRepo(repo) || repo == app.FilesRepo && !strings.Contains(r.URL.Path, "/tags/")
-	}
-	from := r.URL.Query().Get("from") // to reuse its layers
-	if has(registry.RequestedRepo(r)) && (from == "" || has(from)) {
-		return nil
-	}
-	return app.Unauthorized("%s only has access to images named PROJECT/NAME, with the project %s", who.Name, strings.Join(who.Projects, " or "))
-}
-
-func (b *brain) authorizeCell(cert *x509.Certificate, push bool) error {
-	if push {
-		return app.Unauthorized("cells can't push images")
-	}
-	_, in, err := b.secrets.Cell(cert)
-	if err == nil {
-		err = context.Cause(in)
-	}
-	return err
+	return registry.Caller{Name: who.Name, Rights: who.Rights(), ReadOnly: who.Role == server.RoleViewer}, err
 }
 
 // imagesInUse returns the names of the apps, tasks and schedules that use each
@@ -224,18 +199,6 @@ func (b *brain) deleteUnusedLogins() {
 	}
 }
 
-// callingCell returns the ID of the cell that sent a request, or "". It is
-// registry.Config.CellOf.
-func (b *brain) callingCell(r *http.Request) string {
-	if r.Header.Get(app.BuildHeader) != "" { // layers pulled by a build are not stored on its cell
-		return ""
-	}
-	if t := r.TLS; t != nil && len(t.VerifiedChains) > 0 {
-		return pki.CellOf(t.VerifiedChains[0][0])
-	}
-	return ""
-}
-
 // layerPeers returns the addresses at which the given cells serve image layers.
 // It is registry.Config.Peers.
 func (b *brain) layerPeers(cells []string) (places []string) {
@@ -280,7 +243,10 @@ func (s imagesAPI) SetAllowedImages(_ context.Context, patterns []string) error 
 // Images doesn't list uploaded files: their digests could confirm a guess of the content.
 func (s imagesAPI) Images(ctx context.Context) ([]app.StoredImage, error) {
 	all, err := s.b.registry.List(ctx)
-	all = slices.DeleteFunc(all, func(i app.StoredImage) bool { return i.Name == app.ClusterImagePrefix+app.FilesRepo })
+	all = slices.DeleteFunc(all, func(i app.StoredImage) bool {
+		repo, own := app.ClusterRepo(i.Name)
+		return own && app.IsFilesRepo(repo)
+	})
 	at := map[string][]string{}
 	for pulled, cells := range s.b.sched.ImageLocations() {
 		name, dgst, _ := strings.Cut(pulled, "@")

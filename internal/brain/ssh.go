@@ -103,7 +103,7 @@ func (b *brain) serveSSH(ctx context.Context) error {
 
 // sshTarget is sshd.Config.FindTarget.
 func (b *brain) sshTarget(user, name string, index int) (app.Instance, error) {
-	var who server.Caller
+	who := server.Caller{Name: adminName, Role: server.RoleAdmin}
 	if user != adminName {
 		var ok bool
 		if who, ok = (usersAPI{b.users, b.ca}).UserByName(user); !ok {

@@ -14,6 +14,7 @@ import (
 
 	"lattice/app"
 	"lattice/internal/backoff"
+	"lattice/internal/egress"
 	"lattice/internal/notify"
 	"lattice/internal/ratelimit"
 )
@@ -42,25 +43,20 @@ type webhookTasks interface {
 // failed calls. The results are stored, so that a brain continues after a
 // restart. If it crashes during a call, that call is made again.
 type webhookSender struct {
-	tasks webhookTasks
-	log   *slog.Logger
-	http  *http.Client
-	slots ratelimit.Slots[string] // for calls, by project
-	sent  notify.Signal           // a call has ended
+	tasks  webhookTasks
+	log    *slog.Logger
+	dialer func(task string, restricted bool) egress.Dialer
+	slots  ratelimit.Slots[string] // for calls, by project
+	sent   notify.Signal           // a call has ended
 
 	mu      sync.Mutex
 	sending map[string]bool // names of tasks whose webhook is being sent
 }
 
-func newWebhookSender(tasks webhookTasks, log *slog.Logger) *webhookSender {
+func newWebhookSender(tasks webhookTasks, dialer func(string, bool) egress.Dialer, log *slog.Logger) *webhookSender {
 	return &webhookSender{
-		tasks: tasks, log: log, slots: ratelimit.Slots[string]{PerKey: maxParallelWebhooks},
+		tasks: tasks, dialer: dialer, log: log, slots: ratelimit.Slots[string]{PerKey: maxParallelWebhooks},
 		sent: notify.NewSignal(), sending: map[string]bool{},
-		http: &http.Client{
-			Timeout: webhookTimeout,
-			// Don't follow redirects, which could lead to internal services.
-			CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
-		},
 	}
 }
 
@@ -168,7 +164,13 @@ func (c *webhookSender) post(ctx context.Context, t app.Task) error {
 	}
 	req.Header.Set("Content-Type", "application/json")
 	req.Header.Set("User-Agent", "lattice")
-	resp, err := c.http.Do(req)
+	client := http.Client{
+		Timeout:   webhookTimeout,
+		Transport: c.dialer(t.Name, t.Restricted).Transport(func(t *http.Transport) { t.DisableKeepAlives = true }),
+		// Don't follow redirects, which could lead to internal services.
+		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+	}
+	resp, err := client.Do(req)
 	if err != nil {
 		var about *url.Error
 		if errors.As(err, &about) {

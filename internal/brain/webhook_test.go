@@ -98,7 +98,7 @@ func TestWebhookIsRetriedUntilAccepted(t *testing.T) {
 		App: app.App{Spec: app.Spec{Env: map[string]string{"KEY": "sesame"}}}, TaskOptions: app.TaskOptions{CallbackURL: srv.URL + "/done?key=open"}, Callback: &app.CallbackStatus{}}}
 	ctx, stop := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
-	go func() { ended <- newWebhookSender(e, slog.New(slog.DiscardHandler)).Run(ctx) }()
+	go func() { ended <- newWebhookSender(e, new(brain).senderDialer, slog.New(slog.DiscardHandler)).Run(ctx) }()
 	tried := e.until(t, func(c app.CallbackStatus) bool { return c.Attempts == 1 })
 	if tried.Delivered || tried.GaveUp || !strings.Contains(tried.Reason, "503") || tried.NextAt.IsZero() {
 		t.Errorf("after a refusal: %+v", tried)
@@ -132,7 +132,7 @@ func TestWebhookGivesUp(t *testing.T) {
 }
 
 func TestWebhookErrorsHideURL(t *testing.T) {
-	c := newWebhookSender(nil, slog.New(slog.DiscardHandler))
+	c := newWebhookSender(nil, new(brain).senderDialer, slog.New(slog.DiscardHandler))
 	for _, address := range []string{"http://127.0.0.1:1/sesame", "http://sesame.invalid/x?sesame", "http://[::1"} {
 		err := c.post(t.Context(), app.Task{TaskOptions: app.TaskOptions{CallbackURL: address}})
 		if err == nil || strings.Contains(err.Error(), "x?sesame") || strings.Contains(err.Error(), "1/sesame") {

@@ -314,7 +314,7 @@ func TestRegistryRights(t *testing.T) {
 		"GET /v2/_catalog":                          http.StatusUnauthorized,
 		"GET /v2/blog/../test/manifests/latest":     http.StatusUnauthorized,
 		"GET /v2/blog/%2e%2e/test/manifests/latest": http.StatusUnauthorized,
-		"POST /v2/blog/web/blobs/uploads/?from=test&mount=sha256:" + strings.Repeat("0", 64): http.StatusUnauthorized,
+		"POST /v2/blog/web/blobs/uploads/?from=test&mount=sha256:" + strings.Repeat("0", 64): http.StatusAccepted, // not mounted
 	} {
 		if status, text := blog.request(t, c, path); status != want {
 			t.Errorf("%s as an editor of blog: got %d %s, want %d", path, status, text, want)

@@ -17,6 +17,7 @@ import (
 
 	"lattice/app"
 	"lattice/internal/backoff"
+	"lattice/internal/egress"
 )
 
 const (
@@ -90,7 +91,7 @@ type busyError struct {
 
 // New returns a drain that continues from a state. The error is app.ErrInvalid if the receiver's certificates can't
 // be read.
-func New(d app.LogDrain, source Source, from State) (*Drain, error) {
+func New(d app.LogDrain, source Source, from State, dialer egress.Dialer) (*Drain, error) {
 	secure, err := tlsConfig(d.LogReceiver)
 	if err != nil {
 		return nil, err
@@ -98,9 +99,9 @@ func New(d app.LogDrain, source Source, from State) (*Drain, error) {
 	x := &Drain{source: source, match: d.Forwards, state: from}
 	switch d.Format {
 	case app.LogSyslog, app.LogSyslogNewline:
-		x.receiver, x.maxText = newSyslogReceiver(d.LogReceiver, secure), maxSyslogText
+		x.receiver, x.maxText = newSyslogReceiver(d.LogReceiver, secure, dialer), maxSyslogText
 	default:
-		x.receiver, x.maxText = newHTTPReceiver(d.LogReceiver, secure), maxHTTPText
+		x.receiver, x.maxText = newHTTPReceiver(d.LogReceiver, secure, dialer), maxHTTPText
 	}
 	return x, nil
 }

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/internal/egress"
 )
 
 const (
@@ -45,7 +46,7 @@ type httpReceiver struct {
 	http   *http.Client
 }
 
-func newHTTPReceiver(r app.LogReceiver, secure *tls.Config) *httpReceiver {
+func newHTTPReceiver(r app.LogReceiver, secure *tls.Config, dialer egress.Dialer) *httpReceiver {
 	h := &httpReceiver{url: r.URL, header: http.Header{"User-Agent": {"lattice"}}}
 	switch r.Format {
 	case app.LogOTLP:
@@ -64,7 +65,7 @@ func newHTTPReceiver(r app.LogReceiver, secure *tls.Config) *httpReceiver {
 	}
 	h.http = &http.Client{
 		Timeout:   requestTimeout,
-		Transport: &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: secure, ForceAttemptHTTP2: true, IdleConnTimeout: time.Minute},
+		Transport: dialer.Transport(func(t *http.Transport) { t.TLSClientConfig, t.ForceAttemptHTTP2 = secure, true }),
 		// Don't follow redirects, which could lead to internal services.
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"lattice/app"
+	"lattice/internal/egress"
 )
 
 func TestNewlineDoesNotEndSyslogMessage(t *testing.T) {
@@ -39,7 +40,7 @@ func TestOTLPKeepsNoticesOfAppsApart(t *testing.T) {
 
 func TestQuoteHidesTokensInURL(t *testing.T) {
 	for _, url := range []string{"https://example.com/in?v=1&key=hush-hush", "https://example.com/in/hush-hush/web"} {
-		h := newHTTPReceiver(app.LogReceiver{URL: url}, nil)
+		h := newHTTPReceiver(app.LogReceiver{URL: url}, nil, egress.Dialer{})
 		if got, want := h.quote("hush-hush is over quota"), app.HiddenValue+" is over quota"; got != want {
 			t.Errorf("%s: got %q, want %q", url, got, want)
 		}

@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/internal/egress"
 	"lattice/internal/porttest"
 	"lattice/logs/drain"
 )
@@ -166,7 +167,7 @@ func start(t *testing.T, d app.LogDrain, from drain.Source, at drain.State) *run
 	if err := d.Validate(); err != nil {
 		t.Fatal(err)
 	}
-	x, err := drain.New(d, from, at)
+	x, err := drain.New(d, from, at, egress.Dialer{})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lattice/app"
+	"lattice/internal/egress"
 )
 
 const (
@@ -48,6 +49,7 @@ const (
 // A syslogReceiver sends RFC 5424 messages.
 type syslogReceiver struct {
 	network, addr string
+	dialer        egress.Dialer
 	tls           *tls.Config // nil: not encrypted
 	newline       bool        // messages end with a newline, instead of beginning with their length
 
@@ -63,8 +65,8 @@ type sentBatch struct {
 	bytes int // of text
 }
 
-func newSyslogReceiver(r app.LogReceiver, secure *tls.Config) *syslogReceiver {
-	s := &syslogReceiver{newline: r.Format == app.LogSyslogNewline}
+func newSyslogReceiver(r app.LogReceiver, secure *tls.Config, dialer egress.Dialer) *syslogReceiver {
+	s := &syslogReceiver{dialer: dialer, newline: r.Format == app.LogSyslogNewline}
 	var encrypted bool
 	if s.network, s.addr, encrypted = r.SyslogAddress(); encrypted {
 		secure.ServerName, _, _ = net.SplitHostPort(s.addr)
@@ -138,7 +140,7 @@ func (s *syslogReceiver) forgetRead(now time.Time) {
 func (s *syslogReceiver) connect(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
-	var dialer net.Dialer
+	dialer := s.dialer
 	if s.network == "tcp" {
 		dialer.Control = limitAckTime
 	}

@@ -1,0 +1,173 @@
+package registry
+
+import (
+	"net/http"
+	"regexp"
+	"strings"
+
+	"github.com/distribution/reference"
+	"github.com/opencontainers/go-digest"
+
+	"lattice/app"
+)
+
+// A Caller is the authenticated sender of a request: a user, a build or a cell.
+type Caller struct {
+	Name       string // of the user, or of the build's task
+	app.Rights        // of the user; for a build, of the one who started it
+	ReadOnly   bool   // a viewer
+
+	Cell  string     // its ID, if the caller is a cell
+	Build *app.Build // if the caller is a build
+}
+
+// A resource is the kind of thing that a request is about.
+type resource int
+
+const (
+	apiRoot resource = iota // clients request it to test their login
+	catalog
+	tagList
+	manifestResource
+	blobResource
+	uploadResource
+)
+
+// A request is what a client asks for. Access is decided on this alone, and the library gets a path that is made from
+// it, so the two can't disagree about what is meant.
+type request struct {
+	method string
+	what   resource
+	repo   string // as it is stored
+	target string // a tag, a digest, or the ID of an upload
+}
+
+var repoPath = regexp.MustCompile(`^/v2/(.+)/(tags|manifests|blobs|blobs/uploads)/([^/]*)$`)
+
+// pathSegments has the part of the path that follows the repository.
+var pathSegments = map[resource]string{tagList: "tags", manifestResource: "manifests", blobResource: "blobs", uploadResource: "blobs/uploads"}
+
+// parseRequest returns false if the path is not part of the distribution API.
+func parseRequest(req *http.Request) (request, bool) {
+	q := request{method: req.Method}
+	switch req.URL.Path {
+	case "/v2", "/v2/":
+		return q, true
+	case "/v2/_catalog":
+		q.what = catalog
+		return q, true
+	}
+	m := repoPath.FindStringSubmatch(req.URL.Path)
+	if m == nil {
+		return q, false
+	}
+	q.repo, q.target = m[1], m[3]
+	for what, segment := range pathSegments {
+		if segment == m[2] {
+			q.what = what
+		}
+	}
+	if ns := req.URL.Query().Get("ns"); ns != "" && ns != app.ClusterRegistryHost && q.isPull() { // containerd sends it to mirrors
+		q.repo = ref{host: app.NormalizeRegistryHost(ns), repo: q.repo}.localRepo()
+	}
+	return q, isRepoName(q.repo) && q.target != "." && q.target != ".." && (q.target != "" || q.what == uploadResource)
+}
+
+func isRepoName(name string) bool {
+	_, err := reference.WithName(name)
+	return err == nil
+}
+
+// path is the opposite of parseRequest.
+func (q request) path() string {
+	switch q.what {
+	case apiRoot:
+		return "/v2/"
+	case catalog:
+		return "/v2/_catalog"
+	}
+	return "/v2/" + q.repo + "/" + pathSegments[q.what] + "/" + q.target
+}
+
+func (q request) isRead() bool { return q.method == http.MethodGet || q.method == http.MethodHead }
+
+// isPull reports whether q reads a manifest or a blob.
+func (q request) isPull() bool {
+	return q.isRead() && (q.what == manifestResource || q.what == blobResource)
+}
+
+// isDelete reports whether q deletes something that is stored, as opposed to cancelling an upload.
+func (q request) isDelete() bool { return q.method == http.MethodDelete && q.what != uploadResource }
+
+func (q request) byDigest() bool { return digest.Digest(q.target).Validate() == nil }
+
+// authorize returns an app.ErrUnauthorized unless the caller has access to the repository of q. Which images it gets
+// from a repository of another registry also depends on its grants.
+func (c Caller) authorize(q request) error {
+	switch {
+	case q.what == apiRoot:
+		return nil
+	case c.Cell != "" && (!q.isRead() || q.what == catalog):
+		return app.Unauthorized("cells can only pull images")
+	case c.Cell != "":
+		return nil
+	case c.ReadOnly && !q.isRead():
+		return app.Unauthorized("%s has read-only access and can't push images", c.Name)
+	case c.Build != nil:
+		return c.authorizeBuild(q)
+	case app.IsFilesRepo(q.repo):
+		return c.authorizeFiles(q)
+	case len(c.Projects) == 0, q.what != catalog && !isCache(q.repo) && c.HasRepo(q.repo):
+		return nil
+	}
+	return c.errOtherProject(c.Name)
+}
+
+// authorizeBuild lets a build push its own image, and pull what its user could run.
+func (c Caller) authorizeBuild(q request) error {
+	switch {
+	case q.what == catalog:
+		return app.Unauthorized("builds can't list images")
+	case app.IsFilesRepo(q.repo):
+		return app.Unauthorized("builds can't read or change the files of apps")
+	case q.isDelete(), !q.isPull() && !c.builds(q.repo):
+		return app.Unauthorized("this build can only push %s", c.Build.Image)
+	case !isCache(q.repo) && !c.HasRepo(q.repo):
+		return c.errOtherProject("this build")
+	}
+	return nil
+}
+
+// builds reports whether the caller is a build whose image is in a repository.
+func (c Caller) builds(repo string) bool {
+	if c.Build == nil {
+		return false
+	}
+	own, err := LocalRepo(c.Build.Image)
+	return err == nil && own == repo
+}
+
+func (c Caller) authorizeFiles(q request) error {
+	switch {
+	case c.ReadOnly:
+		return app.Unauthorized("%s can't read the files of apps, which may contain passwords", c.Name)
+	case q.isDelete():
+		return app.Unauthorized("the files of apps can't be deleted one by one: 'ltc images prune' deletes those that no app needs")
+	case len(c.Projects) > 0 && (q.repo != filesRepo(c.Rights) || q.what != uploadResource && !q.byDigest()):
+		return app.Unauthorized("%s can only use the files of apps by their digest in %s", c.Name, app.FilesRepo)
+	}
+	return nil
+}
+
+func (c Caller) errOtherProject(name string) error {
+	return app.Unauthorized("%s only has access to images named PROJECT/NAME, with the project %s", name, strings.Join(c.Projects, " or "))
+}
+
+// puller returns on whose behalf the caller's requests go to other registries.
+func (c Caller) puller() puller {
+	p := puller{Rights: c.Rights, forCell: c.Cell != ""}
+	if c.Build != nil {
+		_, p.project = app.SplitName(c.Name)
+	}
+	return p
+}

@@ -1,0 +1,201 @@
+package registry
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/opencontainers/go-digest"
+
+	"lattice/app"
+	"lattice/internal/atomicfile"
+	"lattice/internal/salvage"
+)
+
+// A grant says whom another registry has given an image. The cache has one copy for all projects, and users who are
+// limited to projects get it only if theirs has a grant: knowing the digest isn't enough.
+type grant struct {
+	Projects []string `json:"projects"`         // in order
+	Public   bool     `json:"public,omitempty"` // it was served without a project's login
+	Admin    bool     `json:"admin,omitempty"`  // an admin has asked for it
+}
+
+const grantsFile = "grants.json"
+
+// grantTable has the grants by ImageKey, and keeps them in a file.
+type grantTable struct {
+	path string
+
+	mu  sync.Mutex       // also held while the file is written
+	all map[string]grant // replaced, never changed
+}
+
+// load reads the file. Grants that are damaged are left out: their projects have to ask the registry again.
+func (t *grantTable) load() (damaged bool, err error) {
+	data, err := os.ReadFile(t.path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return false, nil
+	}
+	if err != nil {
+		return false, fmt.Errorf("read which projects may use cached images: %w", err)
+	}
+	var stored salvage.Map[grant]
+	damaged = json.Unmarshal(data, &stored) != nil || len(stored.Damaged) > 0
+	t.all = stored.All
+	return damaged, nil
+}
+
+// snapshot returns all grants. The caller must not change them.
+func (t *grantTable) snapshot() map[string]grant {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.all
+}
+
+// add records that p has got an image.
+func (t *grantTable) add(key string, p puller, public bool) error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	g := t.all[key]
+	i, had := slices.BinarySearch(g.Projects, p.project)
+	if p.project == "" || had && (g.Public || !public) && (g.Admin || p.Restricted) {
+		return nil
+	}
+	if !had {
+		g.Projects = slices.Insert(slices.Clone(g.Projects), i, p.project)
+	}
+	g.Public, g.Admin = g.Public || public, g.Admin || !p.Restricted
+	next := map[string]grant{}
+	maps.Copy(next, t.all)
+	next[key] = g
+	return t.replace(next)
+}
+
+// retain deletes the grants for which keep returns false.
+func (t *grantTable) retain(keep func(key string) bool) error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	next := maps.Clone(t.all)
+	maps.DeleteFunc(next, func(key string, _ grant) bool { return !keep(key) })
+	if len(next) == len(t.all) {
+		return nil
+	}
+	return t.replace(next)
+}
+
+// replace saves next and puts it into force. The caller holds t.mu.
+func (t *grantTable) replace(next map[string]grant) error {
+	data, err := json.Marshal(next)
+	if err == nil {
+		err = atomicfile.WriteFile(t.path, data)
+	}
+	if err != nil {
+		return fmt.Errorf("save which projects may use cached images: %w", err)
+	}
+	t.all = next
+	return nil
+}
+
+func newGrantTable(dir string) *grantTable { return &grantTable{path: filepath.Join(dir, grantsFile)} }
+
+// isGranted reports whether p may have a manifest or blob from the cache: it is part of an image for which its project
+// has a grant, or which that project runs. Whoever has access to all projects may have everything.
+func (r *Registry) isGranted(ctx context.Context, p puller, repo, dgst string) bool {
+	if len(p.Projects) == 0 {
+		return true
+	}
+	var granted, running []digest.Digest
+	for key, g := range r.grants.snapshot() {
+		if d, ok := strings.CutPrefix(key, repo+"@"); ok && slices.Contains(g.Projects, p.project) {
+			granted = append(granted, digest.Digest(d))
+		}
+	}
+	if r.isPartOf(ctx, repo, granted, digest.Digest(dgst)) {
+		return true
+	}
+	for key, users := range r.cfg.InUse() { // apps from before there were grants
+		if d, ok := strings.CutPrefix(key, repo+"@"); ok && anyInProject(users, p.project) {
+			running = append(running, digest.Digest(d))
+		}
+	}
+	return r.isPartOf(ctx, repo, running, digest.Digest(dgst))
+}
+
+// anyInProject reports whether one of the apps, tasks or schedules is in one of the projects.
+func anyInProject(names []string, projects ...string) bool {
+	return slices.ContainsFunc(names, func(name string) bool {
+		_, project := app.SplitName(name)
+		return slices.Contains(projects, project)
+	})
+}
+
+// isPartOf reports whether wanted is one of the manifests, or something that they refer to at any depth.
+func (r *Registry) isPartOf(ctx context.Context, repo string, manifests []digest.Digest, wanted digest.Digest) bool {
+	if slices.Contains(manifests, wanted) {
+		return true
+	}
+	seen := map[digest.Digest]bool{}
+	for i := 0; i < len(manifests) && ctx.Err() == nil; i++ {
+		m, err := r.storedManifest(ctx, repo, manifests[i].String())
+		if err != nil {
+			continue // for another platform
+		}
+		for _, d := range m.References() {
+			if d.Digest == wanted {
+				return true
+			}
+			if isIndex(m) && !seen[d.Digest] {
+				seen[d.Digest] = true
+				manifests = append(manifests, d.Digest)
+			}
+		}
+	}
+	return false
+}
+
+// rulesFor returns the projects whose rules apply to the connections for an image: one of them must allow each
+// destination. It is nil if there are no rules, because an admin has chosen the registry.
+func (r *Registry) rulesFor(x ref, p puller) []string {
+	switch {
+	case r.cfg.Upstreams.isTrusted(x.host):
+		return nil
+	case p.forCell:
+		return r.rulesForCells(x.localRepo())
+	case !p.Restricted:
+		return nil
+	case p.project == "":
+		return []string{app.DefaultProject}
+	}
+	return []string{p.project}
+}
+
+// rulesForCells is rulesFor for the layers that cells ask for, long after somebody has chosen the image.
+func (r *Registry) rulesForCells(repo string) (projects []string) {
+	grants := r.grants.snapshot()
+	for key, g := range grants {
+		if !strings.HasPrefix(key, repo+"@") {
+			continue
+		}
+		if g.Admin {
+			return nil
+		}
+		projects = append(projects, g.Projects...)
+	}
+	for key := range r.cfg.InUse() {
+		if _, granted := grants[key]; !granted && strings.HasPrefix(key, repo+"@") {
+			return nil // of an app from before there were grants, which must still start
+		}
+	}
+	if len(projects) == 0 {
+		return []string{app.DefaultProject}
+	}
+	return slices.Compact(slices.Sorted(slices.Values(projects)))
+}

@@ -1,0 +1,114 @@
+package registry
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"net/url"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"time"
+
+	"lattice/app"
+	"lattice/internal/ratelimit"
+)
+
+// Limits for restricted users, so that one of them can't take what everybody needs. What exceeds the first three waits.
+const (
+	maxRequests  = 16 // being served, for each user and build
+	maxLookups   = 8  // of manifests and configurations in other registries, for each project
+	maxDownloads = 8  // of layers from other registries, for each project
+	maxUploads   = 64 // started and not finished, for each user, and for the builds of each project
+
+	uploadIdleTime = 10 * time.Minute // after which an upload makes room for its owner's next one
+)
+
+// acquire waits for one of an owner's slots. The empty owner has no limit. release may be called more than once.
+func acquire(ctx context.Context, from *ratelimit.Slots[string], owner string) (release func(), err error) {
+	if owner == "" {
+		return func() {}, nil
+	}
+	if release, err = from.Acquire(ctx, owner); err != nil {
+		return nil, err
+	}
+	return sync.OnceFunc(release), nil
+}
+
+// startUpload begins the upload of a blob, or mounts it from a repository in which the caller could read it.
+func (r *Registry) startUpload(w http.ResponseWriter, req *http.Request, who Caller, q request) {
+	params := req.URL.Query()
+	from := request{method: http.MethodGet, what: blobResource, repo: params.Get("from"), target: params.Get("mount")}
+	if from.repo == app.FilesRepo {
+		from.repo = filesRepo(who.Rights)
+	}
+	mount := url.Values{} // without it, the client is asked for the content, as if the blob weren't there
+	if isRepoName(from.repo) && r.authorize(who, from) == nil && r.mayReadBlob(req.Context(), who, from.repo, from.target) {
+		mount = url.Values{"from": {from.repo}, "mount": {from.target}}
+	}
+	if !who.Restricted {
+		r.forward(w, req, q, mount)
+		return
+	}
+	owner := who.Name
+	if who.Build != nil {
+		owner = "the project " + who.puller().project
+	}
+	u := r.uploads.reserve(owner)
+	if u == nil {
+		err := fmt.Errorf("%s has %d unfinished uploads, which is the limit: try again in %v", owner, maxUploads, uploadIdleTime)
+		writeError(w, http.StatusTooManyRequests, "TOOMANYREQUESTS", err)
+		return
+	}
+	dir := ""
+	defer func() { r.uploads.started(owner, u, dir) }()
+	r.forward(w, req, q, mount)
+	if id := w.Header().Get("Docker-Upload-UUID"); id != "" {
+		dir = filepath.Join(r.cfg.Dir, reposDir, q.repo, "_uploads", id)
+	}
+}
+
+// uploadTable counts unfinished uploads. The library deletes the directory of an upload when it ends.
+type uploadTable struct {
+	mu      sync.Mutex // guards the map and the uploads in it
+	byOwner map[string][]*upload
+}
+
+type upload struct{ dir string } // empty while it is being started
+
+// reserve returns a new upload, or nil if the owner has too many.
+func (t *uploadTable) reserve(owner string) *upload {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if len(t.byOwner[owner]) >= maxUploads {
+		t.byOwner[owner] = slices.DeleteFunc(t.byOwner[owner], (*upload).expire)
+	}
+	if len(t.byOwner[owner]) >= maxUploads {
+		return nil
+	}
+	u := &upload{}
+	t.byOwner[owner] = append(t.byOwner[owner], u)
+	return u
+}
+
+// started records the directory of a reserved upload. It is empty if there is no upload after all.
+func (t *uploadTable) started(owner string, u *upload, dir string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if u.dir = dir; dir == "" {
+		t.byOwner[owner] = slices.DeleteFunc(t.byOwner[owner], func(other *upload) bool { return other == u })
+	}
+}
+
+// expire deletes an upload that was abandoned, and reports whether it is gone.
+func (u *upload) expire() bool {
+	if u.dir == "" {
+		return false
+	}
+	info, err := os.Stat(filepath.Join(u.dir, "data"))
+	if err != nil {
+		return os.IsNotExist(err)
+	}
+	return time.Since(info.ModTime()) > uploadIdleTime && os.RemoveAll(u.dir) == nil
+}
