@@ -116,7 +116,7 @@ func (r *Runtime) loadImage(ctx context.Context, name string) (*image, error) {
 	if i := r.images.get(name); i != nil {
 		return i, nil
 	}
-	img, err := r.client.GetImage(ctx, name)
+	img, err := r.verifiedImage(ctx, name)
 	if err != nil {
 		return nil, newPullError(name, err)
 	}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/containerd/containerd/v2/client"
+	imagestore "github.com/containerd/containerd/v2/core/images"
 	"github.com/containerd/containerd/v2/core/remotes"
 	"github.com/containerd/containerd/v2/core/remotes/docker"
 	"github.com/containerd/errdefs"
@@ -92,16 +93,24 @@ func (r *Runtime) pull(ctx context.Context, name string, p *progress) (*image, e
 			return i, nil
 		}
 	}
+	store, brain := r.client.ContentStore(), &brainResolver{Resolver: r.resolver()}
 	opts := []client.RemoteOpt{
 		client.WithMaxConcurrentDownloads(maxDownloads),
-		client.WithResolver(countingResolver{r.resolver(), p}),
-		client.WithImageHandlerWrapper(p.countManifests(r.client.ContentStore())),
+		client.WithResolver(countingResolver{brain, p}),
+		client.WithImageHandlerWrapper(func(h imagestore.Handler) imagestore.Handler {
+			return p.countManifests(store)(limitManifests(store, h))
+		}),
 	}
-	if !isFilesImage(name) {
-		opts = append(opts, client.WithPullUnpack, client.WithPullSnapshotter(r.snapshotter),
-			client.WithUnpackOpts([]client.UnpackOpt{client.WithUnpackLimiter(semaphore.NewWeighted(int64(runtime.NumCPU())))}))
+	if !isFilesImage(name) { // the brain has checked those
+		opts = append(opts, client.WithPullLabel(labelUnverified, "true"), client.WithPullUnpack, client.WithPullSnapshotter(r.snapshotter),
+			client.WithUnpackOpts([]client.UnpackOpt{
+				client.WithUnpackLimiter(semaphore.NewWeighted(int64(runtime.NumCPU()))), client.WithUnpackFetchAllContent(),
+			}))
 	}
 	img, err := r.client.Pull(ctx, name, opts...)
+	if err == nil && !isFilesImage(name) {
+		err = r.verify(ctx, img, brain)
+	}
 	if err == nil {
 		return r.unpackAndInspect(ctx, img)
 	}
@@ -140,7 +149,7 @@ func (r *Runtime) importBundled(ctx context.Context, name string, open func() (i
 
 // localImage returns an image that is already on the cell.
 func (r *Runtime) localImage(ctx context.Context, name string) (*image, error) {
-	img, err := r.client.GetImage(ctx, name)
+	img, err := r.verifiedImage(ctx, name)
 	if err != nil {
 		return nil, err
 	}
