@@ -40,4 +40,38 @@ type ProjectChange struct {
 	Allow    []app.Permission `json:"allow,omitempty"`    // added to app.Project.Allowed
 	Disallow []app.Permission `json:"disallow,omitempty"` // removed from it
 	Egress   *app.Egress      `json:"egress,omitempty"`   // replaces app.Project.Egress; with the rule "any" there is no limit
+
+	Quota       *QuotaChange     `json:"quota,omitempty"`
+	SharedQuota *app.SharedQuota `json:"shared_quota,omitempty"` // replaces app.Project.SharedQuota
+}
+
+// NoLimit removes a limit in a QuotaChange.
+const NoLimit = -1
+
+// A QuotaChange changes the quota of a project. Nil fields change nothing.
+type QuotaChange struct {
+	MemoryMB        *int `json:"memory_mb,omitempty"`
+	Instances       *int `json:"instances,omitempty"`
+	Volumes         *int `json:"volumes,omitempty"`
+	DefaultMemoryMB *int `json:"default_memory_mb,omitempty"` // NoLimit: that of Lattice
+}
+
+// Apply returns p with the change.
+func (c QuotaChange) Apply(p app.Project) app.Project {
+	set := func(limit **int, to *int) {
+		if to != nil && *to == NoLimit {
+			*limit = nil
+		} else if to != nil {
+			*limit = to
+		}
+	}
+	set(&p.Quota.MemoryMB, c.MemoryMB)
+	set(&p.Quota.Instances, c.Instances)
+	set(&p.Quota.Volumes, c.Volumes)
+	if mb := c.DefaultMemoryMB; mb != nil && *mb == NoLimit {
+		p.DefaultMemoryMB = 0
+	} else if mb != nil {
+		p.DefaultMemoryMB = *mb
+	}
+	return p
 }

@@ -42,6 +42,7 @@ var errorKinds = []errorKind{
 	{ErrTooManyRequests, http.StatusTooManyRequests, "too_many"},
 	{app.ErrUnauthorized, http.StatusUnauthorized, "unauthorized"},
 	{app.ErrPortInUse, http.StatusUnprocessableEntity, "port_in_use"},
+	{app.ErrQuota, http.StatusUnprocessableEntity, "quota"},
 	{app.ErrInvalid, http.StatusUnprocessableEntity, "invalid"},
 	{app.ErrNotFound, http.StatusNotFound, "not_found"},
 	{app.ErrExists, http.StatusConflict, "exists"},

@@ -12,7 +12,7 @@ import (
 
 // Limits for log drains.
 const (
-	MaxLogDrains        = 100 // in the cluster: each has a connection and reads all lines
+	MaxLogDrains        = 100 // in a project: each has a connection and reads all lines
 	MaxLogDrainHeaders  = 20
 	maxLogDrainKeyBytes = 64 << 10 // CA and ClientCert
 )

@@ -1,6 +1,7 @@
 package app
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -31,6 +32,12 @@ type Project struct {
 	Name    string       `json:"name"`
 	Allowed []Permission `json:"allowed,omitempty"` // what editors may use, in order
 	Egress  *Egress      `json:"egress,omitempty"`  // nil: apps may connect to everything outside
+
+	Quota           Quota       `json:"quota,omitzero"`
+	SharedQuota     SharedQuota `json:"shared_quota,omitzero"`
+	DefaultMemoryMB int         `json:"default_memory_mb,omitempty"` // see DefaultLimitMB; 0: the constant DefaultMemoryMB
+
+	Usage QuotaUsage `json:"usage,omitzero"` // only in the list of projects; never stored
 }
 
 // Validate returns an ErrInvalid unless p can be stored.
@@ -40,6 +47,15 @@ func (p Project) Validate() error {
 	}
 	if p.Egress != nil && len(p.Egress.Allow) > MaxEgressRules {
 		return Invalid("there are %d rules for outgoing connections: the limit is %d", len(p.Egress.Allow), MaxEgressRules)
+	}
+	if mb := p.DefaultMemoryMB; mb != 0 && (mb < MinMemoryMB || mb > MaxSizeMB) {
+		return Invalid("invalid default memory limit of %d MiB: use %d to %d", mb, MinMemoryMB, MaxSizeMB)
+	}
+	if p.SharedQuota.IsSet() != (p.SharedQuota.Name != "") || p.SharedQuota.Volumes != nil {
+		return Invalid("a shared quota needs a name, and a limit for memory or instances")
+	}
+	if err := cmp.Or(p.Quota.validate(), p.SharedQuota.validate()); err != nil {
+		return err
 	}
 	for _, perm := range p.Allowed {
 		if !slices.Contains(Permissions(), perm) {

@@ -48,6 +48,18 @@ type Rollout struct {
 	Reason    string       `json:"reason,omitempty"` // why it failed
 	StartedAt time.Time    `json:"started_at"`
 	EndedAt   time.Time    `json:"ended_at,omitzero"`
+
+	// FromInstances is how many instances the app had at the revision From, if a memory quota might not
+	// allow more of them. 0: a failure leaves the number as it is.
+	FromInstances int `json:"from_instances,omitempty"`
+}
+
+// InstancesAfterFailure returns how many of n instances an app keeps if r fails.
+func (r *Rollout) InstancesAfterFailure(n int) int {
+	if r.FromInstances > 0 {
+		return min(n, r.FromInstances)
+	}
+	return n
 }
 
 // Ended reports whether r is finished, successfully or not.
@@ -59,7 +71,7 @@ func (r *Rollout) Ended() bool { return r.State == RolloutDone || r.State == Rol
 type Revision struct {
 	App   App       `json:"app"` // App.Revision is the revision's number
 	At    time.Time `json:"at"`
-	Cause string    `json:"cause"` // "create", "update", "restart", "secret", "service"
+	Cause string    `json:"cause"` // "create", "update", "restart", "secret", "service", "quota"
 }
 
 // A RevisionKey identifies a Revision.

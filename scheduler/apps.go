@@ -39,8 +39,8 @@ func (s *Scheduler) Create(ctx context.Context, a app.App) (app.App, error) {
 func (s *Scheduler) newApp(a app.App) (app.App, app.StoreChange, error) {
 	failed, _ := s.findApp(a.Name)
 	a.AppStatus = app.AppStatus{Revision: 1, CreatedAt: time.Now().UTC(), Unproven: true, Address: failed.Address}
-	a.SecretVersions = s.currentSecrets(&a)
-	a, err := s.withExternalPorts(a, app.App{})
+	a.SecretVersions, a.MemoryMB = s.currentSecrets(&a), s.memoryLimit(&a)
+	a, err := s.withExternalPorts(s.withGlobalInstances(app.App{}, a), app.App{})
 	if err == nil {
 		a, err = s.withFreeHosts(a)
 	}
@@ -60,12 +60,18 @@ func (s *Scheduler) newApp(a app.App) (app.App, app.StoreChange, error) {
 
 // commitApp writes an app together with c. The caller holds s.writeMu.
 func (s *Scheduler) commitApp(a app.App, c app.StoreChange) (app.App, error) {
-	c.PutApps, c.PutVolumes = []app.App{a}, s.volumesToShare(&a)
+	c = s.withApp(c, a)
 	if err := s.commit(c); err != nil {
 		return app.App{}, err
 	}
 	s.planRequested.Notify()
 	return c.PutApps[0], nil
+}
+
+// withApp returns c with what it takes to write an app.
+func (s *Scheduler) withApp(c app.StoreChange, a app.App) app.StoreChange {
+	c.PutApps, c.PutVolumes = []app.App{a}, s.volumesToShare(&a)
+	return c
 }
 
 func (s *Scheduler) findApp(name string) (app.App, bool) {
@@ -85,6 +91,9 @@ func (s *Scheduler) changeApp(name string, update func(app.App) (app.App, app.St
 		return app.App{}, fmt.Errorf("app %q %w", name, app.ErrNotFound)
 	}
 	a, c, err := update(before)
+	if err == nil {
+		a, c, err = s.fitToQuota(before, a, c)
+	}
 	if err == nil && !a.Spec.Equal(before.Spec) {
 		err = s.checkSecrets(&a)
 	}
@@ -93,6 +102,10 @@ func (s *Scheduler) changeApp(name string, update func(app.App) (app.App, app.St
 	}
 	if a, err = s.commitApp(a, c); err == nil {
 		emit(before, a)
+		if len(c.PutRevisions) > 0 && c.PutRevisions[0].Cause == "quota" {
+			s.emitAppEvent(context.Background(), app.EventAppUpdated, name,
+				"it gets a memory limit of %d MiB, because its project has a quota", a.MemoryMB)
+		}
 	}
 	return a, err
 }
@@ -177,6 +190,9 @@ func (s *Scheduler) prepareUpdate(a app.App, o app.RolloutOptions) func(app.App)
 			return now, app.StoreChange{}, err
 		}
 		a.SecretVersions = s.currentSecrets(&a)
+		if now.MemoryMB > 0 { // else fitToQuota decides
+			a.MemoryMB = s.memoryLimit(&a)
+		}
 		if a.Global && now.Global {
 			a.Instances = now.Instances
 		}
@@ -369,6 +385,7 @@ func (s *Scheduler) applyRolloutChange(t placement.RolloutChange) app.App {
 		s.mu.Lock()
 		if before, ok := s.specs[app.RevisionKey{App: a.Name, Number: r.From}]; ok {
 			a = withRevision(a, *before)
+			a.Instances = r.InstancesAfterFailure(a.Instances)
 		}
 		s.mu.Unlock()
 	}
@@ -388,6 +405,11 @@ func (s *Scheduler) Remove(ctx context.Context, name string, volumes bool) error
 	s.mu.Lock()
 	for p := range s.placementsOf(name) {
 		c.DeletePlacements = append(c.DeletePlacements, p.ID)
+	}
+	for k := range s.revisions {
+		if k.App == name {
+			c.DeleteRevisions = append(c.DeleteRevisions, k)
+		}
 	}
 	if volumes {
 		c.PutVolumes = markRemoving(s.volumesOf(name))

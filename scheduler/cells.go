@@ -190,7 +190,7 @@ func (s *Scheduler) Adopt(ctx context.Context, name string) ([]app.Instance, err
 	for _, in := range chosen {
 		a.add(in, s.checkNameFree(in.App) != nil)
 	}
-	if err := s.commit(a.change()); err != nil {
+	if err := s.write(a.change()); err != nil {
 		return nil, err
 	}
 	for _, name := range slices.Sorted(maps.Keys(a.apps)) {

@@ -22,6 +22,9 @@ func (s *Scheduler) DryRunCreate(_ context.Context, a app.App) (app.DryRun, erro
 		return app.DryRun{}, err
 	}
 	a, c, err := s.newApp(a)
+	if err == nil {
+		err = s.admit(s.withApp(c, a))
+	}
 	if err != nil {
 		return app.DryRun{}, err
 	}
@@ -49,6 +52,12 @@ func (s *Scheduler) dryRunChange(name string, do func(app.App) (app.App, app.Sto
 		return app.DryRun{}, fmt.Errorf("app %q %w", name, app.ErrNotFound)
 	}
 	a, c, err := do(was)
+	if err == nil {
+		a, c, err = s.fitToQuota(was, a, c)
+	}
+	if err == nil {
+		err = s.admit(s.withApp(c, a))
+	}
 	if err != nil {
 		return app.DryRun{}, err
 	}

@@ -1,7 +1,7 @@
 package scheduler
 
 import (
-	"context"
+	"fmt"
 	"maps"
 	"slices"
 
@@ -9,30 +9,75 @@ import (
 )
 
 // updateGlobalApps gives each app with Scale.Global as many instances as there are cells that
-// may run it. The caller holds s.writeMu.
+// may run it, as far as its project's quota allows. The caller holds s.writeMu.
 func (s *Scheduler) updateGlobalApps(cells []app.Cell) error {
 	s.mu.Lock()
 	if len(s.index.globalApps) > 0 {
 		cells = s.allCells(cells)
 	}
 	var c app.StoreChange
-	var before []int
+	var events []app.Event
+	heldBack := map[string]int{}
 	for _, name := range slices.Sorted(maps.Keys(s.index.globalApps)) {
 		a := s.apps[name]
-		if n := s.cellsFor(&a, cells); n != a.Instances {
-			before = append(before, a.Instances)
+		wanted := s.cellsFor(&a, cells)
+		n, refusal := s.allowedInstances(c, a, wanted)
+		e := app.Event{App: name, Index: app.NoIndex}
+		if n != a.Instances {
+			e.Kind, e.Message = app.EventAppScaled, fmt.Sprintf("from %d to %d instances: one on each cell", a.Instances, n)
 			a.Instances = n
-			c.PutApps = append(c.PutApps, a)
+			c.PutApps, events = append(c.PutApps, a), append(events, e)
+		}
+		if refusal != nil {
+			if heldBack[name] = wanted; s.heldBack[name] != wanted {
+				e.Kind, e.Message = app.EventInstanceRefused, fmt.Sprintf("it runs on only %d of %d cells: %v", n, wanted, refusal)
+				events = append(events, e)
+			}
 		}
 	}
 	s.mu.Unlock()
-	if err := s.commit(c); err != nil {
+	if err := s.write(c); err != nil {
 		return err
 	}
-	for i, a := range c.PutApps {
-		s.emitAppEvent(context.Background(), app.EventAppScaled, a.Name, "from %d to %d instances: one on each cell", before[i], a.Instances)
+	s.heldBack = heldBack
+	for _, e := range events {
+		s.cfg.EmitEvent(e)
 	}
 	return nil
+}
+
+// allowedInstances returns how many of the wanted instances the quotas allow a, in addition to c, and
+// why if that's fewer. The caller holds s.mu.
+func (s *Scheduler) allowedInstances(c app.StoreChange, a app.App, wanted int) (n int, refusal error) {
+	had := a.Instances
+	check := func(n int) error {
+		a.Instances = n
+		return s.checkQuotas(app.StoreChange{PutApps: append(slices.Clip(c.PutApps), a)})
+	}
+	if wanted <= had {
+		return wanted, nil
+	}
+	if refusal = check(wanted); refusal == nil {
+		return wanted, nil
+	}
+	for n = had; check(n+1) == nil; n++ {
+	}
+	return n, refusal
+}
+
+// withGlobalInstances gives an app that becomes global the number of instances that it's going to
+// have, so that a quota refuses it if they don't fit.
+func (s *Scheduler) withGlobalInstances(before, a app.App) app.App {
+	if !a.Global || before.Global {
+		return a
+	}
+	cells, _ := s.cfg.Members()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.projectOf(a.Name).HasQuota() {
+		a.Instances = s.cellsFor(&a, s.allCells(cells))
+	}
+	return a
 }
 
 // cellsFor returns how many of the cells, a result of allCells, may run a. The cell of an instance

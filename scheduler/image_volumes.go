@@ -50,7 +50,7 @@ func (s *Scheduler) SetImageConfig(digest string, paths []string, check *app.Che
 		}
 	}
 	s.mu.Unlock()
-	if err := s.commit(c); err != nil {
+	if err := s.write(c); err != nil {
 		return err
 	}
 	for _, e := range events {

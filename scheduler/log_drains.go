@@ -34,13 +34,6 @@ func (s *Scheduler) LogDrains() []app.StoredLogDrain {
 func (s *Scheduler) PutLogDrain(_ context.Context, d app.StoredLogDrain) error {
 	s.writeMu.Lock()
 	defer s.writeMu.Unlock()
-	s.mu.Lock()
-	_, known := s.logDrains[d.Name]
-	n := len(s.logDrains)
-	s.mu.Unlock()
-	if !known && n >= app.MaxLogDrains {
-		return app.Invalid("there are %d log drains already, which is the limit: one drain can forward the lines of several apps", n)
-	}
 	return s.commit(app.StoreChange{PutLogDrains: []app.StoredLogDrain{d}})
 }
 

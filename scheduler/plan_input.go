@@ -101,7 +101,7 @@ func (s *Scheduler) recordEnded() error {
 		}
 	}
 	s.mu.Unlock()
-	return s.commit(c)
+	return s.write(c)
 }
 
 func endedHealth(in app.Instance) placement.Health {

@@ -9,7 +9,7 @@ import (
 	"lattice/app"
 )
 
-// Projects returns the projects that have apps or settings, by name.
+// Projects returns the projects that have apps or settings, by name and with their usage.
 func (s *Scheduler) Projects() []app.Project {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -23,9 +23,12 @@ func (s *Scheduler) Projects() []app.Project {
 			all[name] = p
 		}
 	}
+	usage := s.quotaUsage(app.StoreChange{}, func(app.Project) bool { return true })
 	list := make([]app.Project, 0, len(all))
 	for _, name := range slices.Sorted(maps.Keys(all)) {
-		list = append(list, all[name])
+		p := all[name]
+		p.Usage = usage[name]
+		list = append(list, p)
 	}
 	return list
 }
@@ -57,5 +60,6 @@ func (s *Scheduler) ChangeProject(_ context.Context, name string, change func(ap
 	if err := p.Validate(); err != nil {
 		return app.Project{}, err
 	}
+	defer s.planRequested.Notify() // a quota may have held global apps back
 	return p, s.commit(app.StoreChange{PutProjects: []app.Project{p}})
 }

@@ -87,6 +87,7 @@ type Scheduler struct {
 
 	writeMu   sync.Mutex         // held while planning and while a change is written and applied; locked before mu
 	planner   *placement.Planner // guarded by writeMu
+	heldBack  map[string]int     // the same; global apps that a quota keeps from growing, with the number of their cells
 	planCells []app.Cell         // the same; reused by each plan
 
 	mu            sync.Mutex // guards the fields below; never held during a write to the store
@@ -116,6 +117,9 @@ type Scheduler struct {
 	reports       map[string]app.CellReport  // by cell, instances in order
 	discardStrays map[string]map[string]bool // strays that cells should stop, by cell and ID
 	knownCells    map[string]app.Cell        // as last seen, including dead ones that are still needed
+
+	reservedVolumes map[string]app.StoredVolume // see ReserveVolume; by ID
+	records         recordCounter
 
 	unplaceableEvents map[string]unplaceableEvent // by app
 	reportDiffer      reportDiffer
@@ -161,6 +165,7 @@ func New(cfg Config) (*Scheduler, error) {
 		drains: map[string]app.CellDrain{}, placements: placementSet{}, draining: map[string]drainingInstance{},
 		unplaceable: map[instanceKey]app.Unplaceable{}, reports: map[string]app.CellReport{}, discardStrays: map[string]map[string]bool{},
 		volumes: map[string]app.StoredVolume{}, heldVolumes: map[string]string{}, secrets: map[string]secretVersions{}, logDrains: map[string]app.StoredLogDrain{}, addresses: map[netip.Addr]string{}, knownCells: map[string]app.Cell{}, projects: map[string]app.Project{}, unplaceableEvents: map[string]unplaceableEvent{}, reportDiffer: reportDiffer{map[string]time.Time{}},
+		reservedVolumes: map[string]app.StoredVolume{}, records: newRecordCounter(), heldBack: map[string]int{},
 		incomplete: len(desired.Damaged) > 0,
 		tasks:      newTaskIndex(), index: newIndex(), rebalancing: rebalancing{moving: map[string]bool{}}, features: app.DefaultFeatures(),
 	}
@@ -282,7 +287,7 @@ func (s *Scheduler) planAndCommit(cells []app.Cell) error {
 		c.PutApps = append(c.PutApps, s.applyRolloutChange(t))
 	}
 	cut := s.cutEvents(d.Stop)
-	if err := s.commit(c); err != nil {
+	if err := s.write(c); err != nil {
 		return err
 	}
 	s.emitLimited(cut)
@@ -295,8 +300,21 @@ func (s *Scheduler) planAndCommit(cells []app.Cell) error {
 	return s.startMoves(now)
 }
 
-// commit writes c to the store and then applies it. The caller holds s.writeMu.
+// commit writes c to the store and then applies it, unless it takes a project beyond a quota or
+// another of its limits. The caller holds s.writeMu.
 func (s *Scheduler) commit(c app.StoreChange) error {
+	if c.Empty() {
+		return nil
+	}
+	if err := s.admit(c); err != nil {
+		return err
+	}
+	return s.write(c)
+}
+
+// write is commit for what no limit may refuse: facts that cells report, and steps that carry out
+// what was admitted earlier.
+func (s *Scheduler) write(c app.StoreChange) error {
 	if c.Empty() {
 		return nil
 	}
@@ -313,6 +331,7 @@ func (s *Scheduler) commit(c app.StoreChange) error {
 func (s *Scheduler) applyCommitted(c app.StoreChange) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.records.apply(c)
 	if c.PutNetwork != nil {
 		s.applyNetwork(*c.PutNetwork)
 	}

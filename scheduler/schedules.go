@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -12,7 +13,6 @@ import (
 )
 
 const (
-	maxSchedules   = 1000
 	maxActiveTasks = 50          // tasks of one schedule that have not ended
 	lateThreshold  = time.Minute // a run that is later than this gets a note
 )
@@ -36,13 +36,9 @@ func (s *Scheduler) CreateSchedule(_ context.Context, sch app.Schedule) (app.Sch
 	}
 	s.mu.Lock()
 	_, taken := s.tasks.schedules[sch.Name]
-	n := len(s.tasks.schedules)
 	s.mu.Unlock()
-	switch {
-	case taken:
+	if taken {
 		return app.Schedule{}, fmt.Errorf("schedule %q %w", sch.Name, app.ErrExists)
-	case n >= maxSchedules:
-		return app.Schedule{}, app.Invalid("there are %d schedules already, which is the limit", maxSchedules)
 	}
 	if err := s.commit(app.StoreChange{PutSchedules: []app.Schedule{sch}}); err != nil {
 		return app.Schedule{}, err
@@ -139,11 +135,14 @@ func (w *taskTx) runSchedule(sch app.Schedule) {
 	case len(running) >= maxActiveTasks:
 		w.skipRun(sch, r, fmt.Sprintf("%d of its tasks have not ended", len(running)))
 		return
-	case len(w.s.tasks.byName)+len(w.tasks) >= maxTasks:
-		w.skipRun(sch, r, fmt.Sprintf("there are %d tasks already, which is the limit", maxTasks))
+	}
+	runs := sch.Runs
+	t := w.newScheduledTask(&sch)
+	if err := w.admit(t); err != nil {
+		sch.Runs = runs
+		w.skipRun(sch, r, err.Error())
 		return
 	}
-	t := w.newScheduledTask(&sch)
 	r.Task = t.Name
 	w.recordRun(sch, r)
 	w.putTask(t)
@@ -177,6 +176,7 @@ func (w *taskTx) newScheduledTask(sch *app.Schedule) app.Task {
 		}
 	}
 	t.App.SecretVersions = w.s.newestSecrets(&t.App)
+	t.App.MemoryMB = cmp.Or(t.App.MemoryMB, w.s.project(project).DefaultLimitMB())
 	t.App.Name, t.Schedule, t.State, t.CreatedAt = t.Name, sch.Name, app.Pending, w.now
 	return t
 }

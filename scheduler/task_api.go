@@ -15,10 +15,14 @@ import (
 // CreateTask adds a task and returns it as stored. The error is app.ErrExists if an app or
 // task has its name, unless that task has failed or t.Replace allows to replace it. t must be valid.
 func (s *Scheduler) CreateTask(ctx context.Context, t app.Task) (app.Task, error) {
+	t.App.MemoryMB = s.memoryLimit(&t.App)
 	if old, err := s.Task(t.Name); err == nil && old.State == app.Completed && (old.Failed || t.Replace != app.ReplaceNever) {
 		t.App.SecretVersions = s.currentSecrets(&t.App)
 		if t.Replace == app.ReplaceChanged && !old.Failed && old.App.Spec.Equal(t.App.Spec) {
 			return old, nil
+		}
+		if err := s.admit(app.StoreChange{PutTasks: []app.Task{t}}); err != nil { // before the old one is lost
+			return app.Task{}, err
 		}
 		if err := s.DeleteTask(ctx, t.Name); err != nil && !errors.Is(err, app.ErrNotFound) {
 			return app.Task{}, err
@@ -28,9 +32,6 @@ func (s *Scheduler) CreateTask(ctx context.Context, t app.Task) (app.Task, error
 	defer s.writeMu.Unlock()
 	if err := s.checkNameFree(t.Name); err != nil {
 		return app.Task{}, err
-	}
-	if s.taskCount() >= maxTasks {
-		return app.Task{}, app.Invalid("there are %d tasks already, which is the limit: delete some that have ended", maxTasks)
 	}
 	t.App.SecretVersions = s.currentSecrets(&t.App)
 	if err := s.checkSecrets(&t.App); err != nil {
@@ -43,12 +44,6 @@ func (s *Scheduler) CreateTask(ctx context.Context, t app.Task) (app.Task, error
 	s.emitTaskEvents([]app.Event{withActor(ctx, taskEvent(app.EventTaskSubmitted, t, "runs "+t.App.Image))})
 	s.planRequested.Notify()
 	return t, nil
-}
-
-func (s *Scheduler) taskCount() int {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return len(s.tasks.byName)
 }
 
 // checkNameFree returns app.ErrExists if an app or task has the name.
@@ -167,7 +162,7 @@ func (s *Scheduler) RecordCallback(t app.Task, c app.CallbackStatus) error {
 		return nil
 	}
 	now.Callback = &c
-	return s.commit(app.StoreChange{PutTasks: []app.Task{now}})
+	return s.write(app.StoreChange{PutTasks: []app.Task{now}})
 }
 
 // withActor returns e with the user of ctx as its actor.

@@ -38,7 +38,7 @@ func (w *taskTx) change() app.StoreChange {
 // commit writes the changes and then emits the events. The caller holds s.writeMu, but not
 // s.mu.
 func (w *taskTx) commit() error {
-	if err := w.s.commit(w.change()); err != nil {
+	if err := w.s.write(w.change()); err != nil {
 		return err
 	}
 	w.s.emitTaskEvents(w.events)
@@ -73,6 +73,16 @@ func (w *taskTx) putTask(t app.Task) {
 		w.schedules[sch.Name] = recordTaskResult(sch, t)
 		w.deleteOldest(sch)
 	}
+}
+
+// admit is Scheduler.admit for a new task, after the changes so far.
+func (w *taskTx) admit(t app.Task) error {
+	c := app.StoreChange{PutTasks: []app.Task{t}}
+	if err := w.s.records.check(c); err != nil || !w.s.projectOf(t.Name).HasQuota() && len(t.App.Volumes) == 0 {
+		return err
+	}
+	c.PutTasks = slices.AppendSeq(c.PutTasks, maps.Values(w.tasks))
+	return w.s.checkQuotas(c)
 }
 
 // deleteTask deletes a task.

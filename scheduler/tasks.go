@@ -13,9 +13,6 @@ import (
 	"lattice/scheduler/placement"
 )
 
-// maxTasks limits the number of tasks, including completed ones.
-const maxTasks = 10_000
-
 // taskIndex is the state of tasks and schedules. It is guarded by Scheduler.mu.
 type taskIndex struct {
 	byName           map[string]app.Task

@@ -157,7 +157,7 @@ func (s *Scheduler) updateVolumes() error {
 		}
 	}
 	s.mu.Unlock()
-	if err := s.commit(c); err != nil {
+	if err := s.write(c); err != nil {
 		s.mu.Lock()
 		s.index.volumeReportsPending = true
 		s.mu.Unlock()

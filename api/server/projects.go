@@ -16,7 +16,7 @@ import (
 
 // Projects manages the settings of projects. All methods can be called concurrently.
 type Projects interface {
-	Projects() []app.Project         // those with apps or settings, sorted by name
+	Projects() []app.Project         // those with apps or settings, sorted by name and with their usage
 	Project(name string) app.Project // with the defaults if there are no settings
 
 	// ChangeProject stores what change returns for the settings of a project. It returns
@@ -35,6 +35,12 @@ func (s *server) changeProject(c *gin.Context) {
 		return
 	}
 	p, err := s.cfg.Projects.ChangeProject(c.Request.Context(), c.Param("name"), func(p app.Project) app.Project {
+		if r.Quota != nil {
+			p = r.Quota.Apply(p)
+		}
+		if r.SharedQuota != nil {
+			p.SharedQuota = *r.SharedQuota
+		}
 		if r.Egress != nil {
 			p = p.WithEgress(*r.Egress)
 		}

@@ -90,6 +90,11 @@ func (a volumesAPI) RestoreVolume(ctx context.Context, name string, key app.Volu
 		return "", err
 	}
 	v.ID = app.NewGUID()
+	unreserve, err := a.ReserveVolume(v)
+	if err != nil {
+		return "", err
+	}
+	defer unreserve()
 	if err := a.receive(ctx, v, &progressReader{archive, progress, 0, b.ArchiveBytes}); err != nil {
 		return "", err
 	}

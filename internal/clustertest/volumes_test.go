@@ -1,6 +1,7 @@
 package clustertest_test
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -107,6 +108,16 @@ func TestVolumeCopies(t *testing.T) {
 	c.Wait("it has the file of the backup", func() bool {
 		return countLines(t, c, "db", "has: written by "+first) == 4 && c.Status("db").Instances[0].Cell == v.Cell
 	})
+	setQuota := func(volumes int) {
+		if _, err := c.ChangeProject(t.Context(), app.DefaultProject, api.ProjectChange{Quota: &api.QuotaChange{Volumes: &volumes}}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	setQuota(1)
+	if _, err := c.RestoreVolume(t.Context(), saved.Name, api.VolumeRestoreRequest{Volume: "copy/data/0"}, ignore); !errors.Is(err, app.ErrQuota) {
+		t.Errorf("a copy beyond the quota: got %v", err)
+	}
+	setQuota(2)
 	if _, err := c.RestoreVolume(t.Context(), saved.Name, api.VolumeRestoreRequest{Volume: "copy/data/0"}, ignore); err != nil {
 		t.Fatal(err)
 	}

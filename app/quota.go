@@ -1,0 +1,215 @@
+package app
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// ErrQuota is returned when a change needs more than a quota allows.
+var ErrQuota = fmt.Errorf("quota exceeded: %w", ErrInvalid)
+
+// A Quota limits what a project can use. A nil field has no limit; 0 allows nothing.
+type Quota struct {
+	MemoryMB  *int `json:"memory_mb,omitempty"` // MiB; the sum of the memory limits of Instances
+	Instances *int `json:"instances,omitempty"` // of apps that aren't stopped, and tasks and builds that haven't ended
+	Volumes   *int `json:"volumes,omitempty"`   // named volumes, including those that no app uses
+}
+
+// A SharedQuota limits the sum of all projects that have one with its name, like the quota of an
+// organization in Cloud Foundry.
+type SharedQuota struct {
+	Name string `json:"name"` // empty: there is none
+	Quota
+}
+
+// QuotaUsage is what counts against a Quota.
+type QuotaUsage struct {
+	MemoryMB  int `json:"memory_mb"`
+	Instances int `json:"instances"`
+	Volumes   int `json:"volumes"`
+
+	// Unlimited is how many of the instances have no memory limit. They count with the project's default
+	// limit, and under a memory quota their number can't grow.
+	Unlimited int `json:"unlimited,omitempty"`
+}
+
+func (u QuotaUsage) plus(o QuotaUsage) QuotaUsage {
+	return QuotaUsage{u.MemoryMB + o.MemoryMB, u.Instances + o.Instances, u.Volumes + o.Volumes, u.Unlimited + o.Unlimited}
+}
+
+// IsSet reports whether q limits anything.
+func (q Quota) IsSet() bool { return q != Quota{} }
+
+func (q Quota) validate() error {
+	for _, limit := range []*int{q.MemoryMB, q.Instances, q.Volumes} {
+		if limit != nil && *limit < 0 {
+			return Invalid("invalid quota %d: use 0 or more", *limit)
+		}
+	}
+	return nil
+}
+
+// HasQuota reports whether any quota applies to p.
+func (p Project) HasQuota() bool { return p.Quota.IsSet() || p.SharedQuota.IsSet() }
+
+// DefaultLimitMB returns the memory limit, in MiB, that apps and tasks of p get if they have none. It's 0
+// if p has no memory quota.
+func (p Project) DefaultLimitMB() int {
+	if p.Quota.MemoryMB == nil && p.SharedQuota.MemoryMB == nil {
+		return 0
+	}
+	return cmp.Or(p.DefaultMemoryMB, DefaultMemoryMB)
+}
+
+// CheckQuotas decides whether the usage of projects, by name, may change from before to after. It returns
+// an ErrQuota if something grows and is then beyond a limit. So a project that is over its quota keeps
+// what it has, and can always shrink.
+func CheckQuotas(projects []Project, before, after map[string]QuotaUsage) error {
+	for _, p := range projects {
+		if before[p.Name] == after[p.Name] {
+			continue
+		}
+		raise := func(flag string, to any) string {
+			return fmt.Sprintf("run 'ltc projects quota %s --%s %v'", p.Name, flag, to)
+		}
+		if err := p.Quota.check("the project "+p.Name, raise, before[p.Name], after[p.Name]); err != nil {
+			return err
+		}
+		var sumBefore, sumAfter QuotaUsage
+		for _, o := range projects {
+			if p.SharedQuota.IsSet() && o.SharedQuota.Name == p.SharedQuota.Name {
+				sumBefore, sumAfter = sumBefore.plus(before[o.Name]), sumAfter.plus(after[o.Name])
+			}
+		}
+		raise = func(string, any) string { return "raise the organization's quota" }
+		if err := p.SharedQuota.check("the organization of the project "+p.Name, raise, sumBefore, sumAfter); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// check is CheckQuotas for one quota of owner. raise says how an admin sets one of its limits.
+func (q Quota) check(owner string, raise func(flag string, to any) string, before, after QuotaUsage) error {
+	for _, r := range []struct {
+		name, unit, flagUnit, remedy string
+		limit                        *int
+		before, after                int
+	}{
+		{"memory", " MiB", "M", "use less memory, stop something", q.MemoryMB, before.MemoryMB, after.MemoryMB},
+		{"instances", "", "", "scale down, stop something", q.Instances, before.Instances, after.Instances},
+		{"volumes", "", "", "remove volumes that you no longer need ('ltc volumes' lists them)", q.Volumes, before.Volumes, after.Volumes},
+	} {
+		if r.limit != nil && r.after > *r.limit && r.after > r.before {
+			return quotaError(fmt.Sprintf("%s uses %d%s of its %s quota of %d%[3]s, and this needs %[6]d%[3]s more: %[7]s, or ask an admin to %s",
+				owner, r.before, r.unit, strings.TrimSuffix(r.name, "s"), *r.limit, r.after-r.before, r.remedy,
+				raise(r.name, fmt.Sprint(r.after, r.flagUnit))))
+		}
+	}
+	if q.MemoryMB != nil && after.Unlimited > before.Unlimited {
+		return quotaError(owner + " has a memory quota, and this could start instances without a memory limit: " +
+			"give the app a limit, and try again when its rollout has ended")
+	}
+	return nil
+}
+
+type quotaError string
+
+func (e quotaError) Error() string { return string(e) }
+func (e quotaError) Unwrap() error { return ErrQuota }
+
+// A QuotaCounter adds up what projects use. It counts what they have asked for, whether it runs yet or
+// not, so that nothing the scheduler does on its own makes the usage grow. The extra instances of a
+// rollout or a drain don't count.
+type QuotaCounter struct {
+	projects map[string]Project
+	usage    map[string]QuotaUsage
+	wanted   map[VolumeKey]int // by the key for index 0: for how many indices the volume is needed
+	existing []StoredVolume
+}
+
+// NewQuotaCounter returns a counter for projects with the given settings, by name.
+func NewQuotaCounter(projects map[string]Project) *QuotaCounter {
+	return &QuotaCounter{projects: projects, usage: map[string]QuotaUsage{}, wanted: map[VolumeKey]int{}}
+}
+
+// AddApp counts an app with the most that it can come to without another change: at its revision, at
+// the revision from, to which its rollout may return, or as its instances are placed now. from is nil
+// if there is no such rollout. placedMB has the memory limit of each placed index, in MiB.
+func (c *QuotaCounter) AddApp(a, from *App, placedMB map[int]int) {
+	_, project := SplitName(a.Name)
+	n := a.Instances // also while a feature is disabled, because enabling it asks no quota
+	if a.Stopped {
+		n = 0
+	}
+	u := c.demand(a, n)
+	if from != nil {
+		back := c.demand(from, a.Rollout.InstancesAfterFailure(n))
+		u.MemoryMB, u.Unlimited = max(u.MemoryMB, back.MemoryMB), max(u.Unlimited, back.Unlimited)
+	}
+	placed := 0
+	for index, mb := range placedMB {
+		if index < n {
+			placed += mb
+		}
+	}
+	u.MemoryMB = max(u.MemoryMB, placed)
+	c.usage[project] = c.usage[project].plus(u)
+}
+
+// AddTask counts a task or build, unless it has ended.
+func (c *QuotaCounter) AddTask(t *Task) {
+	if _, project := SplitName(t.Name); t.State != Completed {
+		c.usage[project] = c.usage[project].plus(c.demand(&t.App, 1))
+	}
+}
+
+// AddVolume counts a volume that exists, unless it's being removed.
+func (c *QuotaCounter) AddVolume(v StoredVolume) {
+	if !v.Removing {
+		c.existing = append(c.existing, v)
+	}
+}
+
+// demand returns what n instances of spec need, except for their volumes, which it records.
+func (c *QuotaCounter) demand(spec *App, n int) QuotaUsage {
+	for _, v := range spec.NamedVolumes() {
+		key, indices := v.Key(spec.Name, 0), n
+		if v.Shared {
+			indices = min(n, 1)
+		}
+		c.wanted[key] = max(c.wanted[key], indices)
+	}
+	if _, project := SplitName(spec.Name); spec.MemoryMB == 0 {
+		return QuotaUsage{MemoryMB: n * c.projects[project].DefaultLimitMB(), Instances: n, Unlimited: n}
+	}
+	return QuotaUsage{MemoryMB: n * spec.MemoryMB, Instances: n}
+}
+
+// Usage returns the result by project. It can be called only once.
+func (c *QuotaCounter) Usage() map[string]QuotaUsage {
+	add := func(k VolumeKey, n int) {
+		_, project := SplitName(k.Owner())
+		c.usage[project] = c.usage[project].plus(QuotaUsage{Volumes: n})
+	}
+	for key, indices := range c.wanted {
+		add(key, indices)
+	}
+	seen := map[VolumeKey]bool{}
+	for _, v := range c.existing {
+		if seen[v.VolumeKey] { // a copy that replaces it
+			continue
+		}
+		seen[v.VolumeKey] = true
+		add(v.VolumeKey, 1)
+		for _, key := range slices.Compact([]VolumeKey{v.VolumeKey, v.Before}) {
+			index := key.Index
+			if key.Index = 0; index < c.wanted[key] { // it needn't be created
+				add(key, -1)
+			}
+		}
+	}
+	return c.usage
+}

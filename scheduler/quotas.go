@@ -1,0 +1,186 @@
+package scheduler
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"lattice/app"
+)
+
+// admit returns an error if c would take a project beyond a quota or another of its limits. The answer
+// stays true while the caller holds s.writeMu.
+func (s *Scheduler) admit(c app.StoreChange) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return cmp.Or(s.records.check(c), s.checkImagesKnown(c), s.checkQuotas(c))
+}
+
+// checkQuotas returns an app.ErrQuota if c needs more than a quota allows. The caller holds s.mu.
+func (s *Scheduler) checkQuotas(c app.StoreChange) error {
+	if len(c.PutApps)+len(c.PutTasks)+len(c.PutVolumes) == 0 {
+		return nil
+	}
+	limited := slices.DeleteFunc(slices.Collect(maps.Values(s.projects)), func(p app.Project) bool { return !p.HasQuota() })
+	if len(limited) == 0 {
+		return nil
+	}
+	slices.SortFunc(limited, func(a, b app.Project) int { return strings.Compare(a.Name, b.Name) })
+	return app.CheckQuotas(limited, s.quotaUsage(app.StoreChange{}, app.Project.HasQuota), s.quotaUsage(c, app.Project.HasQuota))
+}
+
+// checkImagesKnown refuses a new image under a volume quota while it's unknown which volumes the image
+// declares. They couldn't be refused later, because instances would have data in them. The caller holds s.mu.
+func (s *Scheduler) checkImagesKnown(c app.StoreChange) error {
+	for _, a := range c.PutApps {
+		if s.projectOf(a.Name).Quota.Volumes != nil && a.Digest != "" && a.ImageVolumes == nil && a.Digest != s.apps[a.Name].Digest {
+			return conflictError{"the registry didn't say which volumes " + a.Image + " declares, and the project has a volume quota: try again"}
+		}
+	}
+	return nil
+}
+
+// projectOf returns the settings for an app, task or schedule. The caller holds s.mu.
+func (s *Scheduler) projectOf(name string) app.Project {
+	_, project := app.SplitName(name)
+	return s.project(project)
+}
+
+// quotaUsage returns what projects would use after c, by name. It's complete only for the wanted ones.
+// The caller holds s.mu.
+func (s *Scheduler) quotaUsage(c app.StoreChange, wanted func(app.Project) bool) map[string]app.QuotaUsage {
+	counter := app.NewQuotaCounter(s.projects)
+	for name, a := range afterChange(s.apps, c.PutApps, func(a *app.App) string { return a.Name }, c.DeleteApps) {
+		from := s.fallbackOf(&a)
+		if wanted(s.projectOf(name)) || len(a.Volumes) > 0 || from != nil { // shared volumes may be another project's
+			counter.AddApp(&a, from, s.placedMemory(name, c.DeletePlacements))
+		}
+	}
+	active := make(map[string]app.Task, len(s.tasks.active))
+	for name := range s.tasks.active {
+		active[name] = s.tasks.byName[name]
+	}
+	for _, t := range afterChange(active, c.PutTasks, func(t *app.Task) string { return t.Name }, c.DeleteTasks) {
+		counter.AddTask(&t)
+	}
+	for _, v := range afterChange(s.volumes, c.PutVolumes, func(v *app.StoredVolume) string { return v.ID }, c.DeleteVolumes) {
+		counter.AddVolume(v)
+	}
+	for _, v := range s.reservedVolumes {
+		counter.AddVolume(v)
+	}
+	return counter.Usage()
+}
+
+// afterChange yields the entries that all would have after some were put and others deleted.
+func afterChange[T any](all map[string]T, put []T, key func(*T) string, deleted []string) func(func(string, T) bool) {
+	return func(yield func(string, T) bool) {
+		changed := map[string]bool{}
+		for _, k := range deleted {
+			changed[k] = true
+		}
+		for i := range put {
+			if changed[key(&put[i])] = true; !yield(key(&put[i]), put[i]) {
+				return
+			}
+		}
+		for k, v := range all {
+			if !changed[k] && !yield(k, v) {
+				return
+			}
+		}
+	}
+}
+
+// fallbackOf returns the revision to which the rollout of a can return, or nil. The caller holds s.mu.
+func (s *Scheduler) fallbackOf(a *app.App) *app.App {
+	if r := a.Rollout; r != nil && !r.Ended() {
+		return s.specs[app.RevisionKey{App: a.Name, Number: r.From}]
+	}
+	return nil
+}
+
+// placedMemory returns the highest memory limit at each index of an app, in MiB, without the
+// placements that are on their way out. The caller holds s.mu.
+func (s *Scheduler) placedMemory(name string, deleted []string) map[int]int {
+	byIndex := map[int]int{}
+	for p := range s.placementsOf(name) {
+		spec := s.specs[app.RevisionKey{App: name, Number: p.Revision}]
+		if _, draining := s.draining[p.ID]; spec != nil && !draining && p.Ended == nil && !slices.Contains(deleted, p.ID) {
+			byIndex[p.Index] = max(byIndex[p.Index], spec.MemoryMB)
+		}
+	}
+	return byIndex
+}
+
+// memoryLimit returns the limit of an app or task in MiB: its own, or else its project's default.
+func (s *Scheduler) memoryLimit(a *app.App) int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return cmp.Or(a.MemoryMB, s.projectOf(a.Name).DefaultLimitMB())
+}
+
+// fitToQuota completes the change of an app from before to a, in a project with a quota. An app that is
+// older than a memory quota gets the default limit as soon as it gets new containers. The caller holds
+// s.writeMu.
+func (s *Scheduler) fitToQuota(before, a app.App, c app.StoreChange) (app.App, app.StoreChange, error) {
+	a = s.withGlobalInstances(before, a)
+	limit := s.memoryLimit(&app.App{Name: a.Name})
+	if limit == 0 {
+		return a, c, nil
+	}
+	var err error
+	switch grows := a.DesiredInstances() > before.DesiredInstances(); {
+	case a.MemoryMB > 0:
+	case len(c.PutRevisions) > 0:
+		a.MemoryMB, c.PutRevisions[0].App.MemoryMB = limit, limit
+	case grows || a.Revision != before.Revision:
+		a.MemoryMB = limit
+		a, c, err = s.newRevision(before, a, app.RolloutOptions{}, "quota")
+	}
+	return s.withSafeFallback(before, a), c, err
+}
+
+// withSafeFallback keeps a failure of a's rollout from multiplying a revision that needs more memory.
+// Otherwise the quota would have to count that, and refuse to turn few large instances into many small ones.
+func (s *Scheduler) withSafeFallback(before, a app.App) app.App {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	from := s.fallbackOf(&a)
+	if from == nil || from.MemoryMB != 0 && from.MemoryMB <= a.MemoryMB {
+		return a
+	}
+	r, had := *a.Rollout, before.DesiredInstances()
+	if old := before.Rollout; old != nil && !old.Ended() {
+		had = old.InstancesAfterFailure(had)
+	}
+	switch {
+	case a.DesiredInstances() <= had, r.Strategy == app.Canary: // a canary starts further instances at the old revision anyway
+	case had == 0: // there's nothing to replace, or to return to
+		r.State, r.EndedAt = app.RolloutDone, time.Now().UTC()
+	default:
+		r.FromInstances = had
+	}
+	a.Rollout = &r
+	return a
+}
+
+// ReserveVolume counts a volume against its project's quota until release is called, while a cell
+// receives it. The error is app.ErrQuota if there's no room for it.
+func (s *Scheduler) ReserveVolume(v app.StoredVolume) (release func(), err error) {
+	s.writeMu.Lock()
+	defer s.writeMu.Unlock()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if err := s.checkQuotas(app.StoreChange{PutVolumes: []app.StoredVolume{v}}); err != nil {
+		return nil, err
+	}
+	s.reservedVolumes[v.ID] = v
+	return func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		delete(s.reservedVolumes, v.ID)
+	}, nil
+}

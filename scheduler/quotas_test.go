@@ -1,0 +1,298 @@
+package scheduler_test
+
+import (
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"lattice/app"
+	"lattice/scheduler"
+	"lattice/store/storetest"
+)
+
+// A quotaTest is a scheduler whose project default has a quota.
+type quotaTest struct {
+	*scheduler.Scheduler
+	t     *testing.T
+	cells *fakeMembers
+}
+
+// withQuota runs a test in a bubble, with one cell.
+func withQuota(t *testing.T, q app.Quota, test func(quotaTest)) {
+	synctest.Test(t, func(t *testing.T) {
+		cells := newFakeMembers(aliveCell("a", 1<<20))
+		s := quotaTest{start(t, storetest.Open(t), cells, time.Minute), t, cells}
+		s.setQuota(q)
+		s.settle()
+		test(s)
+	})
+}
+
+func (s quotaTest) setQuota(q app.Quota) {
+	s.t.Helper()
+	s.ok(s.ChangeProject(s.t.Context(), app.DefaultProject, func(p app.Project) app.Project { p.Quota = q; return p }))
+}
+
+func (s quotaTest) ok(_ any, err error) {
+	s.t.Helper()
+	if err != nil {
+		s.t.Fatal(err)
+	}
+}
+
+func (s quotaTest) refused(_ any, err error) {
+	s.t.Helper()
+	if !errors.Is(err, app.ErrQuota) {
+		s.t.Fatalf("got %v, want a refusal because of the quota; the usage is %+v", err, s.Projects()[0].Usage)
+	}
+}
+
+// step reports the assigned instances of cell a, and lets the scheduler react. Those of the image "bad" keep crashing.
+func (s quotaTest) step() []app.Assignment {
+	time.Sleep(2 * time.Second)
+	w, err := s.DesiredState("a")
+	s.ok(nil, err)
+	r := app.CellReport{Cell: "a"}
+	for _, as := range w.Assignments {
+		in := app.Instance{ID: as.ID, App: as.App.Name, Index: as.Index, Cell: "a", State: app.Running}
+		if as.App.Image == "bad" {
+			in.State, in.Crashes = app.Crashed, 3
+		}
+		if as.Task == nil {
+			r.Instances = append(r.Instances, in)
+		}
+	}
+	s.ok(nil, s.Report(r))
+	return w.Assignments
+}
+
+// settle lets rollouts end, and returns the assignments of cell a.
+func (s quotaTest) settle() (all []app.Assignment) {
+	for range 40 {
+		all = s.step()
+	}
+	return all
+}
+
+func (s quotaTest) app(name string) app.App {
+	st, _ := s.Status(name)
+	return st.App
+}
+
+func (s quotaTest) update(name string, how app.Strategy, change func(*app.App)) (app.App, error) {
+	a := s.app(name)
+	a.Name = name
+	change(&a)
+	return s.Update(s.t.Context(), a, app.RolloutOptions{Strategy: how})
+}
+
+func sized(name string, instances, memoryMB int, volumes ...string) app.App {
+	a := webApp(instances)
+	a.Name, a.MemoryMB = name, memoryMB
+	for _, v := range volumes {
+		a.Volumes = append(a.Volumes, app.Volume{Source: v, Path: "/" + v})
+	}
+	return a
+}
+
+func sizedTask(name string, memoryMB int) app.Task {
+	return app.Task{Name: name, App: sized(name, 1, memoryMB)}.WithDefaults()
+}
+
+func TestQuotaOnEveryPath(t *testing.T) {
+	withQuota(t, app.Quota{MemoryMB: new(1024)}, func(s quotaTest) {
+		ctx := s.t.Context()
+		s.ok(s.Create(ctx, sized("stopped", 1, 256)))
+		s.ok(s.SetStopped(ctx, "stopped", true))
+		s.ok(s.Create(ctx, sized("web", 2, 512)))
+		s.settle()
+		s.refused(s.Create(ctx, sized("more", 1, 16)))
+		s.refused(s.DryRunCreate(ctx, sized("more", 1, 16)))
+		s.refused(s.Scale(ctx, "web", 3))
+		s.refused(s.DryRunScale(ctx, "web", 3))
+		s.refused(s.SetStopped(ctx, "stopped", false))
+		s.refused(s.update("web", app.Rolling, func(a *app.App) { a.MemoryMB = 513 }))
+		s.refused(s.CreateTask(ctx, sizedTask("job", 16)))
+		s.refused(s.CreateTask(ctx, app.BuildRequest{Build: app.Build{Image: "cluster/x"}}.Task().WithDefaults()))
+		s.ok(s.Create(ctx, sized("web.other", 9, 512)))
+
+		s.ok(s.CreateSchedule(ctx, app.Schedule{Name: "often", Cron: "* * * * *", Task: sizedTask("often", 0)}))
+		s.ok(s.update("web", app.Rolling, func(a *app.App) { a.Image = "new" }))
+		s.settle()
+		sch, _ := s.Schedule("often")
+		if r := s.app("web").Rollout; r.State != app.RolloutDone || len(s.Tasks()) > 0 || !strings.Contains(sch.History[0].Note, "quota") {
+			s.t.Fatalf("at the quota: got the rollout %+v and the runs %+v, want one that is done, and skipped runs", r, sch.History)
+		}
+		s.ok(nil, s.RemoveSchedule(ctx, "often"))
+
+		s.ok(s.update("web", app.Rolling, func(a *app.App) { a.MemoryMB = 256 }))
+		s.refused(s.SetStopped(ctx, "stopped", false)) // the rollout may still fail
+		s.settle()
+		s.ok(s.SetStopped(ctx, "stopped", false))
+		s.refused(s.Rollback(ctx, "web", 0))
+
+		s.setQuota(app.Quota{MemoryMB: new(16)})
+		s.ok(s.Restart(ctx, "web", -1))
+		if n := len(s.settle()); n != 12 {
+			s.t.Errorf("after lowering the quota: got %d instances, want all 12", n)
+		}
+		s.ok(s.Scale(ctx, "web", 1))
+	})
+}
+
+func TestFailedRolloutStaysWithinTheQuota(t *testing.T) {
+	withQuota(t, app.Quota{MemoryMB: new(1024)}, func(s quotaTest) {
+		s.ok(s.Create(s.t.Context(), sized("web", 2, 512)))
+		s.settle()
+		split := func(image string) func(*app.App) {
+			return func(a *app.App) { a.Instances, a.MemoryMB, a.Image = 8, 128, image }
+		}
+		s.refused(s.update("web", app.Canary, split("img")))
+		for _, tt := range []struct {
+			image string
+			want  int
+		}{{"bad", 2}, {"img", 8}} {
+			s.ok(s.update("web", app.Rolling, split(tt.image)))
+			if n := len(s.settle()); n != tt.want {
+				s.t.Errorf("image %s: got %d instances, want %d", tt.image, n, tt.want)
+			}
+		}
+	})
+}
+
+func TestDefaultMemoryLimit(t *testing.T) {
+	withQuota(t, app.Quota{}, func(s quotaTest) {
+		ctx := s.t.Context()
+		for _, name := range []string{"kept", "scaled", "restarted", "started"} {
+			s.ok(s.Create(ctx, sized(name, 1, 0)))
+		}
+		s.ok(s.SetStopped(ctx, "started", true))
+		s.settle()
+		s.setQuota(app.Quota{MemoryMB: new(4096)})
+		s.ok(s.update("kept", app.Rolling, func(a *app.App) { a.NoRoutes = true }))
+		s.ok(s.Scale(ctx, "scaled", 2))
+		s.ok(s.Restart(ctx, "restarted", -1))
+		s.ok(s.SetStopped(ctx, "started", false))
+		s.ok(s.Create(ctx, sized("new", 1, 0)))
+		s.ok(s.update("new", app.Rolling, func(a *app.App) { a.MemoryMB = 0 }))
+		s.ok(s.CreateTask(ctx, sizedTask("job", 0)))
+		s.ok(s.CreateSchedule(ctx, app.Schedule{Name: "often", Cron: "* * * * *", Task: sizedTask("often", 0)}))
+		s.settle()
+		s.ok(s.Rollback(ctx, "restarted", 1))
+		for _, as := range s.settle() {
+			if (as.App.MemoryMB == app.DefaultMemoryMB) == (as.App.Name == "kept") {
+				s.t.Errorf("%s has a limit of %d MiB", as.App.Name, as.App.MemoryMB)
+			}
+		}
+		if u := s.Projects()[0].Usage; u.Unlimited != 1 || u.MemoryMB != u.Instances*app.DefaultMemoryMB || s.app("new").Revision != 1 {
+			s.t.Errorf("got the usage %+v, and revision %d after an update that changes nothing", u, s.app("new").Revision)
+		}
+	})
+}
+
+func TestGlobalAppsGrowUpToTheQuota(t *testing.T) {
+	withQuota(t, app.Quota{Instances: new(2)}, func(s quotaTest) {
+		global := func(name string) app.App {
+			a := sized(name, 0, 16)
+			a.Global = true
+			return a
+		}
+		s.ok(s.Create(s.t.Context(), global("agent")))
+		s.cells.set(aliveCell("a", 512), aliveCell("b", 512), aliveCell("c", 512))
+		s.settle()
+		if n := s.app("agent").Instances; n != 2 {
+			s.t.Errorf("got %d instances on three cells, want the 2 of the quota", n)
+		}
+		s.setQuota(app.Quota{Instances: new(5)})
+		s.settle()
+		s.refused(s.Create(s.t.Context(), global("second")))
+		if n := s.app("agent").Instances; n != 3 {
+			s.t.Errorf("after raising the quota: got %d instances, want 3", n)
+		}
+	})
+}
+
+func TestVolumeQuota(t *testing.T) {
+	withQuota(t, app.Quota{Volumes: new(3)}, func(s quotaTest) {
+		ctx := s.t.Context()
+		s.ok(s.Create(ctx, sized("db", 2, 16, "data")))
+		s.refused(s.Create(ctx, sized("two", 2, 16, "data"))) // before the first ones exist
+		s.settle()
+		s.ok(nil, s.Remove(ctx, "db", false))
+		image := sized("image", 2, 16)
+		image.Digest = "sha256:1"
+		if _, err := s.Create(ctx, image); !errors.Is(err, app.ErrConflict) {
+			s.t.Errorf("an image whose volumes are unknown: got %v", err)
+		}
+		image.ImageVolumes = []string{"/data"}
+		s.refused(s.Create(ctx, image))
+		foreign := sized("web.other", 1, 16)
+		foreign.Volumes = []app.Volume{{Source: "a.default", Path: "/a", Shared: true}, {Source: "b.default", Path: "/b", Shared: true}}
+		s.refused(s.Create(ctx, foreign))
+		restored := func(name string, index int) app.StoredVolume {
+			return app.StoredVolume{ID: app.NewGUID(), VolumeKey: app.VolumeKey{App: name, Name: "data", Index: index}, Cell: "a"}
+		}
+		release, err := s.ReserveVolume(restored("copy", 0))
+		s.ok(nil, err)
+		s.refused(s.ReserveVolume(restored("copy", 1)))
+		s.ok(s.ReserveVolume(restored("db", 1))) // in place of one that exists
+		release()
+		s.ok(s.Create(ctx, sized("db", 3, 16, "data")))
+	})
+}
+
+// Whatever users do at the same time, what runs in the end fits the quota.
+func TestRandomChangesStayWithinTheQuota(t *testing.T) {
+	seed := rand.Uint64()
+	withQuota(t, app.Quota{MemoryMB: new(1024), Instances: new(6), Volumes: new(8)}, func(s quotaTest) {
+		for round := range uint64(40) {
+			var users sync.WaitGroup
+			for user := range uint64(4) {
+				users.Go(func() { s.randomChange(rand.New(rand.NewPCG(seed, round<<8|user))) })
+			}
+			users.Wait()
+			if s.step(); round%4 < 3 {
+				continue
+			}
+			memory, indices := 0, map[string]int{}
+			for _, as := range s.settle() {
+				key := fmt.Sprint(as.App.Name, "/", as.Index)
+				memory += max(0, as.App.MemoryMB-indices[key])
+				indices[key] = max(indices[key], as.App.MemoryMB, 1)
+				if as.App.MemoryMB == 0 {
+					s.t.Fatalf("seed %d: %s has no limit", seed, key)
+				}
+			}
+			if memory > 1024 || len(indices) > 6 || len(s.Volumes()) > 8 {
+				s.t.Fatalf("seed %d: got %d MiB in %v, and %d volumes", seed, memory, indices, len(s.Volumes()))
+			}
+		}
+	})
+}
+
+// randomChange ignores errors, since most changes are refused.
+func (s quotaTest) randomChange(r *rand.Rand) {
+	ctx, name := s.t.Context(), fmt.Sprint("app", r.IntN(3))
+	a := sized(name, r.IntN(7), []int{0, 64, 512}[r.IntN(3)], []string{"data"}[:r.IntN(2)]...)
+	switch r.IntN(8) {
+	case 0:
+		s.Create(ctx, a)
+	case 1:
+		s.Scale(ctx, name, a.Instances)
+	case 2:
+		s.SetStopped(ctx, name, r.IntN(3) == 0)
+	case 3:
+		s.Rollback(ctx, name, 0)
+	case 4:
+		s.Promote(ctx, name)
+	default:
+		s.update(name, []app.Strategy{app.Rolling, app.Recreate, app.Canary}[r.IntN(3)], func(to *app.App) {
+			to.Instances, to.MemoryMB, to.Volumes, to.Image = a.Instances, a.MemoryMB, a.Volumes, []string{"img", "bad"}[r.IntN(2)]
+		})
+	}
+}

@@ -1,0 +1,117 @@
+package scheduler
+
+import (
+	"encoding/json"
+	"strconv"
+	"strings"
+
+	"lattice/app"
+)
+
+// What each project can keep in the brain's memory and store, with or without a quota.
+const (
+	maxProjectBytes = 128 << 20 // in revisions, tasks, schedules, secrets and log drains
+	minRecordBytes  = 4 << 10   // what each counts at least, for what comes with it
+
+	maxTasks     = 10_000 // including completed ones
+	maxSchedules = 1000
+)
+
+// A recordKey identifies a record. name is the unique name of what it belongs to.
+type recordKey struct{ kind, name, version string }
+
+// A recordGroup is the records of a kind in a project. An empty kind stands for the bytes of all kinds.
+type recordGroup struct{ project, kind string }
+
+// A recordCounter counts the records of each project.
+type recordCounter struct {
+	sizes  map[recordKey]int // in bytes
+	totals map[recordGroup]int
+}
+
+func newRecordCounter() recordCounter {
+	return recordCounter{map[recordKey]int{}, map[recordGroup]int{}}
+}
+
+// check returns an app.ErrInvalid if c takes a project beyond one of the limits.
+func (r recordCounter) check(c app.StoreChange) error {
+	limits := map[string]int{"tasks": maxTasks, "schedules": maxSchedules, "log drains": app.MaxLogDrains}
+	for g, more := range r.growth(recordSizes(c)) {
+		switch after := r.totals[g] + more; {
+		case more <= 0:
+		case g.kind == "" && after > maxProjectBytes:
+			return app.Invalid("the apps, tasks, schedules and secrets of the project %s take %d MiB on the brain, "+
+				"which is the limit for each project: remove some", g.project, maxProjectBytes>>20)
+		case limits[g.kind] > 0 && after > limits[g.kind]:
+			return app.Invalid("the project %s has %d %s, which is the limit for each project: remove some", g.project, r.totals[g], g.kind)
+		}
+	}
+	return nil
+}
+
+// apply counts a change that has been written.
+func (r recordCounter) apply(c app.StoreChange) {
+	sizes := recordSizes(c)
+	for g, more := range r.growth(sizes) {
+		if r.totals[g] += more; r.totals[g] == 0 {
+			delete(r.totals, g)
+		}
+	}
+	for key, size := range sizes {
+		if r.sizes[key] = size; size == 0 {
+			delete(r.sizes, key)
+		}
+	}
+}
+
+// growth returns what new sizes of records would add to the totals.
+func (r recordCounter) growth(sizes map[recordKey]int) map[recordGroup]int {
+	more := map[recordGroup]int{}
+	for key, size := range sizes {
+		_, project := app.SplitName(key.name)
+		more[recordGroup{project, ""}] += size - r.sizes[key]
+		more[recordGroup{project, key.kind}] += min(size, 1) - min(r.sizes[key], 1)
+	}
+	return more
+}
+
+// recordSizes returns the sizes of the records that c changes, in bytes; 0 for those that it deletes.
+// The revisions of a deleted app must be in c.DeleteRevisions.
+func recordSizes(c app.StoreChange) map[recordKey]int {
+	sizes := map[recordKey]int{}
+	put := func(key recordKey, record any) {
+		encoded, _ := json.Marshal(record) // the store encodes it, too, and reports errors
+		sizes[key] = max(len(encoded), minRecordBytes)
+	}
+	revision := func(name string, number uint64) recordKey {
+		return recordKey{"revisions", name, strconv.FormatUint(number, 10)}
+	}
+	for kind, names := range map[string][]string{"tasks": c.DeleteTasks, "schedules": c.DeleteSchedules, "log drains": c.DeleteLogDrains} {
+		for _, name := range names {
+			sizes[recordKey{kind, name, ""}] = 0
+		}
+	}
+	for _, k := range c.DeleteRevisions {
+		sizes[revision(k.App, k.Number)] = 0
+	}
+	for _, key := range c.DeleteSecrets {
+		name, version, _ := strings.Cut(key, "/")
+		sizes[recordKey{"secrets", name, version}] = 0
+	}
+	for _, r := range c.PutRevisions {
+		put(revision(r.App.Name, r.App.Revision), r)
+	}
+	for _, t := range c.PutTasks {
+		put(recordKey{"tasks", t.Name, ""}, t)
+	}
+	for _, sch := range c.PutSchedules {
+		put(recordKey{"schedules", sch.Name, ""}, sch)
+	}
+	for _, v := range c.PutSecrets {
+		put(recordKey{"secrets", v.Name, v.Version}, v)
+	}
+	for _, d := range c.PutLogDrains {
+		put(recordKey{"log drains", d.Name, ""}, d)
+	}
+	return sizes
+}
