@@ -121,6 +121,9 @@ func (a *applyCmd) plan(ctx context.Context) ([]applyStep, error) {
 	} else {
 		images.UseLastBuild(d.specs, apps)
 	}
+	if err == nil {
+		err = d.useDefaultLimits(ctx, a.brain)
+	}
 	if err != nil {
 		return nil, err
 	}

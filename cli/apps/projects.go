@@ -37,7 +37,7 @@ the project default is only called by its name.
 --project chooses the one in which names are looked up, and 'target --project' remembers it.`,
 		Example: st.Program + " projects\n" + st.Program + " --project shop logs db\n" + st.Program + " logs db.shop\n" + st.Program + " projects allow shop ports",
 	}
-	cmd.AddCommand(newProjectsAllow(st), newProjectsDisallow(st), newProjectsEgress(st))
+	cmd.AddCommand(newProjectsAllow(st), newProjectsDisallow(st), newProjectsEgress(st), newProjectsQuota(st))
 	return cmdutil.ListCommand(st, cmd, cmdutil.List[project]{
 		Items: "projects", Fetch: listProjects, Table: projectsTable,
 		Name: func(p project) string { return p.Name },

@@ -47,6 +47,8 @@ func ExitCode(err error) int {
 	switch {
 	case errors.As(err, &f):
 		return f.Code
+	case errors.Is(err, app.ErrQuota):
+		return ExitCommand
 	case errors.Is(err, app.ErrInvalid):
 		return ExitSyntax
 	case errors.Is(err, app.ErrImageUnavailable):

@@ -37,6 +37,13 @@ func (m *megabytes) Set(s string) error {
 	return nil
 }
 
+// ParseMegabytes parses a size in MiB, as the flags for memory and disk take it.
+func ParseMegabytes(s string) (int, error) {
+	var m megabytes
+	err := m.Set(s)
+	return int(m), err
+}
+
 // optionalBool is a boolean flag that remembers whether it was set.
 type optionalBool struct{ value **bool }
 

@@ -1,0 +1,183 @@
+package apps
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+
+	"github.com/spf13/cobra"
+
+	"lattice/api"
+	"lattice/api/client"
+	"lattice/app"
+	"lattice/cli/cmdutil"
+)
+
+// A projectQuota is the quota of a project with what it uses.
+type projectQuota struct {
+	Name            string          `json:"name"`
+	Quota           app.Quota       `json:"quota"`
+	SharedQuota     app.SharedQuota `json:"shared_quota,omitzero"`
+	DefaultMemoryMB int             `json:"default_memory_mb,omitempty"` // see app.Project.DefaultLimitMB
+	Usage           app.QuotaUsage  `json:"usage"`
+}
+
+func newProjectsQuota(st *cmdutil.Streams) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "quota [PROJECT]",
+		Short: "Show or limit the memory, instances and volumes of a project",
+		Long: `Show or limit the memory, instances and volumes of a project. Without flags, print the quota and
+what is used; without PROJECT, do that for all projects. The value none removes a limit.
+
+Instances are those of apps that aren't stopped, and tasks and builds that haven't ended. Memory is the sum
+of their limits. Under a memory quota, apps and tasks without a limit get the default one.
+
+A quota refuses what would exceed it, for admins too. Lowering it stops nothing.`,
+		Example: st.Program + " projects quota shop --memory 4G --instances 20 --volumes 5\n" +
+			st.Program + " projects quota shop --instances none\n" +
+			st.Program + " projects quota",
+		Args: cmdutil.RangeArgs(0, 1, "PROJECT"),
+	}
+	var change api.QuotaChange
+	cmd.Flags().Var(limitFlag{&change.MemoryMB, cmdutil.ParseMegabytes}, "memory", "total `SIZE` of the memory limits, like 512M or 4G")
+	cmd.Flags().Var(limitFlag{&change.Instances, parseCount}, "instances", "at most `N` instances, tasks and builds")
+	cmd.Flags().Var(limitFlag{&change.Volumes, parseCount}, "volumes", "at most `N` named volumes")
+	cmd.Flags().Var(limitFlag{&change.DefaultMemoryMB, cmdutil.ParseMegabytes}, "default-memory",
+		fmt.Sprintf("memory limit, as a `SIZE`, for apps and tasks that have none; %dM unless set", app.DefaultMemoryMB))
+	out := cmdutil.FormatFlag(cmd)
+	cmd.RunE = cmdutil.WithClient(func(ctx context.Context, c *client.Client, args []string) error {
+		changes := change != api.QuotaChange{}
+		if changes && len(args) == 0 {
+			return cmdutil.UsageError(cmd, "name the PROJECT whose quota you want to change")
+		}
+		if changes {
+			if _, err := c.ChangeProject(ctx, args[0], api.ProjectChange{Quota: &change}); err != nil {
+				return fmt.Errorf("change the project %s: %w", args[0], err)
+			}
+		}
+		all, err := listQuotas(ctx, c)
+		if err != nil {
+			return fmt.Errorf("list the projects: %w", err)
+		}
+		if len(args) > 0 {
+			all = slices.DeleteFunc(all, func(q projectQuota) bool { return q.Name != args[0] })
+			if len(all) == 0 && !changes {
+				return &cmdutil.Failure{Code: cmdutil.ExitCommand, Err: fmt.Errorf("project %q %w", args[0], app.ErrNotFound),
+					Hint: "'" + st.Program + " projects' lists the projects"}
+			}
+		}
+		err = cmdutil.PrintList(st, *out, all, func(q projectQuota) string { return q.Name }, quotasTable, "No apps and no quotas.")
+		for _, q := range all {
+			q.explain(st)
+		}
+		return err
+	})
+	return cmd
+}
+
+func listQuotas(ctx context.Context, c *client.Client) ([]projectQuota, error) {
+	projects, err := c.Projects(ctx)
+	var all []projectQuota
+	for _, p := range projects {
+		all = append(all, projectQuota{p.Name, p.Quota, p.SharedQuota, p.DefaultLimitMB(), p.Usage})
+	}
+	return all, err
+}
+
+func quotasTable(all []projectQuota) *cmdutil.Table {
+	var t cmdutil.Table
+	t.Header("Project", "Memory", "Instances", "Volumes", "Default memory")
+	for _, q := range all {
+		limit := ""
+		if q.DefaultMemoryMB > 0 {
+			limit = memoryText(q.DefaultMemoryMB)
+		}
+		t.Row(cmdutil.Styled(q.Name, cmdutil.Bold), usedText(q.Usage.MemoryMB, q.Quota.MemoryMB, memoryText),
+			usedText(q.Usage.Instances, q.Quota.Instances, strconv.Itoa), usedText(q.Usage.Volumes, q.Quota.Volumes, strconv.Itoa),
+			cmdutil.OrDash(limit))
+	}
+	return &t
+}
+
+func memoryText(mb int) string { return cmdutil.SizeText(int64(mb) << 20) }
+
+func usedText(used int, limit *int, text func(int) string) string {
+	switch {
+	case limit == nil:
+		return text(used)
+	case used > *limit:
+		return text(used) + " of " + text(*limit) + " (over)"
+	}
+	return text(used) + " of " + text(*limit)
+}
+
+// explain prints what the table doesn't show.
+func (q projectQuota) explain(st *cmdutil.Streams) {
+	if shared := q.SharedQuota; shared.IsSet() {
+		limit := func(n *int, text func(int) string) string {
+			if n == nil {
+				return "no limit"
+			}
+			return text(*n)
+		}
+		st.Info("%s also shares the quota of its cf organization: memory %s, instances %s.",
+			q.Name, limit(shared.MemoryMB, memoryText), limit(shared.Instances, strconv.Itoa))
+	}
+	if q.DefaultMemoryMB > 0 && q.Usage.Unlimited > 0 {
+		st.Warn("%s has %s without a memory limit from before the quota. Each counts as %s, "+
+			"and gets that limit when its app is restarted, updated or scaled up.",
+			q.Name, cmdutil.InstancesText(q.Usage.Unlimited), memoryText(q.DefaultMemoryMB))
+	}
+}
+
+// limitFlag is a flag for a field of api.QuotaChange.
+type limitFlag struct {
+	to    **int
+	parse func(string) (int, error)
+}
+
+func (f limitFlag) String() string { return "" }
+func (f limitFlag) Type() string   { return "LIMIT" }
+
+// Set implements pflag.Value.
+func (f limitFlag) Set(s string) error {
+	if s == "none" {
+		*f.to = new(api.NoLimit)
+		return nil
+	}
+	n, err := f.parse(s)
+	if err != nil {
+		return fmt.Errorf("%w, or none", err)
+	}
+	*f.to = &n
+	return nil
+}
+
+func parseCount(s string) (int, error) {
+	n, err := strconv.ParseUint(s, 10, 31)
+	if err != nil {
+		return 0, errors.New("must be a whole number")
+	}
+	return int(n), nil
+}
+
+// useDefaultLimits gives apps without a memory limit the one that the brain would, so that it doesn't
+// look like a difference from the files.
+func (d manifests) useDefaultLimits(ctx context.Context, c *client.Client) error {
+	projects, err := c.Projects(ctx)
+	if err != nil {
+		return fmt.Errorf("list the projects: %w", err)
+	}
+	for _, p := range projects {
+		for i := range d.specs {
+			a := &d.specs[i].App
+			if _, project := app.SplitName(a.Name); project == p.Name {
+				a.MemoryMB = cmp.Or(a.MemoryMB, p.DefaultLimitMB())
+			}
+		}
+	}
+	return nil
+}
