@@ -240,7 +240,7 @@ func (c *call) planApp(s spaceRecord, m manifestApp) (func() error, error) {
 	}
 	routing, routes, err := c.planRoutes(s, a, m)
 	bindings, err2 := c.planBindings(s, m)
-	if err := cmp.Or(trial.check(), err, err2); err != nil {
+	if err := cmp.Or(trial.check(), err, err2, c.checkQuota(trial)); err != nil {
 		return nil, err
 	}
 	if slices.ContainsFunc(m.processes(), func(p manifestProcess) bool { return p.LogRate != "" && !strings.HasPrefix(p.LogRate, "-1") }) {

@@ -219,6 +219,12 @@ func (c *call) scale(a *cfApp, to scaleRequest) error {
 	if to.LogRate != nil && *to.LogRate >= 0 {
 		c.warn(noLogRate)
 	}
+	if trial := *a; to.MemoryMB != nil {
+		trial.Change.MemoryMB, trial.Change.Instances = to.MemoryMB, to.Instances
+		if err := c.checkQuota(trial); err != nil {
+			return err
+		}
+	}
 	if to.Instances != nil && a.status != nil && *to.Instances != a.status.App.Instances {
 		changed, err := c.lattice.Scale(c.r.Context(), a.App, *to.Instances)
 		if err != nil {

@@ -2,17 +2,22 @@ package cloudfoundry
 
 import (
 	"cmp"
+	"errors"
 	"maps"
+	"math"
 	"net/http"
+	"reflect"
 	"slices"
 	"strings"
 	"time"
 
+	"lattice/api"
 	"lattice/app"
 )
 
-// A quotaRecord is a quota of organisations, or of spaces. Scripts that set up an organisation need
-// them, but Lattice has no such limits: it only keeps the numbers, and says so.
+// A quotaRecord is a quota of organisations, or of spaces. It's a named set of limits, which are
+// copied to the projects that it's assigned to: as app.Project.Quota for a space, and as
+// app.Project.SharedQuota for all spaces of an organisation.
 type quotaRecord struct {
 	GUID, Name string
 	Org        string         // GUID of the owner of a space quota; empty: it is for organisations
@@ -27,7 +32,41 @@ var quotaLimits = map[string][]string{
 	"domains":  {"total_domains"},
 }
 
-const quotaWarning = "Quotas are recorded, but not enforced: apps are only limited by the size of the cells."
+// The limits that Lattice enforces. There are no paid services, so it can allow or forbid them, too.
+const (
+	memoryLimit    = "apps.total_memory_in_mb"
+	instancesLimit = "apps.total_instances"
+	paidServices   = "services.paid_services_allowed"
+)
+
+// zeroByDefault are the limits that cf sets to 0 in a new quota unless the user names them.
+var zeroByDefault = []string{"routes.total_routes", "routes.total_reserved_ports", "services.total_service_instances"}
+
+// quota returns the limits of q that Lattice enforces.
+func (q quotaRecord) quota() app.Quota {
+	limit := func(name string) *int {
+		if n, ok := q.Limits[name].(float64); ok && n >= 0 {
+			return new(int(n))
+		}
+		return nil
+	}
+	return app.Quota{MemoryMB: limit(memoryLimit), Instances: limit(instancesLimit)}
+}
+
+// change returns what gives a project the limits of q. Cloud Foundry has none for volumes.
+func (q quotaRecord) change() *api.QuotaChange {
+	limits, none := q.quota(), new(api.NoLimit)
+	return &api.QuotaChange{MemoryMB: cmp.Or(limits.MemoryMB, none), Instances: cmp.Or(limits.Instances, none)}
+}
+
+// withQuotaOf returns a space without its quota if the project has other limits now, from ltc.
+func (c *call) withQuotaOf(s spaceRecord, p app.Project) spaceRecord {
+	q, _ := c.quotas.get(s.Quota)
+	if p.Quota.Volumes = nil; !reflect.DeepEqual(q.quota(), p.Quota) {
+		s.Quota = ""
+	}
+	return s
+}
 
 func (s *Server) quotaOf(o orgRecord) string { return cmp.Or(o.Quota, s.derive("quota")) }
 
@@ -54,8 +93,14 @@ func (c *call) quotaUsers(q quotaRecord) []string {
 			all = append(all, o.GUID)
 		}
 	}
-	for _, s := range c.spaces.where(func(s spaceRecord) bool { return s.Quota == q.GUID && c.hasProject(s.Project) }) {
-		all = append(all, s.GUID)
+	if q.Org == "" {
+		return all
+	}
+	spaces, _ := c.allSpaces() // fails only if the login has just ended
+	for _, s := range spaces {
+		if s.Quota == q.GUID {
+			all = append(all, s.GUID)
+		}
 	}
 	return all
 }
@@ -65,11 +110,13 @@ func (c *call) quotaResource(q quotaRecord) resource {
 	for section, names := range quotaLimits {
 		limits := object{}
 		for _, name := range names {
-			limits[name] = q.Limits[section+"."+name]
+			limits[name] = nil
 		}
 		body[section] = limits
 	}
-	body["services"].(object)["paid_services_allowed"] = q.Limits["services.paid_services_allowed"] != false
+	apps := body["apps"].(object)
+	apps["total_memory_in_mb"], apps["total_instances"] = q.quota().MemoryMB, q.quota().Instances
+	body["services"].(object)["paid_services_allowed"] = q.Limits[paidServices] != false
 	if q.Org != "" {
 		kind, body["relationships"] = "space_quotas", object{"organization": to(q.Org), "spaces": toMany(c.quotaUsers(q))}
 		delete(body, "domains")
@@ -124,60 +171,138 @@ func (c *call) setQuota() (any, error) {
 	}) {
 		return nil, unprocessable("%s Quota '%s' already exists.", kind, q.Name)
 	}
-	limits := object{}
-	maps.Copy(limits, q.Limits)
-	for section, values := range map[string]object{"apps": in.Apps, "services": in.Services, "routes": in.Routes, "domains": in.Domains} {
-		for name, value := range values {
-			if _, number := value.(float64); !slices.Contains(quotaLimits[section], name) || !number && value != nil && name != "paid_services_allowed" {
-				return nil, unprocessable("The limits of %s are %s, with numbers.", section, strings.Join(quotaLimits[section], ", "))
-			}
-			limits[section+"."+name] = value
-		}
+	users := slices.Concat(c.quotaUsers(q), in.Relationships.Organizations.guids(), in.Relationships.Spaces.guids())
+	change := map[string]object{"apps": in.Apps, "services": in.Services, "routes": in.Routes, "domains": in.Domains}
+	q.Limits, err = c.mergeLimits(q.Limits, change)
+	if err == nil {
+		err = c.checkAssignment(q, users)
 	}
-	q.Limits = limits
-	if err := c.quotas.put(q.GUID, q); err != nil {
-		return nil, err
+	if err == nil {
+		err = c.quotas.put(q.GUID, q)
 	}
-	err = c.assignQuota(q, append(in.Relationships.Organizations.guids(), in.Relationships.Spaces.guids()...))
+	if err == nil {
+		err = c.assignQuota(q, users)
+	}
 	return c.quotaResource(q).body, err
 }
 
-// assignQuota gives a quota to organisations or spaces.
-func (c *call) assignQuota(q quotaRecord, guids []string) error {
-	c.warn(quotaWarning)
-	for _, guid := range guids {
-		o, err := c.org(cmp.Or(q.Org, guid))
-		if o.Quota = q.GUID; err == nil && q.Org == "" {
-			err = c.orgs.put(guid, o)
-		} else if err == nil {
-			err = c.setSpaceQuota(guid, q, true)
+// mergeLimits returns the limits of a quota after a change, by section. It refuses those that Lattice
+// can't enforce.
+func (c *call) mergeLimits(before object, change map[string]object) (object, error) {
+	limits, skipped := object{}, false
+	maps.Copy(limits, before)
+	for section, values := range change {
+		for name, value := range values {
+			key := section + "." + name
+			n, number := value.(float64)
+			switch _, boolean := value.(bool); {
+			case key == paidServices && boolean:
+			case !slices.Contains(quotaLimits[section], name), value != nil && (!number || n < -1 || n > math.MaxInt32 || n != math.Trunc(n)):
+				return nil, unprocessable("The limits of %s are %s, with whole numbers.", section, strings.Join(quotaLimits[section], ", "))
+			case value == nil, n == -1, key == memoryLimit, key == instancesLimit:
+			case n == 0 && c.r.Method == http.MethodPost && slices.Contains(zeroByDefault, key):
+				skipped = true
+			default:
+				return nil, unprocessable("Lattice can't enforce %s. It limits total memory (-m) and app instances (-a): "+
+					"leave out the other limits, or set them to -1.", name)
+			}
+			limits[key] = value
 		}
-		if err != nil {
+	}
+	if skipped {
+		c.warn("Lattice limits only total memory and app instances. Routes and services are unlimited, although cf defaults to 0 for them.")
+	}
+	if change["apps"]["total_memory_in_mb"] == 0.0 {
+		c.warn("With a total memory of 0, which is the default of cf, nothing can start. Set it with -m; -1 is unlimited.")
+	}
+	return limits, nil
+}
+
+// checkAssignment returns an error unless the organisations or spaces can have a quota.
+func (c *call) checkAssignment(q quotaRecord, guids []string) error {
+	for _, guid := range guids {
+		if q.Org != "" {
+			if s, err := c.space(guid); err != nil {
+				return err
+			} else if s.Org != q.Org {
+				return unprocessable("The space %s is in another organization than the quota.", s.Name)
+			}
+			continue
+		}
+		if o, err := c.org(guid); err != nil {
 			return err
+		} else if guid == c.derive("org", "") && q.quota().IsSet() {
+			return unprocessable("The organization %s can't have a quota with limits, because new projects from ltc would join it without one. "+
+				"Use space quotas, or create another organization and quota.", o.Name)
 		}
 	}
 	return nil
 }
 
-func (c *call) setSpaceQuota(guid string, q quotaRecord, assigned bool) error {
-	s, err := c.space(guid)
-	switch {
-	case err != nil:
-		return err
-	case s.Org != q.Org:
-		return unprocessable("The space %s is in another organization than the quota.", s.Name)
-	case assigned:
-		s.Quota = q.GUID
-	case s.Quota == q.GUID:
-		s.Quota = ""
+// assignQuota gives a quota to organisations or spaces that checkAssignment has accepted.
+func (c *call) assignQuota(q quotaRecord, guids []string) error {
+	spaces, err := c.allSpaces()
+	for _, s := range spaces {
+		switch {
+		case err != nil:
+		case q.Org != "" && slices.Contains(guids, s.GUID):
+			err = c.setSpaceQuota(s, q)
+		case q.Org == "" && slices.Contains(guids, s.Org):
+			err = c.shareQuota(s, q)
+		}
 	}
-	return c.spaces.put(guid, s)
+	for _, o := range c.allOrgs() {
+		if err == nil && slices.Contains(guids, o.GUID) {
+			o.Quota = q.GUID
+			err = c.orgs.put(o.GUID, o)
+		}
+	}
+	return err
+}
+
+// setSpaceQuota gives a space a quota; the zero value is none.
+func (c *call) setSpaceQuota(s spaceRecord, q quotaRecord) error {
+	if _, err := c.lattice.ChangeProject(c.r.Context(), s.Project, api.ProjectChange{Quota: q.change()}); err != nil {
+		return err
+	}
+	s.Quota = q.GUID
+	return c.spaces.put(s.GUID, s)
+}
+
+// shareQuota puts a space under q, the quota of its organisation.
+func (c *call) shareQuota(s spaceRecord, q quotaRecord) error {
+	var shared app.SharedQuota
+	if q.quota().IsSet() {
+		shared = app.SharedQuota{Name: s.Org, Quota: q.quota()}
+	}
+	_, err := c.lattice.ChangeProject(c.r.Context(), s.Project, api.ProjectChange{SharedQuota: &shared})
+	return err
+}
+
+// checkQuota returns an error if a quota would refuse the memory that a running app is about to get.
+// Clients stop the app before they start it with that, so it would be too late then.
+func (c *call) checkQuota(a cfApp) error {
+	next := a.next()
+	if a.state() != "STARTED" || next.MemoryMB <= a.status.App.MemoryMB {
+		return nil
+	}
+	projects, err := c.lattice.Projects(c.r.Context())
+	if !slices.ContainsFunc(projects, func(p app.Project) bool { return p.Name == a.project() && p.HasQuota() }) {
+		return err
+	}
+	if _, err := c.lattice.DryRunUpdate(c.r.Context(), next, app.RolloutOptions{}); errors.Is(err, app.ErrQuota) {
+		return err
+	}
+	return nil // the start reports other problems
 }
 
 func (c *call) applyQuota() (any, error) {
 	var in refs
 	q, err := c.pathQuota()
 	if err = cmp.Or(err, c.decode(&in)); err == nil {
+		err = c.checkAssignment(q, in.guids())
+	}
+	if err == nil {
 		err = c.assignQuota(q, in.guids())
 	}
 	return object{"data": toMany(c.quotaUsers(q))["data"], "links": c.selfLink()}, err
@@ -185,10 +310,11 @@ func (c *call) applyQuota() (any, error) {
 
 func (c *call) unapplyQuota() (any, error) {
 	q, err := c.pathQuota()
-	if err != nil {
+	s, err2 := c.space(c.r.PathValue("space"))
+	if err := cmp.Or(err, err2); err != nil || s.Quota != q.GUID {
 		return nil, err
 	}
-	return nil, c.setSpaceQuota(c.r.PathValue("space"), q, false)
+	return nil, c.setSpaceQuota(s, quotaRecord{})
 }
 
 func (c *call) deleteQuota() (any, error) {
@@ -202,7 +328,7 @@ func (c *call) deleteQuota() (any, error) {
 	return nil, c.quotas.delete(q.GUID)
 }
 
-// showUsage adds up what the user's started apps in an organisation or space have reserved.
+// showUsage adds up what counts against quotas in the user's part of an organisation or space.
 func (c *call) showUsage() (any, error) {
 	guid := c.r.PathValue("guid")
 	if _, err := c.org(guid); err != nil {
@@ -210,12 +336,11 @@ func (c *call) showUsage() (any, error) {
 			return nil, err
 		}
 	}
-	apps, err := c.allApps()
+	projects, err := c.lattice.Projects(c.r.Context())
 	instances, memory := 0, 0
-	for _, a := range apps {
-		if s := c.projectSpace(a.project()); a.status != nil && (s.GUID == guid || s.Org == guid) {
-			n := a.status.App.DesiredInstances()
-			instances, memory = instances+n, memory+n*a.status.App.MemoryMB
+	for _, p := range projects {
+		if s := c.projectSpace(p.Name); s.GUID == guid || s.Org == guid {
+			instances, memory = instances+p.Usage.Instances, memory+p.Usage.MemoryMB
 		}
 	}
 	return object{"usage_summary": object{"started_instances": instances, "memory_in_mb": memory}, "links": c.selfLink()}, err

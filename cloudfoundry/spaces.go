@@ -141,8 +141,9 @@ func (c *call) allSpaces() ([]spaceRecord, error) {
 		return nil, err
 	}
 	names := append([]string{app.DefaultProject}, c.who.Projects...)
+	settings := map[string]app.Project{}
 	for _, p := range projects {
-		names = append(names, p.Name)
+		names, settings[p.Name] = append(names, p.Name), p
 	}
 	for _, s := range c.spaces.all() {
 		names = append(names, s.Project)
@@ -151,7 +152,7 @@ func (c *call) allSpaces() ([]spaceRecord, error) {
 	var all []spaceRecord
 	for _, name := range slices.Compact(names) {
 		if c.hasProject(name) && name != c.noProject() {
-			all = append(all, c.projectSpace(name))
+			all = append(all, c.withQuotaOf(c.projectSpace(name), settings[name]))
 		}
 	}
 	return all, nil
@@ -241,6 +242,11 @@ func (c *call) createSpace() (any, error) {
 	if taken(toLabel(in.Name)) { // by a space of another organisation
 		s.Project = freeName(o.Name+"-"+in.Name, taken)
 	}
+	if q, _ := c.quotas.get(c.quotaOf(o)); q.quota().IsSet() && o.GUID != c.derive("org", "") {
+		if err := c.shareQuota(s, q); err != nil {
+			return nil, err
+		}
+	}
 	if err := c.spaces.put(s.GUID, s); err != nil {
 		return nil, err
 	}
@@ -306,6 +312,9 @@ func (c *call) removeSpace(s spaceRecord) error {
 		}
 	}
 	reset := api.ProjectChange{Disallow: app.Permissions(), Egress: &app.Egress{Allow: []app.EgressRule{{To: "any"}}}}
+	none := new(api.NoLimit)
+	reset.Quota = &api.QuotaChange{MemoryMB: none, Instances: none, Volumes: none, DefaultMemoryMB: none}
+	reset.SharedQuota = &app.SharedQuota{}
 	if _, err := c.lattice.ChangeProject(c.r.Context(), s.Project, reset); err != nil {
 		return err
 	}
