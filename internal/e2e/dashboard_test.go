@@ -39,6 +39,7 @@ func TestDashboard(t *testing.T) {
 	b.terminal(brain)
 	b.pruneImages(brain)
 	b.deleteVolume(brain)
+	b.setQuota(brain)
 	b.projects(brain)
 	b.accessible()
 	if dir := os.Getenv("SCREENSHOTS"); dir != "" {
@@ -129,6 +130,17 @@ func (b *browser) projects(brain *host) {
 	b.until("only that project is shown", "document.body.innerText.includes('hello.shop') && !document.body.innerText.includes('keeper')")
 	b.open("/apps/hello.shop")
 	b.see("1 of 1 instance")
+}
+
+func (b *browser) setQuota(brain *host) {
+	b.t.Helper()
+	b.open("/projects")
+	b.click("Quota of default")
+	b.fill("dialog input[name=instances]", "1000")
+	b.see("ltc projects quota default --memory none --instances 1000 --volumes none")
+	b.confirm()
+	b.see(" of 1000")
+	brain.ltc("projects", "quota", "default", "--instances", "none")
 }
 
 func (b *browser) deleteVolume(brain *host) {
@@ -270,7 +282,7 @@ func dashboardPages() []aPage {
 		{"cluster", "/", "Memory"}, {"apps", "/apps", "running"}, {"app", "/apps/hello", "Instances"}, {"logs", "/apps/hello/logs", "lines"},
 		{"revisions", "/apps/hello/revisions", "Revision 1"}, {"settings", "/apps/hello/settings", "Environment"}, {"create", "/create", "What to run"},
 		{"terminal", "/apps/box/terminal/0", "~ $"}, {"tasks", "/tasks", "succeeded"}, {"task", "/tasks/once", "Attempts"}, {"schedules", "/schedules", "nightly"},
-		{"cells", "/cells", "alive"}, {"cell", "/cells/c1", "Instances"}, {"routes", "/routes", "hello"}, {"images", "/images", "cluster/box"}, {"volumes", "/volumes", "keeper/data/0"}, {"events", "/events", "app.created"}, {"people", "/people", "ann"},
+		{"cells", "/cells", "alive"}, {"cell", "/cells/c1", "Instances"}, {"routes", "/routes", "hello"}, {"images", "/images", "cluster/box"}, {"volumes", "/volumes", "keeper/data/0"}, {"projects", "/projects", "default"}, {"events", "/events", "app.created"}, {"people", "/people", "ann"},
 	}
 }
 

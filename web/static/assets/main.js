@@ -17,6 +17,7 @@ import { Schedules } from './pages/schedules.js';
 import { Terminal } from './pages/terminal.js';
 import { Images } from './pages/images.js';
 import { Volumes } from './pages/volumes.js';
+import { Projects } from './pages/projects.js';
 import { People } from './pages/people.js';
 
 const pages = [
@@ -33,6 +34,7 @@ const pages = [
   [/^\/schedules$/, Schedules],
   [/^\/images$/, Images],
   [/^\/volumes$/, Volumes],
+  [/^\/projects$/, Projects],
   [/^\/events$/, Events],
   [/^\/people$/, People],
 ];
@@ -58,7 +60,7 @@ function Side({ path }) {
     <nav id="nav" aria-label="Pages">
       ${entry('/', 'Cluster')}${entry('/apps', 'Apps', s.apps.size)}${entry('/tasks', 'Tasks')}${entry('/schedules', 'Schedules')}
       ${entry('/routes', 'Routes')}${entry('/cells', 'Cells', s.cells.size)}${entry('/images', 'Images')}${entry('/volumes', 'Volumes')}${entry('/events', 'Events')}
-      ${isAdmin() && entry('/people', 'Users')}
+      ${entry('/projects', 'Projects')}${isAdmin() && entry('/people', 'Users')}
     </nav>
     <div class="foot"><span class="live ${s.state === 'live' ? '' : 'off'}" role="status"><i></i>${s.state === 'live' ? 'Live' : s.state === 'lost' ? 'Connection lost, reconnecting' : 'Connecting'}</span>
       <span>${session.name}${!isAdmin() && ` (${session.role}${session.projects ? ' of ' + session.projects.join(', ') : ''})`} · ${session.info?.domain}</span>

@@ -1,0 +1,81 @@
+// Projects with their quotas, and what they use of them.
+import { html, useEffect, useState } from '../lib.js';
+import { call, get } from '../api.js';
+import { Bar, Empty, Head, ask } from '../ui.js';
+import { isAdmin } from '../session.js';
+import { bytes, count, shell } from '../format.js';
+
+const memory = (mb) => bytes(mb * 1048576);
+const resources = [
+  { key: 'memory_mb', flag: 'memory', label: 'Memory', unit: 'MiB', text: memory },
+  { key: 'instances', flag: 'instances', label: 'Instances', text: String },
+  { key: 'volumes', flag: 'volumes', label: 'Volumes', text: String },
+];
+const noLimit = -1;
+
+function Usage({ project, resource: { key, label, text } }) {
+  const used = project.usage?.[key] ?? 0, limit = project.quota?.[key];
+  if (limit === undefined) return html`<td>${text(used)}</td>`;
+  return html`<td class="nowrap">${text(used)} of ${text(limit)}
+    ${used > limit && html` <span class="tag">over</span>`}
+    <${Bar} value=${limit ? used : 1} of=${limit || 1} label=${`${label} of ${project.name}`} /></td>`;
+}
+
+// notes returns what the columns don't show.
+function notes({ quota, shared_quota: shared, usage }) {
+  const limits = resources.filter((r) => shared?.[r.key] !== undefined)
+    .map((r) => `${r.flag} ${r.text(shared[r.key])}`);
+  const unlimited = (quota?.memory_mb ?? shared?.memory_mb) !== undefined && usage?.unlimited;
+  return [
+    limits.length && `Shares the quota of its cf organization: ${limits.join(', ')}.`,
+    unlimited && `${count(unlimited, 'instance')} without a memory limit, from before the quota.`,
+  ].filter(Boolean);
+}
+
+function changeQuota(project, load) {
+  const flags = (f) => resources.map((r) => ` --${r.flag} ${f[r.key] === '' ? 'none' : f[r.key]}`).join('');
+  const field = (f, set, r) => html`<label class="field">${r.label}
+    <span class="hint">${r.unit && r.unit + '; '}empty: no limit</span>
+    <input type="number" min="0" name=${r.key} value=${f[r.key]} onInput=${(e) => set(r.key, e.target.value)} />
+  </label>`;
+  ask({
+    title: `Quota of ${project.name}`,
+    action: 'Set',
+    form: Object.fromEntries(resources.map((r) => [r.key, project.quota?.[r.key] ?? ''])),
+    command: (f) => `ltc projects quota ${shell(project.name)}${flags(f)}`,
+    body: (f, set) => html`${resources.map((r) => field(f, set, r))}<p>Lowering a quota stops nothing.</p>`,
+    run: async (f) => {
+      const quota = Object.fromEntries(resources.map((r) => [r.key, f[r.key] === '' ? noLimit : Number(f[r.key])]));
+      await call('PATCH', '/projects/' + encodeURIComponent(project.name), { quota });
+      load();
+    },
+  });
+}
+
+function Row({ project, load }) {
+  return html`<tr>
+    <td><b>${project.name}</b>${notes(project).map((text) => html`<div class="muted">${text}</div>`)}</td>
+    ${resources.map((r) => html`<${Usage} project=${project} resource=${r} />`)}
+    ${isAdmin() && html`<td class="right"><button class="quiet" aria-label=${'Quota of ' + project.name}
+      onClick=${() => changeQuota(project, load)}>Quota</button></td>`}
+  </tr>`;
+}
+
+export function Projects() {
+  const [{ list, error }, set] = useState({});
+  const load = () => get('/projects').then((list) => set({ list }), (e) => set((s) => ({ ...s, error: e.message })));
+  useEffect(() => {
+    load();
+    const timer = setInterval(load, 5000);
+    return () => clearInterval(timer);
+  }, []);
+  return html`<${Head} title="Projects" sub="What each project uses, and what its quota allows." />
+    ${error && html`<div class="note bad" role="alert" style="margin-bottom: 14px">${error}</div>`}
+    ${!list ? !error && html`<p class="muted">Loading…</p>`
+      : !list.length ? html`<${Empty} title="No projects yet"><p>A project exists as soon as it has an app.</p><//>`
+      : html`<div class="card scroll"><table>
+        <thead><tr><th>Project</th>${resources.map((r) => html`<th>${r.label}</th>`)}
+          ${isAdmin() && html`<th><span class="sr">Actions</span></th>`}</tr></thead>
+        <tbody>${list.map((p) => html`<${Row} key=${p.name} project=${p} load=${load} />`)}</tbody>
+      </table></div>`}`;
+}
