@@ -141,7 +141,8 @@ func (s *Store) enforceSizes(a *appLog) {
 		s.deleteOldest(a, fmt.Sprintf("the log of an app is limited to %d MiB (the brain's --log-app-mb)", s.keep.AppBytes>>20))
 	}
 	for s.stats.Bytes > s.keep.TotalBytes {
-		s.deleteOldest(s.largestLog(), fmt.Sprintf("all logs together are limited to %d MiB (the brain's --log-total-mb)", s.keep.TotalBytes>>20))
+		why := fmt.Sprintf("all logs together are limited to %d MiB (the brain's --log-total-mb)", s.keep.TotalBytes>>20)
+		s.deleteOldest(s.largestLog(), why)
 	}
 }
 

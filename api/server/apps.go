@@ -348,7 +348,12 @@ func (s *server) handleDryRun(c *gin.Context, rehearse func(context.Context) (ap
 	case err != nil:
 		s.respondError(c, err)
 	case dry:
-		r, err := rehearse(c.Request.Context())
+		var r app.DryRun
+		release, err := waitForSlot(c.Request.Context(), &s.limits.dryRuns, callerOf(c))
+		if err == nil {
+			r, err = rehearse(c.Request.Context())
+			release()
+		}
 		s.respond(c, http.StatusOK, r, err)
 	}
 	return err != nil || dry

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"context"
 	"net/http"
 	"strings"
 
@@ -27,7 +28,7 @@ func NewConnLimiter() *ratelimit.ConnLimiter {
 
 // userLimits has the slots of each user, by name.
 type userLimits struct {
-	requests, largeBodies, logSearches ratelimit.Slots[string]
+	requests, largeBodies, logSearches, dryRuns ratelimit.Slots[string]
 }
 
 func newUserLimits() *userLimits {
@@ -35,6 +36,7 @@ func newUserLimits() *userLimits {
 		requests:    ratelimit.Slots[string]{PerKey: maxRequests},
 		largeBodies: ratelimit.Slots[string]{PerKey: maxLargeBodies},
 		logSearches: ratelimit.Slots[string]{PerKey: maxLogSearches},
+		dryRuns:     ratelimit.Slots[string]{PerKey: 1}, // each can hold the scheduler up for seconds
 	}
 }
 
@@ -66,6 +68,14 @@ func (s *server) limit(c *gin.Context) {
 		defer release()
 	}
 	c.Next()
+}
+
+// waitForSlot takes one of a user's slots as soon as one is free. The error is that of ctx.
+func waitForSlot(ctx context.Context, slots *ratelimit.Slots[string], who Caller) (release func(), err error) {
+	if !who.isLimited() {
+		return func() {}, nil
+	}
+	return slots.Acquire(ctx, who.Name)
 }
 
 // claimConn counts the connection of a request for its caller instead of its address.

@@ -89,13 +89,11 @@ func (s *server) streamLogs(c *gin.Context, named []string, apps func(string) bo
 
 // searchInTurn is Logs.Search, as soon as the caller has fewer than maxLogSearches running.
 func (s *server) searchInTurn(ctx context.Context, who Caller, q app.LogQuery, n int, fn func([]app.LogLine) error) error {
-	if who.isLimited() {
-		release, err := s.limits.logSearches.Acquire(ctx, who.Name)
-		if err != nil {
-			return err
-		}
-		defer release()
+	release, err := waitForSlot(ctx, &s.limits.logSearches, who)
+	if err != nil {
+		return err
 	}
+	defer release()
 	return s.cfg.Logs.Search(ctx, q, n, fn)
 }
 

@@ -90,7 +90,9 @@ func New(cfg Config) http.Handler {
 	if cfg.Web == nil {
 		cfg.Web = http.NotFoundHandler()
 	}
-	s := &server{cfg: cfg, paths: map[string]route{}, loginSessions: newLoginSessions(), loginLimiter: newLoginLimiter(), limits: newUserLimits()}
+	s := &server{
+		cfg: cfg, paths: map[string]route{}, loginSessions: newLoginSessions(), loginLimiter: newLoginLimiter(), limits: newUserLimits(),
+	}
 	s.engine = s.newEngine()
 	return s
 }

@@ -406,7 +406,7 @@ func (b *brain) serveAPI(ctx context.Context) error {
 		ReadHeaderTimeout: 10 * time.Second,
 		IdleTimeout:       2 * time.Minute,
 		MaxHeaderBytes:    32 << 10,
-		HTTP2:             &http.HTTP2Config{MaxReadFrameSize: 64 << 10}, // a client can make the server buffer a frame before any login
+		HTTP2:             &http.HTTP2Config{MaxReadFrameSize: 64 << 10}, // frames are buffered before any login
 		ErrorLog:          slog.NewLogLogger(log.Handler(), slog.LevelDebug),
 	}
 	srv.RegisterOnShutdown(endStreams)

@@ -20,8 +20,8 @@ const (
 )
 
 // A LogQueue buffers the access log of a router until the brain has
-// received it. While the brain can't take them, the oldest lines are dropped and
-// counted.
+// received it. While the brain can't take them, the oldest lines of the project
+// with the most are dropped and counted.
 type LogQueue struct {
 	wake notify.Signal // lines are queued
 
@@ -40,13 +40,30 @@ func (q *LogQueue) Append(lines []app.LogLine) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.lines = append(q.lines, lines...)
-	if over := len(q.lines) - maxQueuedLines; over > 0 {
-		for _, l := range q.lines[:over] {
+	for len(q.lines) > maxQueuedLines {
+		over, project := len(q.lines)-maxQueuedLines, q.busiestProject()
+		q.lines = slices.DeleteFunc(q.lines, func(l app.LogLine) bool {
+			if _, p := app.SplitName(l.App); over == 0 || p != project {
+				return false
+			}
+			over--
 			q.dropped[l.GUID]++
-		}
-		q.lines = slices.Delete(q.lines, 0, over)
+			return true
+		})
 	}
 	q.wake.Notify()
+}
+
+// busiestProject returns the project with the most queued lines. The caller holds q.mu.
+func (q *LogQueue) busiestProject() (busiest string) {
+	counts, most := map[string]int{}, 0
+	for i := range q.lines {
+		_, project := app.SplitName(q.lines[i].App)
+		if counts[project]++; counts[project] > most {
+			busiest, most = project, counts[project]
+		}
+	}
+	return busiest
 }
 
 // nextBatch returns the oldest n lines. If the brain lacks earlier lines of a

@@ -2,6 +2,7 @@ package cell
 
 import (
 	"context"
+	"slices"
 	"testing"
 
 	"lattice/app"
@@ -42,4 +43,13 @@ func (f hubFunc) LogCursors(context.Context, []string) (map[string]uint64, error
 func (f hubFunc) SendLogs(_ context.Context, lines []app.LogLine) error {
 	f(lines)
 	return nil
+}
+
+func TestLogQueueDropsLinesOfTheBusiestProject(t *testing.T) {
+	q := NewLogQueue()
+	q.Append([]app.LogLine{{App: "db.bank", GUID: "quiet", Seq: 1}})
+	q.Append(slices.Repeat([]app.LogLine{{App: "web.shop", GUID: "busy"}}, maxQueuedLines))
+	if len(q.lines) != maxQueuedLines || q.lines[0].GUID != "quiet" || q.dropped["busy"] != 1 {
+		t.Errorf("got %d lines, the first from %s, and the drops %v", len(q.lines), q.lines[0].App, q.dropped)
+	}
 }
