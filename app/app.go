@@ -153,8 +153,15 @@ type Routing struct {
 	PortRoutes []PortRoute `json:"tcp_routes,omitempty"` // in addition to Routes; the JSON name is older than UDP routes
 	Aliases    []string    `json:"aliases,omitempty"`    // host names by which other apps of the project also reach it
 	Addresses  []string    `json:"addresses,omitempty"`  // IPv4 addresses, chosen by the user, at which other apps of the project also reach it
-	Clients    []string    `json:"clients,omitempty"`    // apps of other projects that may connect to it, as by ClientName; PROJECT: all of its apps
+	Clients    []string    `json:"clients,omitempty"`    // apps of other projects that may connect to it, see Client
 	Networks   []string    `json:"networks,omitempty"`   // shared networks, whose apps reach each other by name across projects; empty: see JoinedNetworks
+
+	// Isolated apps only reach those that are in one of their JoinedNetworks, or have them as Clients. Others
+	// reach all apps of their project.
+	Isolated bool `json:"isolated,omitempty"`
+
+	// NoEgress keeps the app from connecting to anything outside of the private network, whatever its project may.
+	NoEgress bool `json:"no_egress,omitempty"`
 }
 
 // An AppStatus is the part of an App that the brain sets.

@@ -13,13 +13,67 @@ func ClientName(full string) string {
 	return name + "." + project
 }
 
+// A Client is an element of Routing.Clients. As text it is APP.PROJECT or PROJECT, or for some ports
+// only APP.PROJECT:FIRST[-LAST]/PROTOCOL, such as web.shop:5432/tcp.
+type Client struct {
+	Name     string    // as by ClientName; PROJECT: all of its apps
+	Protocol string    // tcp or udp; empty: all protocols and ports
+	Ports    PortRange // zero without Protocol
+}
+
+// ParseClient parses an element of Routing.Clients. The error is an ErrInvalid.
+func ParseClient(text string) (Client, error) {
+	name, ports, limited := strings.Cut(text, ":")
+	c := Client{Name: name}
+	appName, project, single := strings.Cut(name, ".")
+	valid := isDNSLabel(appName) && (!single || isDNSLabel(project))
+	if limited {
+		r, err := ParseEgressRule(anywhere + ":" + ports)
+		if valid = valid && single && err == nil && len(r.Ports) == 1 && r.Protocol != ""; valid {
+			c.Protocol, c.Ports = r.Protocol, r.Ports[0]
+		}
+	}
+	if !valid {
+		return Client{}, Invalid("invalid client %s: use APP.PROJECT, such as web.shop, or web.shop:5432/tcp for one port", quote(text))
+	}
+	return c, nil
+}
+
+func (c Client) String() string {
+	if c.Protocol == "" {
+		return c.Name
+	}
+	return EgressRule{To: c.Name, Protocol: c.Protocol, Ports: []PortRange{c.Ports}}.String()
+}
+
+// Project returns the project of c.
+func (c Client) Project() string { return c.Name[strings.IndexByte(c.Name, '.')+1:] }
+
+// Allows reports whether c may connect to a port by a protocol, such as tcp.
+func (c Client) Allows(protocol string, port uint16) bool {
+	return c.Protocol == "" || c.Protocol == protocol && c.Ports.First <= port && port <= c.Ports.Last
+}
+
+// ParseClients returns the valid elements of Routing.Clients.
+func ParseClients(texts []string) []Client {
+	var all []Client
+	for _, text := range texts {
+		if c, err := ParseClient(text); err == nil {
+			all = append(all, c)
+		}
+	}
+	return all
+}
+
 // SetClient sets whether the app with the given unique name, which is in another project, may
-// connect to a. If it no longer may, neither may the other apps of a project that was let in as a
-// whole.
+// connect to all ports of a, or to none. If it no longer may, neither may the other apps of a project that
+// was let in as a whole.
 func (a *App) SetClient(name string, connected bool) {
 	client := ClientName(name)
 	_, project := SplitName(name)
-	a.Clients = slices.DeleteFunc(slices.Clone(a.Clients), func(c string) bool { return c == client || c == project && !connected })
+	a.Clients = slices.DeleteFunc(slices.Clone(a.Clients), func(c string) bool {
+		return c == client || strings.HasPrefix(c, client+":") || c == project && !connected
+	})
 	if connected {
 		a.Clients = append(a.Clients, client)
 	}
@@ -58,8 +112,8 @@ func (p *problems) connections(r Routing) {
 		}
 	}
 	for _, client := range r.Clients {
-		if name, project, ok := strings.Cut(client, "."); !isDNSLabel(name) || ok && !isDNSLabel(project) {
-			p.add("invalid client %s: use APP.PROJECT, such as web.shop or web.default", quote(client))
+		if _, err := ParseClient(client); err != nil {
+			p.add("%v", err)
 		}
 	}
 	for _, network := range r.Networks {

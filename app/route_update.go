@@ -33,6 +33,8 @@ type RouteConfig struct {
 	Addresses []string   `json:"addresses,omitempty"`
 	Clients   []string   `json:"clients,omitempty"`
 	Networks  []string   `json:"networks,omitempty"`
+	Isolated  bool       `json:"isolated,omitempty"`
+	NoEgress  bool       `json:"no_egress,omitempty"`
 	Instances []Instance `json:"instances,omitempty"`
 	Awaited   bool       `json:"awaited,omitempty"` // Status.Awaited
 	Stopped   bool       `json:"stopped,omitempty"`
@@ -48,6 +50,7 @@ type RouteConfig struct {
 // RouteConfig returns the part of s that routers need.
 func (s Status) RouteConfig() RouteConfig {
 	r := RouteConfig{Name: s.App.Name, Ports: s.App.Ports, Routes: s.App.Routes, NoRoutes: s.App.NoRoutes, HostLabel: s.App.HostLabel, RouterPorts: s.App.RouterPorts, Address: s.App.Address, Aliases: s.App.Aliases, Addresses: s.App.Addresses, Clients: s.App.Clients, Networks: s.App.Networks, Awaited: s.Awaited, Stopped: s.App.Stopped}
+	r.Isolated, r.NoEgress = s.App.Isolated, s.App.NoEgress
 	for _, p := range s.App.PortRoutes {
 		if p.Protocol == TCP && !p.Address.IsValid() {
 			r.TCPRoutes = append(r.TCPRoutes, p)
@@ -78,7 +81,7 @@ func (in *Instance) SameRoutes(other *Instance) bool {
 // Status is the inverse of Status.RouteConfig.
 func (r RouteConfig) Status() Status {
 	return Status{
-		App:       App{Name: r.Name, Spec: Spec{Ports: r.Ports}, Routing: Routing{Routes: r.Routes, NoRoutes: r.NoRoutes, PortRoutes: slices.Concat(r.TCPRoutes, r.PortRoutes), Aliases: r.Aliases, Addresses: r.Addresses, Clients: r.Clients, Networks: r.Networks}, AppStatus: AppStatus{Stopped: r.Stopped, HostLabel: r.HostLabel, RouterPorts: r.RouterPorts, Address: r.Address}},
+		App:       App{Name: r.Name, Spec: Spec{Ports: r.Ports}, Routing: Routing{Routes: r.Routes, NoRoutes: r.NoRoutes, PortRoutes: slices.Concat(r.TCPRoutes, r.PortRoutes), Aliases: r.Aliases, Addresses: r.Addresses, Clients: r.Clients, Networks: r.Networks, Isolated: r.Isolated, NoEgress: r.NoEgress}, AppStatus: AppStatus{Stopped: r.Stopped, HostLabel: r.HostLabel, RouterPorts: r.RouterPorts, Address: r.Address}},
 		Instances: r.Instances, Awaited: r.Awaited,
 	}
 }

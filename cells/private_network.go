@@ -2,6 +2,7 @@ package cells
 
 import (
 	"net/netip"
+	"slices"
 
 	"lattice/app"
 )
@@ -13,9 +14,12 @@ type PrivateNetwork struct {
 	Services []Service    // of all apps
 	Peers    []Peer       // the other cells
 
-	// Egress limits where containers may connect to outside of Range, by project.
-	// Those of others can connect to everything but ControlPorts.
+	// Egress limits where containers may connect to outside of Range, by project, or by app.ClientName
+	// for an app or task with a limit of its own. Others can connect to everything but ControlPorts.
 	Egress map[string]app.Egress
+
+	// Isolated has the networks of apps and tasks that don't reach their whole project, by unique name.
+	Isolated map[string][]string
 
 	// Containers can't connect to ControlPorts, over TCP and UDP, neither on
 	// this host nor on Machines, which are all addresses of all machines of the
@@ -32,15 +36,62 @@ type PrivateNetwork struct {
 	NoHostPorts bool
 }
 
+// EgressOf returns the key in n.Egress that applies to the app or task with a unique name, or "".
+func (n PrivateNetwork) EgressOf(name string) string {
+	_, project := app.SplitName(name)
+	for _, key := range []string{app.ClientName(name), project} {
+		if _, ok := n.Egress[key]; ok {
+			return key
+		}
+	}
+	return ""
+}
+
+// MayConnect reports whether the containers of the app or task with a unique name may connect to an
+// address by a protocol, tcp or udp. It is for programs that connect on their behalf, which the
+// firewall takes for the host.
+func (n PrivateNetwork) MayConnect(name, protocol string, to netip.AddrPort) bool {
+	ip := to.Addr().Unmap()
+	if n.Range.Contains(ip) {
+		return slices.ContainsFunc(n.Services, func(s Service) bool { return s.has(ip) && n.admits(s, name, protocol, to.Port()) })
+	}
+	var limits app.Project
+	if e, ok := n.Egress[n.EgressOf(name)]; ok {
+		limits.Egress = &e
+	}
+	closed := slices.Contains(n.Machines, ip) && slices.Contains(n.ControlPorts, to.Port())
+	return !closed && app.Perimeter{Private: n.Range}.Check(limits, protocol, to) == nil
+}
+
+// admits reports whether the app or task with a unique name may connect to a port of s.
+func (n PrivateNetwork) admits(s Service, name, protocol string, port uint16) bool {
+	client := app.ClientName(name)
+	_, project := app.SplitName(name)
+	_, other := app.SplitName(s.App)
+	networks, isolated := n.Isolated[name]
+	if i := slices.IndexFunc(n.Services, func(own Service) bool { return own.App == name }); i >= 0 && !isolated {
+		networks = n.Services[i].Networks
+	}
+	return !isolated && (project == other || slices.Contains(s.Clients, project)) || slices.Contains(s.Clients, client) ||
+		slices.ContainsFunc(s.Networks, func(network string) bool { return slices.Contains(networks, network) }) ||
+		slices.ContainsFunc(s.PortClients, func(c app.Client) bool { return c.Name == client && c.Allows(protocol, port) })
+}
+
 // A Service is an app as others reach it.
 type Service struct {
-	App       string     // unique name: NAME or NAME.PROJECT
-	Address   netip.Addr // virtual; stays while instances come and go
-	Instances []ServiceInstance
-	Aliases   []string     // further names inside its project
-	Addresses []netip.Addr // further ones, only for apps of its project
-	Clients   []string     // apps of other projects that may connect to it, see app.Routing
-	Networks  []string     // whose other apps may also connect to it, and find it by its name and aliases
+	App         string     // unique name: NAME or NAME.PROJECT
+	Address     netip.Addr // virtual; stays while instances come and go
+	Instances   []ServiceInstance
+	Aliases     []string     // further names inside its project
+	Addresses   []netip.Addr // further ones, only for apps of its project
+	Clients     []string     // apps of other projects that may connect to all of its ports, as app.Client.Name
+	PortClients []app.Client // apps that may connect to some of its ports
+	Networks    []string     // whose other apps may also connect to it, and find it by its name and aliases
+}
+
+// has reports whether ip is the virtual address of s, or that of an instance.
+func (s Service) has(ip netip.Addr) bool {
+	return s.Address == ip || slices.ContainsFunc(s.Instances, func(in ServiceInstance) bool { return in.IP == ip })
 }
 
 // A ServiceInstance is a running instance. Connections to one that is no longer

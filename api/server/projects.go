@@ -152,9 +152,9 @@ func (s *server) checkChange(c *gin.Context, before, after app.App) error {
 			return who.NotFound(key.String())
 		}
 	}
-	for _, client := range after.Clients { // APP.PROJECT, or a whole PROJECT
-		if _, project, _ := strings.Cut(client, "."); !slices.Contains(before.Clients, client) && !who.HasProject(cmp.Or(project, client)) {
-			return api.Errorf(api.ErrForbidden, "%s has no access to the project %s, and can't connect it to %s: ask an admin to do it", who.Name, cmp.Or(project, client), after.Name)
+	for _, c := range app.ParseClients(after.Clients) {
+		if !who.HasProject(c.Project()) && !slices.Contains(app.ParseClients(before.Clients), c) {
+			return api.Errorf(api.ErrForbidden, "%s has no access to the project %s, and can't connect it to %s: ask an admin to do it", who.Name, c.Project(), after.Name)
 		}
 	}
 	for _, r := range after.Routes {

@@ -52,7 +52,7 @@ func newInstance(a *Agent, rec record) *instance {
 	in := &instance{agent: a, rec: rec, retryAt: now.Add(remainingDelay(rec.RetryAt, now)), status: app.Instance{
 		ID: as.ID, App: as.App.Name, Index: as.Index, Revision: as.App.Revision, GUID: rec.GUID, Cell: a.cfg.ID,
 		State: app.Claimed, Since: now.UTC(), Crashes: rec.Crashes, Reason: rec.Reason, Cause: rec.Cause, RetryAt: rec.RetryAt, Host: a.cfg.Host,
-		MemoryMB: as.App.MemoryMB, DiskMB: as.App.DiskMB, DNS: as.App.DNS,
+		MemoryMB: as.App.MemoryMB, DiskMB: as.App.DiskMB, DNS: as.App.DNS, Routing: new(as.App.Routing),
 	}}
 	in.setAddresses(rec.Lease)
 	switch run := rec.Run; {

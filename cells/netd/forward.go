@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/miekg/dns"
+
+	"lattice/app"
 )
 
 const (
@@ -26,24 +28,25 @@ type forwarder struct {
 
 	mu      sync.Mutex // guards what follows
 	file    os.FileInfo
-	servers []string // of file
+	servers []upstream // of file
 }
 
 // forward returns the host's answer to a question, or nil if the asker has too
 // many open ones.
 func (f *forwarder) forward(t *table, from netip.Addr, q *dns.Msg) *dns.Msg {
-	if !f.quota.take(from) {
+	who := t.quotaOwner(from)
+	if !f.quota.take(who) {
 		return nil
 	}
-	defer f.quota.release(from)
+	defer f.quota.release(who)
 	ctx, cancel := context.WithTimeout(context.Background(), forwardTimeout)
 	defer cancel()
-	servers := f.resolvers(t)
-	if own := t.config.Servers[from]; len(own) > 0 {
-		servers = nil
-		for _, s := range own {
-			servers = append(servers, net.JoinHostPort(s, "53"))
-		}
+	servers, chosen := t.ownServers(from)
+	if !chosen {
+		servers = f.resolvers(t)
+	}
+	if len(servers) == 0 {
+		return new(dns.Msg).SetRcode(q, dns.RcodeRefused)
 	}
 	reply := ask(ctx, servers, q)
 	if reply == nil {
@@ -64,9 +67,38 @@ func (f *forwarder) forward(t *table, from netip.Addr, q *dns.Msg) *dns.Msg {
 	return reply
 }
 
+// An upstream is a server to which questions are forwarded.
+type upstream struct {
+	address  string   // with the port
+	networks []string // by which it may be asked, in order: udp, tcp or both
+}
+
+// ownServers returns those of the servers that a container has chosen which it could also ask itself: we ask
+// with the rights of the host. chosen is false if it uses the host's.
+func (t *table) ownServers(from netip.Addr) (servers []upstream, chosen bool) {
+	name, project, _ := strings.Cut(t.config.Containers[from], ".")
+	for _, text := range t.config.Servers[from] {
+		ip, err := netip.ParseAddr(text)
+		if err != nil {
+			continue
+		}
+		if ip.IsLoopback() { // the container's, not ours
+			ip = from
+		}
+		to := netip.AddrPortFrom(ip, 53)
+		networks := slices.DeleteFunc([]string{"udp", "tcp"}, func(network string) bool {
+			return ip != from && !t.config.MayConnect(app.JoinName(name, project), network, to)
+		})
+		if len(networks) > 0 {
+			servers = append(servers, upstream{to.String(), networks})
+		}
+	}
+	return servers, len(t.config.Servers[from]) > 0
+}
+
 // resolvers returns the addresses of the host's resolvers. It reads their file
 // again when it was changed or replaced.
-func (f *forwarder) resolvers(t *table) []string {
+func (f *forwarder) resolvers(t *table) []upstream {
 	path := t.config.ResolvConf
 	if path == "" {
 		path = defaultResolvConf
@@ -78,15 +110,16 @@ func (f *forwarder) resolvers(t *table) []string {
 		return f.servers
 	}
 	f.file, f.servers = file, nil
+	both := []string{"udp", "tcp"}
 	if c, err := dns.ClientConfigFromFile(path); err == nil {
 		for _, s := range c.Servers[:min(len(c.Servers), maxServers)] {
 			if s != t.self.String() { // otherwise we would ask ourselves
-				f.servers = append(f.servers, net.JoinHostPort(s, "53"))
+				f.servers = append(f.servers, upstream{net.JoinHostPort(s, "53"), both})
 			}
 		}
 	}
 	if len(f.servers) == 0 {
-		f.servers = []string{"127.0.0.1:53"} // as the C library does
+		f.servers = []upstream{{"127.0.0.1:53", both}} // as the C library does
 	}
 	return f.servers
 }
@@ -94,7 +127,7 @@ func (f *forwarder) resolvers(t *table) []string {
 // ask asks the servers in turn, and again if none answers. Each has a moment
 // before the next one is asked as well. It returns the first useful answer, or
 // else any, or nil.
-func ask(ctx context.Context, servers []string, q *dns.Msg) (reply *dns.Msg) {
+func ask(ctx context.Context, servers []upstream, q *dns.Msg) (reply *dns.Msg) {
 	results := make(chan *dns.Msg, 2*len(servers)) // nil: no answer
 	next := time.NewTimer(0)
 	defer next.Stop()
@@ -126,13 +159,13 @@ func ask(ctx context.Context, servers []string, q *dns.Msg) (reply *dns.Msg) {
 
 // askServer asks one server, by TCP if the answer doesn't fit into a packet. It
 // returns nil if there is none.
-func askServer(ctx context.Context, server string, q *dns.Msg) *dns.Msg {
+func askServer(ctx context.Context, server upstream, q *dns.Msg) *dns.Msg {
 	q = q.Copy()
 	q.Id = dns.Id()
 	var reply *dns.Msg
-	for _, network := range []string{"udp", "tcp"} {
+	for _, network := range server.networks {
 		c := dns.Client{Net: network, Timeout: forwardTimeout}
-		r, _, err := c.ExchangeContext(ctx, q, server)
+		r, _, err := c.ExchangeContext(ctx, q, server.address)
 		if err != nil || !answers(r, q) {
 			break
 		}

@@ -25,6 +25,7 @@ const (
 	ttl                 = 5 // seconds; addresses of apps stay, but apps are also deleted
 	udpSize             = 1232
 	newContainerTimeout = 2 * time.Second // for lattice to name a container that has started
+	receiveBuffer       = 2 << 20         // bytes; has room for what the firewall lets one project send at once
 	drainTimeout        = time.Second
 )
 
@@ -97,9 +98,11 @@ func (s *nameServer) open(at netip.AddrPort) error {
 	if err != nil {
 		return err
 	}
+	// If this fails, a smaller buffer only loses more of a burst.
+	_ = onDescriptor(s.udp, func(fd int) error { return unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, receiveBuffer) })
 	s.shutdown = []*dns.Server{
 		{PacketConn: quickConn{s.udp, s}, Handler: s, UDPSize: udpSize, ReadTimeout: time.Hour}, // it would wake up every 2 s
-		{Listener: limitedListener{s.tcp, &s.forwarder.quota}, Handler: s},
+		{Listener: limitedListener{s.tcp, s}, Handler: s},
 	}
 	for _, srv := range s.shutdown {
 		started := make(chan struct{})

@@ -298,6 +298,7 @@ func TestForwardsToTheHostsResolver(t *testing.T) {
 	cell.ip("link add uplink type veth peer name network", "link set uplink up", "link set network up", "addr add fe80::53/64 dev uplink nodad", "addr add 192.0.2.1/24 dev uplink")
 	cell.serveDNS("127.0.0.1:53", "198.51.100.1")
 	cell.serveDNS("[fe80::53%uplink]:53", "198.51.100.2")
+	cell.serveDNS("192.0.2.1:53", "198.51.100.2")
 	cell.serveDNS("127.0.0.9:53", "10.210.1.2")
 	c := twoProjects()
 	c.ResolvConf = filepath.Join(t.TempDir(), "resolv.conf")
@@ -324,7 +325,7 @@ func TestForwardsToTheHostsResolver(t *testing.T) {
 		}
 	}
 	writeFile(t, c.ResolvConf, "nameserver 127.0.0.1\n")
-	c.Servers = map[netip.Addr][]string{netip.MustParseAddr("10.210.1.2"): {"fe80::53%uplink"}}
+	c.Servers = map[netip.Addr][]string{netip.MustParseAddr("10.210.1.2"): {"192.0.2.1"}}
 	if _, err := process.Apply(t.Context(), c); err != nil {
 		t.Fatal(err)
 	}

@@ -155,6 +155,7 @@ func (n names) visible(in scope, from asker, name string) []*cells.Service {
 	var found []*cells.Service
 	for _, s := range apps {
 		if slices.Contains(s.Clients, from.client) || slices.Contains(s.Clients, from.project) ||
+			slices.ContainsFunc(s.PortClients, func(c app.Client) bool { return c.Name == from.client }) ||
 			slices.ContainsFunc(s.Networks, func(network string) bool { return slices.Contains(from.networks, network) }) {
 			found = append(found, s)
 		}

@@ -4,48 +4,69 @@ import (
 	"net"
 	"net/netip"
 	"sync"
+
+	"lattice/app"
 )
 
+// How many questions and connections may be open.
 const (
 	maxPerContainer = 100
-	maxInTotal      = 1000
+	maxPerProject   = 250
+	maxInTotal      = 1000 // beyond it, only projects with fewer than minPerProject get more
+	minPerProject   = 16
 )
 
-// A quota limits the open questions and connections of each container, so that
+// A quota limits the open questions and connections of each container and project, so that
 // none can keep the name server from the others. The zero value is ready to use.
 type quota struct {
-	mu    sync.Mutex // guards what follows
-	open  map[netip.Addr]int
-	total int
+	mu         sync.Mutex // guards what follows
+	containers map[netip.Addr]int
+	projects   map[string]int
+	total      int
 }
 
-func (q *quota) take(a netip.Addr) bool {
+// An owner is whom a question or connection counts for.
+type owner struct {
+	container netip.Addr
+	project   string // empty: not known
+}
+
+func (t *table) quotaOwner(from netip.Addr) owner {
+	return owner{from, app.Client{Name: t.config.Containers[from]}.Project()}
+}
+
+func (q *quota) take(o owner) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.total >= maxInTotal || q.open[a] >= maxPerContainer {
+	inProject := q.projects[o.project]
+	if q.containers[o.container] >= maxPerContainer || inProject >= maxPerProject || q.total >= maxInTotal && inProject >= minPerProject {
 		return false
 	}
-	if q.open == nil {
-		q.open = map[netip.Addr]int{}
+	if q.containers == nil {
+		q.containers, q.projects = map[netip.Addr]int{}, map[string]int{}
 	}
-	q.open[a]++
+	q.containers[o.container]++
+	q.projects[o.project]++
 	q.total++
 	return true
 }
 
-func (q *quota) release(a netip.Addr) {
+func (q *quota) release(o owner) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.total--
-	if q.open[a]--; q.open[a] == 0 {
-		delete(q.open, a)
+	if q.containers[o.container]--; q.containers[o.container] == 0 {
+		delete(q.containers, o.container)
+	}
+	if q.projects[o.project]--; q.projects[o.project] == 0 {
+		delete(q.projects, o.project)
 	}
 }
 
 // A limitedListener closes connections beyond the quota at once.
 type limitedListener struct {
 	*net.TCPListener
-	quota *quota
+	server *nameServer
 }
 
 func (l limitedListener) Accept() (net.Conn, error) {
@@ -54,9 +75,9 @@ func (l limitedListener) Accept() (net.Conn, error) {
 		if err != nil {
 			return nil, err
 		}
-		a := remoteAddr(c.RemoteAddr())
-		if l.quota.take(a) {
-			return &limitedConn{Conn: c, release: sync.OnceFunc(func() { l.quota.release(a) })}, nil
+		quota, who := &l.server.forwarder.quota, l.server.table.Load().quotaOwner(remoteAddr(c.RemoteAddr()))
+		if quota.take(who) {
+			return &limitedConn{Conn: c, release: sync.OnceFunc(func() { quota.release(who) })}, nil
 		}
 		c.Close()
 	}

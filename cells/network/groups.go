@@ -3,6 +3,7 @@
 package network
 
 import (
+	"maps"
 	"slices"
 	"strings"
 
@@ -11,42 +12,88 @@ import (
 )
 
 // Containers that may connect to the same addresses are a group. That's usually
-// a project. An app that some other has let in by its own name, or that shares
-// networks with other projects, belongs to a smaller group.
+// a project. An app that some other has let in by its own name, that shares
+// networks with other projects, or that is isolated, belongs to a smaller group.
 type groups struct {
 	byApp    map[string]string   // only of apps in smaller groups
 	byClient map[string][]string // smaller groups by project, app.ClientName and network
+	isolated map[string][]string // cells.PrivateNetwork.Isolated
+	ports    []portGroup         // in order
 }
 
-func newGroups(services []cells.Service) groups {
-	g := groups{map[string]string{}, map[string][]string{}}
+// A portGroup is a group while it connects to certain ports, where it reaches further addresses.
+type portGroup struct {
+	group    string
+	protocol string
+	ports    app.PortRange
+}
+
+// name returns the name under which g is a group of its own.
+func (g portGroup) name() string {
+	return app.Client{Name: g.group, Protocol: g.protocol, Ports: g.ports}.String()
+}
+
+func newGroups(p cells.PrivateNetwork) groups {
+	g := groups{byApp: map[string]string{}, byClient: map[string][]string{}, isolated: p.Isolated}
 	clients := map[string]bool{}
-	for _, s := range services {
+	for _, s := range p.Services {
 		for _, client := range s.Clients {
 			clients[client] = true
 		}
+		for _, c := range s.PortClients {
+			clients[c.Name] = true
+		}
 	}
-	for _, s := range services {
-		var more []string
-		if client := app.ClientName(s.App); clients[client] {
-			more = append(more, client)
+	for _, s := range p.Services {
+		if _, isolated := p.Isolated[s.App]; !isolated {
+			g.add(s.App, clients, s.Networks, projectOf(s.App))
 		}
-		for _, network := range s.Networks {
-			more = append(more, networkClient(network))
-		}
-		if len(more) == 0 {
-			continue
-		}
-		more = append(more, projectOf(s.App))
-		group := strings.Join(more, " ")
-		g.byApp[s.App] = group
-		for _, client := range more {
-			if !slices.Contains(g.byClient[client], group) {
-				g.byClient[client] = append(g.byClient[client], group)
+	}
+	for _, name := range slices.Sorted(maps.Keys(p.Isolated)) {
+		g.add(name, clients, p.Isolated[name])
+	}
+	ports := map[portGroup]bool{}
+	for _, s := range p.Services {
+		for _, pg := range g.portGroupsOf(s) {
+			if !ports[pg] {
+				ports[pg], g.ports = true, append(g.ports, pg)
 			}
 		}
 	}
 	return g
+}
+
+// add puts an app into a smaller group, unless it only reaches its project, which is given if it does.
+func (g groups) add(appName string, clients map[string]bool, networks []string, project ...string) {
+	var more []string
+	if client := app.ClientName(appName); clients[client] {
+		more = append(more, client)
+	}
+	for _, network := range networks {
+		more = append(more, networkClient(network))
+	}
+	if len(more) == 0 && len(project) > 0 {
+		return
+	}
+	more = append(more, project...)
+	group := strings.Join(more, " ")
+	g.byApp[appName] = group
+	for _, client := range more {
+		if !slices.Contains(g.byClient[client], group) {
+			g.byClient[client] = append(g.byClient[client], group)
+		}
+	}
+}
+
+// portGroupsOf returns the groups that may connect to some ports of an app.
+func (g groups) portGroupsOf(s cells.Service) []portGroup {
+	var all []portGroup
+	for _, c := range s.PortClients {
+		for _, group := range g.byClient[c.Name] {
+			all = append(all, portGroup{group, c.Protocol, c.Ports})
+		}
+	}
+	return all
 }
 
 // networkClient returns the key of a network in groups.byClient.
@@ -63,7 +110,7 @@ func (g groups) of(appName string) string {
 // clientsOf returns the groups that may connect to an app.
 func (g groups) clientsOf(s cells.Service) []string {
 	clients := append([]string{projectOf(s.App)}, s.Clients...)
-	for _, network := range s.Networks {
+	for _, network := range slices.Concat(s.Networks, g.isolated[s.App]) {
 		clients = append(clients, networkClient(network))
 	}
 	var all []string
@@ -72,6 +119,9 @@ func (g groups) clientsOf(s cells.Service) []string {
 			all = append(all, client) // a project, which is a group, too
 		}
 		all = append(all, g.byClient[client]...)
+	}
+	for _, pg := range g.portGroupsOf(s) {
+		all = append(all, pg.name())
 	}
 	return all
 }

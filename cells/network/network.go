@@ -72,8 +72,9 @@ type Network struct {
 	services       elements               // of the private network
 	sizes          []int                  // numbers of instances for which the table has a map
 	groups         groups                 // of containers
-	limited        []string               // projects with an Egress, in order
+	limited        []string               // keys of private.Egress, in order
 	sources        map[string]string      // elements of sourcesMap
+	full           map[string]bool        // projects that may open no more connections, see LimitConnections
 	groupNumbers   map[string]uint32      // that stand for groups in the table
 
 	chosen map[string]map[netip.Addr]netip.Addr // by project and Service.Addresses: where connections go
@@ -120,7 +121,7 @@ func Open(cfg Config) (*Network, error) {
 		ports:        newNumberPool(cfg.LastPort - cfg.FirstPort + 1),
 		allocations:  map[string]*allocation{},
 		services:     elements{},
-		groups:       newGroups(nil),
+		groups:       newGroups(cells.PrivateNetwork{}),
 		groupNumbers: map[string]uint32{},
 		refused:      map[refusedKey]time.Time{},
 	}, nil

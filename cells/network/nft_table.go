@@ -219,11 +219,15 @@ func (n *Network) addContainer(es elements, l cells.Lease) {
 	es.add(containersSet, slices.Concat(ip, ip), nil)
 	if n.private.Range.IsValid() {
 		es.add(groupMap, ip, n.groupNumber(n.groups.of(l.App)))
+		es.add(projectMap, ip, n.groupNumber(projectOf(l.App)))
+		if n.full[projectOf(l.App)] {
+			es.add(fullSet, ip, nil)
+		}
 		n.addReach(es, n.groups.clientsOf(cells.Service{App: l.App}), l.IP)
 		for at, to := range n.chosen[projectOf(l.App)] {
 			es.add(chosenMap, slices.Concat(ip, at.AsSlice()), to.AsSlice())
 		}
-		if i := slices.Index(n.limited, projectOf(l.App)); i >= 0 {
+		if i := slices.Index(n.limited, n.private.EgressOf(l.App)); i >= 0 {
 			es.add(limitedSet(i), ip, nil)
 		}
 	}
@@ -250,7 +254,7 @@ func (n *Network) checkTable() error {
 		}
 		wanted := n.wantedElements()
 		for _, name := range n.setNames() {
-			if name == refusedSet {
+			if n.set(name).Dynamic {
 				continue // the kernel fills it
 			}
 			if err := n.checkSet(conn, name, wanted[name]); err != nil {
@@ -289,6 +293,9 @@ const (
 	sourcesMap    = "sources"    // address of a machine → the one from which this host reaches it
 	chosenMap     = "chosen"     // address of a container, and one that a user has chosen for an app of its project → instance
 	refusedSet    = "refused"    // connections that an Egress refused: from, to, protocol and port
+	projectMap    = "project"    // address of a container → number of its project
+	fullSet       = "full"       // containers of projects that may open no more connections
+	questionsSet  = "questions"  // number of a project, with the rate of its packets to the name server
 	limitedPrefix = "limited"    // see limitedSet
 )
 
@@ -296,7 +303,7 @@ const (
 // given number of instances: address and a number below size → instance.
 func sizeMap(size int) string { return fmt.Sprintf("i%d", size) }
 
-// limitedSet returns the name of the set with the containers of a project that has
+// limitedSet returns the name of the set with the containers that have
 // an Egress. i is its index in Network.limited.
 func limitedSet(i int) string { return limitedPrefix + strconv.Itoa(i) }
 
@@ -306,7 +313,8 @@ func (n *Network) setNames() []string {
 	defer n.mu.Unlock()
 	names := []string{portsMap, containersSet}
 	if n.private.Range.IsValid() {
-		names = append(names, groupMap, reachSet, controlSet, nodesSet, machinesSet, sourcesMap, refusedSet, chosenMap)
+		names = append(names, groupMap, reachSet, controlSet, nodesSet, machinesSet, sourcesMap, refusedSet, chosenMap,
+			projectMap, fullSet, questionsSet)
 		for _, size := range n.sizes {
 			names = append(names, sizeMap(size))
 		}
@@ -320,7 +328,8 @@ func (n *Network) setNames() []string {
 // setID identifies a set within a batch. The library's own IDs aren't safe for
 // concurrent use.
 func setID(name string) uint32 {
-	names := []string{portsMap, containersSet, groupMap, reachSet, controlSet, nodesSet, machinesSet, sourcesMap, refusedSet, chosenMap}
+	names := []string{portsMap, containersSet, groupMap, reachSet, controlSet, nodesSet, machinesSet, sourcesMap, refusedSet, chosenMap,
+		projectMap, fullSet, questionsSet}
 	if i := slices.Index(names, name); i >= 0 {
 		return uint32(i + 1)
 	}
@@ -340,7 +349,7 @@ func (n *Network) set(name string) *nftables.Set {
 		s.IsMap, s.KeyType, s.DataType = true, port, nftables.MustConcatSetType(ip, port)
 	case containersSet:
 		s.Concatenation, s.KeyType = true, nftables.MustConcatSetType(ip, ip)
-	case groupMap:
+	case groupMap, projectMap:
 		s.IsMap, s.KeyType, s.DataType = true, ip, mark
 	case sourcesMap:
 		s.IsMap, s.KeyType, s.DataType = true, ip, ip
@@ -350,7 +359,10 @@ func (n *Network) set(name string) *nftables.Set {
 		s.Concatenation, s.KeyType = true, nftables.MustConcatSetType(mark, ip)
 	case controlSet:
 		s.KeyType = port
-	case nodesSet, machinesSet:
+	case questionsSet:
+		s.KeyType, s.KeyByteOrder = mark, binaryutil.NativeEndian
+		s.Dynamic, s.HasTimeout, s.Timeout = true, true, refusedTimeout
+	case nodesSet, machinesSet, fullSet:
 		s.KeyType = ip
 	case refusedSet:
 		s.Concatenation, s.KeyType = true, nftables.MustConcatSetType(ip, ip, nftables.TypeInetProto, port)

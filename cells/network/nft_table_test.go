@@ -156,6 +156,7 @@ func TestPrivateTableIsAsDocumented(t *testing.T) {
 		ct state established,related accept
 		oifname "lo" goto refuse
 		iifname != "lat-0123abcd*" accept
+		ip saddr @full goto refuse
 		ip daddr 169.254.169.254 goto refuse
 		ip daddr @machines jump control
 		oifname != "lat-0123abcd*" ip daddr != 10.128.0.0/10 jump egress
@@ -164,10 +165,17 @@ func TestPrivateTableIsAsDocumented(t *testing.T) {
 		goto refuse
 	}
 
+	chain name_server {
+		meta mark set ip saddr map @project update @questions { meta mark limit rate over 25000/second burst 1000 packets } drop
+		ct state new ip saddr @full goto refuse
+		meta mark set 0x00000000 accept
+	}
+
 	chain to_host {
 		type filter hook input priority filter; policy accept;
+		iifname "lat-0123abcd*" ip daddr 169.254.1.1 th dport 53-53 jump name_server
+		iifname "lat-0123abcd*" ct state new ip saddr @full goto refuse
 		iifname "lat-0123abcd*" ct state new jump control
-		iifname "lat-0123abcd*" ct state new ip daddr 169.254.1.1 th dport 53-53 accept
 		iifname "lat-0123abcd*" ct state new jump egress
 	}
 

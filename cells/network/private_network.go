@@ -50,7 +50,7 @@ func (n *Network) SetPrivateNetwork(ctx context.Context, p cells.PrivateNetwork)
 	if n.privateDone && reflect.DeepEqual(p, old) {
 		return nil
 	}
-	regrouped := !reflect.DeepEqual(newGroups(p.Services), oldGroups)
+	regrouped := !reflect.DeepEqual(newGroups(p), oldGroups)
 	rewrite := !n.privateDone || p.Range != old.Range || p.Subnet != old.Subnet || p.NoHostPorts != old.NoHostPorts || regrouped || !reflect.DeepEqual(p.Egress, old.Egress)
 	rewrite = n.findSources(p.Machines) || rewrite
 	n.privateDone = false
@@ -214,7 +214,7 @@ func (n *Network) setServices(p cells.PrivateNetwork) (removed, added elements, 
 		old[s.App] = s
 	}
 	n.chosen = chosenAddresses(p.Services)
-	groups := newGroups(p.Services)
+	groups := newGroups(p)
 	regrouped := !reflect.DeepEqual(groups, n.groups)
 	var changed []cells.Service
 	for _, s := range p.Services {
@@ -297,7 +297,8 @@ func (n *Network) keepShared(es elements, services []cells.Service) {
 
 // sameConnections reports whether two states of an app have the same elements.
 func sameConnections(a, b cells.Service) bool {
-	return a.Address == b.Address && slices.Equal(a.Instances, b.Instances) && slices.Equal(a.Clients, b.Clients) && slices.Equal(a.Networks, b.Networks)
+	return a.Address == b.Address && slices.Equal(a.Instances, b.Instances) && slices.Equal(a.Clients, b.Clients) &&
+		slices.Equal(a.PortClients, b.PortClients) && slices.Equal(a.Networks, b.Networks)
 }
 
 // addService adds the elements of an app. The caller must hold n.mu.
@@ -384,7 +385,14 @@ func (n *Network) closeConnections(removed elements) error {
 	wanted := n.wantedElements()
 	s := staleConnections{groups: wanted[groupMap], reach: wanted[reachSet], instances: map[string]bool{}, egress: map[string]app.Egress{}}
 	n.mu.Lock()
-	s.private = n.private
+	s.private, s.ports = n.private, map[string]map[string]app.Client{}
+	for _, pg := range n.groups.ports {
+		group := string(n.groupNumber(pg.group))
+		if s.ports[group] == nil {
+			s.ports[group] = map[string]app.Client{}
+		}
+		s.ports[group][string(n.groupNumber(pg.name()))] = app.Client{Protocol: pg.protocol, Ports: pg.ports}
+	}
 	for i, project := range n.limited {
 		for ip := range wanted[limitedSet(i)] {
 			s.egress[ip] = n.private.Egress[project]
@@ -417,6 +425,8 @@ type staleConnections struct {
 	instances     map[string]bool       // by address; false: gone
 	egress        map[string]app.Egress // by address of the container
 	private       cells.PrivateNetwork
+
+	ports map[string]map[string]app.Client // of portGroups, by the number of the group and by their own
 }
 
 // MatchConntrackFlow implements netlink.CustomConntrackFilter.
@@ -428,6 +438,10 @@ func (s staleConnections) MatchConntrackFlow(f *netlink.ConntrackFlow) bool {
 	there, known := s.instances[to]
 	group, isContainer := s.groups[ipString(f.Forward.SrcIP)]
 	_, allowed := s.reach[group+to]
+	for number, c := range s.ports[group] {
+		_, reaches := s.reach[number+to]
+		allowed = allowed || reaches && c.Allows(protocolNames[f.Forward.Protocol], f.Reverse.SrcPort)
+	}
 	return known && (!there || isContainer && !allowed)
 }
 

@@ -4,6 +4,7 @@ package network
 
 import (
 	"net/netip"
+	"slices"
 
 	"github.com/google/nftables"
 	"github.com/google/nftables/binaryutil"
@@ -17,6 +18,7 @@ import (
 const (
 	servicesChain = "services"
 	controlChain  = "control"
+	namesChain    = "name_server"
 	refuseChain   = "refuse"
 )
 
@@ -57,17 +59,25 @@ const (
 //		ct state established,related accept
 //		oifname "lo" goto refuse
 //		iifname != LINKS accept
+//		ip saddr @full goto refuse
 //		ip daddr 169.254.169.254 goto refuse
 //		ip daddr @machines jump control
 //		oifname != LINKS ip daddr != RANGE jump egress
 //		oifname != LINKS ip daddr != RANGE accept
 //		meta mark set ip saddr map @group meta mark . ip daddr @reach meta mark set 0 accept
+//		meta mark set ip saddr map @group meta mark 1 udp dport 53-53 meta mark set 2 meta mark . ip daddr @reach ... # each portGroup
 //		goto refuse
+//	}
+//	chain name_server {
+//		meta mark set ip saddr map @project update @questions { meta mark limit rate over 25000/second burst 1000 packets } drop
+//		ct state new ip saddr @full goto refuse
+//		meta mark set 0 accept
 //	}
 //	chain to_host {
 //		type filter hook input priority filter; policy accept;
+//		iifname LINKS ip daddr 169.254.1.1 th dport 53 jump name_server
+//		iifname LINKS ct state new ip saddr @full goto refuse
 //		iifname LINKS ct state new jump control
-//		iifname LINKS ct state new ip daddr 169.254.1.1 th dport 53 accept
 //		iifname LINKS ct state new jump egress
 //	}
 //	chain from_host_to_nobody {
@@ -110,7 +120,9 @@ func (n *Network) privateChains(private netip.Prefix) []ruleChain {
 	for _, size := range sizes {
 		balancers = append(balancers, n.dnatToInstance(size))
 	}
-	toEgress := verdict(expr.VerdictJump, egressChain)
+	toEgress, isFull := verdict(expr.VerdictJump, egressChain), inSet(sourceOffset, fullSet)
+	toNameServer := concatExprs(inPrefix(destinationOffset, expr.CmpOpEq, netip.PrefixFrom(cells.HostAddress, 32)),
+		portBetween(nameServerPort, nameServerPort))
 	return append(n.egressChains(refuse), []ruleChain{
 		{n.regularChain(servicesChain), balancers},
 		{n.chain("from_containers", nat, nftables.ChainHookPrerouting, nftables.ChainPriorityNATDest),
@@ -132,21 +144,27 @@ func (n *Network) privateChains(private netip.Prefix) []ruleChain {
 			ifname(expr.MetaKeyIIFNAME, expr.CmpOpNeq, n.prefix), hostPorts, fromStranger,
 			fibLocal(), notFromHost, verdict(expr.VerdictDrop, ""),
 		)}},
-		{n.chain("boundaries", filter, nftables.ChainHookForward, nftables.ChainPriorityFilter), [][]expr.Any{
+		{n.chain("boundaries", filter, nftables.ChainHookForward, nftables.ChainPriorityFilter), slices.Concat([][]expr.Any{
 			concatExprs(known, accept),
 			concatExprs(toLo, refuse),
 			concatExprs(ifname(expr.MetaKeyIIFNAME, expr.CmpOpNeq, n.prefix), accept),
+			concatExprs(isFull, refuse),
 			concatExprs(metadata, refuse),
 			concatExprs(inSet(destinationOffset, machinesSet), toControl),
 			concatExprs(toOthers, toEgress),
 			concatExprs(toOthers, accept),
-			concatExprs(mayReach(), accept),
-			refuse,
+			concatExprs(markBy(groupMap), mayReach(), accept),
+		}, n.portRules(), [][]expr.Any{refuse})},
+		{n.regularChain(namesChain), [][]expr.Any{
+			concatExprs(markBy(projectMap), tooManyQuestions(), verdict(expr.VerdictDrop, "")),
+			concatExprs(fresh, isFull, refuse),
+			concatExprs(setMark(number(0)), accept),
 		}},
 		{n.chain("to_host", filter, nftables.ChainHookInput, nftables.ChainPriorityFilter),
 			[][]expr.Any{
+				concatExprs(fromLinks, toNameServer, verdict(expr.VerdictJump, namesChain)),
+				concatExprs(fromLinks, fresh, isFull, refuse),
 				concatExprs(fromLinks, fresh, toControl),
-				concatExprs(fromLinks, fresh, inPrefix(destinationOffset, expr.CmpOpEq, netip.PrefixFrom(cells.HostAddress, 32)), portBetween(nameServerPort, nameServerPort), accept),
 				concatExprs(fromLinks, fresh, toEgress),
 			}},
 		{n.chain("from_host_to_nobody", filter, nftables.ChainHookOutput, nftables.ChainPriorityFilter),
@@ -211,19 +229,44 @@ func dnatToChosen() []expr.Any {
 	}
 }
 
-// mayReach matches packets from a container to an address that its group may
-// connect to.
-func mayReach() []expr.Any {
+// markBy sets the mark of a packet from a container to the number that a map has for its address.
+func markBy(numbers string) []expr.Any {
 	return []expr.Any{
 		ipAddress(sourceOffset, reg1),
-		&expr.Lookup{SourceRegister: reg1, DestRegister: reg1, IsDestRegSet: true, SetName: groupMap, SetID: setID(groupMap)},
+		&expr.Lookup{SourceRegister: reg1, DestRegister: reg1, IsDestRegSet: true, SetName: numbers, SetID: setID(numbers)},
 		&expr.Meta{Key: expr.MetaKeyMARK, SourceRegister: true, Register: reg1},
+	}
+}
+
+func setMark(to []byte) []expr.Any {
+	return []expr.Any{&expr.Immediate{Register: reg1, Data: to}, &expr.Meta{Key: expr.MetaKeyMARK, SourceRegister: true, Register: reg1}}
+}
+
+// mayReach matches packets to an address that the group in their mark may connect to, and clears the mark.
+func mayReach() []expr.Any {
+	return concatExprs([]expr.Any{
 		&expr.Meta{Key: expr.MetaKeyMARK, Register: reg32First},
 		ipAddress(destinationOffset, reg32Second),
 		&expr.Lookup{SourceRegister: reg32First, SetName: reachSet, SetID: setID(reachSet)},
-		&expr.Immediate{Register: reg1, Data: make([]byte, 4)},
-		&expr.Meta{Key: expr.MetaKeyMARK, SourceRegister: true, Register: reg1},
+	}, setMark(number(0)))
+}
+
+// portRules returns the rules that accept connections to apps of which a group only reaches some ports.
+func (n *Network) portRules() (rules [][]expr.Any) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for _, g := range n.groups.ports {
+		inGroup := []expr.Any{
+			&expr.Meta{Key: expr.MetaKeyMARK, Register: reg1}, &expr.Cmp{Op: expr.CmpOpEq, Register: reg1, Data: n.groupNumber(g.group)},
+		}
+		kind := protocol(unix.IPPROTO_TCP)
+		if g.protocol == "udp" {
+			kind = protocol(unix.IPPROTO_UDP)
+		}
+		rules = append(rules, concatExprs(markBy(groupMap), inGroup, kind, portBetween(g.ports.First, g.ports.Last),
+			setMark(n.groupNumber(g.name())), mayReach(), verdict(expr.VerdictAccept, "")))
 	}
+	return rules
 }
 
 // inPrefix matches packets whose address at the offset is in the prefix

@@ -65,6 +65,7 @@ type connection struct {
 	App     string `json:"app"` // "*.PROJECT": all apps of a project
 	To      string `json:"to"`
 	Network string `json:"network,omitempty"` // the shared network that both are in; empty: see connect
+	Ports   string `json:"ports,omitempty"`   // such as 5432/tcp or 8000-8100/udp; empty: all
 }
 
 func newConnections(st *cmdutil.Streams) *cobra.Command {
@@ -92,10 +93,11 @@ func connectionsOf(apps []app.Status) []connection {
 	for _, to := range apps {
 		_, project := app.SplitName(to.App.Name)
 		for _, c := range to.App.Clients {
+			c, ports, _ := strings.Cut(c, ":")
 			if !strings.Contains(c, ".") {
 				c = "*." + c
 			}
-			all = append(all, connection{App: strings.TrimSuffix(c, "."+app.DefaultProject), To: to.App.Name})
+			all = append(all, connection{App: strings.TrimSuffix(c, "."+app.DefaultProject), To: to.App.Name, Ports: ports})
 		}
 		for _, from := range apps {
 			if _, other := app.SplitName(from.App.Name); other == project {
@@ -103,12 +105,12 @@ func connectionsOf(apps []app.Status) []connection {
 			}
 			for _, network := range app.JoinedNetworks(to.App.Name, to.App.Networks) {
 				if slices.Contains(app.JoinedNetworks(from.App.Name, from.App.Networks), network) {
-					all = append(all, connection{from.App.Name, to.App.Name, network})
+					all = append(all, connection{App: from.App.Name, To: to.App.Name, Network: network})
 				}
 			}
 		}
 	}
-	slices.SortFunc(all, func(a, b connection) int { return strings.Compare(a.App+" "+a.To, b.App+" "+b.To) })
+	slices.SortStableFunc(all, func(a, b connection) int { return strings.Compare(a.App+" "+a.To, b.App+" "+b.To) })
 	return all
 }
 
@@ -116,7 +118,7 @@ func connectionsTable(all []connection) *cmdutil.Table {
 	var t cmdutil.Table
 	t.Header("App", "Reaches", "Network")
 	for _, c := range all {
-		t.Row(cmdutil.Styled(c.App, cmdutil.Bold), c.To, cmdutil.OrDash(c.Network))
+		t.Row(cmdutil.Styled(c.App, cmdutil.Bold), strings.TrimSuffix(c.To+":"+c.Ports, ":"), cmdutil.OrDash(c.Network))
 	}
 	return &t
 }

@@ -59,6 +59,8 @@ type Network interface {
 	Warning() string                  // about a problem on the host that Repair can't fix, or ""
 	// RefusedConnections returns those that PrivateNetwork.Egress refused since the last call.
 	RefusedConnections() ([]cells.RefusedConnection, error)
+	// LimitConnections refuses new connections of projects that have limit open ones, and returns those that are new among them.
+	LimitConnections() (reached []string, limit int, err error)
 	Close() error // containers stay connected
 }
 

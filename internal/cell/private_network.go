@@ -196,7 +196,9 @@ func (p *privateNetwork) config(member app.CellNetwork) control.Config {
 		}
 	}
 	var hosts []string
-	shared := sharedNetworks(routes.apps)
+	members := routes.networkMembers()
+	shared := sharedNetworks(members)
+	confine(&n, members)
 	here := slices.Collect(maps.Values(routes.local))
 	chosen := map[string]string{}                                // virtual addresses by PROJECT and one that the user has chosen
 	for _, name := range slices.Sorted(maps.Keys(routes.apps)) { // so that no difference appears where there is none
@@ -234,13 +236,50 @@ func (p *privateNetwork) config(member app.CellNetwork) control.Config {
 	}
 }
 
-// sharedNetworks returns the networks of each app that apps of other projects are in, too.
+// networkMembers returns all apps, and what else runs on this cell with fewer rights than its project: tasks,
+// and apps that the routes don't have yet. The caller must hold rs.mu.
+func (rs *routerSync) networkMembers() map[string]app.RouteConfig {
+	more := map[string]app.RouteConfig{}
+	for _, in := range rs.local {
+		_, known := rs.apps[in.App]
+		if r := in.Routing; !known && r != nil && (r.Isolated || r.NoEgress) {
+			more[in.App] = app.RouteConfig{Networks: r.Networks, Isolated: r.Isolated, NoEgress: r.NoEgress}
+		}
+	}
+	if len(more) == 0 {
+		return rs.apps
+	}
+	maps.Copy(more, rs.apps)
+	return more
+}
+
+// confine adds the limits that apps and tasks have of their own to n.
+func confine(n *cells.PrivateNetwork, members map[string]app.RouteConfig) {
+	egress := map[string]app.Egress{}
+	for name, a := range members {
+		if a.NoEgress {
+			egress[app.ClientName(name)] = app.Egress{}
+		}
+		if a.Isolated && n.Isolated == nil {
+			n.Isolated = map[string][]string{}
+		}
+		if a.Isolated {
+			n.Isolated[name] = app.JoinedNetworks(name, a.Networks)
+		}
+	}
+	if len(egress) > 0 {
+		maps.Copy(egress, n.Egress)
+		n.Egress = egress
+	}
+}
+
+// sharedNetworks returns the networks of each app that apps of other projects, or isolated ones, are in, too.
 func sharedNetworks(apps map[string]app.RouteConfig) map[string][]string {
-	projects := map[string]string{} // by network; "": there are several
+	projects := map[string]string{} // by network; "": there are several, or an isolated app
 	for name, a := range apps {
 		_, project := app.SplitName(name)
 		for _, network := range app.JoinedNetworks(name, a.Networks) {
-			if other, ok := projects[network]; ok && other != project {
+			if other, ok := projects[network]; ok && other != project || a.Isolated {
 				projects[network] = ""
 			} else {
 				projects[network] = project
@@ -326,7 +365,14 @@ func (p *privateNetwork) routerAddress(routes *routerSync) netip.Addr {
 // If none is healthy, those that are starting count as ready: the members of a database cluster, for
 // example, must find each other before any of them can pass its health check.
 func (p *privateNetwork) serviceOf(a app.RouteConfig, subnets map[string]netip.Prefix) cells.Service {
-	s := cells.Service{App: a.Name, Address: a.Address, Aliases: a.Aliases, Clients: a.Clients}
+	s := cells.Service{App: a.Name, Address: a.Address, Aliases: a.Aliases}
+	for _, c := range app.ParseClients(a.Clients) {
+		if c.Protocol == "" {
+			s.Clients = append(s.Clients, c.Name)
+		} else {
+			s.PortClients = append(s.PortClients, c)
+		}
+	}
 	for _, text := range a.Addresses {
 		if ip, err := netip.ParseAddr(text); err == nil {
 			s.Addresses = append(s.Addresses, ip)
@@ -397,6 +443,7 @@ func (p *privateNetwork) followTunnels(ctx context.Context) error {
 func (p *privateNetwork) addParts(group *run.Group) {
 	group.Add("private network", p.run)
 	group.Add("refused connections", p.logRefused)
+	group.Add("limit of connections", p.limitConnections)
 	if p.netd == nil {
 		p.routes.setTunnels(nil)
 		return

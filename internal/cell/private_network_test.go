@@ -117,3 +117,23 @@ func TestJoinAfterRestart(t *testing.T) {
 		t.Errorf("before the cell knows its containers, the name server knows %v", known)
 	}
 }
+
+func TestAppsAndTasksWithFewerRights(t *testing.T) {
+	back := app.Routing{Networks: []string{"shop_back"}, Isolated: true, NoEgress: true}
+	routes := routerSync{
+		apps:  map[string]app.RouteConfig{"db.shop": app.Status{App: app.App{Routing: back}}.RouteConfig(), "web.shop": {Isolated: true}, "own.shop": {}},
+		local: map[string]app.Instance{"1": {App: "migrate.shop", Routing: &back}, "2": {App: "own.shop", Routing: &back}}, // its routes are newer
+	}
+	n := cells.PrivateNetwork{Egress: map[string]app.Egress{"bank": {}}}
+	confine(&n, routes.networkMembers())
+	want := cells.PrivateNetwork{
+		Egress:   map[string]app.Egress{"bank": {}, "db.shop": {}, "migrate.shop": {}},
+		Isolated: map[string][]string{"db.shop": {"shop_back"}, "migrate.shop": {"shop_back"}, "web.shop": {"shop_default"}},
+	}
+	if !reflect.DeepEqual(n, want) {
+		t.Errorf("got %+v, want %+v", n, want)
+	}
+	if got := sharedNetworks(routes.networkMembers()); !slices.Equal(got["own.shop"], []string{"shop_default"}) {
+		t.Errorf("isolated apps don't reach the others in their network: %v", got)
+	}
+}

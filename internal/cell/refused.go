@@ -39,6 +39,30 @@ func (p *privateNetwork) logRefused(ctx context.Context) error {
 	return nil
 }
 
+// limitConnections keeps projects within their share of the host's connections, until ctx is done.
+func (p *privateNetwork) limitConnections(ctx context.Context) error {
+	failed := false
+	for pause := time.Second; backoff.Sleep(ctx, pause); {
+		began := time.Now()
+		reached, limit, err := p.net.LimitConnections()
+		if err != nil && !failed {
+			p.log.Warn("can't limit the connections of projects", "err", err)
+		}
+		failed, pause = err != nil, max(time.Second, 3*time.Since(began)) // counting many takes its time
+		for _, project := range reached {
+			text := fmt.Sprintf("new connections are refused, because the project %s has %d open ones on this cell: "+
+				"close some, or raise net.netfilter.nf_conntrack_max there", project, limit)
+			p.log.Warn("a project has too many connections", "reason", text)
+			for _, in := range p.routes.localByAddress() {
+				if _, of := app.SplitName(in.App); of == project {
+					p.logEvent(in.ID, in.App, in.Index, app.SourceCell, text)
+				}
+			}
+		}
+	}
+	return nil
+}
+
 // localByAddress returns the cell's own instances by their address.
 func (rs *routerSync) localByAddress() map[string]app.Instance {
 	rs.mu.Lock()

@@ -328,6 +328,9 @@ func (*host) Warning() string { return "" }
 // Close implements cell.Runtime and cell.Network.
 func (*host) Close() error { return nil }
 
+// LimitConnections implements cell.Network.
+func (h *host) LimitConnections() ([]string, int, error) { return nil, 0, nil }
+
 // RefusedConnections implements cell.Network.
 func (h *host) RefusedConnections() ([]cells.RefusedConnection, error) { return nil, nil }
 

@@ -1,0 +1,79 @@
+package main
+
+import (
+	"fmt"
+	"net/netip"
+	"strings"
+	"testing"
+
+	"github.com/miekg/dns"
+
+	"lattice/app"
+)
+
+// The name server has the rights of the host, and must not lend them to a container.
+func TestOwnServersFollowTheRules(t *testing.T) {
+	web := netip.MustParseAddr("10.210.1.6")
+	for _, test := range []struct{ server, egress, want string }{
+		{"192.0.2.53", "", "192.0.2.53:53 [udp tcp]"},
+		{"192.0.2.53", "192.0.2.0/24:53/udp", "192.0.2.53:53 [udp]"},
+		{"192.0.2.53", "public:443", ""},
+		{"2001:db8::53", "public:443", ""},
+		{"10.210.200.1", "public:443", "10.210.200.1:53 [udp tcp]"}, // of its project
+		{"10.210.2.12", "", "10.210.2.12:53 [udp tcp]"},
+		{"10.210.200.5", "", "10.210.200.5:53 [udp tcp]"}, // connected
+		{"10.210.200.6", "", "10.210.200.6:53 [udp tcp]"}, // in a shared network
+		{"10.210.200.7", "", "10.210.200.7:53 [tcp]"},     // connected for one port
+		{"10.210.200.4", "", ""},                          // of another project
+		{"::ffff:10.210.200.4", "", ""},
+		{"10.210.1.1", "", ""}, // the cell
+		{"169.254.169.254", "", ""},
+		{"fe80::53%eth0", "", ""},
+		{"0.0.0.0", "", ""},
+		{"127.0.0.53", "", "10.210.1.6:53 [udp tcp]"}, // the container itself
+	} {
+		c := twoProjects()
+		c.Services[6].PortClients = app.ParseClients([]string{"web.default:53/tcp", "web.default:54/udp"})
+		c.Servers = map[netip.Addr][]string{web: {test.server}}
+		if test.egress != "" {
+			rule, err := app.ParseEgressRule(test.egress)
+			check(t, err)
+			c.Egress = map[string]app.Egress{app.DefaultProject: {Allow: []app.EgressRule{rule}}}
+		}
+		table := &table{config: &c}
+		servers, _ := table.ownServers(web)
+		if got := strings.Trim(fmt.Sprint(servers), "[{}]"); got != strings.TrimSuffix(test.want, "]") {
+			t.Errorf("%s with the rule %q: got %v, want %s", test.server, test.egress, servers, test.want)
+		}
+		if test.want != "" {
+			continue
+		}
+		if reply := new(forwarder).forward(table, web, new(dns.Msg).SetQuestion("example.com.", dns.TypeA)); reply.Rcode != dns.RcodeRefused {
+			t.Errorf("%s: got %v, want it refused", test.server, reply)
+		}
+	}
+}
+
+func TestNoProjectTakesTheNameServer(t *testing.T) {
+	var q quota
+	var taken []owner
+	takeAll := func(project string, number byte) (count int) {
+		for container := range byte(20) {
+			for o := (owner{netip.AddrFrom4([4]byte{10, 0, number, container}), project}); q.take(o); count++ {
+				taken = append(taken, o)
+			}
+		}
+		return count
+	}
+	for i, want := range []int{maxPerProject, maxPerProject, maxPerProject, maxPerProject, minPerProject, minPerProject} {
+		if got := takeAll(fmt.Sprint("project", i), byte(i)); got != want {
+			t.Errorf("project %d got %d questions, want %d", i, got, want)
+		}
+	}
+	for _, o := range taken {
+		q.release(o)
+	}
+	if q.total+len(q.containers)+len(q.projects) > 0 {
+		t.Errorf("%d questions are left: %v, %v", q.total, q.containers, q.projects)
+	}
+}

@@ -1,0 +1,115 @@
+//go:build linux
+
+package network
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"strconv"
+	"strings"
+
+	"github.com/google/nftables/expr"
+	"github.com/vishvananda/netlink"
+	"github.com/vishvananda/netlink/nl"
+	"golang.org/x/sys/unix"
+)
+
+// What one project may send to the name server of a cell, in packets. More would keep it from reading the
+// questions of others.
+const (
+	questionsPerSecond = 25_000
+	questionsBurst     = 1000
+)
+
+// tooManyQuestions matches packets beyond the rate of the project in their mark.
+func tooManyQuestions() []expr.Any {
+	limit := &expr.Limit{Type: expr.LimitTypePkts, Over: true, Rate: questionsPerSecond, Unit: expr.LimitTimeSecond, Burst: questionsBurst}
+	return []expr.Any{
+		&expr.Meta{Key: expr.MetaKeyMARK, Register: reg1},
+		&expr.Dynset{
+			SrcRegKey: reg1, SetName: questionsSet, SetID: setID(questionsSet), Operation: unix.NFT_DYNSET_OP_UPDATE, Exprs: []expr.Any{limit},
+		},
+	}
+}
+
+// LimitConnections keeps one project from filling the host's connection tracking table, after which nobody
+// could connect to or from the machine. While its containers have opened as many connections as a quarter of
+// net.netfilter.nf_conntrack_max, new ones are refused. It returns the projects that have reached that limit since
+// the last call, and the limit. It should be called every second, and only reads two numbers while the table has fewer
+// entries than that.
+//
+// The kernel could count by itself, with "ct count", but goes through a list of all counted connections for new ones.
+func (n *Network) LimitConnections() (reached []string, limit int, err error) {
+	size, err := conntrackValue("max")
+	if err != nil {
+		return nil, 0, err
+	}
+	reached, err = n.limitConnections(size / 4)
+	return reached, size / 4, err
+}
+
+func (n *Network) limitConnections(limit int) (reached []string, err error) {
+	count, err := conntrackValue("count")
+	if err != nil {
+		return nil, err
+	}
+	c := connectionCounter{limit: limit, projects: map[string]string{}, open: map[string]int{}, closed: map[string]int{}}
+	if limit > 0 && count >= limit { // a table without a size has no limit
+		for _, l := range n.attachedLeases() {
+			c.projects[string(l.IP.AsSlice())] = projectOf(l.App)
+		}
+		_, err := netlink.ConntrackDeleteFilters(netlink.ConntrackTable, unix.AF_INET, c)
+		if err != nil && !errors.Is(err, netlink.ErrDumpInterrupted) { // an incomplete count is good enough until the next one
+			return nil, fmt.Errorf("count the connections of containers: %w", err)
+		}
+	}
+	n.setupMu.Lock()
+	defer n.setupMu.Unlock()
+	n.mu.Lock()
+	before, full := n.full, map[string]bool{}
+	for project, open := range c.open {
+		if open >= limit {
+			if full[project] = true; !before[project] {
+				reached = append(reached, project)
+			}
+		}
+	}
+	n.full = full
+	n.mu.Unlock()
+	if maps.Equal(before, full) {
+		return nil, nil
+	}
+	return reached, n.rewriteTable()
+}
+
+func conntrackValue(name string) (int, error) {
+	text, err := os.ReadFile("/proc/sys/net/netfilter/nf_conntrack_" + name)
+	if err != nil {
+		return 0, fmt.Errorf("read the size of the connection tracking table: %w", err)
+	}
+	return strconv.Atoi(strings.TrimSpace(string(text)))
+}
+
+// A connectionCounter counts the conntrack entries of each project, and matches those that it has too many of:
+// open connections well beyond the limit, which it got between two counts, and closed ones, which nobody misses.
+type connectionCounter struct {
+	limit        int
+	projects     map[string]string // by address of the container, a string of four bytes
+	open, closed map[string]int    // by project
+}
+
+// MatchConntrackFlow implements netlink.CustomConntrackFilter.
+func (c connectionCounter) MatchConntrackFlow(f *netlink.ConntrackFlow) bool {
+	project, ok := c.projects[ipString(f.Forward.SrcIP)]
+	if !ok {
+		return false
+	}
+	if tcp, ok := f.ProtoInfo.(*netlink.ProtoInfoTCP); ok && (tcp.State == nl.TCP_CONNTRACK_TIME_WAIT || tcp.State == nl.TCP_CONNTRACK_CLOSE) {
+		c.closed[project]++
+		return c.closed[project] > c.limit/2
+	}
+	c.open[project]++
+	return c.open[project] > c.limit+c.limit/4
+}
