@@ -106,7 +106,7 @@ var (
 	capabilityName = lazyRegexp(`^[A-Z_]{3,30}$`)
 	sysctlName     = lazyRegexp(`^(net\.[\w.-]+|fs\.mqueue\.\w+|kernel\.(msgmax|msgmnb|msgmni|sem|shmall|shmmax|shmmni|shm_rmid_forced))$`)
 	stopSignal     = lazyRegexp(`^((SIG)?(ABRT|ALRM|CONT|HUP|INT|IO|KILL|PIPE|PROF|PWR|QUIT|TERM|TRAP|TSTP|URG|USR1|USR2|VTALRM|WINCH|RTMIN(\+([1-9]|1[0-5]))?)|[1-9]|[1-5]\d|6[0-4])$`)
-	tmpfsOption    = lazyRegexp(`^(rw|exec|noexec|nosuid|nodev|size=\d{1,15}[kKmMgG]?|mode=[0-7]{3,4}|[ug]id=\d{1,10})$`)
+	tmpfsOption    = lazyRegexp(`^(r[ow]|exec|noexec|nosuid|nodev|size=\d{1,15}[kKmMgG]?|mode=[0-7]{3,4}|[ug]id=\d{1,10})$`)
 )
 
 // IsContainerSysctl reports whether each container has the kernel parameter for itself.

@@ -67,6 +67,9 @@ func (p *problems) contradictions(a App) {
 	if a.HostNetwork && a.NoNetwork {
 		p.add("the app can't use the network of its cell and none: remove host_network or no_network")
 	}
+	if (a.Isolated || a.NoEgress) && (a.HostNetwork || a.NetworkOf != "") {
+		p.add("isolated and no_egress only work for an app with a network of its own: remove them, or host_network or network_of")
+	}
 	if a.NetworkOf != "" {
 		p.networkOf(a)
 	}

@@ -108,6 +108,8 @@ func specFields(a app.App) []difference {
 		{What: "Addresses", To: cmdutil.OrText(strings.Join(a.Addresses, ", "), "none")},
 		{What: "Clients", To: cmdutil.OrText(strings.Join(a.Clients, ", "), "none")},
 		{What: "Networks", To: cmdutil.OrText(strings.Join(a.Networks, ", "), "its project's")},
+		{What: "Isolated", To: strconv.FormatBool(a.Isolated)},
+		{What: "No egress", To: strconv.FormatBool(a.NoEgress)},
 		{What: "Volumes", To: cmdutil.OrText(strings.Join(cmdutil.Lines(a.Volumes), "; "), "none")},
 		{What: "Secrets", To: cmdutil.OrText(strings.Join(cmdutil.Lines(a.Secrets), "; "), "none")},
 		{What: "Services", To: cmdutil.OrText(strings.Join(cmdutil.Lines(a.Services), "; "), "none")},

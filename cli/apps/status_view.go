@@ -100,6 +100,12 @@ func (v statusView) header(w *cmdutil.Screen, s app.Status, now time.Time) {
 	if len(a.Networks) > 0 {
 		line("Networks", strings.Join(a.Networks, ", "))
 	}
+	if a.Isolated {
+		line("Isolated", "it only reaches apps in its networks")
+	}
+	if a.NoEgress {
+		line("Egress", "none")
+	}
 	if len(a.Clients) > 0 {
 		line("Clients", strings.Join(a.Clients, ", "))
 	}

@@ -38,6 +38,7 @@ const converted = `
 	.container_name .hostname .domainname .links .network_mode .networks .networks.* .networks.*.aliases .networks.*.ipv4_address
 	.mem_limit .cpus .cpu_shares .cpu_period .cpu_quota .pids_limit .shm_size .ulimits .ulimits.* .ulimits.*.soft .ulimits.*.hard
 	.working_dir .user .group_add .privileged .cap_add .cap_drop .read_only .sysctls .sysctls.* .init .stdin_open .tty .stop_signal .stop_grace_period
+	.security_opt .build.network .volumes.[].bind.recursive networks.*.internal
 	.extra_hosts .extra_hosts.* .dns .dns_search .logging .logging.driver .logging.options .logging.options.*`
 
 // harmless are attributes without which a service does the same: those that only Swarm or Windows knows, that only
@@ -47,11 +48,11 @@ const harmless = `
 	.deploy.resources.reservations.cpus .deploy.resources.reservations.generic_resources networks.*.attachable .ports.[].mode .ports.[].name .ports.[].app_protocol
 	.isolation .credential_spec .cpu_count .cpu_percent .build.isolation
 	.build.cache_from .build.cache_to .build.no_cache_filter .build.pull .build.provenance .build.sbom
-	.volumes.[].consistency .volumes.[].bind.selinux .volumes.[].bind.create_host_path .volumes.[].bind.recursive
+	.volumes.[].consistency .volumes.[].bind.selinux .volumes.[].bind.create_host_path
 	networks.*.enable_ipv4 .networks.*.priority .networks.*.gw_priority
 	models`
 
-// A difference is what apps do instead of what an attribute says.
+// A difference is what apps do instead of what an attribute says. It must not give anybody more access: see access.go.
 type difference struct {
 	attributes string
 	same       string // values that make no difference, besides empty ones; false is one unless true is
@@ -64,7 +65,7 @@ var differences = []difference{
 	{".build.labels .build.tags", "", "the image is only known by its name in the cluster"},
 	{".build.platforms", "", "the image is built for the platform of the cell"},
 	{".build.secrets.[].uid .build.secrets.[].gid .build.secrets.[].mode", "", "write uid, gid and mode into the RUN --mount of the Dockerfile"},
-	{".build.network .build.extra_hosts .build.shm_size .build.ulimits", "default", "build steps have the network and the limits of the build"},
+	{".build.extra_hosts .build.shm_size .build.ulimits", "default", "build steps have the network and the limits of the build"},
 	{".attach", "true", "'compose up' shows its output, too"},
 	{".develop", "", "changes aren't watched: apply the file again after one"},
 	{".pull_policy .pull_refresh_after", "missing if_not_present never build", "'ltc update APP --pull' looks for a newer image"},
@@ -74,7 +75,6 @@ var differences = []difference{
 	{".uts", "", "it has a host name of its own"},
 	{".cgroup .cgroup_parent", "private", "the cell chooses the cgroup: mem_limit and cpus limit the service"},
 	{".userns_mode", "private", "it runs in a user namespace, unless it is privileged"},
-	{".umask", "22 022 0022", "it starts with the umask 022"},
 	{".blkio_config", "", "access to disks isn't limited"},
 	{".cpuset", "", "it may use all CPUs of its cell; cpus limits how much of them"},
 	{".cpu_rt_period .cpu_rt_runtime", "", "there is no real-time scheduling"},
@@ -90,7 +90,6 @@ var differences = []difference{
 	{".networks.*.ipv6_address networks.*.enable_ipv6", "", "services have IPv4 addresses"},
 	{".networks.*.driver_opts networks.*.driver_opts .networks.*.use_service_name_alias", "true", "the private network has no such options"},
 	{"networks.*.driver", "bridge overlay default", "services get no addresses in your own network: it reaches their published ports"},
-	{"networks.*.internal", "", "services reach the internet all the same: 'ltc projects egress PROJECT none' prevents it"},
 	{"networks.*.ipam", "default map[driver:default]", "services get addresses in 10.0.0.0/8: change settings that name the range, such as trusted proxies"},
 	{"jobs", "", "nothing runs them: 'ltc schedule' runs a container at set times, and 'ltc run' once"},
 }
@@ -148,11 +147,8 @@ func judge(f loader.UnsupportedAttribute) (note, refusal string) {
 	}
 	value := fmt.Sprint(f.Value)
 	switch {
-	case f.Path.Matches("services.*.security_opt"):
-		if !strings.Contains(value, "unconfined") {
-			return "", ""
-		}
-		return "apps always run in a user namespace, with a seccomp profile and without new privileges", ""
+	case f.Path.Matches("services.*.umask"):
+		return judgeUmask(value)
 	case f.Path.Matches("services.*.platform"):
 		if strings.HasPrefix(value, "linux/amd64") {
 			return "", ""

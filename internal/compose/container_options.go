@@ -99,6 +99,10 @@ func (c converter) networkMode(a *app.App) {
 	default:
 		if owner.Name != c.service.Name {
 			a.NetworkOf = AppName(owner.Name)
+			if hasSeparateServices(c.project) { // so that its name is reached from where its address is
+				c.service = owner
+				a.Networks = c.networks()
+			}
 		}
 	}
 }

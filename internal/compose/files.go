@@ -61,7 +61,11 @@ func (c converter) bind(a *app.App, v types.ServiceVolumeConfig) {
 			c.addNote("volumes %s: left out, because each instance has shared memory of its own", v.Source)
 			return
 		}
-		a.Devices = append(a.Devices, deviceText(v.Source, path.Clean(v.Target), ""))
+		access := ""
+		if v.ReadOnly {
+			access = "r"
+		}
+		a.Devices = append(a.Devices, deviceText(v.Source, path.Clean(v.Target), access))
 		return
 	case isTimeZone(v.Source):
 		if err != nil {

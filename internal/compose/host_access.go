@@ -29,8 +29,10 @@ func (c converter) hostAccess(a *app.App) {
 		if len(requests) == 0 {
 			requests = nvidiaRequests(a.Env["NVIDIA_VISIBLE_DEVICES"])
 		}
-	default:
+	case "crun", "youki", "io.containerd.runc.v2":
 		c.addNote("runtime: apps run with runc")
+	default: // such as gVisor or Kata Containers
+		c.addUnsupported("runtime %s: apps run with runc, in no other sandbox than a user namespace: remove it if that is enough", s.Runtime)
 	}
 	for _, r := range requests {
 		a.Devices = append(a.Devices, c.deviceRequest(r)...)

@@ -57,6 +57,7 @@ func (c converter) spec() manifest.Spec {
 	c.configs(&a)
 	c.healthCheck(&a)
 	c.logging()
+	c.restrictAccess(&a)
 	spec.App = a
 	if isTask(s.Name, c.project.Services) {
 		c.makeTask(&spec)
@@ -287,7 +288,7 @@ func (c converter) ports(a *app.App) {
 			c.addUnsupported("expose %s: not a TCP or UDP port", text)
 			continue
 		}
-		for port := first; port <= last; port++ {
+		for port := first; port <= last && a.NoRoutes; port++ { // else each would get a URL
 			a.Ports = appendUnique(a.Ports, port)
 		}
 	}

@@ -14,6 +14,7 @@ import (
 // volumes adds the service's volumes to the app.
 func (c converter) volumes(a *app.App) {
 	for _, v := range slices.Concat(c.inheritedVolumes(), c.service.Volumes) {
+		c.applyMountOptions(&v)
 		v = c.localBind(v)
 		switch {
 		case v.Type == types.VolumeTypeBind && path.Base(v.Source) == "docker.sock":
@@ -24,6 +25,9 @@ func (c converter) volumes(a *app.App) {
 			options := ""
 			if v.Tmpfs != nil {
 				options = tmpfsOptions(int64(v.Tmpfs.Size), v.Tmpfs.Mode)
+			}
+			if v.ReadOnly {
+				options = strings.TrimPrefix(options+",ro", ",")
 			}
 			addTmpfs(a, v.Target, options)
 		case v.Type != types.VolumeTypeVolume:

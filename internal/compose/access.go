@@ -1,0 +1,189 @@
+package compose
+
+import (
+	"maps"
+	"net/netip"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/compose-spec/compose-go/v2/types"
+
+	"lattice/app"
+)
+
+// What restricts access to or from a service either works or is refused. A note is never enough.
+
+// restrictAccess applies what the file restricts, after the app has its ports and its network.
+func (c converter) restrictAccess(a *app.App) {
+	c.restrictNetwork(a)
+	c.restrictURL(a)
+	c.restrictProcess()
+}
+
+func (c converter) restrictNetwork(a *app.App) {
+	keys := slices.Sorted(maps.Keys(c.service.Networks))
+	if len(keys) == 0 { // it has a network_mode
+		return
+	}
+	a.Isolated = hasSeparateServices(c.project)
+	a.NoEgress = !slices.ContainsFunc(keys, func(key string) bool { return !c.project.Networks[key].Internal })
+	if a.NoEgress && (!a.NoRoutes || len(a.PortRoutes) > 0) {
+		c.addNote("ports: not published, because all its networks are internal")
+		a.NoRoutes, a.PortRoutes = true, nil
+	}
+	for _, key := range keys {
+		options := c.project.Networks[key].DriverOpts
+		for _, name := range slices.Sorted(maps.Keys(options)) {
+			if advice := networkOptionAdvice(strings.TrimPrefix(name, "com.docker.network.bridge."), options[name]); advice != "" {
+				c.addUnsupported("networks.%s.driver_opts %s: %s", key, name, advice)
+			}
+		}
+	}
+}
+
+// networkOptionAdvice returns what to use in place of an option of Docker's bridges, or "" if it restricts nothing.
+func networkOptionAdvice(name, value string) string {
+	on, _ := strconv.ParseBool(value)
+	switch {
+	case name == "enable_icc" && !on:
+		return "services in a network reach each other: give each a network of its own"
+	case name == "enable_ip_masquerade" && !on:
+		return "use internal: true"
+	case name == "host_binding_ipv4" && value != "0.0.0.0":
+		return "write the address into the ports of the service, as in " + value + ":8080:80"
+	}
+	return ""
+}
+
+// hasSeparateServices reports whether two services have no network in common.
+func hasSeparateServices(p *types.Project) bool {
+	all := p.AllServices() // so that profiles make no difference
+	for _, a := range all {
+		for _, b := range all {
+			common := len(a.Networks) == 0 || len(b.Networks) == 0
+			for key := range a.Networks {
+				_, has := b.Networks[key]
+				common = common || has
+			}
+			if !common {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// guardLabel matches the names of labels by which Traefik, Caddy and similar proxies are told to keep clients out.
+// Middlewares count, because they may be defined elsewhere.
+var guardLabel = regexp.MustCompile(`(?i)^(traefik|caddy|haproxy|easyhaproxy|nginx|bunkerweb|swag|proxy).*` +
+	`(auth|middlewares|whitelist|allowlist|allow_?ips?|remote_ip|client_ip|import|tls\.options|[._]abort|[._]deny)`)
+
+// restrictURL takes away the URL that services get here, if it would be a way past a restriction. Published ports stay:
+// they are as open as with Docker.
+func (c converter) restrictURL(a *app.App) {
+	if a.NoRoutes {
+		return
+	}
+	labels := slices.Collect(maps.Keys(c.service.Labels))
+	if d := c.service.Deploy; d != nil {
+		labels = slices.AppendSeq(labels, maps.Keys(d.Labels))
+	}
+	slices.Sort(labels)
+	if i := slices.IndexFunc(labels, guardLabel.MatchString); i >= 0 {
+		c.addNote("it has no URL, because nothing would apply the label %s there: routes have their own passwords and allow lists", labels[i])
+		a.NoRoutes = true
+		return
+	}
+	for _, port := range a.Ports {
+		if at := c.onlyAddress(port); at.IsValid() && !(at.IsLoopback() && hasTCPRoute(a, port)) { // the router sees to those
+			c.addNote("it has no URL, because its port %d is only published at %v", port, at)
+			a.NoRoutes = true
+			return
+		}
+	}
+}
+
+// onlyAddress returns an address to which a TCP port of the service is limited, or zero if it is published at all of them.
+// It prefers those other than loopback.
+func (c converter) onlyAddress(port int) (only netip.Addr) {
+	for _, p := range c.service.Ports {
+		if int(p.Target) != port || p.Protocol == "udp" {
+			continue
+		}
+		at, err := netip.ParseAddr(p.HostIP)
+		if err != nil || at.IsUnspecified() {
+			return netip.Addr{}
+		}
+		if !only.IsValid() || only.IsLoopback() {
+			only = at
+		}
+	}
+	return only
+}
+
+func hasTCPRoute(a *app.App, port int) bool {
+	return slices.ContainsFunc(a.PortRoutes, func(r app.PortRoute) bool { return r.Protocol == app.TCP && r.Port == port })
+}
+
+// restrictProcess refuses what would confine the service more than apps are.
+func (c converter) restrictProcess() {
+	s := c.service
+	for _, option := range s.SecurityOpt {
+		name, value := option, ""
+		if i := strings.IndexAny(option, "=:"); i >= 0 {
+			name, value = option[:i], option[i+1:]
+		}
+		switch {
+		case value == "unconfined":
+			c.addNote("security_opt: apps always run in a user namespace, with a seccomp profile and without new privileges")
+		case name == "no-new-privileges" && (!s.Privileged || value == "false"),
+			name == "label" && value == "disable", name == "apparmor" && value == "docker-default",
+			name == "seccomp" && value == "builtin" && !s.Privileged, name == "writable-cgroups":
+		case s.Privileged:
+			c.addUnsupported("security_opt %s: nothing confines a privileged service: remove one of the two", option)
+		default:
+			c.addUnsupported("security_opt %s: all apps have the same profiles and labels: remove it, and use cap_drop and read_only", option)
+		}
+	}
+	if s.Privileged && len(s.CapDrop) > 0 {
+		c.addUnsupported("cap_drop: a privileged service has all capabilities: remove one of the two")
+	}
+	if s.Build != nil && s.Build.Network == "none" {
+		c.addUnsupported("build.network none: write RUN --network=none into the Dockerfile")
+	} else if s.Build != nil && s.Build.Network != "" && s.Build.Network != "default" {
+		c.addNote("build.network: build steps have the network and the limits of the build")
+	}
+	for _, v := range s.Volumes {
+		if v.Bind != nil && v.Bind.Recursive == "disabled" {
+			c.addUnsupported("volumes %s: bind.recursive disabled: what is mounted below the directory comes with it: mount less of it", v.Target)
+		}
+	}
+}
+
+// judgeUmask is judge for the attribute umask.
+func judgeUmask(value string) (note, refusal string) {
+	switch value {
+	case "22", "022", "0022", "18", "", "<nil>": // YAML reads 022 as the number 18
+		return "", ""
+	case "0", "00", "000", "0000", "2", "02", "002", "0002":
+		return "it starts with the umask 022", ""
+	}
+	return "", "it would start with the umask 022: set another one in its command"
+}
+
+// applyMountOptions makes a volume read-only if the options of its driver say so, and refuses other restrictions.
+func (c converter) applyMountOptions(v *types.ServiceVolumeConfig) {
+	if v.Type != types.VolumeTypeVolume {
+		return
+	}
+	for o := range strings.SplitSeq(c.project.Volumes[v.Source].DriverOpts["o"], ",") {
+		switch name, value, _ := strings.Cut(o, "="); {
+		case o == "ro":
+			v.ReadOnly = true
+		case o == "noexec", name == "sec" && value != "sys", name == "xprtsec" && value != "none":
+			c.addUnsupported("volumes %s: volumes don't have the mount option %s: remove it", v.Source, o)
+		}
+	}
+}
