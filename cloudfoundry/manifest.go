@@ -41,6 +41,7 @@ type manifestApp struct {
 type manifestProcess struct {
 	Type              string    `json:"type"`
 	Command           yaml.Node `json:"command"` // null: that of the image
+	User              string    `json:"user"`
 	LogRate           string    `json:"log-rate-limit-per-second"`
 	Instances         *int      `json:"instances"`
 	Memory            string    `json:"memory"`
@@ -171,6 +172,9 @@ func (p manifestProcess) applyTo(ch *appChange, now app.App) error {
 		return unprocessable(noProcesses)
 	}
 	ch.Command = cmp.Or(p.command(), ch.Command)
+	if p.User != "" {
+		ch.User = &p.User
+	}
 	for to, text := range map[**int]string{&ch.MemoryMB: p.Memory, &ch.DiskMB: cmp.Or(p.Disk, p.DiskQuota)} {
 		if text == "" {
 			continue
@@ -402,6 +406,9 @@ func (c *call) showManifest() (any, error) {
 	}
 	if command := startCommand(next); command != "" {
 		out["command"] = command
+	}
+	if next.User != "" {
+		out["user"] = next.User
 	}
 	if env := a.variables(); len(env) > 0 {
 		out["env"] = env

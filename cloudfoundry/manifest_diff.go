@@ -52,7 +52,7 @@ func (c *call) stateOf(a cfApp, bindings []binding) (appState, error) {
 		"env": toObject(a.variables()), "features": object{"ssh": !a.NoSSH, "revisions": true}, "no-route": len(routes) == 0,
 		"metadata":  object{"labels": toObject(a.Metadata.Labels), "annotations": toObject(a.Metadata.Annotations)},
 		"instances": next.Instances, "memory": fmt.Sprint(next.MemoryMB, "M"), "disk_quota": fmt.Sprint(next.DiskMB, "M"), "disk-quota": fmt.Sprint(next.DiskMB, "M"),
-		"command": text(startCommand(next)), "timeout": seconds(next.StartTimeout),
+		"command": text(startCommand(next)), "timeout": seconds(next.StartTimeout), "user": text(next.User),
 	}}
 	if len(a.Buildpacks) > 0 {
 		s.fields["buildpacks"], s.fields["buildpack"] = a.Buildpacks, strings.Join(a.Buildpacks, ", ")
@@ -130,6 +130,7 @@ func (p manifestProcess) fields() object {
 	}
 	all := setFields(object{
 		"instances": p.Instances, "memory": size(p.Memory), "disk_quota": size(p.DiskQuota), "disk-quota": size(p.Disk), "timeout": p.Timeout,
+		"user":              p.User,
 		"health-check-type": p.CheckType, "health-check-http-endpoint": p.CheckEndpoint,
 		"health-check-invocation-timeout": p.CheckTimeout, "health-check-interval": p.CheckInterval,
 		"readiness-health-check-type": p.ReadinessType, "readiness-health-check-http-endpoint": p.ReadinessEndpoint,

@@ -3,11 +3,13 @@ package cloudfoundry
 import (
 	"errors"
 	"slices"
+	"strings"
 
 	"lattice/app"
 )
 
-// Apps of a space always reach each other. A network policy connects apps of different spaces, on all ports.
+// Apps of a space always reach each other. A network policy connects apps of different spaces: it is one of
+// the destination's app.Routing.Clients.
 
 // policy is a network policy in a request or response.
 type policy struct {
@@ -22,6 +24,12 @@ type policy struct {
 			End   int `json:"end"`
 		} `json:"ports"`
 	} `json:"destination"`
+}
+
+// client returns p as a client of its destination.
+func (p policy) client(from cfApp) string {
+	d := p.Destination
+	return app.Client{Name: app.ClientName(from.App), Protocol: d.Protocol, Ports: app.PortRange{First: uint16(d.Ports.Start), Last: uint16(d.Ports.End)}}.String()
 }
 
 func (c *call) addPolicies() (any, error)    { return c.setPolicies(true) }
@@ -47,36 +55,73 @@ func (c *call) setPolicies(connect bool) (any, error) {
 		if d.Protocol != "tcp" && d.Protocol != "udp" || d.Ports.Start < 1 || d.Ports.Start > d.Ports.End || d.Ports.End > 65535 {
 			return nil, unprocessable("A policy needs the protocol tcp or udp, and ports from 1 to 65535.")
 		}
-		if err := c.savePolicies(from, to, with(policiesBetween(from, to), p, connect)); err != nil {
+		all := policiesBetween(from, to)
+		if from.project() == to.project() {
+			c.warn("%s and %s are in the same space, whose apps reach each other on all ports, with or without a policy.", from.Name, to.Name)
+		} else if isConnected(from, to) && p != allPorts(from, to) && (connect || slices.Contains(all, p)) {
+			all = all[:len(all)-1]
+			c.warn("%s could reach all ports of %s. From now on, it only reaches those that its policies name.", from.Name, to.Name)
+		}
+		if !connect && !slices.Contains(all, p) {
+			continue
+		}
+		if err := c.savePolicies(from, to, with(all, p, connect)); err != nil {
 			return nil, err
 		}
 	}
 	return object{}, nil
 }
 
-// policiesBetween returns the policies from one app to another. Between spaces Lattice decides whether
-// there are any, because ltc changes that too.
+// isConnected reports whether an app may connect to all ports of another one: after ltc connect, or
+// with a policy from version 0.1.0.
+func isConnected(from, to cfApp) bool {
+	return slices.Contains(to.next().Clients, app.ClientName(from.App))
+}
+
+// allPorts returns the policy that stands for isConnected.
+func allPorts(from, to cfApp) policy {
+	return newPolicy(from, to, app.Client{Protocol: "tcp", Ports: app.PortRange{First: 1, Last: 65535}})
+}
+
+func newPolicy(from, to cfApp, c app.Client) (p policy) {
+	p.Source.ID, p.Destination.ID, p.Destination.Protocol = from.GUID, to.GUID, c.Protocol
+	p.Destination.Ports.Start, p.Destination.Ports.End = int(c.Ports.First), int(c.Ports.Last)
+	return p
+}
+
+// policiesBetween returns the policies from one app to another. Between spaces Lattice decides what
+// they are, because ltc changes that too. If the apps are connected, the last one is allPorts.
 func policiesBetween(from, to cfApp) []policy {
 	all := slices.DeleteFunc(slices.Clone(to.Policies), func(p policy) bool { return p.Source.ID != from.GUID })
-	switch {
-	case from.project() == to.project():
-	case !slices.Contains(to.next().Clients, app.ClientName(from.App)):
-		return nil
-	case len(all) == 0:
-		var p policy
-		p.Source.ID, p.Destination.ID, p.Destination.Protocol, p.Destination.Ports.Start, p.Destination.Ports.End = from.GUID, to.GUID, "tcp", 1, 65535
-		return []policy{p}
+	if from.project() == to.project() {
+		return all
+	}
+	if !isConnected(from, to) {
+		all = nil
+	}
+	for _, c := range app.ParseClients(to.next().Clients) {
+		if c.Name == app.ClientName(from.App) && c.Protocol != "" {
+			all = with(all, newPolicy(from, to, c), true)
+		}
+	}
+	if isConnected(from, to) {
+		all = append(with(all, allPorts(from, to), false), allPorts(from, to))
 	}
 	return all
 }
 
 // savePolicies replaces the policies from one app to another.
 func (c *call) savePolicies(from, to cfApp, all []policy) error {
-	if routing := to.next().Routing; from.project() != to.project() {
-		routing.Clients = with(routing.Clients, app.ClientName(from.App), len(all) > 0)
-		if err := c.setRouting(&to, routing); err != nil {
+	if next := to.next(); from.project() != to.project() {
+		name := app.ClientName(from.App)
+		next.Clients = slices.DeleteFunc(slices.Clone(next.Clients), func(c string) bool { return c == name || strings.HasPrefix(c, name+":") })
+		for _, p := range all {
+			next.Clients = append(next.Clients, p.client(from))
+		}
+		if err := c.setRouting(&to, next.Routing); err != nil {
 			return err
 		}
+		all = nil // they need no record
 	}
 	return c.record(&to, func(rec *appRecord) {
 		rec.Policies = append(slices.DeleteFunc(slices.Clone(rec.Policies), func(p policy) bool { return p.Source.ID == from.GUID }), all...)

@@ -146,13 +146,26 @@ func (c *call) showProcess() (any, error) {
 	return c.processResource(a).body, nil
 }
 
-func (c *call) changeProcess() (any, error) {
-	var in struct {
-		Command     json.RawMessage `json:"command"` // null: that of the image
-		Metadata    metadata        `json:"metadata"`
-		HealthCheck *healthCheck    `json:"health_check"`
-		Readiness   *healthCheck    `json:"readiness_health_check"`
+// A processRequest changes a process at its next start.
+type processRequest struct {
+	Command     json.RawMessage `json:"command"` // null: the image's
+	User        json.RawMessage `json:"user"`    // the same
+	Metadata    metadata        `json:"metadata"`
+	HealthCheck *healthCheck    `json:"health_check"`
+	Readiness   *healthCheck    `json:"readiness_health_check"`
+}
+
+// containerUser returns app.Spec.User for the user of a process or task. Images that were built without a Dockerfile
+// have another name for vcap, or none, and run as that user anyway.
+func (b buildRecord) containerUser(name string) string {
+	if name == "vcap" && (b.Launcher != launchPlain || len(b.Buildpacks) > 0) {
+		return ""
 	}
+	return name
+}
+
+func (c *call) changeProcess() (any, error) {
+	var in processRequest
 	if err := c.decode(&in); err != nil {
 		return nil, err
 	}
@@ -163,6 +176,9 @@ func (c *call) changeProcess() (any, error) {
 	err = c.edit(&a, func(rec *appRecord) {
 		if in.Command != nil {
 			rec.Change.Command = cmp.Or(toText(map[string]json.RawMessage{"": in.Command})[""], new(""))
+		}
+		if in.User != nil {
+			rec.Change.User = cmp.Or(toText(map[string]json.RawMessage{"": in.User})[""], new(""))
 		}
 		rec.ProcessMetadata = rec.ProcessMetadata.merge(in.Metadata)
 		rec.Change.setChecks(a.next(), in.HealthCheck, in.Readiness)

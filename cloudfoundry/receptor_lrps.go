@@ -219,8 +219,12 @@ func (c *call) changeDesired() (any, error) {
 		Routes     *lrpRoutes
 		Annotation *string
 	}
+	var raw struct{ Routes map[string]json.RawMessage }
 	l, err := c.pathLRP()
-	if err := cmp.Or(err, c.decode(&in)); err != nil {
+	if err := cmp.Or(err, c.decode(&in), c.decode(&raw)); err != nil {
+		return nil, err
+	}
+	if err := manifest.CheckHTTPRoutes(raw.Routes["cf-router"]); err != nil {
 		return nil, err
 	}
 	a := l.status.App

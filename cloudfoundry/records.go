@@ -342,6 +342,7 @@ type appChange struct {
 	Command      *string            `json:",omitempty"` // for a shell; empty: that of the image
 	Exec         *[2][]string       `json:",omitempty"` // command and arguments of an earlier revision, unless Command is set
 	Env          map[string]*string `json:",omitempty"` // nil values remove a variable
+	User         *string            `json:",omitempty"` // empty: the image's
 	MemoryMB     *int               `json:",omitempty"`
 	DiskMB       *int               `json:",omitempty"`
 	Check        *app.Check         `json:",omitempty"`
@@ -362,6 +363,7 @@ func (c appChange) equal(o appChange) bool { return reflect.DeepEqual(c, o) }
 // applyTo makes the change.
 func (c appChange) applyTo(a *app.App, l launcher) {
 	set(&a.Image, c.Image)
+	set(&a.User, c.User)
 	set(&a.MemoryMB, c.MemoryMB)
 	set(&a.DiskMB, c.DiskMB)
 	set(&a.Check, c.Check)

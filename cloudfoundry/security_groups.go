@@ -47,6 +47,10 @@ type securityRule struct {
 	Description string `json:"description,omitempty"`
 }
 
+func (r securityRule) namesICMPType() bool {
+	return r.Protocol == "icmp" && (r.Type != nil && *r.Type >= 0 || r.Code != nil && *r.Code >= 0)
+}
+
 // egress returns the rules of Lattice for r.
 func (r securityRule) egress() ([]app.EgressRule, error) {
 	var suffix string
@@ -87,6 +91,20 @@ func egressFor(groups []securityGroup, space string) app.Egress {
 		}
 	}
 	return e
+}
+
+// buildsExceedStaging reports whether the builds of a space, which have the rules of its running apps, may connect to
+// more than its groups for staging allow.
+func buildsExceedStaging(groups []securityGroup, space string) bool {
+	groups = slices.Clone(groups)
+	running := egressFor(groups, space)
+	for i := range groups {
+		groups[i].Running = groups[i].Staging
+	}
+	staging := app.Project{}.WithEgress(egressFor(groups, space)).Egress
+	return staging != nil && slices.ContainsFunc(running.Allow, func(r app.EgressRule) bool {
+		return !slices.ContainsFunc(staging.Allow, func(s app.EgressRule) bool { return s.String() == r.String() })
+	})
 }
 
 // egressText describes the limit of a project; "" is none.
@@ -224,8 +242,11 @@ func (c *call) setGroup() (any, error) {
 			return nil, err
 		}
 	}
-	if slices.ContainsFunc(g.Rules, func(r securityRule) bool { return r.Type != nil && *r.Type >= 0 || r.Log != nil && *r.Log }) {
-		c.warn("Rules for icmp allow all its types and codes, and allowed connections aren't logged.")
+	if in.Rules != nil && slices.ContainsFunc(g.Rules, securityRule.namesICMPType) {
+		return nil, unprocessable("Rules for single types or codes of icmp are not supported. Use -1 for both, which allows all of them.")
+	}
+	if slices.ContainsFunc(g.Rules, func(r securityRule) bool { return r.Log != nil && *r.Log }) {
+		c.warn("Allowed connections aren't logged.")
 	}
 	return c.groupResource(g).body, c.saveGroup(g)
 }
@@ -242,6 +263,10 @@ func (c *call) saveGroup(g securityGroup) error {
 	for _, s := range spaces {
 		if err := (app.Project{Name: s.Project}).WithEgress(egressFor(groups, s.GUID)).Validate(); err != nil {
 			return fmt.Errorf("space %s: %w", s.Name, err)
+		}
+		if buildsExceedStaging(groups, s.GUID) && !buildsExceedStaging(c.allGroups(), s.GUID) {
+			return unprocessable("Builds have the rules of running apps, so in the space %s they would reach more than the groups for staging allow. "+
+				"Bind a group for staging before you bind it for running, and unbind it in the opposite order.", s.Name)
 		}
 	}
 	if before.Staging.Global != g.Staging.Global || !slices.Equal(before.Staging.Spaces, g.Staging.Spaces) {
@@ -280,11 +305,25 @@ func (c *call) bindGroup() (any, error) {
 		if err != nil {
 			return nil, err
 		}
+		if err := c.checkFollowsGroups(s); err != nil {
+			return nil, err
+		}
 		if scope.Spaces = with(scope.Spaces, guid, true); s.Egress == "" {
 			c.warn("Apps in %s can connect everywhere as long as a group such as %s allows it: see `cf unbind-running-security-group`.", s.Name, allowAll)
 		}
 	}
 	return object{"data": toMany(scope.Spaces)["data"], "links": c.selfLink()}, c.saveGroup(g)
+}
+
+// checkFollowsGroups returns an error if an admin has given a space rules with ltc, so that groups don't apply to it.
+func (c *call) checkFollowsGroups(s spaceRecord) error {
+	projects, err := c.lattice.Projects(c.r.Context())
+	now, _ := first(projects, "Project", func(p app.Project) bool { return p.Name == s.Project })
+	if err == nil && now.Egress != nil && egressText(now) != s.Egress {
+		return unprocessable("The space %s has rules from ltc, so groups don't apply to it. Remove them with `ltc projects egress %s any`.",
+			s.Name, s.Project)
+	}
+	return err
 }
 
 func (c *call) unbindGroup() (any, error) {

@@ -41,6 +41,7 @@ func (c *call) start(a *cfApp, how app.RolloutOptions, restart bool) error {
 	if next.Image == "" {
 		return unprocessable("Assign a droplet before starting this app.")
 	}
+	next.User = c.buildWith(*a, next.Image).containerUser(next.User)
 	fromGroup := a.GroupEnv
 	var err error
 	if a.Pushed || restart { // else what was made with ltc stays as its files describe it

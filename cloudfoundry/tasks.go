@@ -23,6 +23,7 @@ type taskRecord struct {
 	Name      string // as typed
 	Task      string // unique name of the Lattice task
 	Command   string
+	User      string `json:",omitempty"`
 	Droplet   string // GUID
 	MemoryMB  int
 	DiskMB    int
@@ -59,20 +60,24 @@ func (c *call) taskResource(t taskRecord, now app.Task) resource {
 	return c.newResource("tasks", t.GUID, t.Name, t.CreatedAt, cmp.Or(now.EndedAt, now.StartedAt), t.Metadata,
 		map[string]string{"app": "apps/" + t.App, "cancel": "tasks/" + t.GUID + "/actions/cancel", "droplet": "droplets/" + t.Droplet}, object{
 			"sequence_id": t.Number, "command": t.Command, "state": state, "memory_in_mb": t.MemoryMB, "disk_in_mb": t.DiskMB, "log_rate_limit_in_bytes_per_second": -1,
-			"user": nil, "result": object{"failure_reason": text(reason)}, "droplet_guid": t.Droplet, "relationships": object{"app": to(t.App)},
+			"user": text(t.User), "result": object{"failure_reason": text(reason)}, "droplet_guid": t.Droplet, "relationships": object{"app": to(t.App)},
 		})
 }
 
+// A taskRequest creates a task.
+type taskRequest struct {
+	User     string   `json:"user"` // empty: the process's
+	Name     string   `json:"name"`
+	Command  string   `json:"command"`
+	MemoryMB int      `json:"memory_in_mb"`
+	DiskMB   int      `json:"disk_in_mb"`
+	Metadata metadata `json:"metadata"`
+	Droplet  string   `json:"droplet_guid"`
+	Template struct{ Process struct{ GUID string } }
+}
+
 func (c *call) createTask() (any, error) {
-	var in struct {
-		Name     string   `json:"name"`
-		Command  string   `json:"command"`
-		MemoryMB int      `json:"memory_in_mb"`
-		DiskMB   int      `json:"disk_in_mb"`
-		Metadata metadata `json:"metadata"`
-		Droplet  string   `json:"droplet_guid"`
-		Template struct{ Process struct{ GUID string } }
-	}
+	var in taskRequest
 	if err := c.decode(&in); err != nil {
 		return nil, err
 	}
@@ -104,12 +109,13 @@ func (c *call) createTask() (any, error) {
 	}
 	t := taskRecord{
 		GUID: app.NewGUID(), App: a.GUID, Number: a.Tasks, Command: in.Command, Droplet: b.Droplet, CreatedAt: time.Now(), Metadata: in.Metadata,
-		MemoryMB: cmp.Or(in.MemoryMB, next.MemoryMB), DiskMB: cmp.Or(in.DiskMB, next.DiskMB),
+		MemoryMB: cmp.Or(in.MemoryMB, next.MemoryMB), DiskMB: cmp.Or(in.DiskMB, next.DiskMB), User: cmp.Or(in.User, next.User),
 	}
 	t.Name = cmp.Or(in.Name, fmt.Sprintf("%08x", t.CreatedAt.UnixNano()&0xffffffff))
 	short, project := app.SplitName(a.App)
 	t.Task = app.JoinName(app.TaskName(short+"-task"), project)
 	spec := next.Spec
+	spec.User = b.containerUser(t.User)
 	spec.Command, spec.Args = cmp.Or(b.Launcher, a.Launcher).command(in.Command), nil
 	if spec.Env, _, err = c.environment(a, false); err != nil {
 		return nil, err

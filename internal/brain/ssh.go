@@ -41,11 +41,21 @@ func (e execAPI) FindTask(name string) (app.Instance, error) {
 }
 
 func (e execAPI) Open(ctx, in context.Context, o app.SessionSpec) (app.SessionConn, error) {
+	if cf := e.b.cloudFoundry.Load(); cf != nil && o.Target.Task == nil && !e.b.isAdmin(o.Actor) {
+		if err := cf.CheckSession(o.Target.App); err != nil {
+			return nil, err
+		}
+	}
 	s, err := e.Broker.Open(ctx, in, o)
 	if err != nil {
 		return nil, err // s would be a non-nil interface with a nil pointer
 	}
 	return s, nil
+}
+
+func (b *brain) isAdmin(user string) bool {
+	who, ok := usersAPI{b.users, b.ca}.UserByName(user)
+	return user == adminName || ok && who.Role == server.RoleAdmin
 }
 
 // An sshPort is the listener and the keys of the SSH server.

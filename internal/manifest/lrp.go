@@ -2,9 +2,11 @@ package manifest
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"path"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -33,7 +35,30 @@ type lrp struct {
 	LogSource    string                     `json:"log_source"`
 	MetricsGUID  string                     `json:"metrics_guid"`
 	Annotation   string                     `json:"annotation"`
-	EgressRules  []json.RawMessage          `json:"egress_rules"`
+	EgressRules  egressRules                `json:"egress_rules"`
+}
+
+// egressRules are where an LRP or task may connect to.
+type egressRules []struct {
+	Protocol     string          `json:"protocol"`
+	Destinations []string        `json:"destinations"`
+	Ports        json.RawMessage `json:"ports"`
+	PortRange    json.RawMessage `json:"port_range"`
+	ICMP         json.RawMessage `json:"icmp_info"`
+	Log          bool            `json:"log"`
+}
+
+// check returns an ErrInvalid if the rules restrict anything.
+func (rules egressRules) check() error {
+	for _, r := range rules {
+		if r.Protocol == "all" && (slices.Contains(r.Destinations, "0.0.0.0/0") || slices.Contains(r.Destinations, "0.0.0.0-255.255.255.255")) {
+			return nil
+		}
+	}
+	if len(rules) == 0 {
+		return nil
+	}
+	return app.Invalid(`"egress_rules" are not supported: remove them, and give the project rules with 'ltc projects egress'`)
 }
 
 type lrpVariable struct {
@@ -52,6 +77,9 @@ func ParseLRP(data []byte) (Spec, []string, error) {
 	}
 	if l.ProcessGUID == "" {
 		return Spec{}, nil, app.Invalid("process_guid is missing: it becomes the app's name")
+	}
+	if err := l.EgressRules.check(); err != nil {
+		return Spec{}, nil, err
 	}
 	image, err := lrpImage(l.RootFS)
 	if err != nil {
@@ -91,7 +119,6 @@ func (l lrp) applyRoutes(a *app.App) (unused []string, err error) {
 		why  string
 	}{
 		{"annotation", l.Annotation != "", "apps have no annotations"},
-		{"egress_rules", len(l.EgressRules) > 0, "apps may connect anywhere"},
 		{"log_source", l.LogSource != "", "the log source of apps is always APP"},
 	} {
 		if f.set {
@@ -101,7 +128,7 @@ func (l lrp) applyRoutes(a *app.App) (unused []string, err error) {
 	for kind := range l.Routes {
 		switch kind {
 		case "cf-router":
-			err = l.addHosts(a)
+			err = cmp.Or(CheckHTTPRoutes(l.Routes[kind]), l.addHosts(a))
 		case "diego-ssh":
 		case "tcp-router":
 			unused = append(unused, "routes tcp-router: add TCP routes with `ltc update APP --tcp-route EXTERNAL:PORT`")
@@ -111,6 +138,21 @@ func (l lrp) applyRoutes(a *app.App) (unused []string, err error) {
 	}
 	a.NoRoutes = len(a.Routes) == 0
 	return unused, err
+}
+
+// CheckHTTPRoutes returns an ErrInvalid if the routes "cf-router" of a desired LRP ask for something that
+// would keep requests from it, such as a route service.
+func CheckHTTPRoutes(routes json.RawMessage) error {
+	var list []map[string]any
+	_ = json.Unmarshal(routes, &list) // those who read the routes report that
+	for _, r := range list {
+		for _, name := range []string{"route_service_url", "isolation_segment"} {
+			if value := r[name]; value != nil && value != "" {
+				return app.Invalid("routes cf-router: %s is not supported: remove it; routes have their own passwords and allow lists", name)
+			}
+		}
+	}
+	return nil
 }
 
 func (l lrp) addHosts(a *app.App) error {
@@ -153,6 +195,11 @@ type runAction struct {
 	Dir  string        `json:"dir"`
 	Env  []lrpVariable `json:"env"`
 	User string        `json:"user"`
+
+	Limits struct {
+		Files     int64 `json:"nofile"`
+		Processes int64 `json:"nproc"`
+	} `json:"resource_limits"`
 }
 
 func (r runAction) applyTo(a *app.App) {
@@ -160,6 +207,10 @@ func (r runAction) applyTo(a *app.App) {
 	for _, v := range r.Env {
 		a.Env[v.Name] = v.Value
 	}
+	if n := min(r.Limits.Files, app.MaxOpenFiles); n > 0 {
+		a.Ulimits = map[string]app.Ulimit{"nofile": {Soft: n, Hard: n}}
+	}
+	a.PIDsLimit = int(min(r.Limits.Processes, app.MaxPIDsLimit))
 }
 
 // lrpRun returns the only process of an action. It ignores the SSH daemon that ltc used to

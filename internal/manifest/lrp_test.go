@@ -83,3 +83,23 @@ func FuzzParseLRP(f *testing.F) {
 		}
 	})
 }
+
+func TestRestrictionsOfAnLRP(t *testing.T) {
+	parse := func(more string) (app.App, error) {
+		s, _, err := manifest.ParseLRP([]byte(`{"process_guid":"w","rootfs":"docker:///w",` + more +
+			`"action":{"run":{"path":"sh","user":"ann","resource_limits":{"nofile":64,"nproc":32}}}}`))
+		return s.App, err
+	}
+	a, err := parse(`"egress_rules":[{"protocol":"all","destinations":["0.0.0.0/0"]}],`)
+	if err != nil || a.User != "ann" || a.Ulimits["nofile"].Hard != 64 || a.PIDsLimit != 32 {
+		t.Errorf("got %+v, %v", a, err)
+	}
+	for name, more := range map[string]string{
+		"egress_rules":      `"egress_rules":[{"protocol":"tcp","destinations":["0.0.0.0/0"],"ports":[443]}],`,
+		"route_service_url": `"routes":{"cf-router":[{"hostnames":["w"],"route_service_url":"https://login.example.com"}]},`,
+	} {
+		if _, err := parse(more); err == nil || !strings.Contains(err.Error(), name) {
+			t.Errorf("%s: got %v, want it refused", name, err)
+		}
+	}
+}

@@ -24,7 +24,7 @@ type receptorTask struct {
 	Privileged bool                       `json:"privileged"`
 	ResultFile string                     `json:"result_file"`
 	Callback   string                     `json:"completion_callback_url"`
-	Egress     []json.RawMessage          `json:"egress_rules"`
+	Egress     egressRules                `json:"egress_rules"`
 }
 
 // ignoredFields are the fields of a TaskCreateRequest without a meaning here.
@@ -47,8 +47,8 @@ func ParseReceptorTask(text []byte) (t app.Task, ignored []string, err error) {
 			return t, nil, fmt.Errorf("unknown field %q in a Receptor task", name)
 		}
 	}
-	if len(r.Egress) > 0 {
-		return t, nil, errors.New(`"egress_rules" are not supported: tasks may connect anywhere`)
+	if err := r.Egress.check(); err != nil {
+		return t, nil, err
 	}
 	t = app.Task{Name: r.GUID, TaskOptions: app.TaskOptions{ResultFile: r.ResultFile, CallbackURL: r.Callback}}
 	t.App = app.App{Name: r.GUID, Scale: app.Scale{Instances: 1}, Spec: app.Spec{MemoryMB: r.MemoryMB, DiskMB: r.DiskMB, CPUWeight: r.CPUWeight, Privileged: r.Privileged, Env: map[string]string{}}}
@@ -93,8 +93,7 @@ func receptorAction(t *app.Task, action map[string]json.RawMessage, ignored *[]s
 func receptorRun(t *app.Task, body json.RawMessage, ignored *[]string) error {
 	var run struct {
 		runAction
-		Limits json.RawMessage `json:"resource_limits"`
-		Source string          `json:"log_source"`
+		Source string `json:"log_source"`
 	}
 	if err := json.Unmarshal(body, &run); err != nil {
 		return err
@@ -102,10 +101,8 @@ func receptorRun(t *app.Task, body json.RawMessage, ignored *[]string) error {
 	if run.Path == "" {
 		return errors.New(`the action "run" has no path`)
 	}
-	for name, has := range map[string]bool{"action.run.log_source": run.Source != "", "action.run.resource_limits": len(run.Limits) > 0 && string(run.Limits) != "{}" && string(run.Limits) != "null"} {
-		if has {
-			*ignored = append(*ignored, name)
-		}
+	if run.Source != "" {
+		*ignored = append(*ignored, "action.run.log_source")
 	}
 	slices.Sort(*ignored)
 	run.applyTo(&t.App)
