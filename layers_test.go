@@ -164,6 +164,7 @@ func soleImporter() map[string]string {
 
 		"filippo.io/age":                        "internal/brain",
 		"github.com/coder/websocket":            "api/client api/wsconn",
+		"github.com/tg123/go-htpasswd":          "router",
 		"github.com/miekg/dns":                  "cells/netd",
 		"github.com/minio/minio-go":             "internal/backup",
 		"golang.zx2c4.com/wireguard":            "cells/netd",

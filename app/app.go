@@ -121,6 +121,8 @@ type Spec struct {
 
 	ContainerOptions
 
+	Access AccessRules `json:"access,omitzero"`
+
 	StartTimeout Duration `json:"start_timeout"` // from process start to healthy
 }
 

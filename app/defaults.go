@@ -21,6 +21,7 @@ func (a App) WithDefaults() App {
 	a.Env = maps.Clone(a.Env)
 	a.Ports = slices.Clone(a.Ports)
 	a.Routes = slices.Clone(a.Routes)
+	a.Access.BasicAuth = slices.Clone(a.Access.BasicAuth)
 	a.PortRoutes = slices.Clone(a.PortRoutes)
 	a.Volumes = normalizeVolumes(a.Volumes)
 	a.Services = slices.Clone(a.Services)

@@ -45,6 +45,7 @@ func (a App) Validate() error {
 	p.checks(a)
 	p.env(a.Env)
 	p.routes(a)
+	p.access(a)
 	p.connections(a.Routing)
 	p.portRoutes(a)
 	p.volumes(a.Volumes)

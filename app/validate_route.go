@@ -28,9 +28,14 @@ const (
 	MaxCheckedPasswordCost = 17 // of those that an earlier version accepted; it is also the most that htpasswd makes
 )
 
+// otherHash matches the hashes besides bcrypt that htpasswd files have, and that take a fixed time to check: MD5 as in
+// $apr1$, SHA-256 and SHA-512 with the default number of rounds, and SHA-1 with and without salt.
+var otherHash = lazyRegexp(`^(\$(apr1|1)\$[./\w]{1,8}\$[./\w]{22}|\$5\$[./\w]{1,16}\$[./\w]{43}|\$6\$[./\w]{1,16}\$[./\w]{86}|` +
+	`\{SHA\}[\w+/]{27}=|\{SSHA\}[\w+/=]{28,88})$`)
+
 // PasswordCost returns the cost of a bcrypt hash, or 0 if it is none.
 func PasswordCost(hash string) int {
-	if len(hash) < len("$2y$05") {
+	if len(hash) < len("$2y$05") || !strings.HasPrefix(hash, "$2") {
 		return 0
 	}
 	cost, _ := strconv.Atoi(hash[4:6])
@@ -38,11 +43,12 @@ func PasswordCost(hash string) int {
 }
 
 func (p *problems) routeOptions(r Route) {
-	o := r.Options
-	if o == nil {
-		return
+	if r.Options != nil {
+		p.optionsOf("the route "+quote(r.Host+r.Path), r.Options)
 	}
-	what := "the route " + quote(r.Host+r.Path)
+}
+
+func (p *problems) optionsOf(what string, o *RouteOptions) {
 	p.loadBalancing(what, o)
 	p.routeLimits(what, o)
 	p.headerRules(what+": its requests", o.RequestHeaders)
@@ -51,7 +57,7 @@ func (p *problems) routeOptions(r Route) {
 		p.add("%s has %d users for basic auth: the limit is %d", what, len(o.BasicAuth), MaxBasicAuth)
 	}
 	for _, u := range o.BasicAuth {
-		if name, hash, _ := strings.Cut(u, ":"); name == "" || !isBcrypt(hash) || strings.ContainsFunc(u, isControl) {
+		if name, hash, _ := strings.Cut(u, ":"); name == "" || !isBcrypt(hash) && !otherHash().MatchString(hash) || strings.ContainsFunc(u, isControl) {
 			p.add("%s has an invalid user for basic auth: use USER:HASH with a bcrypt hash, as printed by 'htpasswd -nB USER'", what)
 			break
 		}

@@ -171,6 +171,7 @@ func (c *call) useRevision(a *cfApp, guid string) error {
 	return c.record(a, func(rec *appRecord) {
 		ch := &rec.Change
 		ch.Image, ch.Pull, ch.Env, ch.Username, ch.Password = &image, image != r.App.Image, env, from.Username, from.Password
+		ch.Access = &r.App.Access
 		ch.Command, ch.Exec = nil, &[2][]string{r.App.Command, r.App.Args}
 		if b.Droplet != "" {
 			rec.Droplet, rec.Launcher = b.Droplet, b.Launcher

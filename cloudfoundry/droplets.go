@@ -140,12 +140,16 @@ func (c *call) useDroplet(a *cfApp, guid string) error {
 	}
 	from, _ := c.packages.get(b.Package)
 	command := startCommand(a.next())
+	current, _ := c.stagedDroplet(*a, c.dropletOf(*a))
 	return c.record(a, func(rec *appRecord) {
 		if rec.Launcher != b.Launcher {
 			rec.Launcher, rec.Change.Command = b.Launcher, &command
 		}
 		rec.Droplet, rec.Change.Image, rec.Change.Pull = guid, &b.Image, true
 		rec.Change.Username, rec.Change.Password = from.Username, from.Password
+		if !b.Access.IsZero() || !current.Access.IsZero() { // else they are from a file of ltc
+			rec.Change.Access = &b.Access
+		}
 		if from.Type == "docker" {
 			rec.Lifecycle = "docker"
 		}

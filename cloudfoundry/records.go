@@ -345,6 +345,7 @@ type appChange struct {
 	User         *string            `json:",omitempty"` // empty: the image's
 	MemoryMB     *int               `json:",omitempty"`
 	DiskMB       *int               `json:",omitempty"`
+	Access       *app.AccessRules   `json:",omitempty"`
 	Check        *app.Check         `json:",omitempty"`
 	Readiness    *app.Check         `json:",omitempty"`
 	StartTimeout *app.Duration      `json:",omitempty"`
@@ -364,6 +365,7 @@ func (c appChange) equal(o appChange) bool { return reflect.DeepEqual(c, o) }
 func (c appChange) applyTo(a *app.App, l launcher) {
 	set(&a.Image, c.Image)
 	set(&a.User, c.User)
+	set(&a.Access, c.Access)
 	set(&a.MemoryMB, c.MemoryMB)
 	set(&a.DiskMB, c.DiskMB)
 	set(&a.Check, c.Check)
@@ -432,6 +434,7 @@ type buildRecord struct {
 	Launcher        launcher
 	Command         string // that the image has, if it is known
 	Buildpacks      []string
+	Access          app.AccessRules `json:",omitzero"` // that its source asks for
 	DropletMetadata metadata
 	Error           string `json:",omitempty"`
 	CreatedAt       time.Time

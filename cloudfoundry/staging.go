@@ -58,6 +58,11 @@ func (c *call) stage(b *buildRecord, a cfApp, from lifecycle) error {
 	}
 	defer source.Close()
 	stack := cmp.Or(from.Data.Stack, a.Stack)
+	site, err := readStaticSite(source, b.Buildpacks, env)
+	if err != nil {
+		return err
+	}
+	b.Access = site.access
 	var build app.Build
 	switch {
 	case len(ids) == 0 && len(b.Buildpacks) > 0:
@@ -67,17 +72,21 @@ func (c *call) stage(b *buildRecord, a cfApp, from lifecycle) error {
 		build.Inline = dockerfile(stackImage(stack, c.cfg.RunImage), "/home/vcap/app", *b)
 	case len(ids) == 0 && hasFile(source, "Dockerfile"):
 	default:
-		if hasFile(source, "Staticfile") || slices.Contains(b.Buildpacks, "staticfile_buildpack") { // Paketo wants to be told
-			env["BP_WEB_SERVER"], env["BP_WEB_SERVER_ROOT"] = cmp.Or(env["BP_WEB_SERVER"], "nginx"), cmp.Or(env["BP_WEB_SERVER_ROOT"], fileValue(source, "Staticfile", "root"), ".")
+		if site.root != "" { // Paketo wants to be told
+			env["BP_WEB_SERVER"], env["BP_WEB_SERVER_ROOT"] = cmp.Or(env["BP_WEB_SERVER"], "nginx"), site.root
 		}
 		b.Launcher, b.Command = launchCNB, procfileCommand(source)
 		build = app.Build{Builder: stackImage(stack, c.cfg.Builder), Buildpacks: ids, Args: env}
 	}
+	if build.Builder == "" { // its files are for a program of the user's
+		site.root = ""
+	}
+	leaveOut := func(name string) bool { return site.hides(name) || build.Inline != "" && name == ".dockerignore" }
 	r, w := io.Pipe()
 	go func() { // ends when r is closed
 		_, err := w.Write(nil) // waits for the first read, so that a build that waits for a cell takes no memory
 		if err == nil {
-			err = c.writeSource(w, file, build.Inline != "")
+			err = c.writeSource(w, file, leaveOut)
 		}
 		w.CloseWithError(err)
 	}()
@@ -178,8 +187,8 @@ func (s *Server) sendSource(as *client.Client, task string, source io.ReadCloser
 	}
 }
 
-// writeSource converts a ZIP file to a gzipped tar file. With everything, no .dockerignore applies.
-func (s *Server) writeSource(w io.Writer, file string, everything bool) error {
+// writeSource converts a ZIP file to a gzipped tar file, without some of its files.
+func (s *Server) writeSource(w io.Writer, file string, leaveOut func(name string) bool) error {
 	source, err := s.openArchive(file)
 	if err != nil {
 		return err
@@ -189,7 +198,7 @@ func (s *Server) writeSource(w io.Writer, file string, everything bool) error {
 	out := tar.NewWriter(gz)
 	for _, f := range source.files {
 		name := path.Clean("/" + f.Name)[1:]
-		if name == "" || everything && name == ".dockerignore" {
+		if name == "" || leaveOut(name) {
 			continue
 		}
 		if err := copyFile(out, f, name); err != nil {

@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"golang.org/x/crypto/bcrypt"
+	"github.com/tg123/go-htpasswd"
 
 	"lattice/app"
 )
@@ -47,7 +47,7 @@ func newHashingSlots() hashingSlots {
 
 // basicAuth checks the user names and passwords of a route.
 type basicAuth struct {
-	hashes    map[string]string // bcrypt, by user name
+	hashes    map[string]string // by user name
 	dummyHash string            // checked for unknown users
 	turn      turnstile
 	waiting   atomic.Int64 // requests
@@ -144,7 +144,7 @@ func (a *basicAuth) authenticate(name, password string, project *projectBudget, 
 	return valid && known, checked
 }
 
-// compareHash runs bcrypt when it is the project's turn. Afterwards the project pauses for as long as that took,
+// compareHash checks a password when it is the project's turn. Afterwards the project pauses for as long as that took,
 // so it uses half a core at most.
 func (b *projectBudget) compareHash(hash, password string, slots hashingSlots, timeout <-chan time.Time) (valid, checked bool) {
 	if !b.passwordTurn.enter(timeout) {
@@ -160,9 +160,25 @@ func (b *projectBudget) compareHash(hash, password string, slots hashingSlots, t
 	}
 	defer slot.leave()
 	began := time.Now()
-	err := bcrypt.CompareHashAndPassword([]byte(hash), []byte(password))
+	valid = matchesHash(hash, password)
 	time.AfterFunc(time.Since(began), b.passwordTurn.leave)
-	return err == nil, true
+	return valid, true
+}
+
+// maxPasswordBytes is also the limit of htpasswd. The time of some hashes grows with the square of the length.
+const maxPasswordBytes = 255
+
+// matchesHash reports whether a password has a hash in one of the formats that app.RouteOptions accepts.
+func matchesHash(hash, password string) bool {
+	formats := []htpasswd.PasswdParser{
+		htpasswd.AcceptBcrypt, htpasswd.AcceptMd5, htpasswd.AcceptCryptSha, htpasswd.AcceptSha, htpasswd.AcceptSsha,
+	}
+	for _, parse := range formats {
+		if parsed, err := parse(hash); parsed != nil && err == nil {
+			return len(password) <= maxPasswordBytes && parsed.MatchesPassword(password)
+		}
+	}
+	return false
 }
 
 func unauthorized(host string) *ErrorResponse {

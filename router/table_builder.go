@@ -182,6 +182,7 @@ func (b *TableBuilder) fingerprint(s *app.Status) uint64 {
 	for _, p := range s.App.Ports {
 		f.number(p)
 	}
+	f.options(s.App.Access.Apply(nil))
 	f.flag(s.App.NoRoutes)
 	f.flag(s.Awaited)
 	f.flag(s.App.Stopped)

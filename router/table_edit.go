@@ -131,9 +131,10 @@ func (r *Route) addApp(name string, ar *appRoute) {
 }
 
 // preferredOptions returns the options for a route that is defined twice: the first, unless only the second
-// restrict access. Either may be nil.
+// restrict access, or ask for a password. Either may be nil.
 func preferredOptions(first, second *app.RouteOptions) *app.RouteOptions {
-	if first == nil || !first.Restricts() && second.Restricts() {
+	hasPassword := func(o *app.RouteOptions) bool { return o != nil && len(o.BasicAuth) > 0 }
+	if first == nil || !first.Restricts() && second.Restricts() || !hasPassword(first) && hasPassword(second) {
 		return second
 	}
 	return first

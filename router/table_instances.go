@@ -20,6 +20,7 @@ func appRoutes(s *app.Status, domain string, ports Ports, local func(cell string
 	routes := make([]appRoute, 0, len(rules))
 	byPort := map[int][]*app.Backend{}
 	for _, rule := range rules {
+		rule.options = s.App.Access.Apply(rule.options)
 		backends, known := byPort[rule.port]
 		if !known {
 			backends = slices.Clip(Backends(s.Instances, rule.port, local))

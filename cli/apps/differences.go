@@ -102,6 +102,7 @@ func specFields(a app.App) []difference {
 		{What: "Startup check", To: optionalCheckText(a.Startup)},
 		{What: "Readiness check", To: optionalCheckText(cmp.Or(a.Readiness, &app.Check{Type: app.CheckImage}))},
 		{What: "Routes", To: cmdutil.RoutesText(a)},
+		{What: "Access", To: a.Access.String()},
 		{What: "TCP routes", To: cmdutil.PortRoutesText(app.TCP, a.PortRoutes)},
 		{What: "UDP routes", To: cmdutil.PortRoutesText(app.UDP, a.PortRoutes)},
 		{What: "Aliases", To: cmdutil.OrText(strings.Join(a.Aliases, ", "), "none")},

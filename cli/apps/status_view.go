@@ -91,6 +91,9 @@ func (v statusView) header(w *cmdutil.Screen, s app.Status, now time.Time) {
 		line("User", a.User)
 	}
 	addLines(&t, "Routes", routeLines(s), cmdutil.Cyan)
+	if !a.Access.IsZero() {
+		line("Access", a.Access.String())
+	}
 	if len(a.Aliases) > 0 {
 		line("Aliases", strings.Join(a.Aliases, ", "))
 	}

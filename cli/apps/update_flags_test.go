@@ -191,9 +191,10 @@ func TestDifferencesCoverAllFields(t *testing.T) {
 		}
 		a := fullApp()
 		reflect.ValueOf(&a).Elem().FieldByIndex(f.Index).SetZero()
-		if f.Name == "NoRoutes" || f.Name == "Global" {
+		if f.Name == "NoRoutes" || f.Name == "Global" || f.Name == "Isolated" || f.Name == "NoEgress" {
 			reflect.ValueOf(&a).Elem().FieldByIndex(f.Index).SetBool(true)
 		}
+		a.Access.RedirectHTTPS = f.Name == "Access"
 		if len(diffApps(fullApp(), a)) != 1 {
 			t.Errorf("%s: got %v, want one difference", f.Name, diffApps(fullApp(), a))
 		}

@@ -89,7 +89,7 @@ volumes:
 	want := app.App{
 		Name: "web", Spec: app.Spec{
 			Image: "nginx:1.29", Args: []string{"nginx", "-g", "daemon off;"}, Dir: "/srv", User: "1000:1000",
-			Ports: []int{80, 9090, 9091}, MemoryMB: 256,
+			Ports: []int{80, 9090}, MemoryMB: 256,
 			Env:       map[string]string{"OVER": "caller", "DOLLAR": "a$b", "DEFAULT": "fallback", "GONE": "", "FROM_CALLER": "yes"},
 			Readiness: &app.Check{Type: app.CheckCommand, Command: "curl -f localhost", Interval: 30 * second, Timeout: 30 * second}, StartTimeout: 600 * second,
 		}, Scale: app.Scale{Instances: 3, StopGrace: 30 * second, Restart: app.RestartOnFailure}, Routing: app.Routing{PortRoutes: []app.PortRoute{{ExternalPort: 8080, Port: 80}}},

@@ -15,6 +15,8 @@ export function Settings({ spec }) {
     ['Check', check(spec.check)], ['Startup check', spec.startup && check(spec.startup)], ['Readiness check', readiness(spec) || undefined], ['Start timeout', spec.start_timeout], ['Stop grace', spec.stop_grace], ['Drain timeout', spec.drain_timeout],
     ['Volumes', spec.volumes?.map((v) => html`<div><code>${v.source}:${v.path}${v.read_only ? ':ro' : ''}</code></div>`)], ['Services', spec.services?.map((s) => html`<div><code>${s.service}</code>${s.name ? ` as ${s.name}` : ''}</div>`)], ['Secrets', spec.secrets?.map((s) => html`<div><code>${s.path}</code></div>`)], ['Privileged', spec.privileged && 'yes: it has root access to its cell'],
     ['Networks', spec.networks?.join(', ')], ['Isolated', spec.isolated && 'yes: it only reaches apps in its networks'],
+    ['Password', spec.access?.basic_auth && 'on all routes'],
+    ['HTTPS only', spec.access?.redirect_https && 'yes'],
     ['Egress', spec.no_egress && 'none'], ['Clients', spec.clients?.join(', ')],
     ['Routes', spec.no_routes ? 'none' : spec.urls.map((u) => html`<div><a href=${u} target="_blank" rel="noopener noreferrer">${u}</a></div>`)], ['Revision', spec.revision], ['Created', moment(spec.created_at)]];
   return html`<dl class="card kv">${rows.filter(([, v]) => v !== undefined && v !== false).map(([k, v]) => html`<dt>${k}</dt><dd>${v}</dd>`)}</dl>
