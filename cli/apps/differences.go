@@ -39,6 +39,9 @@ func diffApps(from, to app.App) []difference {
 	if a, b := cmdutil.RoutesText(from), cmdutil.RoutesText(to); a == b && !reflect.DeepEqual(from.Routes, to.Routes) {
 		add("Routes", a, b+" (secrets changed)")
 	}
+	if a, b := from.Access.String(), to.Access.String(); a == b && !slices.Equal(from.Access.BasicAuth, to.Access.BasicAuth) {
+		add("Access", a, b+" (passwords changed)")
+	}
 	for _, name := range slices.Sorted(maps.Keys(from.SecretVersions)) {
 		if now, ok := to.SecretVersions[name]; ok && now != from.SecretVersions[name] {
 			what := "Secret " + name

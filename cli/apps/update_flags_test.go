@@ -182,6 +182,14 @@ func TestNewSecretIsADifference(t *testing.T) {
 	}
 }
 
+func TestNewPasswordIsADifference(t *testing.T) {
+	before, after := fullApp(), fullApp()
+	before.Access.BasicAuth, after.Access.BasicAuth = []string{"ann:old"}, []string{"ann:new"}
+	if got := differencesText(diffApps(before, after)); got != "Access: password for ann → password for ann (passwords changed)" {
+		t.Errorf("got %q", got)
+	}
+}
+
 // Whatever a user can ask for shows up when it differs.
 func TestDifferencesCoverAllFields(t *testing.T) {
 	unasked := map[string]bool{"Name": true, "Env": true, "Digest": true, "SecretVersions": true, "Revision": true, "Stopped": true, "DisabledBy": true, "Rollout": true, "CreatedAt": true, "Address": true, "HostLabel": true, "RouterPorts": true, "ImageVolumes": true, "ImageCheck": true, "Unproven": true}
