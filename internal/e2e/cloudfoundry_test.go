@@ -45,7 +45,7 @@ func TestCloudFoundryPush(t *testing.T) {
 	}
 	space, err := cf.Spaces.Single(ctx, nil)
 	check(err)
-	_, err = cf.Manifests.ApplyManifest(ctx, space.GUID, "applications: [{name: web, memory: 64M, disk_quota: 64M, health-check-type: process, buildpacks: [binary_buildpack], services: [db]}]")
+	_, err = cf.Manifests.ApplyManifest(ctx, space.GUID, "applications: [{name: web, memory: 64M, disk_quota: 64M, health-check-type: process, buildpacks: [binary_buildpack], services: [db], default-route: true, user: vcap}]")
 	check(err)
 	web, err := cf.Applications.Single(ctx, nil)
 	check(err)
@@ -69,7 +69,9 @@ func TestCloudFoundryPush(t *testing.T) {
 
 	var bits bytes.Buffer
 	z := zip.NewWriter(&bits)
-	check(errors.Join(z.AddFS(fstest.MapFS{"run": script, "Procfile": {Data: []byte("web: ./run files\n")}}), z.Close()))
+	check(errors.Join(z.AddFS(fstest.MapFS{
+		"run": script, "Procfile": {Data: []byte("web: ./run files\n")}, "Staticfile.auth": {Data: []byte("ann:{PLAIN}marker\n")},
+	}), z.Close()))
 	p, err := cf.Packages.Create(ctx, resource.NewPackageCreate(web.GUID))
 	check(err)
 	_, err = cf.Packages.Upload(ctx, p.GUID, &bits)
@@ -80,6 +82,13 @@ func TestCloudFoundryPush(t *testing.T) {
 	b, err = cf.Builds.Get(ctx, b.GUID)
 	check(err)
 	run(b.Droplet.GUID, "files")
+	asksForPassword := func() bool {
+		status, _, _ := h.get("web.lattice.localhost", "/")
+		return status == http.StatusUnauthorized
+	}
+	if files := h.ltc("exec", "web", "--", "busybox", "ls"); !asksForPassword() || strings.Contains(files, "Staticfile.auth") {
+		t.Errorf("with a Staticfile.auth, the router asks for a password: %v, and the app has the files %s", asksForPassword(), files)
+	}
 
 	gz := gzip.NewWriter(&bits)
 	w := tar.NewWriter(gz)
@@ -93,6 +102,7 @@ func TestCloudFoundryPush(t *testing.T) {
 	check(err)
 	check(cf.Jobs.PollComplete(ctx, job, poll))
 	run(d.GUID, "droplet")
+	eventually(t, patience, "a droplet without the file has no password", func() string { return either(!asksForPassword(), "it has one") })
 
 	for _, where := range l.placesOf(password) {
 		if strings.HasPrefix(where, l.dir) { // and not in the memory of the app
