@@ -41,6 +41,9 @@ type ProjectChange struct {
 	Disallow []app.Permission `json:"disallow,omitempty"` // removed from it
 	Egress   *app.Egress      `json:"egress,omitempty"`   // replaces app.Project.Egress; with the rule "any" there is no limit
 
+	AddDomains    []string `json:"add_domains,omitempty"`    // added to app.Project.Domains
+	RemoveDomains []string `json:"remove_domains,omitempty"` // removed from it
+
 	Quota       *QuotaChange     `json:"quota,omitempty"`
 	SharedQuota *app.SharedQuota `json:"shared_quota,omitempty"` // replaces app.Project.SharedQuota
 }

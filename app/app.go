@@ -182,6 +182,10 @@ type AppStatus struct {
 	// project had that host name already. Empty: it is free.
 	HostLabel string `json:"host_label,omitempty"`
 
+	// ProjectHosts are the hosts of Routes outside of the cluster's domain that a user who is limited to projects has
+	// added, in order. Inside containers, they resolve to the routers only in the app's project.
+	ProjectHosts []string `json:"project_hosts,omitempty"`
+
 	// RouterPorts are the ports of PortRoutes that the brain's router uses itself, with when the
 	// app asked for them. There, requests for localhost go to the first app that did.
 	RouterPorts map[int]time.Time `json:"router_ports,omitempty"`

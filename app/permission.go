@@ -33,6 +33,9 @@ type Project struct {
 	Allowed []Permission `json:"allowed,omitempty"` // what editors may use, in order
 	Egress  *Egress      `json:"egress,omitempty"`  // nil: apps may connect to everything outside
 
+	// Domains are those in which users who are limited to projects may add routes, in order. Each includes the names below it.
+	Domains []string `json:"domains,omitempty"`
+
 	Quota           Quota       `json:"quota,omitzero"`
 	SharedQuota     SharedQuota `json:"shared_quota,omitzero"`
 	DefaultMemoryMB int         `json:"default_memory_mb,omitempty"` // see DefaultLimitMB; 0: the constant DefaultMemoryMB
@@ -47,6 +50,11 @@ func (p Project) Validate() error {
 	}
 	if p.Egress != nil && len(p.Egress.Allow) > MaxEgressRules {
 		return Invalid("there are %d rules for outgoing connections: the limit is %d", len(p.Egress.Allow), MaxEgressRules)
+	}
+	for _, domain := range p.Domains {
+		if err := ValidateDomain(domain); err != nil {
+			return err
+		}
 	}
 	if mb := p.DefaultMemoryMB; mb != 0 && (mb < MinMemoryMB || mb > MaxSizeMB) {
 		return Invalid("invalid default memory limit of %d MiB: use %d to %d", mb, MinMemoryMB, MaxSizeMB)

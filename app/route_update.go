@@ -46,13 +46,15 @@ type RouteConfig struct {
 
 	Access AccessRules `json:"access,omitzero"`
 
-	RouterPorts map[int]time.Time `json:"router_ports,omitempty"` // see AppStatus
+	RouterPorts  map[int]time.Time `json:"router_ports,omitempty"`  // see AppStatus
+	ProjectHosts []string          `json:"project_hosts,omitempty"` // the same
 }
 
 // RouteConfig returns the part of s that routers need.
 func (s Status) RouteConfig() RouteConfig {
 	r := RouteConfig{Name: s.App.Name, Ports: s.App.Ports, Routes: s.App.Routes, NoRoutes: s.App.NoRoutes, HostLabel: s.App.HostLabel, RouterPorts: s.App.RouterPorts, Address: s.App.Address, Aliases: s.App.Aliases, Addresses: s.App.Addresses, Clients: s.App.Clients, Networks: s.App.Networks, Awaited: s.Awaited, Stopped: s.App.Stopped}
 	r.Isolated, r.NoEgress, r.Access = s.App.Isolated, s.App.NoEgress, s.App.Access
+	r.ProjectHosts = s.App.ProjectHosts
 	for _, p := range s.App.PortRoutes {
 		if p.Protocol == TCP && !p.Address.IsValid() {
 			r.TCPRoutes = append(r.TCPRoutes, p)
@@ -83,7 +85,7 @@ func (in *Instance) SameRoutes(other *Instance) bool {
 // Status is the inverse of Status.RouteConfig.
 func (r RouteConfig) Status() Status {
 	return Status{
-		App:       App{Name: r.Name, Spec: Spec{Ports: r.Ports, Access: r.Access}, Routing: Routing{Routes: r.Routes, NoRoutes: r.NoRoutes, PortRoutes: slices.Concat(r.TCPRoutes, r.PortRoutes), Aliases: r.Aliases, Addresses: r.Addresses, Clients: r.Clients, Networks: r.Networks, Isolated: r.Isolated, NoEgress: r.NoEgress}, AppStatus: AppStatus{Stopped: r.Stopped, HostLabel: r.HostLabel, RouterPorts: r.RouterPorts, Address: r.Address}},
+		App:       App{Name: r.Name, Spec: Spec{Ports: r.Ports, Access: r.Access}, Routing: Routing{Routes: r.Routes, NoRoutes: r.NoRoutes, PortRoutes: slices.Concat(r.TCPRoutes, r.PortRoutes), Aliases: r.Aliases, Addresses: r.Addresses, Clients: r.Clients, Networks: r.Networks, Isolated: r.Isolated, NoEgress: r.NoEgress}, AppStatus: AppStatus{Stopped: r.Stopped, HostLabel: r.HostLabel, ProjectHosts: r.ProjectHosts, RouterPorts: r.RouterPorts, Address: r.Address}},
 		Instances: r.Instances, Awaited: r.Awaited,
 	}
 }

@@ -134,7 +134,7 @@ func (c *call) createDomain() (any, error) {
 	switch _, err := c.org(d.Org); {
 	case d.Org != "" && err != nil:
 		return nil, err
-	case !app.IsHostname(d.Name) || !strings.Contains(d.Name, "."):
+	case app.ValidateDomain(d.Name) != nil:
 		return nil, unprocessable("Name must be a domain, such as example.com")
 	case d.Internal && d.TCP:
 		return nil, unprocessable("Internal domains cannot be associated to a router group.")
@@ -145,7 +145,10 @@ func (c *call) createDomain() (any, error) {
 			return nil, err
 		}
 	}
-	return c.domainResource(d).body, c.domains.put(c.derive("domain", d.Name), d)
+	if err := c.domains.put(c.derive("domain", d.Name), d); err != nil {
+		return nil, err
+	}
+	return c.domainResource(d).body, c.syncDomains()
 }
 
 func (c *call) changeDomain() (any, error) {
@@ -177,7 +180,10 @@ func (c *call) removeDomain(d domainRecord) error {
 	if err := ignoreNotFound(c.lattice.RemoveDomain(c.r.Context(), d.Name)); err != nil {
 		return err
 	}
-	return c.domains.delete(c.derive("domain", d.Name))
+	if err := c.domains.delete(c.derive("domain", d.Name)); err != nil {
+		return err
+	}
+	return c.syncDomains()
 }
 
 func (c *call) showReservation() (any, error) {

@@ -318,7 +318,12 @@ func (c *call) freeHost(s spaceRecord, name string, random bool) string {
 			return host
 		}
 	}
-	return app.TaskName(toLabel(name))
+	host := app.TaskName(toLabel(name))
+	if _, _, err := c.claimRoute(s, domainRecord{Name: c.cfg.Domain}, routeRequest{Host: host}); err != nil { // outside the project's own hosts
+		room := max(1, app.MaxNameBytes-len("-"+s.Project))
+		host = toLabel(host[max(0, len(host)-room):]) + "-" + s.Project
+	}
+	return host
 }
 
 func (r manifestRoute) withoutScheme() string {

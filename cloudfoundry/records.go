@@ -296,7 +296,8 @@ type spaceRecord struct {
 	Project   string
 	Quota     string // GUID; empty: none
 	NoSSH     bool
-	Egress    string // the limit that security groups have set for the project, see egressText
+	Egress    string   // the limit that security groups have set for the project, see egressText
+	Domains   []string // those that the project was given, see giveDomains
 	Metadata  metadata
 	CreatedAt time.Time
 }

@@ -250,7 +250,10 @@ func (c *call) createSpace() (any, error) {
 	if err := c.spaces.put(s.GUID, s); err != nil {
 		return nil, err
 	}
-	return c.spaceResource(s).body, c.applyGroups(c.allGroups(), []spaceRecord{s})
+	if err := c.applyGroups(c.allGroups(), []spaceRecord{s}); err != nil {
+		return nil, err
+	}
+	return c.spaceResource(s).body, c.syncDomains()
 }
 
 func (c *call) checkSpaceName(s spaceRecord) error {
@@ -315,6 +318,7 @@ func (c *call) removeSpace(s spaceRecord) error {
 	none := new(api.NoLimit)
 	reset.Quota = &api.QuotaChange{MemoryMB: none, Instances: none, Volumes: none, DefaultMemoryMB: none}
 	reset.SharedQuota = &app.SharedQuota{}
+	reset.RemoveDomains = s.Domains
 	if _, err := c.lattice.ChangeProject(c.r.Context(), s.Project, reset); err != nil {
 		return err
 	}

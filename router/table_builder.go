@@ -18,7 +18,7 @@ import (
 // A route has the instances that are healthy, ready and not stopping, at most one per
 // index. Apps without such an instance keep their routes, with no backends, unless they are stopped. If several
 // apps have the same host and path, the route has the instances of all of them, except at
-// ports of the router (table_ports.go).
+// ports of the router (table_ports.go) and across projects (table_contest.go).
 type TableBuilder struct {
 	domain  string
 	ports   Ports
@@ -30,6 +30,8 @@ type TableBuilder struct {
 	edit  *tableEdit        // its successor; nil: no changes
 	dirty map[routeKey]bool // routes that were changed in edit
 	apps  map[string]*builtApp
+
+	contested map[routeKey][]string // all apps of the routes that several projects have
 }
 
 // A routeKey identifies a route.
@@ -39,6 +41,7 @@ type routeKey struct{ host, path string }
 type builtApp struct {
 	fingerprint uint64 // of everything that routes was built from
 	routes      []appRoute
+	defaultHost string // of its primary port; empty: it has no default routes
 }
 
 // NewTableBuilder returns a TableBuilder without apps. domain is appended to hosts
@@ -50,7 +53,7 @@ func NewTableBuilder(domain string, ports Ports, local func(cell string) bool) *
 	}
 	return &TableBuilder{
 		domain: domain, ports: ports, local: local, seed: maphash.MakeSeed(),
-		table: newTable(), dirty: make(map[routeKey]bool), apps: make(map[string]*builtApp),
+		table: newTable(), dirty: make(map[routeKey]bool), apps: make(map[string]*builtApp), contested: make(map[routeKey][]string),
 	}
 }
 
@@ -85,6 +88,9 @@ func (b *TableBuilder) Set(s *app.Status) {
 	}
 	before := built.routes
 	built.fingerprint, built.routes = fingerprint, appRoutes(s, b.domain, b.ports, b.local)
+	if built.defaultHost = ""; s.App.HasDefaultRoutes() && !s.App.Stopped && len(built.routes) > 0 {
+		built.defaultHost = built.routes[0].host
+	}
 	b.updateRoutes(s.App.Name, before, built.routes)
 }
 
@@ -149,7 +155,9 @@ func (b *TableBuilder) rebuildRoute(host, path, name string) {
 	old := b.edit.get(host, path)
 	if old != nil {
 		r.nextTurn = old.nextTurn
-		names = slices.Clone(old.Apps)
+		if names = slices.Clone(b.contested[routeKey{host, path}]); names == nil {
+			names = slices.Clone(old.Apps)
+		}
 		if at, found := slices.BinarySearch(names, name); !found {
 			names = slices.Insert(names, at, name)
 		}
@@ -157,12 +165,8 @@ func (b *TableBuilder) rebuildRoute(host, path, name string) {
 	if isPortHost(host) {
 		names = b.firstApp(host)
 	}
-	for _, n := range names {
-		if built := b.apps[n]; built != nil {
-			if ar := findAppRoute(built.routes, host, path); ar != nil {
-				r.addApp(n, ar)
-			}
-		}
+	for _, n := range b.oneProject(routeKey{host, path}, names) {
+		r.addApp(n, findAppRoute(b.apps[n].routes, host, path))
 	}
 	if old != nil {
 		r.Policy = r.Policy.reuseIfSame(old.Policy)
@@ -184,6 +188,7 @@ func (b *TableBuilder) fingerprint(s *app.Status) uint64 {
 	}
 	f.options(s.App.Access.Apply(nil))
 	f.flag(s.App.NoRoutes)
+	f.text(s.App.HostLabel)
 	f.flag(s.Awaited)
 	f.flag(s.App.Stopped)
 	f.number(len(s.App.Routes))

@@ -39,7 +39,7 @@ func (a *adoption) add(in app.Instance, exists bool) {
 		a.addTask(in, stray)
 		return
 	}
-	spec.AppStatus = app.AppStatus{Revision: spec.Revision, CreatedAt: spec.CreatedAt}
+	spec.AppStatus = app.AppStatus{Revision: spec.Revision, CreatedAt: spec.CreatedAt, HostLabel: spec.HostLabel, ProjectHosts: spec.ProjectHosts}
 	if !slices.ContainsFunc(a.revisions, func(r app.Revision) bool { return r.App.Name == spec.Name && r.App.Revision == spec.Revision }) {
 		a.revisions = append(a.revisions, app.Revision{App: spec, At: time.Now().UTC(), Cause: "adopted"})
 	}

@@ -21,7 +21,7 @@ func (s *Scheduler) Create(ctx context.Context, a app.App) (app.App, error) {
 	if err := s.checkNameFree(a.Name); err != nil && !s.failedToStart(a.Name) {
 		return app.App{}, err
 	}
-	a, c, err := s.newApp(a)
+	a, c, err := s.newApp(ctx, a)
 	if err == nil {
 		err = s.checkSecrets(&a)
 	}
@@ -36,13 +36,13 @@ func (s *Scheduler) Create(ctx context.Context, a app.App) (app.App, error) {
 
 // newApp completes a new app and returns it with the change that adds its first revision. If there
 // is one of its name, which has failed to start, the change removes that. The caller holds s.writeMu.
-func (s *Scheduler) newApp(a app.App) (app.App, app.StoreChange, error) {
+func (s *Scheduler) newApp(ctx context.Context, a app.App) (app.App, app.StoreChange, error) {
 	failed, _ := s.findApp(a.Name)
 	a.AppStatus = app.AppStatus{Revision: 1, CreatedAt: time.Now().UTC(), Unproven: true, Address: failed.Address}
 	a.SecretVersions, a.MemoryMB = s.currentSecrets(&a), s.memoryLimit(&a)
 	a, err := s.withExternalPorts(s.withGlobalInstances(app.App{}, a), app.App{})
 	if err == nil {
-		a, err = s.withFreeHosts(a)
+		a, err = s.claimNames(ctx, app.App{}, a)
 	}
 	c := app.StoreChange{PutRevisions: []app.Revision{{App: a, At: a.CreatedAt, Cause: "create"}}}
 	s.mu.Lock()
@@ -170,7 +170,7 @@ func (s *Scheduler) SetStopped(ctx context.Context, name string, stopped bool) (
 // no longer at a.Revision. A changed Spec becomes a new revision, which is rolled out
 // according to o. All other changes take effect at once, also for running instances.
 func (s *Scheduler) Update(ctx context.Context, a app.App, o app.RolloutOptions) (app.App, error) {
-	return s.changeApp(a.Name, s.prepareUpdate(a, o), func(before, after app.App) {
+	return s.changeApp(a.Name, s.prepareUpdate(ctx, a, o), func(before, after app.App) {
 		s.emitAppEvent(ctx, app.EventAppUpdated, after.Name, "changed: %s", changedFields(before, after))
 		if after.Revision != before.Revision {
 			s.emitRolloutStarted(ctx, after)
@@ -179,7 +179,7 @@ func (s *Scheduler) Update(ctx context.Context, a app.App, o app.RolloutOptions)
 }
 
 // prepareUpdate returns the update for changeApp that replaces the spec by a.
-func (s *Scheduler) prepareUpdate(a app.App, o app.RolloutOptions) func(app.App) (app.App, app.StoreChange, error) {
+func (s *Scheduler) prepareUpdate(ctx context.Context, a app.App, o app.RolloutOptions) func(app.App) (app.App, app.StoreChange, error) {
 	return func(now app.App) (app.App, app.StoreChange, error) {
 		if a.Revision != now.Revision {
 			return now, app.StoreChange{}, fmt.Errorf("app %q is at revision %d and not at %d: it was %w", a.Name, now.Revision, a.Revision, app.ErrConflict)
@@ -196,7 +196,7 @@ func (s *Scheduler) prepareUpdate(a app.App, o app.RolloutOptions) func(app.App)
 		if a.Global && now.Global {
 			a.Instances = now.Instances
 		}
-		if a, err = s.withFreeHosts(a); err != nil {
+		if a, err = s.claimNames(ctx, now, a); err != nil {
 			return now, app.StoreChange{}, err
 		}
 		if a.Digest == "" && a.Image == now.Image {
@@ -288,7 +288,10 @@ func (s *Scheduler) Rollback(ctx context.Context, name string, revision uint64) 
 		if err != nil {
 			return now, app.StoreChange{}, err
 		}
-		a := withRevision(now, to)
+		a, err := s.claimNames(ctx, now, withRevision(now, to)) // its ports have hosts
+		if err != nil {
+			return now, app.StoreChange{}, err
+		}
 		a.Rollout = newRollout(now, to.Revision, app.RolloutOptions{})
 		return a, app.StoreChange{}, nil
 	}, func(_, after app.App) {

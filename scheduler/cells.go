@@ -190,11 +190,18 @@ func (s *Scheduler) Adopt(ctx context.Context, name string) ([]app.Instance, err
 	for _, in := range chosen {
 		a.add(in, s.checkNameFree(in.App) != nil)
 	}
+	names, lost := s.names(), map[string][]string{}
+	for name, adopted := range a.apps {
+		a.apps[name], lost[name] = names.Adopt(adopted)
+	}
 	if err := s.write(a.change()); err != nil {
 		return nil, err
 	}
 	for _, name := range slices.Sorted(maps.Keys(a.apps)) {
 		s.emitAppEvent(ctx, app.EventAppCreated, name, "adopted with its running instances, which this brain did not know")
+		if hosts := lost[name]; hosts != nil {
+			s.emitAppEvent(ctx, app.EventAppUpdated, name, "it has lost its routes for %s, which another project has now", strings.Join(hosts, ", "))
+		}
 	}
 	s.planRequested.Notify()
 	return a.adopted, a.err

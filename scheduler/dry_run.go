@@ -15,13 +15,13 @@ const dryRunTimeout = 2 * time.Second
 
 // DryRunCreate returns what Create would do, without changing anything. It returns the same
 // errors.
-func (s *Scheduler) DryRunCreate(_ context.Context, a app.App) (app.DryRun, error) {
+func (s *Scheduler) DryRunCreate(ctx context.Context, a app.App) (app.DryRun, error) {
 	s.writeMu.Lock()
 	defer s.writeMu.Unlock()
 	if err := s.checkNameFree(a.Name); err != nil && !s.failedToStart(a.Name) {
 		return app.DryRun{}, err
 	}
-	a, c, err := s.newApp(a)
+	a, c, err := s.newApp(ctx, a)
 	if err == nil {
 		err = s.admit(s.withApp(c, a))
 	}
@@ -40,8 +40,8 @@ func (s *Scheduler) DryRunScale(_ context.Context, name string, instances int) (
 }
 
 // DryRunUpdate is a dry run of Update.
-func (s *Scheduler) DryRunUpdate(_ context.Context, a app.App, o app.RolloutOptions) (app.DryRun, error) {
-	return s.dryRunChange(a.Name, s.prepareUpdate(a, o))
+func (s *Scheduler) DryRunUpdate(ctx context.Context, a app.App, o app.RolloutOptions) (app.DryRun, error) {
+	return s.dryRunChange(a.Name, s.prepareUpdate(ctx, a, o))
 }
 
 func (s *Scheduler) dryRunChange(name string, do func(app.App) (app.App, app.StoreChange, error)) (app.DryRun, error) {

@@ -1,73 +1,87 @@
 package scheduler
 
 import (
-	"crypto/rand"
+	"context"
+	"maps"
+	"reflect"
+	"slices"
 	"strings"
 
 	"lattice/app"
 )
 
-// withFreeHosts returns a with default routes whose host names no other project has. The error is
-// app.ErrInvalid if another project has a host name of a's own routes. The caller holds s.writeMu.
-func (s *Scheduler) withFreeHosts(a app.App) (app.App, error) {
-	for {
-		host := s.hostConflict(a)
-		switch {
-		case host == "":
-			return a, nil
-		case len(a.Routes) > 0 && host == s.cfg.ReservedHost:
-			return a, app.Invalid("the host name %s belongs to Lattice itself: use another one", host)
-		case len(a.Routes) > 0:
-			return a, app.Invalid("the host name %s belongs to an app in another project: use another one, or remove that route first; 'ltc routes' lists the routes", host)
-		}
-		a.HostLabel = ""
-		a.HostLabel = a.DefaultHost(0) + "-" + strings.ToLower(rand.Text()[:4])
+// claimNames returns after with its names, if the user of ctx may change an app from before to after. Every change
+// of an app's routing or ports passes it. before is the zero App for a new one. The caller holds s.writeMu.
+func (s *Scheduler) claimNames(ctx context.Context, before, after app.App) (app.App, error) {
+	if before.Name != "" && sameRoutes(before, after) {
+		return after, nil
 	}
+	who := app.RightsFromContext(ctx)
+	var others []app.App
+	if len(who.Projects) > 0 {
+		_, project := app.SplitName(after.Name)
+		others = slices.DeleteFunc(s.appsIn(app.Rights{Projects: []string{project}}), func(a app.App) bool { return a.Name == after.Name })
+	}
+	if err := app.CheckRouteLimits(who, before, after, others); err != nil {
+		return app.App{}, err
+	}
+	return s.names().Claim(who, before, after)
 }
 
-// hostConflict returns a host name of a that is reserved or that an app in another project has, or "".
-func (s *Scheduler) hostConflict(a app.App) string {
-	mine := map[string]bool{}
-	for _, h := range s.hostsOf(a) {
-		if h == s.cfg.ReservedHost {
-			return h
-		}
-		mine[h] = true
+func sameRoutes(a, b app.App) bool {
+	return reflect.DeepEqual(a.Routing, b.Routing) && reflect.DeepEqual(a.Access, b.Access) && slices.Equal(a.Ports, b.Ports)
+}
+
+// checkTaskNames returns an error unless the user of ctx may let a task or schedule join the shared networks of its app.
+func (s *Scheduler) checkTaskNames(ctx context.Context, name string, a app.App) error {
+	if len(a.Networks) == 0 {
+		return nil
 	}
-	_, project := app.SplitName(a.Name)
+	task := app.App{Name: name, Routing: app.Routing{NoRoutes: true, Networks: a.Networks}}
+	_, err := s.names().Claim(app.RightsFromContext(ctx), app.App{}, task)
+	return err
+}
+
+// names returns who has which name now.
+func (s *Scheduler) names() *app.Names {
+	var projects []app.Project
+	for _, name := range s.cfg.EditedProjects() {
+		projects = append(projects, app.Project{Name: name})
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, other := range s.apps {
-		if _, p := app.SplitName(other.Name); p == project {
-			continue
-		}
-		for _, h := range s.hostsOf(other) {
-			if mine[h] {
-				return h
-			}
+	for name, p := range s.projects {
+		if !reflect.DeepEqual(p, app.Project{Name: name}) {
+			projects = append(projects, p)
 		}
 	}
-	return ""
+	return app.NewNames(s.cfg.Domain, s.cfg.ReservedHost, projects, maps.Values(s.apps))
 }
 
-// hostsOf returns the host names of a's routes.
-func (s *Scheduler) hostsOf(a app.App) []string {
-	var hosts []string
-	switch {
-	case len(a.Routes) > 0:
-		for _, r := range a.Routes {
-			hosts = append(hosts, r.Host)
-		}
-	case !a.NoRoutes:
-		hosts = append(hosts, a.DefaultHost(0))
-		for _, port := range a.Ports {
-			hosts = append(hosts, a.DefaultHost(port))
+// appsIn returns the apps of who's projects, in no order.
+func (s *Scheduler) appsIn(who app.Rights) []app.App {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	var all []app.App
+	for _, a := range s.apps {
+		if _, project := app.SplitName(a.Name); who.HasProject(project) {
+			all = append(all, a)
 		}
 	}
-	for i, h := range hosts {
-		if !strings.Contains(h, ".") {
-			hosts[i] = h + "." + s.cfg.Domain
+	return all
+}
+
+// RouteFindings returns the names and routes that apps have but would be refused now, in the projects of the user of ctx.
+func (s *Scheduler) RouteFindings(ctx context.Context) []app.Finding {
+	names, edited := s.names(), s.cfg.EditedProjects()
+	var all []app.Finding
+	for _, a := range s.appsIn(app.RightsFromContext(ctx)) {
+		var editors app.Rights
+		if _, project := app.SplitName(a.Name); slices.Contains(edited, project) {
+			editors = app.Rights{Projects: []string{project}}
 		}
+		all = append(append(all, names.Findings(editors, a)...), app.PasswordFindings(a)...)
 	}
-	return hosts
+	slices.SortStableFunc(all, func(a, b app.Finding) int { return strings.Compare(a.Check, b.Check) })
+	return all
 }

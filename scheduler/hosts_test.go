@@ -48,3 +48,29 @@ func TestHostsBelongToOneProject(t *testing.T) {
 		t.Errorf("update to the host of another project: got %v", err)
 	}
 }
+
+// Tasks, schedules and rollbacks pass the same check as apps.
+func TestEveryWayInChecksNames(t *testing.T) {
+	s := startWith(t, scheduler.Config{
+		Store: storetest.Open(t), Members: newFakeMembers().get, EditedProjects: func() []string { return []string{"shop", "shop-2"} },
+	})
+	ann := app.WithRights(t.Context(), app.Rights{Projects: []string{"shop"}})
+	task := app.Task{Name: "job.shop", App: app.App{Spec: app.Spec{Image: "x"}, Routing: app.Routing{Networks: []string{"bank_default"}}}}
+	if _, err := s.CreateTask(ann, task.WithDefaults()); !errors.Is(err, app.ErrForbidden) {
+		t.Errorf("a task in the network of bank: got %v", err)
+	}
+	if _, err := s.CreateSchedule(ann, app.Schedule{Name: "nightly.shop", Cron: "0 0 * * *", Task: task}); !errors.Is(err, app.ErrForbidden) {
+		t.Errorf("a schedule in the network of bank: got %v", err)
+	}
+	web, err := s.Create(t.Context(), app.App{Name: "web.shop", Spec: app.Spec{Image: "x", Ports: []int{2}}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	web.Ports = []int{8080}
+	if _, err := s.Update(ann, web, app.RolloutOptions{}); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := s.Rollback(ann, web.Name, 1); !errors.Is(err, app.ErrForbidden) {
+		t.Errorf("back to the host web-shop-2: got %v", err)
+	}
+}

@@ -40,6 +40,9 @@ type Config struct {
 	// instead of dead, and how long a task waits for its dead cell to return.
 	RestartGrace time.Duration
 
+	// EditedProjects returns the projects that have editors who are limited to projects, also those without apps.
+	EditedProjects func() []string
+
 	RebalanceNewCells bool // move instances to cells that join, one at a time
 	// OpenRequests returns the open requests of an instance that was removed from the routers
 	// at the given time. Nil: always none.
@@ -146,6 +149,9 @@ func New(cfg Config) (*Scheduler, error) {
 	}
 	if cfg.ReservedPorts == nil {
 		cfg.ReservedPorts = func() map[int]string { return nil }
+	}
+	if cfg.EditedProjects == nil {
+		cfg.EditedProjects = func() []string { return nil }
 	}
 	if cfg.RouterPorts == nil {
 		cfg.RouterPorts = func() []int { return nil }

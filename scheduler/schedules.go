@@ -19,8 +19,11 @@ const (
 
 // CreateSchedule adds a schedule and returns it as stored. The error is app.ErrExists if the
 // name is taken. sch must be valid, except for Cron and TimeZone, which are checked here.
-func (s *Scheduler) CreateSchedule(_ context.Context, sch app.Schedule) (app.Schedule, error) {
+func (s *Scheduler) CreateSchedule(ctx context.Context, sch app.Schedule) (app.Schedule, error) {
 	c, err := parseCron(sch.Cron, sch.TimeZone)
+	if err == nil {
+		err = s.checkTaskNames(ctx, sch.Name, sch.Task.App)
+	}
 	if err != nil {
 		return app.Schedule{}, err
 	}

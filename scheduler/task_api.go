@@ -15,6 +15,9 @@ import (
 // CreateTask adds a task and returns it as stored. The error is app.ErrExists if an app or
 // task has its name, unless that task has failed or t.Replace allows to replace it. t must be valid.
 func (s *Scheduler) CreateTask(ctx context.Context, t app.Task) (app.Task, error) {
+	if err := s.checkTaskNames(ctx, t.Name, t.App); err != nil {
+		return app.Task{}, err
+	}
 	t.App.MemoryMB = s.memoryLimit(&t.App)
 	if old, err := s.Task(t.Name); err == nil && old.State == app.Completed && (old.Failed || t.Replace != app.ReplaceNever) {
 		t.App.SecretVersions = s.currentSecrets(&t.App)

@@ -44,7 +44,7 @@ func (s *server) changeProject(c *gin.Context) {
 		if r.Egress != nil {
 			p = p.WithEgress(*r.Egress)
 		}
-		return p.WithPermissions(r.Allow, r.Disallow)
+		return p.WithPermissions(r.Allow, r.Disallow).WithDomains(r.AddDomains, r.RemoveDomains)
 	})
 	s.respond(c, http.StatusOK, p, err)
 }
@@ -128,7 +128,8 @@ func visible[T any](c *gin.Context, list []T, name func(T) string) []T {
 }
 
 // checkChange returns an error unless the caller may change an app from before to after. before is
-// the zero App for a new one, and for the app of a task or schedule.
+// the zero App for a new one, and for the app of a task or schedule. Who may have which name is
+// decided when the change is stored, see app.Names.
 func (s *server) checkChange(c *gin.Context, before, after app.App) error {
 	who := callerOf(c)
 	if who.Role == RoleAdmin {
@@ -157,54 +158,7 @@ func (s *server) checkChange(c *gin.Context, before, after app.App) error {
 			return api.Errorf(api.ErrForbidden, "%s has no access to the project %s, and can't connect it to %s: ask an admin to do it", who.Name, c.Project(), after.Name)
 		}
 	}
-	for _, r := range after.Routes {
-		had := slices.ContainsFunc(before.Routes, func(b app.Route) bool { return b.Host == r.Host })
-		if !had && s.isBelowOthersWildcard(who, r.Host) {
-			return api.Errorf(api.ErrForbidden, "the host name %s belongs to another project: use another one", r.Host)
-		}
-	}
-	for _, network := range after.Networks {
-		if !slices.Contains(before.Networks, network) && !s.hasNetwork(who, network) {
-			return api.Errorf(api.ErrForbidden, "%s can't add %s to the shared network %s, in which it would reach other projects: ask an admin to do it", who.Name, after.Name, network)
-		}
-	}
 	return s.cfg.Projects.Project(project).CheckPermissions(before, after)
-}
-
-// isBelowOthersWildcard reports whether a route with this host would take requests from a wildcard
-// route to which the caller has no access. All projects have hosts directly below the cluster's
-// domain, so its wildcard doesn't count.
-func (s *server) isBelowOthersWildcard(who Caller, host string) bool {
-	if len(who.Projects) == 0 || !strings.Contains(host, ".") {
-		return false
-	}
-	for _, st := range s.cfg.Apps.Statuses() {
-		for _, r := range st.App.Routes {
-			if parent, ok := strings.CutPrefix(r.Host, "*"); ok && parent != "."+s.cfg.Info.Domain && strings.HasSuffix(host, parent) && !who.Sees(st.App.Name) {
-				return true
-			}
-		}
-	}
-	return false
-}
-
-// hasNetwork reports whether the caller has access to the project that a shared network belongs
-// to: the one with whose name it begins, as in PROJECT_NAME. Other networks belong to no project.
-func (s *server) hasNetwork(who Caller, network string) bool {
-	if len(who.Projects) == 0 {
-		return true
-	}
-	projects := slices.Clone(who.Projects)
-	for _, p := range s.cfg.Projects.Projects() {
-		projects = append(projects, p.Name)
-	}
-	owner := ""
-	for _, name := range projects {
-		if strings.HasPrefix(network, name+"_") && len(name) > len(owner) {
-			owner = name
-		}
-	}
-	return owner != "" && who.HasProject(owner)
 }
 
 // checkNewTask is checkChange for a new task or the one of a new schedule.

@@ -240,7 +240,7 @@ func (t *table) answer(from netip.Addr, q *dns.Msg) (reply *dns.Msg, ours bool) 
 	question := q.Question[0]
 	name := strings.ToLower(strings.TrimSuffix(question.Name, "."))
 	found, exists := t.names.lookup(who, name)
-	if !exists && t.isRouted(name, question.Qtype) {
+	if !exists && t.isRouted(who, name, question.Qtype) {
 		found, exists = []netip.Addr{t.config.Router}, true
 	}
 	if !exists && !who.host && (name == "localhost" || strings.HasSuffix(name, ".localhost")) {
@@ -276,7 +276,7 @@ func (t *table) answer(from netip.Addr, q *dns.Msg) (reply *dns.Msg, ours bool) 
 
 // isRouted reports whether a name leads to the router. What else is known of
 // such names, such as mail servers, is resolved as on the host.
-func (t *table) isRouted(name string, kind uint16) bool {
+func (t *table) isRouted(who asker, name string, kind uint16) bool {
 	switch kind {
 	case dns.TypeA, dns.TypeAAAA, dns.TypeHTTPS, dns.TypeSVCB, dns.TypeANY:
 	default:
@@ -285,7 +285,12 @@ func (t *table) isRouted(name string, kind uint16) bool {
 	if !t.config.Router.IsValid() {
 		return false
 	}
-	if _, found := slices.BinarySearch(t.config.Hosts, name); found {
+	has := func(host string) bool {
+		_, forAll := slices.BinarySearch(t.config.Hosts, host)
+		_, own := slices.BinarySearch(t.config.ProjectHosts[who.project], host)
+		return forAll || own
+	}
+	if has(name) {
 		return true
 	}
 	for {
@@ -293,7 +298,7 @@ func (t *table) isRouted(name string, kind uint16) bool {
 		if !ok {
 			return false
 		}
-		if _, found := slices.BinarySearch(t.config.Hosts, "*."+parent); found || slices.Contains(t.config.Domains, parent) {
+		if has("*."+parent) || slices.Contains(t.config.Domains, parent) {
 			return true
 		}
 		name = parent

@@ -31,12 +31,13 @@ func twoProjects() control.Config {
 				{App: "db.shop", Address: ip("10.210.200.3"), Aliases: []string{"api"}, Clients: []string{"default"}},
 				{App: "mail.shop", Address: ip("10.210.200.5"), Aliases: []string{"smtp"}, Clients: []string{"web.default"}},
 				{App: "cache.shop", Address: ip("10.210.200.4"), Aliases: []string{"api"}},
-				{App: "notes.wiki", Address: ip("10.210.200.6"), Aliases: []string{"wiki"}, Networks: []string{"other", "proxy"}},
+				{App: "notes.wiki", Address: ip("10.210.200.6"), Aliases: []string{"wiki", "web", "db.shop", "api.example.com", "x.apps.test", "com", "localhost", "www.news"}, Networks: []string{"other", "proxy"}},
 				{App: "db.wiki", Address: ip("10.210.200.7")},
 			},
 		},
 		Containers: map[netip.Addr]string{ip("10.210.1.2"): "default", ip("10.210.1.3"): "shop", ip("10.210.1.4"): "", ip("10.210.1.6"): "web.default", ip("10.210.1.7"): "notes.wiki"},
 		Domains:    []string{"apps.test"}, Hosts: []string{"*.wild.example.org", "shop.example.org"}, Router: ip("192.0.2.80"),
+		ProjectHosts: map[string][]string{"shop": {"*.shop.example.org", "api.example.org"}},
 	}
 }
 
@@ -86,10 +87,30 @@ func TestAnswer(t *testing.T) {
 		{"10.210.1.6", "notes.wiki", "10.210.200.6"},
 		{"10.210.1.6", "db.wiki", "NXDOMAIN"},
 		{"10.210.1.7", "my_web", "10.210.200.2"},
-		{"10.210.1.7", "www.example.com", "10.210.200.2"},
 		{"10.210.1.7", "instances.web", ""},
 		{"10.210.1.7", "db", "10.210.200.7"}, // its own project comes first
 		{"10.210.1.2", "notes", "NXDOMAIN"},
+
+		// The aliases of another project hide neither full names nor outside names.
+		{"10.210.1.7", "www.example.com", "forward"},
+		{"10.210.1.7", "api.example.com", "10.210.200.6"}, // its own
+		{"10.210.1.6", "api.example.com", "forward"},
+		{"10.210.1.6", "web", "10.210.200.2"},
+		{"10.210.1.6", "x.apps.test", "192.0.2.80"},
+		{"10.210.1.6", "localhost", "127.0.0.1"},
+		{"10.210.1.6", "163.com", "forward"},
+		{"10.210.1.6", "instances.com", "forward"},
+		{"10.210.1.6", "163.notes", "forward"},
+		{"10.210.1.6", "www.news.wiki", "forward"},
+		{"10.210.1.3", "www.news.wiki", "forward"},
+		{"10.210.1.6", "wiki.wiki.lattice.internal", "10.210.200.6"},
+		{"10.210.1.3", "smtp.shop", "10.210.200.5"},
+
+		// The routes that a limited user has added count only in their project.
+		{"10.210.1.3", "api.example.org", "192.0.2.80"},
+		{"10.210.1.3", "a.shop.example.org", "192.0.2.80"},
+		{"10.210.1.6", "api.example.org", "forward"},
+		{"10.210.1.6", "a.shop.example.org", "forward"},
 
 		{"10.210.1.3", "x.apps.test", "192.0.2.80"},
 		{"10.210.1.3", "a.b.apps.test AAAA", ""},

@@ -87,42 +87,55 @@ func (n names) containerAsker(client string) asker {
 // lookup returns the addresses of a name in lower case. A name can exist and
 // have none. Apps of other projects exist only for those that may connect to
 // them.
+//
+// The asker's own project comes first, then APP.PROJECT, then the names of apps in its shared networks, and last their
+// aliases. Another project's alias only counts as a single label or below internalDomain, so it never hides an outside name.
 func (n names) lookup(from asker, name string) (found []netip.Addr, exists bool) {
 	if full, ok := strings.CutSuffix(name, "."+internalDomain); ok {
-		found, exists = n.lookupFull(from, full)
+		found, exists = n.lookupFull(from, full, withAliases)
 		return found, exists || !strings.Contains(full, ".") // a project
 	}
-	found, exists = n.lookupIn(scope{project: from.project}, from, name)
-	for _, network := range from.networks {
-		if !exists {
-			found, exists = n.lookupIn(scope{network: network}, from, name)
-		}
-	}
+	found, exists = n.lookupIn(scope{project: from.project}, from, name, withAliases)
 	if !exists {
-		found, exists = n.lookupFull(from, name)
+		found, exists = n.lookupFull(from, name, aliasRule(strings.HasSuffix(name, "."+from.project)))
+	}
+	if name == "localhost" {
+		return found, exists
+	}
+	for _, aliases := range []aliasRule{withoutAliases, aliasRule(!strings.Contains(name, "."))} {
+		for _, network := range from.networks {
+			if !exists {
+				found, exists = n.lookupIn(scope{network: network}, from, name, aliases)
+			}
+		}
 	}
 	return found, exists || name == internalDomain
 }
 
+// An aliasRule says whether a lookup also finds apps by their aliases.
+type aliasRule bool
+
+const withAliases, withoutAliases aliasRule = true, false
+
 // has reports whether an app has the name, whoever may connect to it. Others are
 // told that there is none, and never sent to a host of the internet instead.
 func (n names) has(name string) bool {
-	_, exists := n.lookupFull(asker{host: true}, name)
+	_, exists := n.lookupFull(asker{host: true}, name, withoutAliases)
 	return exists
 }
 
 // lookupFull looks up a name that ends with its project.
-func (n names) lookupFull(from asker, name string) (found []netip.Addr, exists bool) {
+func (n names) lookupFull(from asker, name string, aliases aliasRule) (found []netip.Addr, exists bool) {
 	i := strings.LastIndexByte(name, '.')
 	if i < 0 {
 		return nil, false
 	}
-	return n.lookupIn(scope{project: name[i+1:]}, from, name[:i])
+	return n.lookupIn(scope{project: name[i+1:]}, from, name[:i], aliases)
 }
 
 // lookupIn looks up APP, instances.APP or INDEX.APP.
-func (n names) lookupIn(in scope, from asker, name string) (found []netip.Addr, exists bool) {
-	if apps := n.visible(in, from, name); len(apps) > 0 {
+func (n names) lookupIn(in scope, from asker, name string, aliases aliasRule) (found []netip.Addr, exists bool) {
+	if apps := n.visible(in, from, name, aliases); len(apps) > 0 {
 		for _, s := range apps {
 			if s.Address.Is4() {
 				found = append(found, s.Address)
@@ -135,7 +148,7 @@ func (n names) lookupIn(in scope, from asker, name string) (found []netip.Addr, 
 	if err != nil && which != "instances" {
 		return nil, false
 	}
-	apps := n.visible(in, from, name)
+	apps := n.visible(in, from, name, aliases)
 	for _, s := range apps {
 		for _, in := range s.Instances {
 			if err != nil && !in.Unready || err == nil && in.Index == index {
@@ -143,12 +156,18 @@ func (n names) lookupIn(in scope, from asker, name string) (found []netip.Addr, 
 			}
 		}
 	}
+	if in.network != "" && err == nil && found == nil { // an app called com must not hide 163.com
+		return nil, false
+	}
 	return found, len(apps) > 0
 }
 
 // visible returns the apps with a name that the asker may connect to.
-func (n names) visible(in scope, from asker, name string) []*cells.Service {
+func (n names) visible(in scope, from asker, name string, aliases aliasRule) []*cells.Service {
 	apps := n[in][name]
+	if len(apps) > 0 && aliases == withoutAliases && !isNamed(apps[0], name) {
+		return nil
+	}
 	if from.host || in.project == from.project {
 		return apps
 	}

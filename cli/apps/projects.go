@@ -23,6 +23,7 @@ type project struct {
 	AppliedFrom string `json:"applied_from,omitempty"` // see app.App
 
 	Allowed []app.Permission `json:"allowed,omitempty"` // see app.Project
+	Domains []string         `json:"domains,omitempty"` // the same
 }
 
 func newProjects(st *cmdutil.Streams) *cobra.Command {
@@ -38,6 +39,7 @@ the project default is only called by its name.
 		Example: st.Program + " projects\n" + st.Program + " --project shop logs db\n" + st.Program + " logs db.shop\n" + st.Program + " projects allow shop ports",
 	}
 	cmd.AddCommand(newProjectsAllow(st), newProjectsDisallow(st), newProjectsEgress(st), newProjectsQuota(st))
+	cmd.AddCommand(newProjectsAddDomain(st), newProjectsRemoveDomain(st))
 	return cmdutil.ListCommand(st, cmd, cmdutil.List[project]{
 		Items: "projects", Fetch: listProjects, Table: projectsTable,
 		Name: func(p project) string { return p.Name },
@@ -56,7 +58,7 @@ func listProjects(c *client.Client, ctx context.Context) ([]project, error) {
 	}
 	var all []project
 	for _, p := range settings {
-		all = append(all, project{Name: p.Name, Apps: []string{}, Allowed: p.Allowed})
+		all = append(all, project{Name: p.Name, Apps: []string{}, Allowed: p.Allowed, Domains: p.Domains})
 	}
 	for _, s := range apps {
 		_, name := app.SplitName(s.App.Name)
@@ -75,7 +77,7 @@ func listProjects(c *client.Client, ctx context.Context) ([]project, error) {
 
 func projectsTable(all []project) *cmdutil.Table {
 	var t cmdutil.Table
-	t.Header("Project", "Apps", "Allowed", "Applied from")
+	t.Header("Project", "Apps", "Allowed", "Domains", "Applied from")
 	for _, p := range all {
 		var names []string
 		for _, full := range p.Apps {
@@ -86,7 +88,8 @@ func projectsTable(all []project) *cmdutil.Table {
 		if len(names) > 0 {
 			apps = fmt.Sprintf("%d: %s", len(names), strings.Join(names, ", "))
 		}
-		t.Row(cmdutil.Styled(p.Name, cmdutil.Bold), apps, cmdutil.OrDash(permissionsText(p.Allowed)), cmdutil.OrDash(p.AppliedFrom))
+		t.Row(cmdutil.Styled(p.Name, cmdutil.Bold), apps, cmdutil.OrDash(permissionsText(p.Allowed)), cmdutil.OrDash(strings.Join(p.Domains, ", ")),
+			cmdutil.OrDash(p.AppliedFrom))
 	}
 	return &t
 }

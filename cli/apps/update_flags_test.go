@@ -192,7 +192,7 @@ func TestNewPasswordIsADifference(t *testing.T) {
 
 // Whatever a user can ask for shows up when it differs.
 func TestDifferencesCoverAllFields(t *testing.T) {
-	unasked := map[string]bool{"Name": true, "Env": true, "Digest": true, "SecretVersions": true, "Revision": true, "Stopped": true, "DisabledBy": true, "Rollout": true, "CreatedAt": true, "Address": true, "HostLabel": true, "RouterPorts": true, "ImageVolumes": true, "ImageCheck": true, "Unproven": true}
+	unasked := map[string]bool{"Name": true, "Env": true, "Digest": true, "SecretVersions": true, "Revision": true, "Stopped": true, "DisabledBy": true, "Rollout": true, "CreatedAt": true, "Address": true, "HostLabel": true, "ProjectHosts": true, "RouterPorts": true, "ImageVolumes": true, "ImageCheck": true, "Unproven": true}
 	for _, f := range reflect.VisibleFields(reflect.TypeFor[app.App]()) {
 		if f.Anonymous || unasked[f.Name] {
 			continue

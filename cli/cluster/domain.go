@@ -17,7 +17,10 @@ func newDomain(st *cmdutil.Streams) *cobra.Command {
 		Short:   "Let apps reach each other by the names of your own domains",
 		Long: `Let apps reach each other by the names of your own domains. Inside containers, all names below the
 cluster's domain lead to the routers. So do names in a domain that you add, but only those for which
-an app has a route. All others are resolved as on the host.`,
+an app has a route. All others are resolved as on the host. A route that a user who is limited to
+projects has added only counts in its own project.
+
+This doesn't let such users add routes in the domain: 'projects add-domain' does.`,
 		Example: st.Program + " domain add example.com\n" + st.Program + " domain list",
 		Args:    cmdutil.OnlySubcommands,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return cmd.Help() },

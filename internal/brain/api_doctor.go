@@ -31,6 +31,7 @@ func (p doctorAPI) Diagnose(ctx context.Context) []app.Finding {
 	}
 	fs = append(fs, b.checkProblems()...)
 	fs = append(fs, b.checkRouter(ctx))
+	fs = append(fs, b.sched.RouteFindings(ctx)...)
 	if b.netd != nil {
 		fs = append(fs, b.checkTunnel())
 	}

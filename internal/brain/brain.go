@@ -172,6 +172,7 @@ func openBrain(cfg config.BrainConfig, localCell, version string, log *slog.Logg
 	b.sched, err = scheduler.New(scheduler.Config{
 		Store: b.store, Members: b.cells, Domain: cfg.Domain, ReservedHost: b.receptorHost(), RestartGrace: restartGrace, Log: log.With("part", "scheduler"),
 		RebalanceNewCells: cfg.Rebalance,
+		EditedProjects:    b.editedProjects,
 		Placement:         placement.Options{Pack: cfg.Pack, MaxStarts: cfg.MaxStarts, MaxStartsPerCell: cfg.MaxStartsPerCell},
 		OpenRequests:      b.openRequests,
 		FirstTCPPort:      cfg.Router.FirstTCPPort, LastTCPPort: cfg.Router.LastTCPPort, ReservedPorts: b.reservedPorts, RouterPorts: b.routerPorts, PortsInUse: b.portsInUse,
@@ -393,6 +394,9 @@ func (b *brain) serveAPI(ctx context.Context) error {
 		})
 		if err != nil {
 			return err
+		}
+		if err := cf.GiveDomains(b.changeProjectDomains); err != nil { // it is tried again at the next start
+			log.Warn("can't give projects the domains of their spaces", "err", err)
 		}
 		b.cloudFoundry.Store(cf)
 		if b.cfg.CloudFoundry {

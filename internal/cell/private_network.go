@@ -195,7 +195,7 @@ func (p *privateNetwork) config(member app.CellNetwork) control.Config {
 			subnets[c.Cell] = c.Subnet
 		}
 	}
-	var hosts []string
+	hosts := map[string][]string{} // by the project in which they resolve to the router; "": all
 	members := routes.networkMembers()
 	shared := sharedNetworks(members)
 	confine(&n, members)
@@ -206,7 +206,13 @@ func (p *privateNetwork) config(member app.CellNetwork) control.Config {
 		if !routes.localKnown { // after a restart, the containers still have questions
 			here = append(here, slices.DeleteFunc(slices.Clone(a.Instances), func(in app.Instance) bool { return in.Cell != p.id })...)
 		}
-		hosts = append(hosts, a.RoutedHosts(member.Domains)...)
+		for _, host := range a.RoutedHosts(member.Domains) {
+			project := ""
+			if slices.Contains(a.ProjectHosts, host) {
+				_, project = app.SplitName(name)
+			}
+			hosts[project] = append(hosts[project], host)
+		}
 		if n.Range.Contains(a.Address) { // it may not be known yet, or be from an earlier range
 			s := p.serviceOf(a, subnets)
 			s.Networks = shared[name]
@@ -229,9 +235,14 @@ func (p *privateNetwork) config(member app.CellNetwork) control.Config {
 			}
 		}
 	}
-	slices.Sort(hosts)
+	for project, list := range hosts {
+		hosts[project] = slices.Compact(slices.Sorted(slices.Values(list)))
+	}
+	forAll := hosts[""]
+	delete(hosts, "")
 	return control.Config{
-		PrivateNetwork: n, Containers: local, Servers: servers, Domains: []string{routes.domain}, Hosts: slices.Compact(hosts), Router: p.routerAddress(routes),
+		PrivateNetwork: n, Containers: local, Servers: servers, Domains: []string{routes.domain}, Hosts: forAll, ProjectHosts: hosts,
+		Router:    p.routerAddress(routes),
 		Interface: p.tunnelName, Port: app.TunnelPort,
 	}
 }

@@ -159,8 +159,9 @@ func TestLimitedEditorsChangeOnlyTheirProjects(t *testing.T) {
 		{"join the network of another project", create("x4.shop", func(a *app.App) { a.Networks = []string{"zebra_default"} }), "shared network"},
 		{"join a network of nobody", create("x4.shop", func(a *app.App) { a.Networks = []string{"proxy"} }), "shared network"},
 		{"join a network of the project", create("x4.shop", func(a *app.App) { a.Networks = []string{"shop_back_end"} }), ""},
-		{"take a host from a wildcard", create("x4.shop", func(a *app.App) { a.Routes = []app.Route{{Host: "login.zebra.example"}} }), "belongs to another project"},
-		{"use a host of nobody", create("x9.shop", func(a *app.App) { a.Routes = []app.Route{{Host: "www.shop.example"}} }), ""},
+		{"take a host from a wildcard", create("x9.shop", func(a *app.App) { a.Routes = []app.Route{{Host: "login.zebra.example"}} }), "not in a domain of the project"},
+		{"use a host of nobody", create("x9.shop", func(a *app.App) { a.Routes = []app.Route{{Host: "www.shop.example"}} }), "add-domain"},
+		{"use a host of the project", create("x9.shop", func(a *app.App) { a.Routes = []app.Route{{Host: "www-shop"}} }), ""},
 		{"publish a port", create("x5.shop", port), "'ltc projects allow shop ports'"},
 		{"run a privileged app", create("x6.shop", func(a *app.App) { a.Privileged = true }), "'ltc projects allow shop privileged'"},
 	} {

@@ -40,6 +40,7 @@ func TestDashboard(t *testing.T) {
 	b.pruneImages(brain)
 	b.deleteVolume(brain)
 	b.setQuota(brain)
+	b.addDomain(brain)
 	b.projects(brain)
 	b.accessible()
 	if dir := os.Getenv("SCREENSHOTS"); dir != "" {
@@ -141,6 +142,17 @@ func (b *browser) setQuota(brain *host) {
 	b.confirm()
 	b.see(" of 1000")
 	brain.ltc("projects", "quota", "default", "--instances", "none")
+}
+
+func (b *browser) addDomain(brain *host) {
+	b.t.Helper()
+	b.open("/projects")
+	b.click("Domains of default")
+	b.fill("dialog input[name=domains]", "example.com")
+	b.see("ltc projects add-domain default example.com")
+	b.confirm()
+	b.see("example.com")
+	brain.ltc("projects", "remove-domain", "default", "example.com")
 }
 
 func (b *browser) deleteVolume(brain *host) {

@@ -30,6 +30,8 @@ type Config struct {
 	Hosts   []string   // further names that do, in order; "*.x.y" is all below x.y
 	Router  netip.Addr // zero: they are resolved as on the host
 
+	ProjectHosts map[string][]string // like Hosts, but only for the containers of one project
+
 	Interface  string // name of the tunnel's interface, which exists while there are peers
 	Port       int    // UDP port of the tunnel
 	PrivateKey string // WireGuard, base64; empty: no tunnel

@@ -1,4 +1,4 @@
-// Projects with their quotas, and what they use of them.
+// Projects with their domains and quotas, and what they use of them.
 import { html, useEffect, useState } from '../lib.js';
 import { call, get } from '../api.js';
 import { Bar, Empty, Head, ask } from '../ui.js';
@@ -52,11 +52,37 @@ function changeQuota(project, load) {
   });
 }
 
+function changeDomains(project, load) {
+  const had = project.domains ?? [], wanted = (f) => f.domains.split(/[\s,]+/).filter(Boolean);
+  const added = (f) => wanted(f).filter((d) => !had.includes(d));
+  const removed = (f) => had.filter((d) => !wanted(f).includes(d));
+  const line = (verb, list) => list.length && `ltc projects ${verb} ${[project.name, ...list].map(shell).join(' ')}`;
+  ask({
+    title: `Domains of ${project.name}`,
+    action: 'Save',
+    form: { domains: had.join(' ') },
+    command: (f) => [line('add-domain', added(f)), line('remove-domain', removed(f))].filter(Boolean).join(' && ')
+      || 'ltc projects',
+    body: (f, set) => html`<label class="field">Domains <span class="hint">separated by spaces</span>
+      <input name="domains" autocapitalize="none" autocomplete="off" spellcheck=${false} placeholder="example.com"
+        value=${f.domains} onInput=${(e) => set('domains', e.target.value)} /></label>
+      <p>The project's editors can add routes for these domains and all names below them.
+        Removing a domain removes no route.</p>`,
+    run: async (f) => {
+      const change = { add_domains: added(f), remove_domains: removed(f) };
+      await call('PATCH', '/projects/' + encodeURIComponent(project.name), change);
+      load();
+    },
+  });
+}
+
 function Row({ project, load }) {
   return html`<tr>
     <td><b>${project.name}</b>${notes(project).map((text) => html`<div class="muted">${text}</div>`)}</td>
     ${resources.map((r) => html`<${Usage} project=${project} resource=${r} />`)}
-    ${isAdmin() && html`<td class="right"><button class="quiet" aria-label=${'Quota of ' + project.name}
+    <td>${project.domains?.join(', ') ?? '–'}</td>
+    ${isAdmin() && html`<td class="right"><button class="quiet" aria-label=${'Domains of ' + project.name}
+      onClick=${() => changeDomains(project, load)}>Domains</button><button class="quiet" aria-label=${'Quota of ' + project.name}
       onClick=${() => changeQuota(project, load)}>Quota</button></td>`}
   </tr>`;
 }
@@ -74,7 +100,7 @@ export function Projects() {
     ${!list ? !error && html`<p class="muted">Loading…</p>`
       : !list.length ? html`<${Empty} title="No projects yet"><p>A project exists as soon as it has an app.</p><//>`
       : html`<div class="card scroll"><table>
-        <thead><tr><th>Project</th>${resources.map((r) => html`<th>${r.label}</th>`)}
+        <thead><tr><th>Project</th>${resources.map((r) => html`<th>${r.label}</th>`)}<th>Domains</th>
           ${isAdmin() && html`<th><span class="sr">Actions</span></th>`}</tr></thead>
         <tbody>${list.map((p) => html`<${Row} key=${p.name} project=${p} load=${load} />`)}</tbody>
       </table></div>`}`;

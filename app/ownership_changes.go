@@ -1,0 +1,128 @@
+package app
+
+import (
+	"crypto/rand"
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// Claim returns after with its HostLabel and ProjectHosts, if who may change an app from before to after. before is
+// the zero App for a new one. An app keeps the names that it has, and may share the hosts of its project's other apps.
+// If it gets default routes whose host it can't have, that gets a random suffix.
+//
+// The error is ErrInvalid if a name is taken, and ErrForbidden if only an admin can give it to the app.
+func (n *Names) Claim(who Rights, before, after App) (App, error) {
+	_, project := SplitName(after.Name)
+	var had []claim
+	if before.Name != "" {
+		had = n.claims(&before)
+	}
+	if after.HasDefaultRoutes() && !slices.ContainsFunc(had, func(c claim) bool { return c.kind == defaultHost }) {
+		after.HostLabel = n.freeLabel(who, after)
+	}
+	after.ProjectHosts = nil
+	for _, c := range n.claims(&after) {
+		isNew := !slices.Contains(had, c)
+		if isNew {
+			rights := who
+			if n.isInProject(c, project) {
+				rights = Rights{}
+			}
+			if err := n.check(rights, &after, c); err != nil {
+				return App{}, err
+			}
+		}
+		if c.kind == routeHost && !isWithin(c.name, n.domain) && (isNew && len(who.Projects) > 0 || slices.Contains(before.ProjectHosts, c.name)) {
+			after.ProjectHosts = append(after.ProjectHosts, c.name)
+		}
+	}
+	slices.Sort(after.ProjectHosts)
+	after.ProjectHosts = slices.Compact(after.ProjectHosts)
+	return after, nil
+}
+
+// isInProject reports whether some app of the project has a host already.
+func (n *Names) isInProject(c claim, project string) bool {
+	return c.isHost() && slices.Contains(n.hosts[c.name], project) || c.kind == serverName && slices.Contains(n.serverNames[c.name], project)
+}
+
+// freeLabel returns a HostLabel with which a may have its default routes.
+func (n *Names) freeLabel(who Rights, a App) string {
+	_, project := SplitName(a.Name)
+	refused := func(c claim) bool { return c.kind == defaultHost && n.check(who, &a, c) != nil }
+	for range 10 { // no suffix helps against a project that is named like a port: then Claim refuses the host
+		if !hasOther(n.numbered[n.qualify(a.DefaultHost(0))], project) && !slices.ContainsFunc(n.claims(&a), refused) {
+			break
+		}
+		a.HostLabel = App{Name: a.Name}.DefaultHost(0) + "-" + strings.ToLower(rand.Text()[:4])
+	}
+	return a.HostLabel
+}
+
+// Adopt returns a, which the cluster has lost track of, without the routes whose hosts other projects have taken
+// since. lost has these hosts.
+func (n *Names) Adopt(a App) (_ App, lost []string) {
+	if a.HasDefaultRoutes() {
+		a.HostLabel = n.freeLabel(Rights{}, a)
+		return a, nil
+	}
+	a.Routes = slices.DeleteFunc(slices.Clone(a.Routes), func(r Route) bool {
+		taken := n.check(Rights{}, &a, claim{routeHost, n.qualify(r.Host)}) != nil
+		if taken {
+			lost = append(lost, r.Host)
+		}
+		return taken
+	})
+	a.NoRoutes = len(a.Routes) == 0
+	return a, lost
+}
+
+// Findings returns a warning for each name of a that would be refused if it were new. who has the rights of the project's
+// most limited editor. What admins commonly add, such as a shared network, is left out.
+func (n *Names) Findings(who Rights, a App) []Finding {
+	var all []Finding
+	_, project := SplitName(a.Name)
+	warn := func(message, fix string) {
+		if f := (Finding{Check: "names of " + a.Name, State: FindingWarning, Message: message, Fix: fix}); !slices.Contains(all, f) {
+			all = append(all, f)
+		}
+	}
+	isShared := func(network string) bool { return hasOther(n.networks[network], project) }
+	for _, c := range n.claims(&a) {
+		if c.kind == networkClaim && !strings.HasPrefix(c.name, project+"_") {
+			continue
+		}
+		if err := n.check(who, &a, c); err != nil {
+			problem, advice, _ := strings.Cut(err.Error(), ": ")
+			warn(problem+"; the app keeps it, but it would be refused now", advice)
+		}
+		if c.kind == aliasClaim && strings.Contains(c.name, ".") && slices.ContainsFunc(JoinedNetworks(a.Name, a.Networks), isShared) {
+			warn(fmt.Sprintf("the alias %s has a dot, so other projects in the app's shared networks can't resolve it", c.name),
+				"if they need it, add an alias without a dot, or a route")
+		}
+	}
+	return all
+}
+
+// HasDefaultRoutes reports whether the app is reached at its DefaultHost.
+func (r Routing) HasDefaultRoutes() bool { return len(r.Routes) == 0 && !r.NoRoutes }
+
+// WithDomains returns p with other Domains.
+func (p Project) WithDomains(add, remove []string) Project {
+	all := slices.Concat(p.Domains, add)
+	slices.Sort(all)
+	if p.Domains = slices.DeleteFunc(slices.Compact(all), func(d string) bool { return slices.Contains(remove, d) }); len(p.Domains) == 0 {
+		p.Domains = nil
+	}
+	return p
+}
+
+// ValidateDomain returns an ErrInvalid unless a project can be given the domain. IP addresses are no domains.
+func ValidateDomain(domain string) error {
+	i := strings.LastIndexByte(domain, '.')
+	if !IsHostname(domain) || i < 0 || strings.Trim(domain[i+1:], "0123456789") == "" {
+		return Invalid("invalid domain %s: use a name such as example.com, in lower case; it includes all names below it", quote(domain))
+	}
+	return nil
+}

@@ -1,0 +1,69 @@
+package cloudfoundry
+
+import (
+	"slices"
+
+	"lattice/api"
+	"lattice/app"
+)
+
+// A ProjectChanger changes the settings of a project with an admin's rights.
+type ProjectChanger func(project string, change api.ProjectChange) error
+
+// GiveDomains gives the projects of spaces the domains that they have in Cloud Foundry's API. It is for the spaces
+// and domains of earlier versions, and changes nothing otherwise. Call it before the server gets requests.
+func (s *Server) GiveDomains(change ProjectChanger) error {
+	return s.giveDomains(s.spaces.all(), change)
+}
+
+// syncDomains is giveDomains for all spaces, after an admin has changed spaces or domains.
+func (c *call) syncDomains() error {
+	spaces, err := c.allSpaces()
+	if err != nil {
+		return err
+	}
+	return c.giveDomains(spaces, func(project string, change api.ProjectChange) error {
+		_, err := c.lattice.ChangeProject(c.r.Context(), project, change)
+		return err
+	})
+}
+
+// giveDomains passes on what has changed since the last time, so that it doesn't undo what admins do with ltc.
+func (s *Server) giveDomains(spaces []spaceRecord, change ProjectChanger) error {
+	for _, space := range spaces {
+		wanted := s.domainsOf(space)
+		if slices.Equal(wanted, space.Domains) {
+			continue
+		}
+		if err := change(space.Project, api.ProjectChange{AddDomains: missing(wanted, space.Domains), RemoveDomains: missing(space.Domains, wanted)}); err != nil {
+			return err
+		}
+		space.Domains = wanted
+		if err := s.spaces.put(space.GUID, space); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// domainsOf returns the HTTP domains of a space, sorted: the shared ones and those of its organisation. Spaces that
+// were created with cf also share the cluster's domain, as their users expect.
+func (s *Server) domainsOf(space spaceRecord) []string {
+	var all []string
+	if space.GUID != s.derive("space", space.Project) {
+		all = append(all, s.cfg.Domain)
+	}
+	for _, d := range s.domains.all() {
+		if !d.Internal && !d.TCP && d.Name != s.cfg.Domain && (d.Org == "" || d.Org == space.Org) {
+			all = append(all, d.Name)
+		}
+	}
+	all = slices.DeleteFunc(all, func(name string) bool { return app.ValidateDomain(name) != nil })
+	slices.Sort(all)
+	return all
+}
+
+// missing returns the elements of all that aren't in have.
+func missing(all, have []string) []string {
+	return slices.DeleteFunc(slices.Clone(all), func(x string) bool { return slices.Contains(have, x) })
+}

@@ -1,0 +1,28 @@
+package brain
+
+import (
+	"context"
+
+	"lattice/api"
+	"lattice/app"
+	"lattice/internal/pki"
+)
+
+// editedProjects implements scheduler.Config.EditedProjects.
+func (b *brain) editedProjects() []string {
+	var all []string
+	for _, user := range b.users.List() {
+		if user.Role == pki.RoleEditor {
+			all = append(all, user.Projects...)
+		}
+	}
+	return all
+}
+
+// changeProjectDomains applies the part of a change that concerns domains.
+func (b *brain) changeProjectDomains(project string, change api.ProjectChange) error {
+	_, err := b.sched.ChangeProject(context.Background(), project, func(p app.Project) app.Project {
+		return p.WithDomains(change.AddDomains, change.RemoveDomains)
+	})
+	return err
+}

@@ -1,0 +1,42 @@
+package router
+
+import (
+	"slices"
+	"strings"
+
+	"lattice/app"
+)
+
+// Projects never share a route. The brain refuses a host that another project has, but it doesn't know the NAME-PORT
+// hosts of ports that only an image declares, and routes of earlier versions may overlap with those.
+
+// oneProject returns those of the apps with a route that serve it, and remembers the others for when these leave.
+// names is sorted.
+func (b *TableBuilder) oneProject(key routeKey, names []string) []string {
+	names = slices.DeleteFunc(names, func(name string) bool {
+		return b.apps[name] == nil || findAppRoute(b.apps[name].routes, key.host, key.path) == nil
+	})
+	delete(b.contested, key)
+	if len(names) < 2 {
+		return names
+	}
+	projects := make([]string, len(names))
+	for i, name := range names {
+		_, projects[i] = app.SplitName(name)
+	}
+	label, _, _ := strings.Cut(key.host, ".")
+	at := slices.IndexFunc(names, func(name string) bool { return b.apps[name].defaultHost == key.host })
+	if at < 0 {
+		at = max(0, slices.Index(projects, app.LabelOwner(label, projects)))
+	}
+	var serving []string
+	for i, name := range names {
+		if projects[i] == projects[at] {
+			serving = append(serving, name)
+		}
+	}
+	if len(serving) < len(names) {
+		b.contested[key] = names
+	}
+	return serving
+}
