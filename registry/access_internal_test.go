@@ -30,7 +30,8 @@ func TestAuthorize(t *testing.T) {
 		"GET /v2/shop/web/tags/list":                      "admin cell viewer ann build ann's",
 		"PUT /v2/shop/web/manifests/1":                    "admin ann build ann's",
 		"PUT /v2/shop/base/manifests/1":                   "admin ann",
-		"DELETE /v2/shop/web/manifests/" + d:              "admin ann",
+		"DELETE /v2/shop/web/manifests/" + d:              "admin ann build ann's",
+		"DELETE /v2/shop/base/manifests/" + d:             "admin ann",
 		"DELETE /v2/shop/web/blobs/uploads/1":             "admin ann build ann's",
 		"GET /v2/zebra/web/manifests/1":                   "admin cell viewer build",
 		"GET /v2/base/manifests/1":                        "admin cell viewer build",
@@ -71,4 +72,16 @@ func FuzzParseRequest(f *testing.F) {
 			t.Errorf("%q is %+v, and for the library %v", path, q, m.Vars)
 		}
 	})
+}
+
+func TestDockerHubCannotPoseAsAnotherRegistry(t *testing.T) {
+	s := &Upstreams{current: upstreamsFile{Allowed: []string{"cluster/**", "registry.lan/**", "nginx"}}}
+	for image, want := range map[string]bool{
+		"cluster/web": true, "registry.lan/web": true, "nginx": true,
+		"docker.io/cluster/web": false, "docker.io/registry.lan/web": false, "docker.io/library/cluster/web": false,
+	} {
+		if x, err := parseRef(image); err != nil || s.isAllowed(x) != want {
+			t.Errorf("%s: want allowed %v; error %v", image, want, err)
+		}
+	}
 }

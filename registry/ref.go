@@ -53,7 +53,10 @@ func (r ref) name() string {
 	case "":
 		return app.ClusterImagePrefix + r.repo
 	case "docker.io":
-		return strings.TrimPrefix(r.repo, "library/")
+		// Logins and the list of allowed images go by this name, so it must not look like one of another registry.
+		if short := strings.TrimPrefix(r.repo, "library/"); !isCache(short) && !strings.HasPrefix(short, app.ClusterImagePrefix) {
+			return short
+		}
 	}
 	return r.host + "/" + r.repo
 }

@@ -94,7 +94,14 @@ func (s *server) listVolumeBackups(c *gin.Context) {
 	s.respond(c, http.StatusOK, nonNil(visible(c, all, backupOwner)), err)
 }
 
-func backupOwner(b app.VolumeBackup) string { return b.Volume.Owner() }
+// backupOwner returns the unique name of what a backup belongs to. If its description is damaged, that is in a project
+// that nobody has.
+func backupOwner(b app.VolumeBackup) string {
+	if b.Problem != "" {
+		return app.JoinName("", "?")
+	}
+	return b.Volume.Owner()
+}
 
 // checkBackup returns app.ErrNotFound if the caller doesn't see the backup of the path.
 func (s *server) checkBackup(c *gin.Context) error {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/containerd/containerd/v2/contrib/seccomp"
 	"github.com/opencontainers/runtime-spec/specs-go"
+	"golang.org/x/net/netutil"
 
 	"lattice/app"
 	"lattice/cells"
@@ -29,6 +30,9 @@ const (
 	// sharedIDBase is that of containers of all apps that share a volume on a
 	// file system without id-mapped mounts.
 	sharedIDBase = buildIDBase + rangeSize
+
+	// maxRegistryConns limits the connections of a build to the registry, each of which costs the cell and the brain memory.
+	maxRegistryConns = 128
 
 	buildCacheDir = "/var/lib/lattice-build" // path in the container
 )
@@ -147,7 +151,7 @@ func (r *Runtime) serveRegistry(guid string, base uint32) error {
 	r.sockets.mu.Lock()
 	r.sockets.servers[guid] = srv
 	r.sockets.mu.Unlock()
-	go func() { _ = srv.Serve(ln) }() // until closeRegistrySocket
+	go func() { _ = srv.Serve(netutil.LimitListener(ln, maxRegistryConns)) }() // until closeRegistrySocket
 	return nil
 }
 

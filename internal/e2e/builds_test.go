@@ -4,6 +4,7 @@ import (
 	"archive/tar"
 	"bytes"
 	"encoding/json"
+	"fmt"
 	"io"
 	"io/fs"
 	"os"
@@ -232,6 +233,15 @@ func TestDockerfiles(t *testing.T) {
 		code, _, errs := h.lattice("build", "ignored", dir)
 		if code != 0 || !regexp.MustCompile(`(?s)keep\.log.*sub\n.* y\n`).MatchString(errs) || regexp.MustCompile(`a\.log|node| x\n`).MatchString(errs) {
 			t.Errorf("exit code %d\n%s", code, errs)
+		}
+	})
+	t.Run("cache mounts stay in their project", func(t *testing.T) {
+		for i, c := range []struct{ project, want string }{{"bank", "0"}, {"shop", "0"}, {"bank", "1"}} {
+			step := fmt.Sprintf("RUN --mount=type=cache,target=/c echo found $(ls /c | busybox wc -l) && touch /c/%d", i)
+			dir := h.folder(fmt.Sprint("mounts", i), map[string]string{"Dockerfile": "FROM cluster/box:1\nUSER root\n" + step})
+			if code, _, errs := h.lattice("--project", c.project, "build", "mounts", dir); code != 0 || !strings.Contains(errs, "found "+c.want) {
+				t.Errorf("%+v: exit code %d\n%s", c, code, errs)
+			}
 		}
 	})
 	t.Run("files of any user", func(t *testing.T) {
