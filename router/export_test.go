@@ -1,6 +1,7 @@
 package router
 
 import (
+	"net/netip"
 	"net/url"
 
 	"lattice/app"
@@ -17,7 +18,7 @@ func BuildTable(statuses []app.Status, domain string, local func(cell string) bo
 
 // LookupPort returns the apps that a request to localhost or an IP address reaches.
 func (t *Table) LookupPort(host string, port int) []string {
-	if r := t.lookupPort(host, "/", port); r != nil {
+	if r := t.lookupPort(host, "/", netip.AddrPortFrom(netip.MustParseAddr("10.0.0.1"), uint16(port))); r != nil {
 		return r.Apps
 	}
 	return nil

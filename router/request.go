@@ -2,6 +2,7 @@ package router
 
 import (
 	"net/http"
+	"net/netip"
 	"strconv"
 	"strings"
 	"time"
@@ -35,12 +36,13 @@ func (r *Router) NewRequest(arrived time.Duration) Request {
 
 // A Target is the part of a request that determines its route.
 type Target struct {
-	HTTPS         bool   // the client uses TLS
-	Host          string // Host header, with or without a port
-	Path          string // unescaped
-	RawPath       string // as the instance gets it
-	WantsInstance bool   // the request has X-Cf-App-Instance
-	Instance      string // value of X-Cf-App-Instance
+	HTTPS         bool       // the client uses TLS
+	Local         netip.Addr // of this machine, to which the client has connected
+	Host          string     // Host header, with or without a port
+	Path          string     // unescaped
+	RawPath       string     // as the instance gets it
+	WantsInstance bool       // the request has X-Cf-App-Instance
+	Instance      string     // value of X-Cf-App-Instance
 }
 
 // FindRoute looks up the route of the request. It returns an error response if there is no
@@ -64,7 +66,7 @@ func (pr *Request) findRouteIn(t *Table) *ErrorResponse {
 		if pr.target.HTTPS {
 			port = pr.Router.Ports.HTTPS
 		}
-		route = t.lookupPort(pr.target.Host, pr.target.Path, port)
+		route = t.lookupPort(pr.target.Host, pr.target.Path, netip.AddrPortFrom(pr.target.Local, uint16(port)))
 	}
 	if pr.route = route; route == nil {
 		return &ErrorResponse{Status: http.StatusNotFound, Cause: "unknown_route", Message: "no app has a route for " + strconv.QuoteToASCII(pr.target.Host)}

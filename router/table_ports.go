@@ -61,14 +61,16 @@ func isPortHost(host string) bool {
 	return strings.Contains(host, ":") && !strings.HasSuffix(host, "]")
 }
 
-// lookupPort returns the route for a request to localhost or an IP address, or nil.
-func (t *Table) lookupPort(host, path string, port int) *Route {
+// lookupPort returns the route for a request to localhost or an IP address, or nil. local is where it has
+// arrived: a client can name any address, and routes for one of them are not for the others.
+func (t *Table) lookupPort(host, path string, local netip.AddrPort) *Route {
+	port := int(local.Port())
 	if name, _, err := net.SplitHostPort(host); err == nil {
 		host = name
 	}
 	if ip, err := netip.ParseAddr(strings.Trim(host, "[]")); err == nil {
 		at := net.JoinHostPort(ip.String(), strconv.Itoa(port))
-		if r := t.exactHosts.get(t.seed, []byte(at)).match(path); r != nil {
+		if r := t.exactHosts.get(t.seed, []byte(at)).match(path); r != nil && ip == local.Addr() {
 			return r
 		}
 	} else if !strings.EqualFold(host, "localhost") {

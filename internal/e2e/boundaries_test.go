@@ -24,7 +24,8 @@ func TestContainersAreNotTheirMachines(t *testing.T) {
 		t.Fatalf("%v: %s", err, out)
 	}
 	h.bring("box:1", boxImage(t))
-	h.ltc("create", "lan", "lattice/hello", "-R", "lan.example.com", "--route-option", "lan.example.com:allow=10.99.0.0/24", "--tcp-route", "5000")
+	h.ltc("create", "lan", "lattice/hello", "-R", "lan.example.com",
+		"--route-option", "lan.example.com:allow=10.99.0.0/24", "--tcp-route", "5000")
 	for _, zone := range []string{"z1", "z2"} {
 		probe := zone + ".shop"
 		h.ltc("create", probe, "cluster/box:1", "-m", "32", "--no-routes", "--no-monitor", "--zone", zone, "--", "sleep", "1d")
@@ -40,6 +41,12 @@ func TestContainersAreNotTheirMachines(t *testing.T) {
 			has(t, out+errs, "403")
 		}
 	}
+	h.ltc("create", "vpn", "lattice/hello", "--no-routes", "--tcp-route", second+":80")
+	for router, want := range map[string]int{second: http.StatusOK, h.addr: http.StatusNotFound} {
+		if status, body, err := c1.ask(router, "http://"+second, nil); status != want {
+			t.Errorf("for a port that is only published at %s, %s answers %d %s, %v", second, router, status, body, err)
+		}
+	}
 	if status, body, err := c1.ask(h.addr, "http://lan.example.com", nil); status != http.StatusOK {
 		t.Errorf("the machine itself gets %d %s, %v", status, body, err)
 	}
@@ -51,7 +58,8 @@ func TestComposeNetworksSeparate(t *testing.T) {
 	h := l.host("one")
 	h.up()
 	h.bring("box:1", boxImage(t))
-	reaches := "for to in front api db " + h.addr + `; do busybox nc -w 5 $$to 80 -e /bin/busybox true 2>/dev/null && echo -n "$$to "; done; true`
+	reaches := "for to in front api db " + h.addr +
+		`; do busybox nc -w 5 $$to 80 -e /bin/busybox true 2>/dev/null && echo -n "$$to "; done; true`
 	h.ltc("apply", "-f", h.write("shop/compose.yaml", `
 x-box: &box {image: "cluster/box:1", mem_limit: 32m, init: true, command: "busybox httpd -f", expose: [80]}
 services:

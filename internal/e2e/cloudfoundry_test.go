@@ -45,7 +45,8 @@ func TestCloudFoundryPush(t *testing.T) {
 	}
 	space, err := cf.Spaces.Single(ctx, nil)
 	check(err)
-	_, err = cf.Manifests.ApplyManifest(ctx, space.GUID, "applications: [{name: web, memory: 64M, disk_quota: 64M, health-check-type: process, buildpacks: [binary_buildpack], services: [db], default-route: true, user: vcap}]")
+	_, err = cf.Manifests.ApplyManifest(ctx, space.GUID, "applications: [{name: web, memory: 64M, disk_quota: 64M, health-check-type: process, "+
+		"buildpacks: [binary_buildpack], services: [db], default-route: true, user: vcap}]")
 	check(err)
 	web, err := cf.Applications.Single(ctx, nil)
 	check(err)

@@ -105,7 +105,9 @@ func (in *Ingress) Open(dir string, own func(name string) (*tls.Certificate, err
 		in.accessLog = newAccessLog(to, format)
 		o.OnAccess, ports.OnConnectionClosed = in.accessLog.add, in.accessLog.add
 	}
-	in.Router, in.L4 = router.New(o), l4proxy.New(ports)
+	in.Router = router.New(o)
+	ports.Peer = in.Router.Peer
+	in.L4 = l4proxy.New(ports)
 	in.httpProxy = httpproxy.New(in.Router)
 	return nil
 }

@@ -33,6 +33,7 @@ type clientConn struct {
 	socket *loopSocket
 	tls    *tlsConn // nil: no TLS
 
+	local         netip.Addr // to which the client has connected
 	peerAddr      net.Addr
 	peer          netip.Addr // address of the client, or of the last proxy
 	peerIP        string     // peer as text

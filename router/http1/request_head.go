@@ -25,6 +25,7 @@ func (c *clientConn) routeRequest() *router.ErrorResponse {
 	}
 	path, _, _ := bytes.Cut(c.req.Target, []byte("?"))
 	target := router.Target{HTTPS: c.server.scheme == "https", Host: unsafeString(c.req.Host), Path: unsafeString(path), RawPath: unsafeString(path)}
+	target.Local = c.local
 	if bytes.IndexByte(path, '%') >= 0 {
 		plain, err := url.PathUnescape(string(path))
 		if err != nil {

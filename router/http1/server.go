@@ -152,7 +152,7 @@ func (s *server) assignToLoop(conn *net.TCPConn, peer net.Addr, early []byte, se
 	}
 	l := slices.MinFunc(s.loops, func(a, b *eventLoop) int { return cmp.Compare(a.connCount.Load(), b.connCount.Load()) })
 	l.connCount.Add(1)
-	c := &clientConn{router: s.router, server: s, tls: secure, buf: early}
+	c := &clientConn{router: s.router, server: s, tls: secure, buf: early, local: addrOf(conn.LocalAddr())}
 	c.setPeer(peer)
 	if !l.post(func() { l.addConn(fd, c) }) { // the loops have stopped
 		unix.Close(fd)

@@ -6,6 +6,7 @@ package httpproxy
 import (
 	"log"
 	"log/slog"
+	"net"
 	"net/http"
 	"strings"
 	"time"
@@ -95,6 +96,9 @@ func (pr *request) assign() *router.ErrorResponse {
 		return &router.ErrorResponse{Status: http.StatusBadRequest, Cause: "bad_request", Message: "the request target contains a space"}
 	}
 	target := router.Target{HTTPS: requestScheme(pr.in) == "https", Host: pr.in.Host, Path: pr.in.URL.Path}
+	if local, ok := pr.in.Context().Value(http.LocalAddrContextKey).(*net.TCPAddr); ok {
+		target.Local = local.AddrPort().Addr().Unmap().WithZone("")
+	}
 	if target.RawPath = rawPath(pr.in.RequestURI); target.RawPath == "" {
 		target.RawPath = escapedPath(pr.in.URL)
 	}

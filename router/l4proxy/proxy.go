@@ -30,6 +30,9 @@ type Config struct {
 	Local func(cell string) bool // see NewTableBuilder
 	Log   *slog.Logger           // nil: no logging
 
+	// Peer returns the client's address for PROXY protocol headers, see router.Router.Peer. nil: that of the connection.
+	Peer func(*net.TCPConn) net.Addr
+
 	// OnUnreachable is the same as in Options.
 	OnUnreachable func(b *app.Backend, times int)
 
@@ -73,6 +76,9 @@ type route struct {
 func New(cfg Config) *Proxy {
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
+	}
+	if cfg.Peer == nil {
+		cfg.Peer = (*net.TCPConn).RemoteAddr
 	}
 	if cfg.OnConnectionClosed == nil {
 		cfg.OnConnectionClosed = func(*router.AccessEntry) {}

@@ -184,7 +184,7 @@ func (p *Proxy) dialInstance(ctx context.Context, r route, client *net.TCPConn, 
 	for ctx.Err() == nil && to.Pick(p.currentUpstreams(r)) {
 		conn, err := p.dialer.DialContext(ctx, "tcp", to.Backend.Addr)
 		if err == nil && r.ProxyProtocol {
-			if _, err = conn.Write(proxyProtocolHeader(client)); err != nil {
+			if _, err = conn.Write(p.proxyProtocolHeader(client)); err != nil {
 				conn.Close()
 			}
 		}
@@ -291,8 +291,8 @@ func byteCounts(conn *net.TCPConn) (received, sent uint64) {
 
 // proxyProtocolHeader returns the PROXY protocol header, version 2, for a
 // client connection.
-func proxyProtocolHeader(client *net.TCPConn) []byte {
-	from, to := client.RemoteAddr().(*net.TCPAddr).AddrPort(), client.LocalAddr().(*net.TCPAddr).AddrPort()
+func (p *Proxy) proxyProtocolHeader(client *net.TCPConn) []byte {
+	from, to := p.cfg.Peer(client).(*net.TCPAddr).AddrPort(), client.LocalAddr().(*net.TCPAddr).AddrPort()
 	source, target := from.Addr().Unmap(), to.Addr().Unmap()
 	family := byte(0x11) // TCP over IPv4
 	if !source.Is4() || !target.Is4() {
