@@ -39,7 +39,8 @@ func TestNodeIsBounded(t *testing.T) {
 		t.Errorf("got %v, want no addresses", got)
 	}
 	for i := range 1000 {
-		n.Addresses, n.ControlPorts = append(n.Addresses, netip.AddrFrom4([4]byte{10, 0, byte(i >> 8), byte(i)})), append(n.ControlPorts, uint16(i))
+		n.Addresses = append(n.Addresses, netip.AddrFrom4([4]byte{10, 0, byte(i >> 8), byte(i)}))
+		n.ControlPorts = append(n.ControlPorts, uint16(i))
 	}
 	if got := n.Normalized(); len(got.Addresses) != maxNodeEntries || len(got.ControlPorts) != maxNodeEntries {
 		t.Errorf("got %d addresses and %d ports", len(got.Addresses), len(got.ControlPorts))

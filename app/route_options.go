@@ -64,7 +64,7 @@ type RouteOptions struct {
 	ResponseHeaders *HeaderRules `json:"response_headers,omitempty"`
 
 	RedirectHTTPS bool     `json:"redirect_https,omitempty"`               // redirect HTTP requests to https
-	BasicAuth     []string `json:"basic_auth,omitempty" secret:"password"` // "USER:HASH" as printed by `htpasswd -nB USER`, or another hash of htpasswd
+	BasicAuth     []string `json:"basic_auth,omitempty" secret:"password"` // "USER:HASH" as printed by `htpasswd -nB USER`
 	AllowedIPs    []string `json:"allow,omitempty"`                        // client addresses and networks (CIDR) that may connect; empty: all
 
 	// ErrorPages replace the router's error pages for browsers. Keys are a

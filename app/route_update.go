@@ -85,7 +85,16 @@ func (in *Instance) SameRoutes(other *Instance) bool {
 // Status is the inverse of Status.RouteConfig.
 func (r RouteConfig) Status() Status {
 	return Status{
-		App:       App{Name: r.Name, Spec: Spec{Ports: r.Ports, Access: r.Access}, Routing: Routing{Routes: r.Routes, NoRoutes: r.NoRoutes, PortRoutes: slices.Concat(r.TCPRoutes, r.PortRoutes), Aliases: r.Aliases, Addresses: r.Addresses, Clients: r.Clients, Networks: r.Networks, Isolated: r.Isolated, NoEgress: r.NoEgress}, AppStatus: AppStatus{Stopped: r.Stopped, HostLabel: r.HostLabel, ProjectHosts: r.ProjectHosts, RouterPorts: r.RouterPorts, Address: r.Address}},
+		App: App{
+			Name: r.Name, Spec: Spec{Ports: r.Ports, Access: r.Access},
+			Routing: Routing{
+				Routes: r.Routes, NoRoutes: r.NoRoutes, PortRoutes: slices.Concat(r.TCPRoutes, r.PortRoutes), Aliases: r.Aliases,
+				Addresses: r.Addresses, Clients: r.Clients, Networks: r.Networks, Isolated: r.Isolated, NoEgress: r.NoEgress,
+			},
+			AppStatus: AppStatus{
+				Stopped: r.Stopped, HostLabel: r.HostLabel, ProjectHosts: r.ProjectHosts, RouterPorts: r.RouterPorts, Address: r.Address,
+			},
+		},
 		Instances: r.Instances, Awaited: r.Awaited,
 	}
 }

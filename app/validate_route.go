@@ -57,7 +57,8 @@ func (p *problems) optionsOf(what string, o *RouteOptions) {
 		p.add("%s has %d users for basic auth: the limit is %d", what, len(o.BasicAuth), MaxBasicAuth)
 	}
 	for _, u := range o.BasicAuth {
-		if name, hash, _ := strings.Cut(u, ":"); name == "" || !isBcrypt(hash) && !otherHash().MatchString(hash) || strings.ContainsFunc(u, isControl) {
+		name, hash, _ := strings.Cut(u, ":")
+		if name == "" || !isBcrypt(hash) && !otherHash().MatchString(hash) || strings.ContainsFunc(u, isControl) {
 			p.add("%s has an invalid user for basic auth: use USER:HASH with a bcrypt hash, as printed by 'htpasswd -nB USER'", what)
 			break
 		}

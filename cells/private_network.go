@@ -14,9 +14,12 @@ type PrivateNetwork struct {
 	Services []Service    // of all apps
 	Peers    []Peer       // the other cells
 
-	// Egress limits where containers may connect to outside of Range, by project, or by app.ClientName
-	// for an app or task with a limit of its own. Others can connect to everything but ControlPorts.
+	// Egress limits where containers may connect to outside of Range, by project.
+	// Those of others can connect to everything but ControlPorts.
 	Egress map[string]app.Egress
+
+	// NoEgress has the apps and tasks that can't connect to anything outside of Range, by unique name.
+	NoEgress map[string]bool
 
 	// Isolated has the networks of apps and tasks that don't reach their whole project, by unique name.
 	Isolated map[string][]string
@@ -36,17 +39,6 @@ type PrivateNetwork struct {
 	NoHostPorts bool
 }
 
-// EgressOf returns the key in n.Egress that applies to the app or task with a unique name, or "".
-func (n PrivateNetwork) EgressOf(name string) string {
-	_, project := app.SplitName(name)
-	for _, key := range []string{app.ClientName(name), project} {
-		if _, ok := n.Egress[key]; ok {
-			return key
-		}
-	}
-	return ""
-}
-
 // MayConnect reports whether the containers of the app or task with a unique name may connect to an
 // address by a protocol, tcp or udp. It is for programs that connect on their behalf, which the
 // firewall takes for the host.
@@ -56,11 +48,12 @@ func (n PrivateNetwork) MayConnect(name, protocol string, to netip.AddrPort) boo
 		return slices.ContainsFunc(n.Services, func(s Service) bool { return s.has(ip) && n.admits(s, name, protocol, to.Port()) })
 	}
 	var limits app.Project
-	if e, ok := n.Egress[n.EgressOf(name)]; ok {
+	_, project := app.SplitName(name)
+	if e, ok := n.Egress[project]; ok {
 		limits.Egress = &e
 	}
 	closed := slices.Contains(n.Machines, ip) && slices.Contains(n.ControlPorts, to.Port())
-	return !closed && app.Perimeter{Private: n.Range}.Check(limits, protocol, to) == nil
+	return !closed && !n.NoEgress[name] && app.Perimeter{Private: n.Range}.Check(limits, protocol, to) == nil
 }
 
 // admits reports whether the app or task with a unique name may connect to a port of s.

@@ -29,7 +29,8 @@ type policy struct {
 // client returns p as a client of its destination.
 func (p policy) client(from cfApp) string {
 	d := p.Destination
-	return app.Client{Name: app.ClientName(from.App), Protocol: d.Protocol, Ports: app.PortRange{First: uint16(d.Ports.Start), Last: uint16(d.Ports.End)}}.String()
+	ports := app.PortRange{First: uint16(d.Ports.Start), Last: uint16(d.Ports.End)}
+	return app.Client{Name: app.ClientName(from.App), Protocol: d.Protocol, Ports: ports}.String()
 }
 
 func (c *call) addPolicies() (any, error)    { return c.setPolicies(true) }

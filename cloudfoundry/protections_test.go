@@ -30,7 +30,8 @@ func TestPoliciesOnlyOpenTheirPorts(t *testing.T) {
 	const path = "/networking/v1/external/policies"
 	change := func(action, protocol string, first, last int, clients string) {
 		t.Helper()
-		p.expect(200, "POST "+path+action, fmt.Sprintf(`{"policies":[{"source":{"id":%q},"destination":{"id":%q,"protocol":%q,"ports":{"start":%d,"end":%d}}}]}`,
+		p.expect(200, "POST "+path+action, fmt.Sprintf(
+			`{"policies":[{"source":{"id":%q},"destination":{"id":%q,"protocol":%q,"ports":{"start":%d,"end":%d}}}]}`,
 			web.GUID, db.GUID, protocol, first, last))
 		got := p.Status("db").App.Clients
 		if strings.Join(got, " ") != clients || !strings.Contains(p.expect(200, "GET "+path, ""), fmt.Sprint(`"total_policies":`, len(got))) {
@@ -63,7 +64,8 @@ func TestUsersOfProcessesAndTasks(t *testing.T) {
 	expect("1000")
 	p.expect(202, "POST /v3/apps/"+web.GUID+"/tasks", `{"command":"/getenv"}`)
 	p.expect(202, "POST /v3/apps/"+web.GUID+"/tasks", `{"command":"/getenv","user":"3000"}`)
-	if tasks := try(p.Tasks(ctx)).or(t); len(tasks) != 2 || min(tasks[0].App.User, tasks[1].App.User)+max(tasks[0].App.User, tasks[1].App.User) != "10003000" {
+	tasks := try(p.Tasks(ctx)).or(t)
+	if len(tasks) != 2 || min(tasks[0].App.User, tasks[1].App.User)+max(tasks[0].App.User, tasks[1].App.User) != "10003000" {
 		t.Errorf("got the tasks %+v", tasks)
 	}
 	for body, want := range map[string]string{`{"user":"2000"}`: "2000", `{"user":null}`: ""} {

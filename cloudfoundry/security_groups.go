@@ -265,8 +265,9 @@ func (c *call) saveGroup(g securityGroup) error {
 			return fmt.Errorf("space %s: %w", s.Name, err)
 		}
 		if buildsExceedStaging(groups, s.GUID) && !buildsExceedStaging(c.allGroups(), s.GUID) {
-			return unprocessable("Builds have the rules of running apps, so in the space %s they would reach more than the groups for staging allow. "+
-				"Bind a group for staging before you bind it for running, and unbind it in the opposite order.", s.Name)
+			return unprocessable("Builds have the rules of running apps, so in the space %s they would reach more than "+
+				"the groups for staging allow. Bind a group for staging before you bind it for running, "+
+				"and unbind it in the opposite order.", s.Name)
 		}
 	}
 	if before.Staging.Global != g.Staging.Global || !slices.Equal(before.Staging.Spaces, g.Staging.Spaces) {

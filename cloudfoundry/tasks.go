@@ -60,7 +60,8 @@ func (c *call) taskResource(t taskRecord, now app.Task) resource {
 	return c.newResource("tasks", t.GUID, t.Name, t.CreatedAt, cmp.Or(now.EndedAt, now.StartedAt), t.Metadata,
 		map[string]string{"app": "apps/" + t.App, "cancel": "tasks/" + t.GUID + "/actions/cancel", "droplet": "droplets/" + t.Droplet}, object{
 			"sequence_id": t.Number, "command": t.Command, "state": state, "memory_in_mb": t.MemoryMB, "disk_in_mb": t.DiskMB, "log_rate_limit_in_bytes_per_second": -1,
-			"user": text(t.User), "result": object{"failure_reason": text(reason)}, "droplet_guid": t.Droplet, "relationships": object{"app": to(t.App)},
+			"user": text(t.User), "result": object{"failure_reason": text(reason)},
+			"droplet_guid": t.Droplet, "relationships": object{"app": to(t.App)},
 		})
 }
 

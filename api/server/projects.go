@@ -155,7 +155,8 @@ func (s *server) checkChange(c *gin.Context, before, after app.App) error {
 	}
 	for _, c := range app.ParseClients(after.Clients) {
 		if !who.HasProject(c.Project()) && !slices.Contains(app.ParseClients(before.Clients), c) {
-			return api.Errorf(api.ErrForbidden, "%s has no access to the project %s, and can't connect it to %s: ask an admin to do it", who.Name, c.Project(), after.Name)
+			return api.Errorf(api.ErrForbidden, "%s has no access to the project %s, and can't connect it to %s: ask an admin to do it",
+				who.Name, c.Project(), after.Name)
 		}
 	}
 	return s.cfg.Projects.Project(project).CheckPermissions(before, after)

@@ -57,6 +57,17 @@ func (n *Network) egressChains(refuse []expr.Any) []ruleChain {
 	return append(all, first)
 }
 
+// noEgress stands for all of cells.PrivateNetwork.NoEgress in Network.limited. As it is no project, its Egress allows nothing.
+const noEgress = "!"
+
+// limitOf returns what stands for the containers of an app in n.limited, if anything does. The caller must hold n.mu.
+func (n *Network) limitOf(appName string) string {
+	if n.private.NoEgress[appName] {
+		return noEgress
+	}
+	return projectOf(appName)
+}
+
 // allowed returns the rules that accept what r allows.
 func allowed(r app.EgressRule) (rules [][]expr.Any) {
 	var kinds [][]expr.Any // of protocols and ports

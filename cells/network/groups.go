@@ -15,14 +15,20 @@ import (
 // a project. An app that some other has let in by its own name, that shares
 // networks with other projects, or that is isolated, belongs to a smaller group.
 type groups struct {
-	byApp    map[string]string   // only of apps in smaller groups
-	byClient map[string][]string // smaller groups by project, app.ClientName and network
-	isolated map[string][]string // cells.PrivateNetwork.Isolated
-	ports    []portGroup         // in order
+	byApp     map[string]string   // only of apps in smaller groups
+	byClient  map[string][]string // smaller groups by project, app.ClientName and network
+	isolated  map[string][]string // cells.PrivateNetwork.Isolated
+	ports     []portGroup         // in order
+	overLimit []string            // projects that would have more than maxPortGroups
 }
+
+// maxPortGroups is how many portGroups the apps of a project can be in. Each is a rule, and a table with too
+// many of them couldn't be written for anybody.
+const maxPortGroups = 200
 
 // A portGroup is a group while it connects to certain ports, where it reaches further addresses.
 type portGroup struct {
+	project  string // of the client
 	group    string
 	protocol string
 	ports    app.PortRange
@@ -52,11 +58,17 @@ func newGroups(p cells.PrivateNetwork) groups {
 	for _, name := range slices.Sorted(maps.Keys(p.Isolated)) {
 		g.add(name, clients, p.Isolated[name])
 	}
-	ports := map[portGroup]bool{}
+	seen, counts := map[portGroup]bool{}, map[string]int{}
 	for _, s := range p.Services {
 		for _, pg := range g.portGroupsOf(s) {
-			if !ports[pg] {
-				ports[pg], g.ports = true, append(g.ports, pg)
+			if seen[pg] {
+				continue
+			}
+			seen[pg] = true
+			if counts[pg.project]++; counts[pg.project] <= maxPortGroups {
+				g.ports = append(g.ports, pg)
+			} else if !slices.Contains(g.overLimit, pg.project) {
+				g.overLimit = append(g.overLimit, pg.project)
 			}
 		}
 	}
@@ -90,7 +102,7 @@ func (g groups) portGroupsOf(s cells.Service) []portGroup {
 	var all []portGroup
 	for _, c := range s.PortClients {
 		for _, group := range g.byClient[c.Name] {
-			all = append(all, portGroup{group, c.Protocol, c.Ports})
+			all = append(all, portGroup{c.Project(), group, c.Protocol, c.Ports})
 		}
 	}
 	return all

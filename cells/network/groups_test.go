@@ -18,7 +18,7 @@ func TestWhoReachesWhom(t *testing.T) {
 		newOutside(t)
 		n, p := newNetwork(t, Config{}), privateNetwork()
 		p.Isolated = map[string][]string{"front.shop": {"f"}, "api.shop": {"f", "b"}, "db.shop": {"b"}, "task.shop": {"b"}}
-		p.Egress = map[string]app.Egress{"db.shop": {}}
+		p.NoEgress = map[string]bool{"db.shop": true}
 		check(t, n.SetPrivateNetwork(t.Context(), p))
 		want := map[string]string{ // what each reaches at TCP port 8080
 			"front.shop": "front.shop api.shop outside",
@@ -80,5 +80,21 @@ func TestWhoReachesWhom(t *testing.T) {
 		cs["tcp.bank"].reaches(at(p.Services[2]), "second", cs["tcp.bank"].lease.IP.String())
 		cs["front.shop"].refused(second.direct())
 		second.refused(outsideIP + ":80")
+	})
+}
+
+func TestRulesForPortsAreBounded(t *testing.T) {
+	onHost(t, func(t *testing.T) {
+		n, p := newNetwork(t, Config{}), privateNetwork()
+		p.Services = []cells.Service{service("a.shop", 1), service("a.bank", 2), service("b.bank", 3)}
+		for port := range uint16(20_000) {
+			c := app.Client{Name: "a.shop", Protocol: "tcp", Ports: app.PortRange{First: port + 1, Last: port + 1}}
+			p.Services[1].PortClients = append(p.Services[1].PortClients, c)
+		}
+		p.Services[2].PortClients = app.ParseClients([]string{"a.bank:53/udp"})
+		check(t, n.SetPrivateNetwork(t.Context(), p))
+		if got := len(n.portRules()); got != maxPortGroups+1 {
+			t.Errorf("there are %d rules, want %d for one project and 1 for the other", got, maxPortGroups)
+		}
 	})
 }

@@ -59,7 +59,8 @@ func TestProjectsShareTheConnectionTable(t *testing.T) {
 		_, err := n.limitConnections(1000 * limit)
 		check(t, err)
 		greedy[1].reaches(outsideIP+":80", "outside", hostIP)
-		if _, limit, err := n.LimitConnections(); err != nil || limit == 0 || strings.Contains(run(t, "nft list set ip "+n.table.Name+" full"), "elements") {
+		full := run(t, "nft list set ip "+n.table.Name+" full")
+		if _, limit, err := n.LimitConnections(); err != nil || limit == 0 || strings.Contains(full, "elements") {
 			t.Errorf("with the host's own limit: %d, %v", limit, err)
 		}
 	})

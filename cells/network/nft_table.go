@@ -227,7 +227,7 @@ func (n *Network) addContainer(es elements, l cells.Lease) {
 		for at, to := range n.chosen[projectOf(l.App)] {
 			es.add(chosenMap, slices.Concat(ip, at.AsSlice()), to.AsSlice())
 		}
-		if i := slices.Index(n.limited, n.private.EgressOf(l.App)); i >= 0 {
+		if i := slices.Index(n.limited, n.limitOf(l.App)); i >= 0 {
 			es.add(limitedSet(i), ip, nil)
 		}
 	}

@@ -51,7 +51,8 @@ func (n *Network) SetPrivateNetwork(ctx context.Context, p cells.PrivateNetwork)
 		return nil
 	}
 	regrouped := !reflect.DeepEqual(newGroups(p), oldGroups)
-	rewrite := !n.privateDone || p.Range != old.Range || p.Subnet != old.Subnet || p.NoHostPorts != old.NoHostPorts || regrouped || !reflect.DeepEqual(p.Egress, old.Egress)
+	otherEgress := !reflect.DeepEqual(p.Egress, old.Egress) || !maps.Equal(p.NoEgress, old.NoEgress)
+	rewrite := !n.privateDone || p.Range != old.Range || p.Subnet != old.Subnet || p.NoHostPorts != old.NoHostPorts || regrouped || otherEgress
 	rewrite = n.findSources(p.Machines) || rewrite
 	n.privateDone = false
 	n.savePrivateNetwork(p)
@@ -71,7 +72,7 @@ func (n *Network) SetPrivateNetwork(ctx context.Context, p cells.PrivateNetwork)
 			_ = n.links.RouteDel(privateRoute(old.Range)) // it may be gone
 		}
 	}
-	if regrouped || len(removed[reachSet]) > 0 || !reflect.DeepEqual(p.Egress, old.Egress) {
+	if regrouped || len(removed[reachSet]) > 0 || otherEgress {
 		if err := n.closeConnections(removed); err != nil {
 			return err
 		}
@@ -228,6 +229,13 @@ func (n *Network) setServices(p cells.PrivateNetwork) (removed, added elements, 
 		n.addService(before, s)
 	}
 	n.groups, n.limited = groups, slices.Sorted(maps.Keys(p.Egress))
+	if len(p.NoEgress) > 0 {
+		n.limited = append(n.limited, noEgress)
+	}
+	if regrouped && len(groups.overLimit) > 0 {
+		n.log.Error("projects have too many clients for single ports, so some of these stay closed: use ranges of ports",
+			"reason", fmt.Sprintf("%v have more than %d", groups.overLimit, maxPortGroups))
+	}
 	for _, s := range changed {
 		n.addService(after, s)
 	}

@@ -266,21 +266,14 @@ func (rs *routerSync) networkMembers() map[string]app.RouteConfig {
 
 // confine adds the limits that apps and tasks have of their own to n.
 func confine(n *cells.PrivateNetwork, members map[string]app.RouteConfig) {
-	egress := map[string]app.Egress{}
+	n.Isolated, n.NoEgress = map[string][]string{}, map[string]bool{}
 	for name, a := range members {
 		if a.NoEgress {
-			egress[app.ClientName(name)] = app.Egress{}
-		}
-		if a.Isolated && n.Isolated == nil {
-			n.Isolated = map[string][]string{}
+			n.NoEgress[name] = true
 		}
 		if a.Isolated {
 			n.Isolated[name] = app.JoinedNetworks(name, a.Networks)
 		}
-	}
-	if len(egress) > 0 {
-		maps.Copy(egress, n.Egress)
-		n.Egress = egress
 	}
 }
 

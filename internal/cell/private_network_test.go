@@ -121,13 +121,18 @@ func TestJoinAfterRestart(t *testing.T) {
 func TestAppsAndTasksWithFewerRights(t *testing.T) {
 	back := app.Routing{Networks: []string{"shop_back"}, Isolated: true, NoEgress: true}
 	routes := routerSync{
-		apps:  map[string]app.RouteConfig{"db.shop": app.Status{App: app.App{Routing: back}}.RouteConfig(), "web.shop": {Isolated: true}, "own.shop": {}},
-		local: map[string]app.Instance{"1": {App: "migrate.shop", Routing: &back}, "2": {App: "own.shop", Routing: &back}}, // its routes are newer
+		apps: map[string]app.RouteConfig{
+			"db.shop": app.Status{App: app.App{Routing: back}}.RouteConfig(), "web.shop": {Isolated: true}, "own.shop": {},
+		},
+		local: map[string]app.Instance{
+			"1": {App: "migrate.shop", Routing: &back},
+			"2": {App: "own.shop", Routing: &back}, // its routes are newer
+		},
 	}
-	n := cells.PrivateNetwork{Egress: map[string]app.Egress{"bank": {}}}
+	var n cells.PrivateNetwork
 	confine(&n, routes.networkMembers())
 	want := cells.PrivateNetwork{
-		Egress:   map[string]app.Egress{"bank": {}, "db.shop": {}, "migrate.shop": {}},
+		NoEgress: map[string]bool{"db.shop": true, "migrate.shop": true},
 		Isolated: map[string][]string{"db.shop": {"shop_back"}, "migrate.shop": {"shop_back"}, "web.shop": {"shop_default"}},
 	}
 	if !reflect.DeepEqual(n, want) {
