@@ -242,7 +242,7 @@ func (d *manifests) parse(ctx context.Context, dir string, file compose.File) er
 	renameApps(specs, d.st.FullName)
 	renameLogDrains(drains, d.st.FullName)
 	d.logDrains = append(d.logDrains, drains...)
-	return d.addSpecs(specs, dir)
+	return d.addSpecs(specs, dir, sourceFiles(file))
 }
 
 // addProject adds the apps of Compose files. They are in the project of --project, else in one
@@ -286,11 +286,32 @@ func (d *manifests) addProject(ctx context.Context, dir string, files []compose.
 	d.notes = append(d.notes, p.Notes...)
 	d.warnings = append(d.warnings, p.Warnings...)
 	d.unsupported = append(d.unsupported, p.Unsupported...)
-	return d.addSpecs(p.Specs, full)
+	return d.addSpecs(p.Specs, full, append(sourceFiles(files...), p.LocalFiles...))
 }
 
-// addSpecs adds apps, whose files are in dir.
-func (d *manifests) addSpecs(specs []manifest.Spec, dir string) error {
+// sourceFiles returns where files were read from: they may be links.
+func sourceFiles(files ...compose.File) (all []manifest.LocalFile) {
+	for _, f := range files {
+		if path, err := filepath.Abs(f.Name); err == nil {
+			all = append(all, manifest.LocalFile{Path: path, Use: "read for its apps"})
+		}
+	}
+	return all
+}
+
+// addSpecs adds apps, whose files are in dir. First it names the files outside of dir that they need, or that are
+// among local: who applies somebody else's project must see that it takes ~/.ssh along.
+func (d *manifests) addSpecs(specs []manifest.Spec, dir string, local []manifest.LocalFile) error {
+	for _, s := range specs {
+		local = append(local, s.LocalFiles()...)
+	}
+	outside, err := manifest.Outside(dir, local)
+	if err != nil {
+		return cmdutil.Fail(cmdutil.ExitFile, err)
+	}
+	for _, f := range outside {
+		d.st.Warn("%s", f)
+	}
 	for i := range specs {
 		if err := d.files.Pack(&specs[i].App, dir); err != nil {
 			return fmt.Errorf("%s: %w", specs[i].App.Name, err)

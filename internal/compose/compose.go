@@ -42,6 +42,9 @@ type Project struct {
 
 	LogDrains []app.LogDrain // with names in the project
 
+	// LocalFiles are the files that were read, or will be, besides those of Spec.LocalFiles.
+	LocalFiles []manifest.LocalFile
+
 	// Unsupported lists what apps can't do and need, Notes what Lattice does differently;
 	// both as "service web: …".
 	Unsupported []string
@@ -102,7 +105,7 @@ func Load(ctx context.Context, dir string, files []File, env map[string]string) 
 		}
 		details.ConfigFiles = append(details.ConfigFiles, types.ConfigFile{Filename: f.Name, Content: f.Content})
 	}
-	r := projectLoader{unsetVars: map[string]bool{}, absolute: map[string]bool{}}
+	r := projectLoader{unsetVars: map[string]bool{}, absolute: map[string]bool{}, loaded: loadedFiles{dirs: []string{dir}}}
 	project, err := r.load(ctx, details, loader.NormalizeProjectName(filepath.Base(dir)))
 	if err != nil {
 		return Project{}, app.Invalid("%s", loaderMessages.Replace(strings.TrimSpace(err.Error())))
@@ -113,11 +116,13 @@ func Load(ctx context.Context, dir string, files []File, env map[string]string) 
 		}
 		project.Services[name] = s
 	}
-	out := Project{Name: setName(project.Name)}
+	out := Project{Name: setName(project.Name), LocalFiles: r.loaded.files}
+	out.uses(".env", "read for variables")
 	r.addNotes(&out, project)
 	for _, name := range dependencyOrder(project.Services) {
 		c := converter{service: project.Services[name], project: project, out: &out, absolute: r.absolute}
 		out.Specs = append(out.Specs, c.spec())
+		c.localFiles()
 	}
 	out.Notes, out.Unsupported = joinMessages(out.notes), joinMessages(out.unsupported)
 	slices.Sort(out.Unsupported)
@@ -153,6 +158,7 @@ type projectLoader struct {
 	unsupported []loader.UnsupportedAttribute
 	unsetVars   map[string]bool // names of variables without a value
 	absolute    map[string]bool // see recordSource
+	loaded      loadedFiles
 }
 
 func (r *projectLoader) load(ctx context.Context, details types.ConfigDetails, name string) (*types.Project, error) {
@@ -163,7 +169,8 @@ func (r *projectLoader) load(ctx context.Context, details types.ConfigDetails, n
 	return loader.LoadWithContext(ctx, details, func(o *loader.Options) {
 		o.SetProjectName(name, false)
 		o.Interpolate = &interpolation.Options{
-			Substitute: r.substitute, LookupValue: details.LookupEnv, TypeCastMapping: r.withShortSyntax(o.Interpolate.TypeCastMapping),
+			Substitute: r.substitute, LookupValue: details.LookupEnv,
+			TypeCastMapping: r.loaded.watch(r.withShortSyntax(o.Interpolate.TypeCastMapping)),
 		}
 		o.SkipResolveEnvironment = true // see resolveEnvironment
 		if profiles := details.Environment["COMPOSE_PROFILES"]; profiles != "" {

@@ -27,7 +27,7 @@ func (c converter) logging() {
 		c.addNote("logging driver %s: its logs are only in 'ltc logs'; 'ltc log-drain add' can forward them in other ways", l.Driver)
 		return
 	}
-	to, err := logReceiver(l.Driver, l.Options, c.project.WorkingDir)
+	to, err := c.logReceiver(l.Driver, l.Options)
 	if err == nil {
 		to = app.LogDrain{LogReceiver: to}.WithDefaults().LogReceiver
 		err = app.LogDrain{Name: "x", LogReceiver: to}.Validate()
@@ -57,8 +57,8 @@ func (p *Project) addLogDrain(driver string, to app.LogReceiver, service string)
 	}
 }
 
-// logReceiver converts the options of a logging driver. Certificates are files below dir.
-func logReceiver(driver string, options map[string]string, dir string) (to app.LogReceiver, err error) {
+// logReceiver converts the options of a logging driver. Certificates are files of this machine.
+func (c converter) logReceiver(driver string, options map[string]string) (to app.LogReceiver, err error) {
 	read := func(names ...string) (all string) {
 		for _, name := range names {
 			path := options[name]
@@ -66,8 +66,9 @@ func logReceiver(driver string, options map[string]string, dir string) (to app.L
 				continue
 			}
 			if !filepath.IsAbs(path) {
-				path = filepath.Join(dir, path)
+				path = filepath.Join(c.project.WorkingDir, path)
 			}
+			c.out.uses(path, "uploaded to forward the logs of "+c.service.Name)
 			pem, readErr := os.ReadFile(path)
 			err = cmp.Or(err, readErr)
 			all += string(pem) + "\n"

@@ -69,6 +69,7 @@ func (p *Project) addSecret(name string, config types.SecretConfig, env types.Ma
 		s.value = &value
 	}
 	p.Secrets = append(p.Secrets, s)
+	p.uses(s.file, "uploaded as the secret "+name)
 }
 
 var notInSecretName = regexp.MustCompile(`[^A-Za-z0-9_-]`)

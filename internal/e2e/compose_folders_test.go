@@ -50,6 +50,12 @@ services:
 	write("site/home.txt", "first")
 	write("data/both", "here")
 	write("data/mine", "here")
+	write("../key", "marker")
+	write("../other/compose.yaml", "services: {web: {image: 10.99.0.1:5000/box:1, volumes: [../key:/key:ro]}}")
+	code, _, warnings := h.lattice("apply", "-f", filepath.Join(dir, "../other"), "--dry-run")
+	if want := filepath.Join(dir, "../key") + " is outside the project's directory"; code != 0 || !strings.Contains(warnings, want) {
+		t.Errorf("exit code %d, and %q doesn't say %q", code, warnings, want)
+	}
 	h.ltc("apply", "-f", dir)
 	cells := map[string]bool{}
 	for _, in := range h.status("web.shop").Instances {

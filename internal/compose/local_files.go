@@ -1,0 +1,108 @@
+package compose
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/compose-spec/compose-go/v2/interpolation"
+	"github.com/compose-spec/compose-go/v2/tree"
+
+	"lattice/internal/manifest"
+)
+
+// loadedFiles records the files that the loader reads for include and extends. The loader doesn't report
+// them, so they are picked up while it interpolates. That doesn't say which file a path is written in, so it
+// is tried in the directories of all files so far: one file too many may be recorded, but none too few.
+type loadedFiles struct {
+	dirs    []string // where relative paths may start
+	envDirs []string // further ones for env_file, which nested includes resolve from the current directory
+	files   []manifest.LocalFile
+}
+
+// watch adds the hooks to casts.
+func (l *loadedFiles) watch(casts map[tree.Path]interpolation.Cast) map[tree.Path]interpolation.Cast {
+	for path, record := range map[tree.Path]func(string){
+		"include.[]": l.include, "include.[].path": l.include, "include.[].path.[]": l.include,
+		"include.[].env_file": l.envFile, "include.[].env_file.[]": l.envFile,
+		"include.[].project_directory": l.projectDirectory,
+		"services.*.extends.file":      l.extends, "jobs.*.extends.file": l.extends,
+	} {
+		casts[path] = func(text string) (any, error) {
+			record(text)
+			return text, nil
+		}
+	}
+	return casts
+}
+
+func (l *loadedFiles) include(path string) {
+	l.add(existing(l.dirs, path), "read as an included file")
+	l.projectDirectory(filepath.Dir(path))
+}
+
+func (l *loadedFiles) projectDirectory(path string) {
+	found := existing(l.dirs, path)
+	l.add(existing(found, ".env"), "read for the variables of an included file")
+	l.dirs = appendNew(l.dirs, found...)
+	if dir, err := filepath.Abs(path); err == nil {
+		l.envDirs = appendNew(l.envDirs, dir)
+	}
+}
+
+func (l *loadedFiles) envFile(path string) {
+	if path != os.DevNull {
+		l.add(existing(slices.Concat(l.dirs, l.envDirs), path), "read for the variables of an included file")
+	}
+}
+
+func (l *loadedFiles) extends(path string) {
+	l.add(existing(l.dirs, path), "read for a service that extends it")
+	l.dirs = appendNew(l.dirs, existing(l.dirs, filepath.Dir(path))...)
+}
+
+func (l *loadedFiles) add(paths []string, use string) {
+	for _, path := range paths {
+		l.files = append(l.files, manifest.LocalFile{Path: path, Use: use})
+	}
+}
+
+// existing returns what exists of a path that starts at any of dirs.
+func existing(dirs []string, path string) (found []string) {
+	for _, dir := range dirs {
+		full := path
+		if !filepath.IsAbs(path) {
+			full = filepath.Join(dir, path)
+		}
+		if _, err := os.Stat(full); err == nil {
+			found = appendNew(found, full)
+		}
+	}
+	return found
+}
+
+func appendNew(list []string, more ...string) []string {
+	for _, s := range more {
+		if !slices.Contains(list, s) {
+			list = append(list, s)
+		}
+	}
+	return list
+}
+
+// uses records a file that is needed besides those of Spec.LocalFiles.
+func (p *Project) uses(path, use string) {
+	if path != "" {
+		p.LocalFiles = append(p.LocalFiles, manifest.LocalFile{Path: path, Use: use})
+	}
+}
+
+// localFiles records the files from which the service's variables and labels are read.
+func (c converter) localFiles() {
+	for _, f := range c.service.EnvFiles {
+		c.out.uses(f.Path, "uploaded as variables of "+c.service.Name)
+	}
+	for _, path := range c.service.LabelFiles {
+		c.out.uses(path, "read for the labels of "+c.service.Name)
+	}
+}

@@ -1,0 +1,82 @@
+package compose_test
+
+import (
+	"cmp"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"lattice/internal/compose"
+	"lattice/internal/manifest"
+)
+
+func TestFilesOutsideOfTheProject(t *testing.T) {
+	top, err := filepath.EvalSymlinks(t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, text := range map[string]string{
+		"home/key": "A=marker", "home/vars": "A=marker", "home/dir/Dockerfile": "FROM x", "home/dir/sub/file": "",
+		"other/compose.yaml": "services: {db: {image: x}}", "other/.env": "A=marker", "base/base.yaml": "services: {base: {image: x}}",
+		"shop/own": "A=1", "shop/dir/Dockerfile": "FROM x", "shop/inner.yaml": "services: {db: {image: x}}",
+		"shop/sub/nested.yaml": "include: [../../other/compose.yaml]",
+		"shop/sub/chain.yaml":  "services: {base: {extends: {file: ../../base/base.yaml, service: base}}}",
+	} {
+		path := filepath.Join(top, name)
+		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+			t.Fatal(err)
+		}
+		if err := os.WriteFile(path, []byte(text), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for name, target := range map[string]string{
+		"shop/link": "../home/key", "shop/up": "../home/dir", "shop/harmless": "own", "shop/dir/kept": "../../home/key", "alias": "shop",
+	} {
+		if err := os.Symlink(target, filepath.Join(top, name)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	web := func(settings string) string { return "services: {web: {image: x, " + settings + "}}\n" }
+	for text, want := range map[string]string{
+		web(`volumes: ["./own:/a", "./harmless:/b", "./dir:/c", "../missing:/d"], env_file: own, build: dir`):               "",
+		web(`volumes: ["` + top + `/home/dir:/on-the-cell"]`):                                                               "",
+		web(`volumes: ["../home/key:/k:ro", "../home/dir:/d"]`):                                                             "home/dir home/key",
+		web(`volumes: ["./link:/k", "./up/sub:/d:ro"]`):                                                                     "home/dir/sub home/key",
+		web(`volumes: ["..:/all"]`):                                                                                         ".",
+		web(`env_file: ["${HOME_DIR}/vars"], label_file: [link]`):                                                           "home/key home/vars",
+		web(`env_file: ["` + top + `/shop/up/../key"]`):                                                                     "home/key",
+		web(`build: ../home/dir`):                                                                                           "home/dir",
+		web(`configs: [c]`) + "configs: {c: {file: ../home/key}}":                                                           "home/key",
+		web(`secrets: [s]`) + "secrets: {s: {file: link}, unused: {file: ../home/vars}}":                                    "home/key",
+		web(`build: {context: dir, secrets: [s]}`) + "secrets: {s: {file: ../home/key}}":                                    "home/key",
+		web(`extends: {file: sub/chain.yaml, service: base}`):                                                               "base/base.yaml",
+		"include: [sub/nested.yaml]":                                                                                        "other/.env other/compose.yaml",
+		"include: [{path: [inner.yaml], env_file: [../home/vars]}]":                                                         "home/vars",
+		"include: [{path: inner.yaml, project_directory: ../other}]":                                                        "other/.env",
+		web(`logging: {driver: syslog, options: {syslog-address: "tcp+tls://logs:6514", syslog-tls-ca-cert: ../home/key}}`): "home/key",
+	} {
+		for _, dir := range []string{filepath.Join(top, "shop"), filepath.Join(top, "alias")} {
+			files := []compose.File{{Name: filepath.Join(dir, "compose.yaml"), Content: []byte(text)}}
+			p, err := compose.Load(t.Context(), dir, files, map[string]string{"HOME_DIR": "../home"})
+			if err != nil {
+				t.Errorf("%s: %v", text, err)
+				continue
+			}
+			for _, s := range p.Specs {
+				p.LocalFiles = append(p.LocalFiles, s.LocalFiles()...)
+			}
+			outside, err := manifest.Outside(dir, p.LocalFiles)
+			var got []string
+			for _, f := range outside {
+				rel, _ := filepath.Rel(top, cmp.Or(f.Target, f.Path))
+				got = append(got, filepath.ToSlash(rel))
+			}
+			if slices.Sort(got); strings.Join(got, " ") != want || err != nil {
+				t.Errorf("%s in %s: got %q, %v, want %s", text, filepath.Base(dir), got, err, want)
+			}
+		}
+	}
+}

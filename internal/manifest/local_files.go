@@ -1,0 +1,90 @@
+package manifest
+
+import (
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+	"unicode"
+)
+
+// A LocalFile is a file or directory of the user's machine that is read or uploaded because a manifest names it.
+type LocalFile struct {
+	Path   string // absolute, or relative to the manifest's directory
+	Use    string // what happens to it, such as "uploaded as the secret key"
+	Target string // set by Outside: the absolute path without links, if that differs from Path
+}
+
+// LocalFiles returns the files and directories that are uploaded for s.
+func (s Spec) LocalFiles() (all []LocalFile) {
+	for _, f := range s.App.ConfigFiles {
+		if f.Source != "" {
+			all = append(all, LocalFile{Path: f.Source, Use: "uploaded as " + f.Path + " of " + s.App.Name})
+		}
+	}
+	for _, v := range s.App.Volumes {
+		if v.Folder != "" {
+			all = append(all, LocalFile{Path: v.Folder, Use: "uploaded as " + v.Path + " of " + s.App.Name})
+		}
+	}
+	if b := s.Build; b != nil {
+		all = append(all, LocalFile{Path: b.Dir, Use: "uploaded to build " + s.App.Name})
+		for _, name := range []string{".dockerignore", b.DockerfilePath() + ".dockerignore"} {
+			all = append(all, LocalFile{Path: filepath.Join(b.Dir, filepath.FromSlash(name)), Use: "read to build " + s.App.Name})
+		}
+	}
+	return all
+}
+
+// Outside returns those of the files that exist and are outside of dir, either by their path or because of
+// symbolic links. Each is returned once for each use, with an absolute path.
+//
+// It doesn't look into directories: the links in those are uploaded as links, without what they point to.
+func Outside(dir string, files []LocalFile) (outside []LocalFile, err error) {
+	if dir, err = filepath.Abs(dir); err != nil {
+		return nil, err
+	}
+	realDir, err := filepath.EvalSymlinks(dir)
+	if err != nil {
+		return nil, err
+	}
+	for _, f := range files {
+		if !filepath.IsAbs(f.Path) {
+			f.Path = filepath.Join(dir, f.Path)
+		}
+		// Some readers clean the path first and some don't, which differs for LINK/../NAME.
+		for _, path := range []string{f.Path, filepath.Clean(f.Path)} {
+			target, err := filepath.EvalSymlinks(path)
+			if err != nil || isIn(realDir, target) { // what can't be resolved can't be read
+				continue
+			}
+			found := LocalFile{Path: filepath.Clean(path), Use: f.Use}
+			if target != found.Path {
+				found.Target = target
+			}
+			if !slices.Contains(outside, found) {
+				outside = append(outside, found)
+			}
+		}
+	}
+	return outside, nil
+}
+
+func isIn(dir, path string) bool {
+	rel, err := filepath.Rel(dir, path)
+	return err == nil && filepath.IsLocal(rel)
+}
+
+// String says that f is outside of the project's directory, and what happens to it.
+func (f LocalFile) String() string {
+	text := fmt.Sprintf("%s is outside the project's directory and is %s", f.Path, f.Use)
+	if f.Target != "" {
+		text = fmt.Sprintf("%s resolves to %s, which is outside the project's directory and is %s", f.Path, f.Target, f.Use)
+	}
+	return strings.Map(func(r rune) rune {
+		if !unicode.IsPrint(r) { // a name could erase the line from the terminal
+			return '?'
+		}
+		return r
+	}, text)
+}
