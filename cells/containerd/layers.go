@@ -22,16 +22,16 @@ func (r *Runtime) mappedLayersDir(guid string) string {
 	return filepath.Join(r.cfg.State, "layers", guid)
 }
 
-// mapLayers mounts layersDir with the IDs of a container whose root is base on the host, and
+// mapLayers mounts layersDir with the IDs of a container's user namespace, if it has one, and
 // returns the path. It is empty if there is nothing to map. removeHostMounts must be called once
 // the root file system is mounted.
 //
 // The shim could do this too, but only after containerd has recorded the container.
-func (r *Runtime) mapLayers(guid string, base uint32) (string, error) {
-	if base == 0 || r.snapshotter != overlayfs || r.server == nil {
+func (r *Runtime) mapLayers(guid string, users userNamespace) (string, error) {
+	if users.path == "" || r.snapshotter != overlayfs || r.server == nil {
 		return "", nil
 	}
-	userns, err := r.newUserNamespace(idMappings(base))
+	userns, err := users.open()
 	if err != nil {
 		return "", err
 	}

@@ -13,7 +13,6 @@ import (
 	"strings"
 
 	"github.com/containerd/containerd/v2/contrib/seccomp"
-	"github.com/containerd/containerd/v2/pkg/cap"
 	"github.com/moby/sys/user"
 	"github.com/opencontainers/runtime-spec/specs-go"
 	"golang.org/x/sys/unix"
@@ -25,6 +24,9 @@ import (
 const (
 	defaultPath = "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 	maxHostname = 63
+
+	// maxTerminals is an option of /dev/pts. All containers share 3,072 terminals, unless kernel.pty.max was raised.
+	maxTerminals = "max=512"
 )
 
 // capabilities of root in a container: Docker's defaults without raw sockets,
@@ -39,7 +41,7 @@ var etcFiles = []string{"hosts", "hostname", "resolv.conf"}
 
 // ociSpec returns the container's spec for runc. uidBase is the host ID of its
 // root user.
-func (r *Runtime) ociSpec(s cells.Spec, img *image, u *user.ExecUser, uidBase uint32, vols []volume) (*specs.Spec, error) {
+func (r *Runtime) ociSpec(s cells.Spec, img *image, u *user.ExecUser, uidBase uint32, users userNamespace, vols []volume) (*specs.Spec, error) {
 	ids := idMappings(uidBase)
 	out := &specs.Spec{
 		Version:  specs.Version,
@@ -57,7 +59,7 @@ func (r *Runtime) ociSpec(s cells.Spec, img *image, u *user.ExecUser, uidBase ui
 				"net.ipv4.ping_group_range":           "0 2147483647", // allows ping without raw sockets
 			},
 			Namespaces: []specs.LinuxNamespace{
-				{Type: specs.UserNamespace}, {Type: specs.PIDNamespace}, {Type: specs.IPCNamespace},
+				{Type: specs.UserNamespace, Path: users.path}, {Type: specs.PIDNamespace}, {Type: specs.IPCNamespace},
 				{Type: specs.UTSNamespace}, {Type: specs.MountNamespace}, {Type: specs.NetworkNamespace},
 				{Type: specs.CgroupNamespace},
 			},
@@ -70,6 +72,7 @@ func (r *Runtime) ociSpec(s cells.Spec, img *image, u *user.ExecUser, uidBase ui
 		},
 	}
 	maps.Copy(out.Linux.Sysctl, s.Sysctls)
+	maps.Copy(out.Linux.Sysctl, users.sysctls)
 	if s.Lease.HostNetwork {
 		useHostNetwork(out)
 	}
@@ -180,7 +183,7 @@ func rlimits(o app.ContainerOptions) []specs.POSIXRlimit {
 func hostLimit(name string) uint64 {
 	resource, known := map[string]int{"memlock": unix.RLIMIT_MEMLOCK, "nofile": unix.RLIMIT_NOFILE, "nproc": unix.RLIMIT_NPROC, "core": unix.RLIMIT_CORE, "stack": unix.RLIMIT_STACK}[name]
 	var own unix.Rlimit
-	if caps, err := cap.Current(); !known || err != nil || slices.Contains(caps, "CAP_SYS_RESOURCE") || unix.Getrlimit(resource, &own) != nil {
+	if !known || mayRaiseLimits() || unix.Getrlimit(resource, &own) != nil {
 		return math.MaxUint64
 	}
 	return own.Max
@@ -195,7 +198,7 @@ func (r *Runtime) baseMounts(s cells.Spec, vols []volume) []specs.Mount {
 	out := []specs.Mount{
 		{Destination: "/proc", Type: "proc", Source: "proc", Options: plain},
 		{Destination: "/dev", Type: "tmpfs", Source: "tmpfs", Options: []string{"nosuid", "strictatime", "mode=755", "size=65536k"}},
-		{Destination: "/dev/pts", Type: "devpts", Source: "devpts", Options: []string{"nosuid", "noexec", "newinstance", "ptmxmode=0666", "mode=0620", "gid=5"}},
+		{Destination: "/dev/pts", Type: "devpts", Source: "devpts", Options: []string{"nosuid", "noexec", "newinstance", "ptmxmode=0666", "mode=0620", "gid=5", maxTerminals}},
 		{Destination: "/dev/shm", Type: "tmpfs", Source: "shm", Options: append(shm, plain...)},
 		{Destination: "/dev/mqueue", Type: "mqueue", Source: "mqueue", Options: plain},
 		{Destination: "/sys", Type: "sysfs", Source: "sysfs", Options: append([]string{"ro"}, plain...)},

@@ -78,13 +78,20 @@ func (r *Runtime) Start(ctx context.Context, s cells.Spec) (err error) {
 			r.cfg.Log.Warn("a folder of the host is still mounted", "guid", s.GUID, "err", err)
 		}
 	}()
+	var users userNamespace
+	if !s.Privileged {
+		if users, err = r.containerUserNamespace(base); err != nil {
+			return fmt.Errorf("start %s: %w", s.GUID, err)
+		}
+		defer users.close()
+	}
 	var layers string
 	var mapping errgroup.Group
 	mapping.Go(func() (err error) {
-		layers, err = r.mapLayers(s.GUID, hostIDBase(s, base))
+		layers, err = r.mapLayers(s.GUID, users)
 		return err
 	})
-	spec, rootfs, err := r.createContainer(ctx, s, img, u, base)
+	spec, rootfs, err := r.createContainer(ctx, s, img, u, base, users)
 	if err := cmp.Or(err, mapping.Wait()); err != nil {
 		return err
 	}
@@ -134,7 +141,9 @@ func hostIDBase(s cells.Spec, ids uint32) uint32 {
 // createContainer creates everything that the container's process needs: its
 // files, its record in containerd, which protects the snapshot from garbage
 // collection, and the snapshot.
-func (r *Runtime) createContainer(ctx context.Context, s cells.Spec, img *image, u *user.ExecUser, ids uint32) (_ *specs.Spec, rootfs []mount.Mount, _ error) {
+func (r *Runtime) createContainer(
+	ctx context.Context, s cells.Spec, img *image, u *user.ExecUser, ids uint32, users userNamespace,
+) (_ *specs.Spec, rootfs []mount.Mount, _ error) {
 	base, network := hostIDBase(s, ids), 0
 	if of := s.Lease.NetworkOf; of != "" {
 		task, owner, err := r.runningTask(ctx, of)
@@ -150,7 +159,7 @@ func (r *Runtime) createContainer(ctx context.Context, s cells.Spec, img *image,
 	if err != nil {
 		return nil, nil, err
 	}
-	spec, err := r.ociSpec(s, img, u, base, vols)
+	spec, err := r.ociSpec(s, img, u, base, users, vols)
 	if err == nil && network != 0 {
 		err = r.joinNetwork(spec, s.GUID, network)
 	}

@@ -3,7 +3,7 @@
 //
 //	lattice-init [-stdin | -tty] -- COMMAND ARGS…
 //	lattice-init -check -- COMMAND ARGS…
-//	lattice-init -userns
+//	lattice-init -userns OWNER
 //
 // With -stdin, the app's input never ends; with -tty, it is a terminal.
 //
@@ -14,8 +14,8 @@
 //
 // With -check, it runs a command beside the app, and leaves none of its processes behind.
 //
-// With -userns, it runs on the host: it enters a new user namespace, closes its standard error, and
-// waits until its input ends.
+// With -userns, it runs on the host: it enters a new user namespace that belongs to the user ID OWNER,
+// closes its standard error, and waits until its input ends.
 //
 // It is in C because there is one in each container, and it should cost nothing.
 #define _GNU_SOURCE
@@ -136,16 +136,18 @@ static int open_terminal(void) {
 	return tcsetattr(terminal, TCSANOW, &settings) ? -1 : terminal;
 }
 
-static int hold_user_namespace(void) {
+static int hold_user_namespace(uid_t owner) {
+	// It keeps root's capabilities, because many hosts don't let other users create a namespace.
+	enum { NO_SETUID_FIXUP = 1 << 2 }; // of linux/securebits.h, which musl doesn't have
 	char byte;
-	if (unshare(CLONE_NEWUSER))
+	if (prctl(PR_SET_SECUREBITS, prctl(PR_GET_SECUREBITS) | NO_SETUID_FIXUP) || seteuid(owner) || unshare(CLONE_NEWUSER))
 		return failed("create a user namespace");
 	return close(2) || read(0, &byte, 1) < 0;
 }
 
 int main(int argc, char **argv) {
-	if (argc == 2 && !strcmp(argv[1], "-userns"))
-		return hold_user_namespace();
+	if (argc == 3 && !strcmp(argv[1], "-userns"))
+		return hold_user_namespace(strtoul(argv[2], NULL, 10));
 	int check = 0, terminal = -1, input[2] = {-1, -1};
 	char **command = argv + 1;
 	for (; *command && strcmp(*command, "--"); command++) {

@@ -118,6 +118,18 @@ func main() {
 	case "pipe": // copies its input to its output
 		n, err := io.Copy(os.Stdout, os.Stdin)
 		fmt.Fprintln(os.Stderr, n, err)
+	case "inotify", "terminals": // takes as many as it gets
+		take := func() (int, error) { return syscall.InotifyInit() }
+		if args[0] == "terminals" {
+			take = func() (int, error) { return syscall.Open("/dev/ptmx", syscall.O_RDWR|syscall.O_NOCTTY, 0) }
+		}
+		for n := 0; ; n++ {
+			if _, err := take(); err != nil {
+				fmt.Println("got", n, "and then:", err)
+				break
+			}
+		}
+		time.Sleep(time.Hour)
 	case "sleep":
 		time.Sleep(time.Hour)
 	case "listen": // at each NETWORK ADDRESS
