@@ -123,7 +123,7 @@ docs: ## write the reference of the commands to docs/reference
 
 # What the tests need from Debian: musl to look up names, a registry, nft to look at rules, a browser,
 # OpenSSH, and an image with a shell.
-TEST_PACKAGES := musl-tools docker-registry nftables iproute2 curl chromium nghttp2-client openssh-client busybox-static redis-server redis-tools skopeo rsyslog rsyslog-openssl
+TEST_PACKAGES := apparmor musl-tools docker-registry nftables iproute2 curl chromium nghttp2-client openssh-client busybox-static redis-server redis-tools skopeo rsyslog rsyslog-openssl
 
 # The same for the Vagrantfile, and for machines with systemd as init.
 TEST_PACKAGES += debootstrap systemd-container shellcheck vagrant vagrant-libvirt

@@ -49,7 +49,7 @@ func TestSpecEqual(t *testing.T) {
 			Access: app.AccessRules{RedirectHTTPS: true},
 			ContainerOptions: app.ContainerOptions{
 				ExtraHosts: map[string]string{"db": "10.0.0.1"}, StopSignal: "SIGINT", ShmMB: 128, Tmpfs: []string{"/run"}, Ulimits: map[string]app.Ulimit{"core": {}},
-				ReadOnly: true, Sysctls: map[string]string{"net.core.somaxconn": "9"}, CapAdd: []string{"SYS_NICE"}, CapDrop: []string{"ALL"}, Devices: []string{"gpu"},
+				ReadOnly: true, Sysctls: map[string]string{"net.core.somaxconn": "9"}, CapAdd: []string{"SYS_NICE"}, AppArmor: "strict", CapDrop: []string{"ALL"}, Devices: []string{"gpu"},
 				Hostname: "h", GroupAdd: []string{"audio"}, DNSSearch: []string{"example.com"}, DNS: []string{"10.0.0.1"}, PIDsLimit: 9, CPULimit: 1, Init: new(true), StdinOpen: true, TTY: true, NoNetwork: true,
 			},
 		}

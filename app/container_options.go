@@ -22,6 +22,9 @@ const (
 // HostGateway in ExtraHosts stands for the address at which a container reaches its cell.
 const HostGateway = "host-gateway"
 
+// Unconfined in AppArmor stands for no profile.
+const Unconfined = "unconfined"
+
 // ContainerOptions are settings of containers that mean the same as in Compose.
 type ContainerOptions struct {
 	ExtraHosts map[string]string `json:"extra_hosts,omitempty"` // entries of /etc/hosts: from names to IP addresses or HostGateway
@@ -55,6 +58,10 @@ type ContainerOptions struct {
 	// ALL; CapAdd wins. Some capabilities need a cell that allows privileged apps.
 	CapAdd  []string `json:"cap_add,omitempty"`
 	CapDrop []string `json:"cap_drop,omitempty"`
+
+	// AppArmor is Unconfined, or a profile that must be loaded on the cell; empty: Lattice's own, where the cell
+	// has AppArmor. Any other profile may allow more, so it needs a cell that allows privileged apps.
+	AppArmor string `json:"apparmor,omitempty"`
 
 	Devices []string `json:"devices,omitempty"` // devices of the cell; see ParseDevice
 }
@@ -99,11 +106,13 @@ func CanAddCapability(name string) bool {
 
 // NeedsPrivilegedCell reports whether only cells that allow privileged apps may run s.
 func (s *Spec) NeedsPrivilegedCell() bool {
-	return s.Privileged || slices.ContainsFunc(s.CapAdd, func(name string) bool { return slices.Contains(riskyCapabilities, name) })
+	return s.Privileged || s.AppArmor != "" ||
+		slices.ContainsFunc(s.CapAdd, func(name string) bool { return slices.Contains(riskyCapabilities, name) })
 }
 
 var (
 	capabilityName = lazyRegexp(`^[A-Z_]{3,30}$`)
+	profileName    = lazyRegexp(`^[A-Za-z0-9][\w.-]{0,199}$`)
 	sysctlName     = lazyRegexp(`^(net\.[\w.-]+|fs\.mqueue\.\w+|kernel\.(msgmax|msgmnb|msgmni|sem|shmall|shmmax|shmmni|shm_rmid_forced))$`)
 	stopSignal     = lazyRegexp(`^((SIG)?(ABRT|ALRM|CONT|HUP|INT|IO|KILL|PIPE|PROF|PWR|QUIT|TERM|TRAP|TSTP|URG|USR1|USR2|VTALRM|WINCH|RTMIN(\+([1-9]|1[0-5]))?)|[1-9]|[1-5]\d|6[0-4])$`)
 	tmpfsOption    = lazyRegexp(`^(r[ow]|exec|noexec|nosuid|nodev|size=\d{1,15}[kKmMgG]?|mode=[0-7]{3,4}|[ug]id=\d{1,10})$`)
@@ -159,6 +168,9 @@ func (p *problems) containerOptions(a App) {
 	}
 	if o.CPULimit < 0 || o.CPULimit > MaxCPUMilli || o.CPULimit > 0 && o.CPULimit < 10 {
 		p.add("cpu_limit is %d thousandths of a core: it must be 10 to %d, or 0 for no limit", o.CPULimit, MaxCPUMilli)
+	}
+	if o.AppArmor != "" && !profileName().MatchString(o.AppArmor) {
+		p.add("invalid AppArmor profile %s: use %s, or the name of a profile on the cells", quote(o.AppArmor), Unconfined)
 	}
 	p.tmpfs(a)
 	p.devices(o.Devices)

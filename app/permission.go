@@ -104,6 +104,9 @@ func (a App) permissionsNeeded() map[string]Permission {
 			uses["the capability "+name] = PermissionPrivileged
 		}
 	}
+	if a.AppArmor != "" {
+		uses["the AppArmor profile "+a.AppArmor] = PermissionPrivileged
+	}
 	if a.HostNetwork {
 		uses["the network of cells"] = PermissionHostNetwork
 	}

@@ -51,6 +51,7 @@ func TestCheckPermissions(t *testing.T) {
 		{"a folder of a cell, allowed", app.App{}, folder(false), []app.Permission{app.PermissionFolders}, true},
 		{"a folder that it could only read", folder(true), folder(false), nil, false},
 		{"a folder that it could write to", folder(false), folder(true), nil, true},
+		{"no AppArmor profile", app.App{}, app.App{Spec: app.Spec{ContainerOptions: app.ContainerOptions{AppArmor: app.Unconfined}}}, nil, false},
 		{"a GPU", app.App{}, device("gpu"), nil, false},
 		{"a harmless device", app.App{}, device("/dev/net/tun"), nil, true},
 		{"the host's network", app.App{}, app.App{Spec: app.Spec{HostNetwork: true}}, []app.Permission{app.PermissionFolders}, false},

@@ -61,9 +61,10 @@ type Runtime struct {
 	snapshotter string
 	logger      *log.Entry // receives containerd's log messages
 
-	images  *imageCache
-	ids     *idRanges
-	sockets registrySockets
+	images   *imageCache
+	ids      *idRanges
+	sockets  registrySockets
+	appArmor appArmor
 
 	starting     atomic.Int32 // number of calls of Start
 	prewarming   sync.Mutex   // held by prewarmCgroups
@@ -118,6 +119,7 @@ func Open(ctx context.Context, cfg Config) (_ *Runtime, err error) {
 	if err := r.killLeftoverExecs(ctx); err != nil {
 		return nil, err
 	}
+	r.appArmor.load(ctx) // so that a problem is reported before the first container starts
 	return r, r.restoreContainers(ctx, exits)
 }
 

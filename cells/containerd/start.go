@@ -182,6 +182,9 @@ func (r *Runtime) createContainer(
 	if err == nil {
 		err = r.addSecrets(ctx, spec, s, img, base)
 	}
+	if err == nil {
+		err = r.addAppArmor(ctx, spec, s.AppArmor, s.Privileged)
+	}
 	if err != nil {
 		return nil, nil, fmt.Errorf("describe container %s: %w", s.GUID, err)
 	}

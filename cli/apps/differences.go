@@ -130,6 +130,7 @@ func specFields(a app.App) []difference {
 		{What: "Sysctls", To: settingsText(a.Sysctls)},
 		{What: "Added capabilities", To: cmdutil.OrText(strings.Join(a.CapAdd, ", "), "none")},
 		{What: "Dropped capabilities", To: cmdutil.OrText(strings.Join(a.CapDrop, ", "), "none")},
+		{What: "AppArmor profile", To: cmdutil.OrText(a.AppArmor, "Lattice's own")},
 		{What: "Hostname", To: cmdutil.OrText(a.Hostname, "APP-INDEX")},
 		{What: "DNS servers", To: cmdutil.OrText(strings.Join(a.DNS, ", "), "the cell's")},
 		{What: "Search domains", To: cmdutil.OrText(strings.Join(a.DNSSearch, ", "), "none")},

@@ -30,6 +30,7 @@ func (f *containerFlags) register(fl *pflag.FlagSet) {
 	fl.StringArrayVar(&o.GroupAdd, "group-add", nil, "add the user to `GROUP`; may be repeated")
 	fl.StringArrayVar(&o.CapAdd, "cap-add", nil, "add the `CAPABILITY`; may be repeated")
 	fl.StringArrayVar(&o.CapDrop, "cap-drop", nil, "take away the `CAPABILITY`, or ALL; may be repeated")
+	fl.StringVar(&o.AppArmor, "apparmor", "", "run with the AppArmor `PROFILE` of the cell, or unconfined [Lattice's own]")
 	fl.StringArrayVar(&f.sysctls, "sysctl", nil, "set the kernel parameter `NAME=VALUE` of the container; may be repeated")
 	fl.StringArrayVar(&f.ulimits, "ulimit", nil, fmt.Sprintf("set the limit `NAME=SOFT[:HARD]`; may be repeated [nofile=%d:%d]", app.DefaultOpenFiles, app.DefaultMaxOpenFiles))
 	fl.IntVar(&o.PIDsLimit, "pids-limit", 0, fmt.Sprintf("allow `N` processes and threads [%d]", app.MaxPIDs))
@@ -107,6 +108,7 @@ func ContainerSetters(a *app.App, asked app.App) map[string]func() {
 		"group-add":   func() { to.GroupAdd = from.GroupAdd },
 		"cap-add":     func() { to.CapAdd = from.CapAdd },
 		"cap-drop":    func() { to.CapDrop = from.CapDrop },
+		"apparmor":    func() { to.AppArmor = from.AppArmor },
 		"sysctl":      func() { to.Sysctls = from.Sysctls },
 		"ulimit":      func() { to.Ulimits = from.Ulimits },
 		"pids-limit":  func() { to.PIDsLimit = from.PIDsLimit },

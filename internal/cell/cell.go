@@ -43,6 +43,8 @@ type Cell struct {
 	agent       *agent.Agent
 	events      *logship.EventLog
 	routes      *routerSync
+
+	appArmorProblem func() error // see Host
 }
 
 // New returns a cell, which must then be opened with Open and connected to its
@@ -64,6 +66,7 @@ func (c *Cell) Open(ctx context.Context) error {
 		return err
 	}
 	c.runtime, c.net, c.netd, c.devices.list = host.Runtime, host.Network, host.Netd, host.Devices
+	c.appArmorProblem = host.AppArmorProblem
 	if c.volumes, err = volumes.Open(c.dir("volumes"), c.cfg.StateDir); err != nil {
 		return err
 	}

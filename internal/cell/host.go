@@ -27,6 +27,9 @@ type Host struct {
 	// Devices returns the names of the host's devices that apps can ask for, and problems with
 	// them. nil: there are none.
 	Devices func() (names, problems []string)
+
+	// AppArmorProblem returns why containers get no profile although the host has AppArmor. It may be nil.
+	AppArmorProblem func() error
 }
 
 // Netd is the name server of a cell's containers, and the tunnel to other cells.
@@ -90,7 +93,7 @@ func Containerd(ctx context.Context, cfg config.CellConfig, registry func() (*ur
 	if err != nil {
 		return Host{}, errors.Join(err, net.Close())
 	}
-	return Host{Runtime: rt, Network: net, Devices: containerd.Devices, Netd: &control.Process{
+	return Host{Runtime: rt, Network: net, Devices: containerd.Devices, AppArmorProblem: rt.AppArmorProblem, Netd: &control.Process{
 		Program: filepath.Join(bin, "lattice-netd"), Dir: netdDir(cfg.Common), Log: log.With("part", "private network"),
 	}}, nil
 }

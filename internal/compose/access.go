@@ -19,7 +19,7 @@ import (
 func (c converter) restrictAccess(a *app.App) {
 	c.restrictNetwork(a)
 	c.restrictURL(a)
-	c.restrictProcess()
+	c.restrictProcess(a)
 }
 
 func (c converter) restrictNetwork(a *app.App) {
@@ -127,8 +127,8 @@ func hasTCPRoute(a *app.App, port int) bool {
 	return slices.ContainsFunc(a.PortRoutes, func(r app.PortRoute) bool { return r.Protocol == app.TCP && r.Port == port })
 }
 
-// restrictProcess refuses what would confine the service more than apps are.
-func (c converter) restrictProcess() {
+// restrictProcess chooses the AppArmor profile, and refuses what else would confine the service more than apps are.
+func (c converter) restrictProcess(a *app.App) {
 	s := c.service
 	for _, option := range s.SecurityOpt {
 		name, value := option, ""
@@ -136,10 +136,14 @@ func (c converter) restrictProcess() {
 			name, value = option[:i], option[i+1:]
 		}
 		switch {
+		case name == "apparmor":
+			if a.AppArmor = value; value == "docker-default" && !s.Privileged || value == app.Unconfined && s.Privileged {
+				a.AppArmor = "" // it gets that anyway
+			}
 		case value == "unconfined":
 			c.addNote("security_opt: apps always run in a user namespace, with a seccomp profile and without new privileges")
 		case name == "no-new-privileges" && (!s.Privileged || value == "false"),
-			name == "label" && value == "disable", name == "apparmor" && value == "docker-default",
+			name == "label" && value == "disable",
 			name == "seccomp" && value == "builtin" && !s.Privileged, name == "writable-cgroups":
 		case s.Privileged:
 			c.addUnsupported("security_opt %s: nothing confines a privileged service: remove one of the two", option)

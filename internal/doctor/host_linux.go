@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -18,7 +19,7 @@ import (
 func Host(ctx context.Context, cfg HostConfig) []app.Finding {
 	fs := []app.Finding{checkLattice(cfg), checkUser(), checkKernel()}
 	fs = append(fs, checkCgroups()...)
-	fs = append(fs, checkOverlay(cfg.DataDir), checkUserNamespaces(ctx), checkSeccomp(), checkNftables(), checkForwarding(cfg))
+	fs = append(fs, checkOverlay(cfg.DataDir), checkUserNamespaces(ctx), checkSeccomp(), checkAppArmor(), checkNftables(), checkForwarding(cfg))
 	for _, l := range cfg.Listen {
 		fs = append(fs, checkPort(l, cfg.PID))
 	}
@@ -139,6 +140,18 @@ func checkSeccomp() app.Finding {
 }
 
 // readNumber reads a file that contains a single number.
+func checkAppArmor() app.Finding {
+	if on, _ := os.ReadFile("/sys/module/apparmor/parameters/enabled"); !strings.HasPrefix(string(on), "Y") {
+		return ok("apparmor", "is not enabled on this host, so containers get no profile")
+	}
+	_, inPath := exec.LookPath("apparmor_parser")
+	if _, inSbin := exec.LookPath("/sbin/apparmor_parser"); inPath != nil && inSbin != nil {
+		return warning("apparmor", "install the package apparmor (apparmor-parser on SUSE), then restart the apps",
+			"is enabled, but apparmor_parser is missing, so containers run without a profile")
+	}
+	return ok("apparmor", "is enabled, and apparmor_parser is installed")
+}
+
 func readNumber(path string) (int64, error) {
 	data, err := os.ReadFile(path)
 	if err != nil {

@@ -18,6 +18,7 @@ export function Settings({ spec }) {
     ['Password', spec.access?.basic_auth && 'on all routes'],
     ['HTTPS only', spec.access?.redirect_https && 'yes'],
     ['Egress', spec.no_egress && 'none'], ['Clients', spec.clients?.join(', ')],
+    ['AppArmor profile', spec.apparmor],
     ['Routes', spec.no_routes ? 'none' : spec.urls.map((u) => html`<div><a href=${u} target="_blank" rel="noopener noreferrer">${u}</a></div>`)], ['Revision', spec.revision], ['Created', moment(spec.created_at)]];
   return html`<dl class="card kv">${rows.filter(([, v]) => v !== undefined && v !== false).map(([k, v]) => html`<dt>${k}</dt><dd>${v}</dd>`)}</dl>
     <div class="section"><h2>Environment</h2>${spec.env && mayChange() && html`<button class="quiet" aria-pressed=${!!values} onClick=${reveal}>${values ? 'Hide values' : 'Reveal values'}</button>`}</div>

@@ -1,0 +1,115 @@
+package containerd
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	_ "embed"
+	"errors"
+	"fmt"
+	"os/exec"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/opencontainers/runtime-spec/specs-go"
+
+	"lattice/app"
+)
+
+// Our AppArmor profiles. The second is for containers that may mount file systems.
+const (
+	defaultProfile = "lattice-default"
+	nestingProfile = "lattice-nesting"
+)
+
+//go:embed apparmor.profile
+var appArmorProfiles string
+
+// appArmor loads our profiles into the kernel. The kernel forgets them at a reboot, and an administrator can
+// remove them at any time, so each start of a container looks for them.
+type appArmor struct {
+	mu      sync.Mutex // guards the fields below
+	current bool       // this process has loaded them, so they aren't those of another version
+	problem error      // why containers run without them
+}
+
+// AppArmorProblem returns why containers get no AppArmor profile although the host has AppArmor, or nil.
+func (r *Runtime) AppArmorProblem() error {
+	r.appArmor.mu.Lock()
+	defer r.appArmor.mu.Unlock()
+	return r.appArmor.problem
+}
+
+// addAppArmor sets the profile of the container's processes, including those that are started in it later.
+func (r *Runtime) addAppArmor(ctx context.Context, spec *specs.Spec, wanted string, privileged bool) (err error) {
+	mayMount := slices.Contains(spec.Process.Capabilities.Bounding, "CAP_SYS_ADMIN")
+	spec.Process.ApparmorProfile, err = chooseProfile(wanted, privileged, mayMount, r.appArmor.load(ctx))
+	return err
+}
+
+// chooseProfile returns the profile of a container, or "" for none. wanted is ContainerOptions.AppArmor, and
+// loaded lists the profiles in the kernel. Ours are only an additional defence, so containers also run without
+// them; one that was asked for by name is required.
+func chooseProfile(wanted string, privileged, mayMount bool, loaded []string) (string, error) {
+	ours := defaultProfile
+	if mayMount {
+		ours = nestingProfile
+	}
+	switch name := cmp.Or(wanted, ours); {
+	case wanted == app.Unconfined, wanted == "" && privileged:
+		return "", nil
+	case slices.Contains(loaded, name):
+		return name, nil
+	case wanted == "":
+		return "", nil
+	}
+	return "", fmt.Errorf("the AppArmor profile %s is not loaded on this cell: enable AppArmor there, and load it with apparmor_parser", wanted)
+}
+
+// load loads our profiles if necessary, and returns the names of all profiles in the kernel.
+func (a *appArmor) load(ctx context.Context) []string {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if on, _ := readHostFile("/sys/module/apparmor/parameters/enabled"); !bytes.HasPrefix(on, []byte("Y")) {
+		return nil
+	}
+	loaded, err := loadedProfiles()
+	hasOurs := func() bool { return slices.Contains(loaded, defaultProfile) && slices.Contains(loaded, nestingProfile) }
+	if err == nil && (!a.current || !hasOurs()) {
+		if err = runAppArmorParser(context.WithoutCancel(ctx), "--replace"); err == nil {
+			a.current = true
+			loaded, err = loadedProfiles()
+		}
+	}
+	if a.problem = nil; !hasOurs() {
+		a.problem = cmp.Or(err, errors.New("the kernel doesn't list the profiles: mount securityfs at /sys/kernel/security"))
+	}
+	return loaded
+}
+
+func loadedProfiles() (names []string, err error) {
+	list, err := readHostFile("/sys/kernel/security/apparmor/profiles")
+	for line := range strings.Lines(string(list)) { // NAME (MODE)
+		name, _, _ := strings.Cut(line, " (")
+		names = append(names, name)
+	}
+	return names, err
+}
+
+// runAppArmorParser compiles our profiles, and does with them what the option says.
+func runAppArmorParser(ctx context.Context, option string) error {
+	parser, err := exec.LookPath("apparmor_parser")
+	if err != nil {
+		parser, err = exec.LookPath("/sbin/apparmor_parser")
+	}
+	if err != nil {
+		return errors.New("apparmor_parser is not installed: install the package apparmor (apparmor-parser on SUSE)")
+	}
+	cmd := exec.CommandContext(ctx, parser, "--skip-cache", option)
+	cmd.Stdin = strings.NewReader(appArmorProfiles)
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return fmt.Errorf("apparmor_parser: %w: %.300s", err, bytes.TrimSpace(out))
+	}
+	return nil
+}
