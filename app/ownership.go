@@ -144,7 +144,7 @@ func (n *Names) check(who Rights, a *App, c claim) error {
 			return Forbidden("the host name %s belongs to another project: choose the app's routes with -R, or use another port", c.name)
 		}
 	case routeHost, serverName:
-		return n.checkHost(a, c.name)
+		return n.checkHost(c.name, project)
 	case portAddress:
 		if hasOther(n.routerPorts[c.name], project) { // a route for one address would take precedence over theirs
 			return Forbidden("another project has port %s of the routers: leave out the address, or use another port", c.name)
@@ -170,9 +170,8 @@ func (n *Names) isTaken(host, project string) bool {
 	return hasOther(n.hosts[host], project) || isNumbered && hasOther(n.bases[base], project)
 }
 
-// checkHost decides whether a limited user may choose a host, which may be a wildcard, for a.
-func (n *Names) checkHost(a *App, host string) error {
-	_, project := SplitName(a.Name)
+// checkHost decides whether a limited user may choose a host, which may be a wildcard, for an app of the project.
+func (n *Names) checkHost(host, project string) error {
 	name, isWildcard := strings.CutPrefix(host, "*.")
 	zone, owners := n.zoneOf(name)
 	switch {
@@ -185,7 +184,7 @@ func (n *Names) checkHost(a *App, host string) error {
 	case slices.Contains(owners, project):
 		return nil
 	}
-	own := n.qualify(App{Name: a.Name}.DefaultHost(0))
+	own := n.qualify(App{Name: JoinName("NAME", project)}.DefaultHost(0))
 	if ValidateDomain(name) != nil || name == n.domain {
 		return Forbidden("only admins can add a route for %s: use a host such as %s", host, own)
 	}

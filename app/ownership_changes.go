@@ -33,7 +33,8 @@ func (n *Names) Claim(who Rights, before, after App) (App, error) {
 				return App{}, err
 			}
 		}
-		if c.kind == routeHost && !isWithin(c.name, n.domain) && (isNew && len(who.Projects) > 0 || slices.Contains(before.ProjectHosts, c.name)) {
+		byLimitedUser := isNew && len(who.Projects) > 0 || slices.Contains(before.ProjectHosts, c.name)
+		if byLimitedUser && c.kind == routeHost && !isWithin(c.name, n.domain) {
 			after.ProjectHosts = append(after.ProjectHosts, c.name)
 		}
 	}

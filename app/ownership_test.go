@@ -56,6 +56,8 @@ func testNames() *app.Names {
 	return app.NewNames("apps.test", "receptor.apps.test", projects, slices.Values(apps))
 }
 
+var editorOfShop = app.Rights{Projects: []string{"shop"}}
+
 func editorOf(a app.App) app.Rights {
 	_, project := app.SplitName(a.Name)
 	return app.Rights{Projects: []string{project}}
@@ -112,7 +114,7 @@ func TestDefaultHostsAvoidOtherProjects(t *testing.T) {
 			t.Errorf("%s: got the host %s, %v", text, got.DefaultHost(0), err)
 		}
 	}
-	if _, err := names.Claim(app.Rights{Projects: []string{"shop"}}, named("web.shop"), named("web.shop port=2")); !errors.Is(err, app.ErrForbidden) {
+	if _, err := names.Claim(editorOfShop, named("web.shop"), named("web.shop port=2")); !errors.Is(err, app.ErrForbidden) {
 		t.Errorf("a port whose host is one of shop-2: got %v", err)
 	}
 }
@@ -156,7 +158,7 @@ func TestRandomClaims(t *testing.T) {
 func TestProjectHosts(t *testing.T) {
 	names := testNames()
 	first, _ := names.Claim(app.Rights{}, app.App{}, named("x.shop admin.example.com"))
-	second, _ := names.Claim(app.Rights{Projects: []string{"shop"}}, first, named("x.shop admin.example.com x-shop ann.example.com gone.example.com"))
+	second, _ := names.Claim(editorOfShop, first, named("x.shop admin.example.com x-shop ann.example.com gone.example.com"))
 	third, err := names.Claim(app.Rights{}, second, named("x.shop admin.example.com x-shop ann.example.com"))
 	if err != nil || !slices.Equal(third.ProjectHosts, []string{"ann.example.com"}) {
 		t.Errorf("got %v, %v", third.ProjectHosts, err)
@@ -165,7 +167,8 @@ func TestProjectHosts(t *testing.T) {
 
 func TestAdoptLeavesOthersTheirHosts(t *testing.T) {
 	names := testNames()
-	if a, lost := names.Adopt(named("x.shop www.example.com free.net")); len(a.Routes) != 1 || !slices.Equal(lost, []string{"www.example.com"}) {
+	a, lost := names.Adopt(named("x.shop www.example.com free.net"))
+	if len(a.Routes) != 1 || !slices.Equal(lost, []string{"www.example.com"}) {
 		t.Errorf("got %v, lost %v", a.Routes, lost)
 	}
 	if a, _ := names.Adopt(named("x.shop web-bank")); a.HasDefaultRoutes() || len(a.Routes) > 0 {
@@ -195,7 +198,7 @@ func TestRouteLimits(t *testing.T) {
 		return with(1, app.RouteOptions{BasicAuth: []string{fmt.Sprintf("ann:$2y$%02d$%s", n, strings.Repeat("a", 53))}})
 	}
 	pages := app.RouteOptions{ErrorPages: map[string]string{"503": strings.Repeat("x", app.MaxErrorPageBytes)}}
-	ann, full := app.Rights{Projects: []string{"shop"}}, []app.App{with(app.MaxProjectRoutes, app.RouteOptions{})}
+	ann, full := editorOfShop, []app.App{with(app.MaxProjectRoutes, app.RouteOptions{})}
 	for i, tt := range []struct {
 		who           app.Rights
 		before, after app.App

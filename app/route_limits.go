@@ -36,7 +36,8 @@ func CheckRouteLimits(who Rights, before, after App, others []App) error {
 	}
 	switch {
 	case moreRoutes && count > MaxProjectRoutes:
-		return Forbidden("the project %s would have %d routes: the limit is %d; remove some, or use --no-routes", project, count, MaxProjectRoutes)
+		return Forbidden("the project %s would have %d routes: the limit is %d; remove some, or use --no-routes",
+			project, count, MaxProjectRoutes)
 	case moreBytes && size > MaxProjectRouteBytes:
 		return Forbidden("the routes of the project %s would have %d KiB of options: the limit is %d; remove error pages or header rules",
 			project, size>>10, MaxProjectRouteBytes>>10)

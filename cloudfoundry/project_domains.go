@@ -35,7 +35,8 @@ func (s *Server) giveDomains(spaces []spaceRecord, change ProjectChanger) error 
 		if slices.Equal(wanted, space.Domains) {
 			continue
 		}
-		if err := change(space.Project, api.ProjectChange{AddDomains: missing(wanted, space.Domains), RemoveDomains: missing(space.Domains, wanted)}); err != nil {
+		difference := api.ProjectChange{AddDomains: missing(wanted, space.Domains), RemoveDomains: missing(space.Domains, wanted)}
+		if err := change(space.Project, difference); err != nil {
 			return err
 		}
 		space.Domains = wanted

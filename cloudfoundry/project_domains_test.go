@@ -23,7 +23,8 @@ func TestSpacesGetTheirDomains(t *testing.T) {
 	}
 	p.newSpace("bank")
 	has := func(project, domain string) bool {
-		return slices.ContainsFunc(try(p.Projects(ctx)).or(t), func(x app.Project) bool { return x.Name == project && slices.Contains(x.Domains, domain) })
+		all := try(p.Projects(ctx)).or(t)
+		return slices.ContainsFunc(all, func(x app.Project) bool { return x.Name == project && slices.Contains(x.Domains, domain) })
 	}
 	if has("bank", "shop.example") || !has("bank", "shared.example") {
 		t.Errorf("got %+v", try(p.Projects(ctx)).or(t))

@@ -15,7 +15,8 @@ import (
 func routesOfApps(options *app.RouteOptions, names ...string) (*Router, []*Route) {
 	var all []app.Status
 	for i, name := range names {
-		all = append(all, app.Status{App: app.App{Name: name, Routing: app.Routing{Routes: []app.Route{{Host: string(rune('a' + i)), Options: options}}}}})
+		routing := app.Routing{Routes: []app.Route{{Host: string(rune('a' + i)), Options: options}}}
+		all = append(all, app.Status{App: app.App{Name: name, Routing: routing}})
 	}
 	r, table := New(Options{}), BuildTable(all, "lab", nil)
 	r.Swap(table)
@@ -44,7 +45,8 @@ func TestPasswordChecksOfOneProjectDelayNoOther(t *testing.T) {
 		}
 		synctest.Wait()
 		if len(results) != maxWaitingChecks || len(routes[1].budget.passwordTurn) != 1 {
-			t.Errorf("%d of %d were refused at once, and %d checks of shop have begun", len(results), cap(results), len(routes[1].budget.passwordTurn))
+			t.Errorf("%d of %d were refused at once, and %d checks of shop have begun",
+				len(results), cap(results), len(routes[1].budget.passwordTurn))
 		}
 		began := time.Now()
 		if valid, _ := login(routes[2], "anna"); !valid || time.Since(began) > 0 {

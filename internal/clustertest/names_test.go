@@ -16,7 +16,8 @@ func TestDomainsOfProjects(t *testing.T) {
 	t.Parallel()
 	c, ctx := clustertest.New(t), t.Context()
 	ann, bob := addUser(t, c, "editor", "shop"), addUser(t, c, "viewer", "bank")
-	web, err := c.CreateApp(ctx, app.App{Name: "web.shop", Spec: app.Spec{Image: clustertest.Image}, Routing: app.Routing{Routes: []app.Route{{Host: "*.org"}}}})
+	routing := app.Routing{Routes: []app.Route{{Host: "*.org"}}}
+	web, err := c.CreateApp(ctx, app.App{Name: "web.shop", Spec: app.Spec{Image: clustertest.Image}, Routing: routing})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -33,7 +34,8 @@ func TestDomainsOfProjects(t *testing.T) {
 		}
 		return err
 	}
-	if err := addRoute("www.example.com"); !errors.Is(err, app.ErrForbidden) || !strings.Contains(err.Error(), "add-domain shop www.example.com") {
+	err = addRoute("www.example.com")
+	if !errors.Is(err, app.ErrForbidden) || !strings.Contains(err.Error(), "add-domain shop www.example.com") {
 		t.Errorf("without the domain: got %v", err)
 	}
 	if _, err := c.ChangeProject(ctx, "shop", api.ProjectChange{AddDomains: []string{"10.0.0.1"}}); !errors.Is(err, app.ErrInvalid) {
@@ -42,7 +44,8 @@ func TestDomainsOfProjects(t *testing.T) {
 	if _, err := c.ChangeProject(ctx, "shop", api.ProjectChange{AddDomains: []string{"example.com"}}); err != nil {
 		t.Fatal(err)
 	}
-	if err := errors.Join(addRoute("www.example.com"), addRoute("www-shop")); err != nil || fmt.Sprint(web.ProjectHosts) != "[www.example.com]" {
+	err = errors.Join(addRoute("www.example.com"), addRoute("www-shop"))
+	if err != nil || fmt.Sprint(web.ProjectHosts) != "[www.example.com]" {
 		t.Errorf("with the domain: got %v, and the project's hosts %v", err, web.ProjectHosts)
 	}
 	if _, err := c.AddUser(ctx, api.UserRequest{Name: "eve", Role: "editor", Projects: []string{"eu-shop"}}); err != nil {

@@ -82,7 +82,8 @@ function Row({ project, load }) {
     ${resources.map((r) => html`<${Usage} project=${project} resource=${r} />`)}
     <td>${project.domains?.join(', ') ?? '–'}</td>
     ${isAdmin() && html`<td class="right"><button class="quiet" aria-label=${'Domains of ' + project.name}
-      onClick=${() => changeDomains(project, load)}>Domains</button><button class="quiet" aria-label=${'Quota of ' + project.name}
+      onClick=${() => changeDomains(project, load)}>Domains</button>
+      <button class="quiet" aria-label=${'Quota of ' + project.name}
       onClick=${() => changeQuota(project, load)}>Quota</button></td>`}
   </tr>`;
 }
