@@ -139,7 +139,7 @@ func (f fakeExecs) AddSSHKey(r api.SSHKeyRequest) (api.SSHKey, error) {
 	return all[slices.IndexFunc(all, func(k api.SSHKey) bool { return k.User == r.User })], nil
 }
 
-func (f fakeExecs) RemoveSSHKey(name string) error { return f.keys.Remove(name) }
+func (f fakeExecs) RemoveSSHKey(name, user string) error { return f.keys.Remove(name, user) }
 
 // cellOutput sends what is written to it as standard output of a session.
 type cellOutput struct{ link app.SessionConn }

@@ -204,7 +204,7 @@ type SSHKeys interface {
 	// AddSSHKey adds a key in OpenSSH format. It returns ErrExists if the
 	// name or the key exists.
 	AddSSHKey(api.SSHKeyRequest) (api.SSHKey, error)
-	RemoveSSHKey(name string) error
+	RemoveSSHKey(name, user string) error
 }
 
 func (s *server) listSSHKeys(c *gin.Context) {
@@ -228,11 +228,19 @@ func (s *server) addSSHKey(c *gin.Context) {
 	s.respond(c, http.StatusCreated, k, err)
 }
 
+// removeSSHKey removes the key NAME or USER:NAME. If several users have a key NAME, it is the caller's own.
 func (s *server) removeSSHKey(c *gin.Context) {
-	name := c.Param("name")
-	if who := callerOf(c); who.Role != RoleAdmin && !slices.ContainsFunc(s.sshKeysFor(who), func(k api.SSHKey) bool { return k.Name == name }) {
-		s.respondError(c, api.Errorf(app.ErrNotFound, "%s has no key %.100q", who.Name, name))
-		return
+	name, who := c.Param("name"), callerOf(c)
+	keys := slices.DeleteFunc(s.sshKeysFor(who), func(k api.SSHKey) bool { return k.Name != name && k.User+":"+k.Name != name })
+	if own := slices.IndexFunc(keys, func(k api.SSHKey) bool { return k.User == who.Name }); own >= 0 {
+		keys = keys[own : own+1]
 	}
-	s.respondNoContent(c, s.cfg.SSHKeys.RemoveSSHKey(name))
+	switch len(keys) {
+	case 0:
+		s.respondError(c, api.Errorf(app.ErrNotFound, "there is no key %.100q: 'ltc ssh-key list' lists the keys", name))
+	case 1:
+		s.respondNoContent(c, s.cfg.SSHKeys.RemoveSSHKey(keys[0].Name, keys[0].User))
+	default:
+		s.respondError(c, app.Invalid("several users have a key %s: name one, such as 'ltc ssh-key remove %s:%[1]s'", name, keys[0].User))
+	}
 }

@@ -34,8 +34,8 @@ func volumeOwner(v app.VolumeStatus) string { return v.Owner() }
 // checkVolume returns app.ErrNotFound if the caller doesn't see the volume of the path.
 func (s *server) checkVolume(c *gin.Context) error {
 	id, who := c.Param("id"), callerOf(c)
-	if slices.ContainsFunc(s.cfg.Volumes.Volumes(), func(v app.VolumeStatus) bool { return v.ID == id && !who.Sees(v.Owner()) }) {
-		return fmt.Errorf("volume %q %w", id, app.ErrNotFound) // as if it didn't exist
+	if !slices.ContainsFunc(s.cfg.Volumes.Volumes(), func(v app.VolumeStatus) bool { return v.ID == id && who.Sees(v.Owner()) }) {
+		return fmt.Errorf("volume %q %w", id, app.ErrNotFound)
 	}
 	return nil
 }

@@ -73,7 +73,7 @@ func (k HostKey) Fingerprint() string { return ssh.FingerprintSHA256(k.signer.Pu
 
 // A Key is a registered public key.
 type Key struct {
-	Name    string
+	Name    string // unique among the keys of User
 	User    string
 	Created time.Time
 
@@ -176,14 +176,16 @@ func (k *AuthorizedKeys) Add(name, user, text string) (Key, error) {
 	return key, k.update(func(all []Key) ([]Key, error) {
 		own := 0
 		for _, other := range all {
-			if other.User == user {
-				own++
-			}
-			if other.Name == name {
+			switch same := bytes.Equal(other.public.Marshal(), public.Marshal()); {
+			case other.User != user && same:
+				return nil, fmt.Errorf("another user has registered this key: use another one, or ask an admin to remove it: %w", app.ErrExists)
+			case other.User != user:
+			case other.Name == name:
 				return nil, fmt.Errorf("a key named %s already exists: %w", name, app.ErrExists)
-			}
-			if bytes.Equal(other.public.Marshal(), public.Marshal()) {
+			case same:
 				return nil, fmt.Errorf("this key is already registered as %s: %w", other.Name, app.ErrExists)
+			default:
+				own++
 			}
 		}
 		if own >= maxKeys {
@@ -212,10 +214,10 @@ func checkStrength(public ssh.PublicKey) error {
 	return nil
 }
 
-// Remove removes a key by name.
-func (k *AuthorizedKeys) Remove(name string) error {
+// Remove removes a user's key by its name.
+func (k *AuthorizedKeys) Remove(name, user string) error {
 	return k.update(func(all []Key) ([]Key, error) {
-		left := slices.DeleteFunc(all, func(key Key) bool { return key.Name == name })
+		left := slices.DeleteFunc(all, func(key Key) bool { return key.Name == name && key.User == user })
 		if len(left) == len(all) {
 			return nil, fmt.Errorf("there is no key %.100q: %w", name, app.ErrNotFound)
 		}

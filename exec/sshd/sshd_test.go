@@ -195,7 +195,7 @@ func TestLoginWithKey(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	if err := p.keys.Remove("laptop"); err != nil {
+	if err := p.keys.Remove("laptop", "ann"); err != nil {
 		t.Fatal(err)
 	}
 	over := make(chan error, 1)
@@ -410,10 +410,10 @@ func TestAuthorizedKeysFile(t *testing.T) {
 	if all := again.List(); len(all) != 1 || all[0].Name != "ann@laptop" || all[0].User != "ann" || all[0].Fingerprint() != added.Fingerprint() || !all[0].Created.Equal(added.Created) {
 		t.Errorf("got %+v", all)
 	}
-	if err := again.Remove("none"); !errors.Is(err, app.ErrNotFound) {
+	if err := again.Remove("ann@laptop", "bob"); !errors.Is(err, app.ErrNotFound) {
 		t.Errorf("got %v", err)
 	}
-	if err := again.Remove("ann@laptop"); err != nil || len(again.List()) != 0 {
+	if err := again.Remove("ann@laptop", "ann"); err != nil || len(again.List()) != 0 {
 		t.Errorf("got %v", err)
 	}
 	if err := os.WriteFile(path, []byte("# fine\nodd line\n"), 0o600); err != nil {

@@ -209,7 +209,7 @@ func (k sshKeysAPI) AddSSHKey(r api.SSHKeyRequest) (api.SSHKey, error) {
 	return sshKey(key), nil
 }
 
-func (k sshKeysAPI) RemoveSSHKey(name string) error { return k.keys.Remove(name) }
+func (k sshKeysAPI) RemoveSSHKey(name, user string) error { return k.keys.Remove(name, user) }
 
 func sshKey(k sshd.Key) api.SSHKey {
 	return api.SSHKey{Name: k.Name, Fingerprint: k.Fingerprint(), Type: k.Type(), User: k.User, CreatedAt: k.Created}

@@ -19,13 +19,19 @@ import (
 // upload uploads a file with that text and returns its digest.
 func upload(t *testing.T, c *clustertest.Cluster, text string) string {
 	t.Helper()
+	return uploadAs(t, c, c.Ready.Token, text)
+}
+
+// uploadAs is upload by the user with that token.
+func uploadAs(t *testing.T, c *clustertest.Cluster, token, text string) string {
+	t.Helper()
 	path := filepath.Join(t.TempDir(), "app.conf")
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	f, err := archive.PackFiles(path, "", func(string, string) {})
 	if err == nil {
-		err = f.Push(t.Context(), registryAs(c, c.Ready.Token))
+		err = f.Push(t.Context(), registryAs(c, token))
 	}
 	if err != nil {
 		t.Fatal(err)

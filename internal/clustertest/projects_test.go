@@ -275,8 +275,7 @@ func TestEditorsHaveTheirOwnSSHKeys(t *testing.T) {
 	t.Parallel()
 	c := clustertest.New(t)
 	ann, bob := addUser(t, c, "editor", "shop"), addUser(t, c, "editor", "blog")
-	const key = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIAABAgMEBQYHCAkKCwwNDg8QERITFBUWFxgZGhscHR4f"
-	if k, err := ann.AddSSHKey(t.Context(), api.SSHKeyRequest{Name: "laptop", Key: key}); err != nil || k.User != "shop-editor" {
+	if k, err := ann.AddSSHKey(t.Context(), api.SSHKeyRequest{Name: "laptop", Key: sshKey}); err != nil || k.User != "shop-editor" {
 		t.Fatalf("got %+v, %v", k, err)
 	}
 	if all, err := bob.SSHKeys(t.Context()); err != nil || len(all) != 0 {
@@ -287,6 +286,15 @@ func TestEditorsHaveTheirOwnSSHKeys(t *testing.T) {
 	}
 	if all, err := c.SSHKeys(t.Context()); err != nil || len(all) != 1 {
 		t.Errorf("an admin sees %+v, %v", all, err)
+	}
+	if _, err := bob.AddSSHKey(t.Context(), api.SSHKeyRequest{Name: "laptop", Key: otherSSHKey}); err != nil {
+		t.Errorf("another editor uses the same name: got %v", err)
+	}
+	if err := c.RemoveSSHKey(t.Context(), "laptop"); !errors.Is(err, app.ErrInvalid) {
+		t.Errorf("an admin removes one of two: got %v", err)
+	}
+	if err := c.RemoveSSHKey(t.Context(), "blog-editor:laptop"); err != nil {
+		t.Error(err)
 	}
 	if err := ann.RemoveSSHKey(t.Context(), "laptop"); err != nil {
 		t.Error(err)
