@@ -1,0 +1,374 @@
+package clustertest_test
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"os"
+	"path/filepath"
+	"reflect"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"lattice/api"
+	"lattice/api/server"
+	"lattice/app"
+	"lattice/internal/clustertest"
+	"lattice/store"
+)
+
+// A victim is the project zebra, with an object of every kind. Users of the project shop attack it.
+type victim struct {
+	*clustertest.Cluster
+	t     *testing.T
+	admin caller
+	owner caller   // an editor of zebra
+	names []string // all that identifies an object of zebra, such as names, IDs and digests
+}
+
+// notOfAProject lists the fields of app.StoreState and the API's lists that have nothing that belongs to a project.
+// All others must have an object of zebra, so a new kind fails the test until newVictim creates one.
+var notOfAProject = []string{
+	"Drains", "Features", "Network", "Damaged",
+	"/ping", "/info", "/doctor", "/support", "/debug-logs", "/cells", "/rebalance", "/strays", "/session", "/history", "/registries",
+	"/images/allowed", "/domains", "/features", "/tokens", "/store",
+}
+
+// validBodies has a body for each path with which users of a project can change something. The server would
+// accept it for an object of the caller's own project.
+var validBodies = map[string]string{
+	"POST /apps":                         `{"name": "NAME", "image": "cluster/shop/web"}`,
+	"PUT /apps/:name":                    `{"app": {"name": "NAME", "image": "cluster/shop/web"}}`,
+	"DELETE /apps/:name":                 ``,
+	"PUT /apps/:name/instances":          `{"instances": 0}`,
+	"PUT /apps/:name/clients/:client":    ``,
+	"DELETE /apps/:name/clients/:client": ``,
+	"POST /apps/:name/rollback":          `{}`,
+	"POST /apps/:name/restart":           `{}`,
+	"POST /apps/:name/stop":              ``,
+	"POST /apps/:name/start":             ``,
+	"POST /apps/:name/promote":           ``,
+	"POST /tasks":                        `{"name": "NAME", "replace": "finished", "spec": {"image": "cluster/shop/web"}}`,
+	"POST /tasks/:name/cancel":           ``,
+	"DELETE /tasks/:name":                ``,
+	"POST /schedules":                    `{"name": "NAME", "cron": "@yearly", "task": {"spec": {"image": "cluster/shop/web"}}}`,
+	"DELETE /schedules/:name":            ``,
+	"POST /builds":                       `{"image": "NAME", "project": "shop"}`,
+	"PUT /builds/:name/source":           `source`,
+	"DELETE /volumes/:id":                ``,
+	"POST /volumes/:id/backup":           `{"stop": true}`,
+	"POST /volumes/:id/move":             `{"cell": "b"}`,
+	"PUT /volumes/:id/backups":           `{"cron": "@yearly"}`,
+	"POST /volume-backups/:name/restore": `{"volume": "loot.shop"}`,
+	"DELETE /volume-backups/:name":       ``,
+	"PUT /secrets/:name":                 `{"content": "bWluZQ=="}`,
+	"DELETE /secrets/:name":              ``,
+	"PUT /services/:name":                `{"tags": ["mine"]}`,
+	"DELETE /services/:name":             ``,
+	"PUT /log-drains/:name":              `{"url": "syslog://logs.invalid"}`,
+	"DELETE /log-drains/:name":           ``,
+	"DELETE /ssh-keys/:name":             ``,
+	"POST /ssh-keys":                     `{"name": "NAME", "key": "` + sshKey + `"}`,
+	"POST /session/link":                 ``,
+	"DELETE /session":                    ``,
+}
+
+const (
+	sshKey      = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIAABAgMEBQYHCAkKCwwNDg8QERITFBUWFxgZGhscHR4f"
+	otherSSHKey = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIAABAgMEBQYHCAkKCwwNDg8QERITFBUWFxgZGhscHR4g"
+)
+
+// must returns v, and stops the test if there is an error.
+func must[T any](v T, err error) func(*testing.T) T {
+	return func(t *testing.T) T {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+		return v
+	}
+}
+
+func newVictim(t *testing.T) *victim {
+	c, ctx := clustertest.New(t), t.Context()
+	c.AddCell("a")
+	v := &victim{Cluster: c, t: t, admin: caller{c.Client, c.Ready.Token}, owner: addUser(t, c, "editor", "zebra")}
+	const image = "cluster/zebra/web"
+	must(0, c.PushImage(image, v.owner.token))(t)
+	must(c.ChangeProject(ctx, "zebra", api.ProjectChange{Allow: []app.Permission{app.PermissionPorts}}))(t)
+	must(c.SetSecret(ctx, "password.zebra", []byte("hush"), false))(t)
+	must(c.SetService(ctx, "db.zebra", app.ServiceSpec{Credentials: map[string]json.RawMessage{"password": []byte(`"hush"`)}}))(t)
+	must(c.PutLogDrain(ctx, app.LogDrain{Name: "vendor.zebra", LogReceiver: app.LogReceiver{URL: "https://logs.invalid/hush"}}, false))(t)
+	must(v.owner.AddSSHKey(ctx, api.SSHKeyRequest{Name: "laptop-zebra", Key: sshKey}))(t)
+	files := uploadAs(t, c, v.owner.token, "hush")
+	spec := app.Spec{Image: image, Env: map[string]string{"GREETING": "hush"}, Secrets: []app.SecretFile{{Secret: "password"}}}
+	web := app.App{Name: "web.zebra", Spec: spec, Scale: app.Scale{Instances: 1}}
+	web.Volumes = []app.Volume{{Source: "data", Path: "/data"}, {Source: "files", Path: "/files", Shared: true}}
+	web.ConfigFiles, web.Services = []app.ConfigFile{{Path: "/etc/web.conf", Digest: files}}, []app.ServiceBinding{{Service: "db"}}
+	web.Networks, web.Aliases = []string{"zebra_back"}, []string{"alias-zebra"}
+	web = must(v.owner.CreateApp(ctx, web))(t)
+	spec.Command = []string{"exit", "0"}
+	must(v.owner.CreateTask(ctx, app.Task{Name: "job.zebra", App: app.App{Spec: spec}}))(t)
+	must(v.owner.CreateSchedule(ctx, app.Schedule{Name: "yearly.zebra", Cron: "0 0 29 2 *", Task: app.Task{App: app.App{Spec: spec}}}))(t)
+	build := must(v.owner.CreateBuild(ctx, app.BuildRequest{Build: app.Build{Image: "cluster/zebra/built", Builder: image}, Project: "zebra"}))(t)
+	must(v.owner.CancelTask(ctx, build.Name))(t)
+	c.WaitRunning("web.zebra", 1)
+	c.Wait("the tasks have ended", func() bool {
+		return !slices.ContainsFunc(must(c.Tasks(ctx))(t), func(x app.Task) bool { return x.State != app.Completed })
+	})
+	c.Get(web.DefaultHost(0), "/print/hush")
+	c.Wait("its line is in the log", func() bool { return hasLine(t, c, "web.zebra", "hush") })
+
+	v.names = []string{
+		"web.zebra", "job.zebra", "yearly.zebra", "password.zebra", "db.zebra", "vendor.zebra", "laptop-zebra", "zebra", "zebra_back",
+		image, image + "@" + web.Digest, web.DefaultHost(0), web.DefaultHost(0) + ".lattice.test", build.Name, files,
+	}
+	for _, volume := range must(c.Volumes(ctx))(t) {
+		backup := must(c.BackUpVolume(ctx, volume.ID, api.VolumeBackupRequest{}, func(app.VolumeProgress) {}))(t)
+		v.names = append(v.names, volume.ID, volume.VolumeKey.String(), backup.Name)
+	}
+	return v
+}
+
+// send sends a request, and returns the status and the body. Of a stream, it returns the beginning.
+func (x caller) send(t *testing.T, c *clustertest.Cluster, method, path, body string, header ...string) (int, string) {
+	t.Helper()
+	if strings.HasSuffix(path, "/live") {
+		return http.StatusOK, x.read(t, c, path)
+	}
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	req := must(http.NewRequestWithContext(ctx, method, c.Ready.API+path, strings.NewReader(body)))(t)
+	req.Header.Set("Authorization", "Bearer "+x.token)
+	for pair := range slices.Chunk(header, 2) {
+		req.Header.Set(pair[0], pair[1])
+	}
+	resp := must(x.Transport().RoundTrip(req))(t)
+	defer resp.Body.Close()
+	return resp.StatusCode, string(must(io.ReadAll(resp.Body))(t))
+}
+
+// stored returns the content of the brain's store.
+func (v *victim) stored() app.StoreState {
+	dir := v.t.TempDir()
+	var copied bytes.Buffer
+	must(0, v.Snapshot(v.t.Context(), &copied))(v.t)
+	must(0, os.WriteFile(filepath.Join(dir, "brain.db"), copied.Bytes(), 0o600))(v.t)
+	must(0, os.Symlink(filepath.Join(v.Brain.DataDir, "brain", store.KeyFile), filepath.Join(dir, store.KeyFile)))(v.t)
+	s := must(store.Open(filepath.Join(dir, "brain.db")))(v.t)
+	defer s.Close()
+	return must(s.Load())(v.t)
+}
+
+// state returns all that zebra has, one object in each string. It leaves out what changes by itself.
+func (v *victim) state() (objects []string) {
+	ctx, st := v.t.Context(), v.stored()
+	for i := range st.Apps {
+		st.Apps[i].Unproven = false
+	}
+	for i := range st.Volumes {
+		st.Volumes[i] = app.StoredVolume{ID: st.Volumes[i].ID, VolumeKey: st.Volumes[i].VolumeKey, Cell: st.Volumes[i].Cell, Backups: st.Volumes[i].Backups}
+	}
+	lists := []any{must(v.VolumeBackups(ctx))(v.t), must(v.SSHKeys(ctx))(v.t), must(v.Users(ctx))(v.t)}
+	for _, field := range reflect.ValueOf(st).Fields() {
+		lists = append(lists, field.Interface())
+	}
+	for _, list := range lists {
+		var all []json.RawMessage
+		_ = json.Unmarshal(must(json.Marshal(list))(v.t), &all) // the network isn't a list
+		for _, object := range all {
+			if text := string(object); strings.Contains(text, "zebra") && !strings.Contains(text, "shop") {
+				objects = append(objects, text)
+			}
+		}
+	}
+	_, body := v.Get("web-zebra", "/")
+	return append(objects, body, v.Status("web.zebra").Instances[0].GUID)
+}
+
+// nobodys returns a name like one of the victim's, of something that doesn't exist.
+func nobodys(name string) string {
+	if strings.Contains(name, "zebra") {
+		return strings.ReplaceAll(name, "zebra", "okapi")
+	}
+	return name[:len(name)-8] + "00000000"
+}
+
+// expectNoLeak calls try with each of the victim's names. The answer must be the same as for a name that doesn't exist.
+func (v *victim) expectNoLeak(what string, try func(name string) (int, string)) {
+	v.t.Helper()
+	for _, name := range v.names {
+		answer := func(name string) string {
+			status, text := try(name)
+			same := strings.NewReplacer(strings.ToLower(name), "NAME", "okapi", "zebra")
+			return fmt.Sprint(status, " ", varying.ReplaceAllString(same.Replace(strings.ToLower(text)), "…"))
+		}
+		got, want := answer(name), answer(nobodys(name))
+		if got != want || strings.Contains(got, "hush") {
+			v.t.Errorf("%s with %s:\n got %.600s\nwant %.600s, as with %s", what, name, got, want, nobodys(name))
+		}
+	}
+}
+
+// varying matches what differs between two answers anyway: times, IDs and codes.
+var varying = regexp.MustCompile(`\d{4}-\d\d-\d\dt[\d:.]+z|[0-9a-f]{8}[0-9a-f-]{20,}|#\S+"`)
+
+// TestProjectsAreIsolated creates every kind of object in one project, and tries every path and name from another.
+func TestProjectsAreIsolated(t *testing.T) {
+	t.Parallel()
+	v := newVictim(t)
+	editor, viewer := addUser(t, v.Cluster, "editor", "shop"), addUser(t, v.Cluster, "viewer", "shop")
+	must(0, v.PushImage("cluster/shop/web", editor.token))(t)
+	must(editor.CreateApp(t.Context(), app.App{Name: "web.shop", Spec: app.Spec{Image: "cluster/shop/web"}}))(t)
+	before := v.state()
+
+	v.checkEveryKindExists()
+	v.attackAPI(editor, "shop-editor")
+	v.attackAPI(viewer, "shop-viewer")
+	v.attackFields(editor)
+	v.attackRegistry(editor)
+	v.attackRegistry(viewer)
+
+	if after := v.state(); !slices.Equal(before, after) {
+		for _, object := range before {
+			if !slices.Contains(after, object) {
+				t.Errorf("this has changed or is gone: %s", object)
+			}
+		}
+		t.Errorf("zebra had %d objects, and now has:\n%s", len(before), strings.Join(after, "\n"))
+	}
+}
+
+func (v *victim) checkEveryKindExists() {
+	found := map[string]string{}
+	for field, value := range reflect.ValueOf(v.stored()).Fields() {
+		found[field.Name] = fmt.Sprintf("%+v", value)
+	}
+	for _, path := range server.Paths() {
+		if list, ok := strings.CutPrefix(path, "GET /api/v1"); ok && !strings.Contains(list, ":") && !slices.Contains(notOfAProject, list) {
+			found[list] = v.admin.read(v.t, v.Cluster, "/api/v1"+list)
+		}
+	}
+	for kind, text := range found {
+		if !strings.Contains(text, "zebra") && !slices.Contains(notOfAProject, kind) {
+			v.t.Errorf("%s has nothing of zebra: create such an object in newVictim, or add it to notOfAProject", kind)
+		}
+	}
+}
+
+var pathParameter = regexp.MustCompile(`:\w+`)
+
+// attackAPI puts each name into each parameter and body of each path that the role may use.
+func (v *victim) attackAPI(who caller, role string) {
+	for pattern, roles := range allowed() { // TestRightsOnEveryPath shows that it has all paths
+		method, path, _ := strings.Cut(pattern, " ")
+		if !slices.Contains(roles, role) {
+			continue
+		}
+		body, known := validBodies[method+" "+strings.TrimPrefix(path, "/api/v1")]
+		if !known && method != http.MethodGet {
+			v.t.Errorf("%s has no entry in validBodies", pattern)
+		}
+		send := func(path, name string) (int, string) {
+			path = pathParameter.ReplaceAllString(path, "web.shop")
+			return who.send(v.t, v.Cluster, method, path, strings.ReplaceAll(body, "NAME", name))
+		}
+		parameters := pathParameter.FindAllString(path, -1)
+		for _, parameter := range parameters {
+			v.expectNoLeak(pattern+" as "+role, func(name string) (int, string) {
+				return send(strings.Replace(path, parameter, url.QueryEscape(name), 1), name)
+			})
+		}
+		switch {
+		case len(parameters) > 0:
+		case method == http.MethodGet:
+			v.attackList(who, path)
+		case strings.Contains(body, "NAME"):
+			v.expectNoLeak(pattern+" as "+role, func(name string) (int, string) { return send(path, name) })
+		}
+	}
+}
+
+// attackList reads a list, also with each name in each filter.
+func (v *victim) attackList(who caller, path string) {
+	queries := []string{"", "?project=*&lines=-1"}
+	for _, name := range v.names {
+		for _, filter := range []string{"app", "task", "project"} {
+			queries = append(queries, "?lines=-1&"+filter+"="+name)
+		}
+	}
+	if strings.HasSuffix(path, "/live") {
+		queries = queries[:1]
+	}
+	for _, query := range queries {
+		status, text := who.send(v.t, v.Cluster, http.MethodGet, path+query, "")
+		for line := range strings.Lines(text) {
+			if status >= 400 || strings.Contains(line, `"actor":"shop-`) { // it repeats what the attacker has sent
+				continue
+			}
+			if strings.Contains(line, "hush") || slices.ContainsFunc(v.names, func(name string) bool { return strings.Contains(line, name) }) {
+				v.t.Errorf("GET %s%s shows another project: %.600s", path, query, line)
+				return
+			}
+		}
+	}
+}
+
+// attackFields puts each name into each text field of an app, including fields that don't exist yet.
+func (v *victim) attackFields(who caller) {
+	base := app.App{Name: "probe.shop", Spec: app.Spec{Image: "cluster/shop/web"}}
+	elements := map[reflect.Type]any{ // valid elements of lists, so that only the name can be wrong
+		reflect.TypeFor[app.Volume]():     app.Volume{Source: "data", Path: "/data", Shared: true},
+		reflect.TypeFor[app.ConfigFile](): app.ConfigFile{Path: "/file"},
+		reflect.TypeFor[app.SecretFile](): app.SecretFile{Secret: "password"},
+		reflect.TypeFor[app.Route]():      app.Route{Host: "probe-shop"},
+	}
+	var walk func(path string, field reflect.Value, store func())
+	walk = func(path string, field reflect.Value, store func()) {
+		old := reflect.New(field.Type()).Elem()
+		old.Set(field)
+		defer field.Set(old)
+		switch field.Kind() {
+		case reflect.String:
+			v.expectNoLeak("the field "+path, func(name string) (int, string) {
+				field.SetString(name)
+				store()
+				status, text := who.send(v.t, v.Cluster, http.MethodPost, "/api/v1/apps?dry_run=true", string(must(json.Marshal(base))(v.t)))
+				if strings.HasSuffix(path, "Routes.Host") && status >= 400 { // the router tells anybody which hosts exist
+					return 0, "refused"
+				}
+				return status, text
+			})
+		case reflect.Pointer:
+			field.Set(reflect.New(field.Type().Elem()))
+			walk(path, field.Elem(), store)
+		case reflect.Slice:
+			field.Set(reflect.MakeSlice(field.Type(), 1, 1))
+			if valid, ok := elements[field.Type().Elem()]; ok {
+				field.Index(0).Set(reflect.ValueOf(valid))
+			}
+			walk(path, field.Index(0), store)
+		case reflect.Map:
+			key, value := reflect.New(field.Type().Key()).Elem(), reflect.New(field.Type().Elem()).Elem()
+			put := func() {
+				field.Set(reflect.MakeMap(field.Type()))
+				field.SetMapIndex(key, value)
+				store()
+			}
+			walk(path+" key", key, put)
+		case reflect.Struct:
+			for f, value := range field.Fields() {
+				if f.IsExported() && f.Type != reflect.TypeFor[app.AppStatus]() { // the brain ignores it
+					walk(path+"."+f.Name, value, store)
+				}
+			}
+		}
+	}
+	walk("App", reflect.ValueOf(&base).Elem(), func() {})
+}
