@@ -131,7 +131,8 @@ func TestLoginsDisplaceOnlyTheirUser(t *testing.T) {
 	for range 20 {
 		do(http.MethodPost, "/session/link", "", last)
 	}
-	for cookie, want := range map[*http.Cookie]int{admin: http.StatusCreated, first: http.StatusUnauthorized, last: http.StatusTooManyRequests} {
+	statuses := map[*http.Cookie]int{admin: http.StatusCreated, first: http.StatusUnauthorized, last: http.StatusTooManyRequests}
+	for cookie, want := range statuses {
 		if got := do(http.MethodPost, "/session/link", "", cookie).StatusCode; got != want {
 			t.Errorf("a login link: got %d, want %d", got, want)
 		}

@@ -114,7 +114,8 @@ func TestVolumeCopies(t *testing.T) {
 		}
 	}
 	setQuota(1)
-	if _, err := c.RestoreVolume(t.Context(), saved.Name, api.VolumeRestoreRequest{Volume: "copy/data/0"}, ignore); !errors.Is(err, app.ErrQuota) {
+	asCopy := api.VolumeRestoreRequest{Volume: "copy/data/0"}
+	if _, err := c.RestoreVolume(t.Context(), saved.Name, asCopy, ignore); !errors.Is(err, app.ErrQuota) {
 		t.Errorf("a copy beyond the quota: got %v", err)
 	}
 	setQuota(2)

@@ -8,11 +8,20 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
+	"sync/atomic"
+)
+
+// A parsed HTTP header can take many times its size in memory, so received bytes count, up to a point
+// beyond which servers don't buffer them.
+const (
+	bytesPerLoad = 4 << 10
+	maxByteLoad  = 16
 )
 
 // A ConnLimiter limits the open connections of a server for each client. A connection belongs to its
 // client's address until the server knows its user. With HTTP/2, each open request counts like
-// another connection. It is safe for concurrent use.
+// another connection, and so do every 4 KiB that an anonymous client has sent for an unfinished request.
+// It is safe for concurrent use.
 //
 // Anonymous connections make room for new ones, the oldest first. So a stranger who holds
 // connections open locks nobody out, not even those who share the address.
@@ -41,8 +50,11 @@ type Conn struct {
 	key     string
 	address netip.Prefix
 
-	user string // empty: anonymous
-	load int    // 1 and its open HTTP/2 requests; 0: it's closed, or exempt from the limits
+	known atomic.Bool // it no longer counts for its address
+
+	user     string // empty: anonymous
+	load     int    // 1, its open HTTP/2 requests, and what received counts; 0: it's closed, or exempt from the limits
+	received int    // bytes, while anonymous and since the end of the last request
 }
 
 // Add begins to count a new connection, and returns it for use in its place.
@@ -76,6 +88,9 @@ func (l *ConnLimiter) Handler(h http.Handler) http.Handler {
 		if c == nil { // it has just been closed
 			panic(http.ErrAbortHandler)
 		}
+		if r.ProtoMajor == 1 {
+			defer c.countBytes(func(int) int { return 0 })
+		}
 		counted := r.ProtoMajor > 1 && c.addLoad(1)
 		if counted {
 			defer c.addLoad(-1)
@@ -107,7 +122,8 @@ func (c *Conn) SetUser(name string) (ok bool) {
 		return true
 	}
 	l.forget(c)
-	c.user, c.load = name, load
+	load -= byteLoad(c.received)
+	c.user, c.load, c.received = name, load, 0
 	l.count(c, load)
 	l.enforce(c)
 	return c.load > 0
@@ -122,6 +138,33 @@ func (c *Conn) Exempt() {
 	defer c.limiter.mu.Unlock()
 	c.limiter.forget(c)
 }
+
+// Read implements net.Conn.
+func (c *Conn) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	c.countBytes(func(before int) int { return before + n })
+	return n, err
+}
+
+// countBytes changes c.received, if c is anonymous.
+func (c *Conn) countBytes(change func(before int) int) {
+	if c.known.Load() {
+		return
+	}
+	l := c.limiter
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if c.known.Load() {
+		return
+	}
+	before := byteLoad(c.received)
+	c.received = change(c.received)
+	c.load += byteLoad(c.received) - before
+	l.count(c, byteLoad(c.received)-before)
+	l.enforce(c)
+}
+
+func byteLoad(received int) int { return min(received/bytesPerLoad, maxByteLoad) }
 
 // Close implements net.Conn.
 func (c *Conn) Close() error {
@@ -189,6 +232,7 @@ func (l *ConnLimiter) forget(c *Conn) {
 	if c.load == 0 {
 		return
 	}
+	c.known.Store(true)
 	l.count(c, -c.load)
 	if c.load = 0; c.user != "" {
 		return

@@ -3,6 +3,7 @@ package ratelimit
 import (
 	"context"
 	"errors"
+	"io"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -127,5 +128,23 @@ func TestSlots(t *testing.T) {
 	defer s.mu.Unlock()
 	if s.byKey["b"] != nil {
 		t.Errorf("got %v, want nothing for a key without slots", s.byKey)
+	}
+}
+
+func TestUnfinishedRequestsCountByTheirSize(t *testing.T) {
+	l := &ConnLimiter{PerAddress: 6, Anonymous: 100, PerUser: 1}
+	receive := func(n int) *Conn {
+		client, server := net.Pipe()
+		c := l.Add(server)
+		t.Cleanup(func() { client.Close(); c.Close() })
+		go client.Write(make([]byte, n))
+		if _, err := io.ReadFull(c, make([]byte, n)); err != nil {
+			t.Fatal(err)
+		}
+		return c
+	}
+	first, second := receive(3*bytesPerLoad), receive(3*bytesPerLoad)
+	if first.SetDeadline(time.Time{}) == nil || !second.SetUser("ann") {
+		t.Error("want the first connection closed, and the second one to count as one for its user")
 	}
 }
