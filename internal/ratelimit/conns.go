@@ -23,8 +23,8 @@ const (
 // another connection, and so do every 4 KiB that an anonymous client has sent for an unfinished request.
 // It is safe for concurrent use.
 //
-// Anonymous connections make room for new ones, the oldest first. So a stranger who holds
-// connections open locks nobody out, not even those who share the address.
+// Anonymous connections make room for new ones. So a stranger who holds connections open locks
+// nobody out, not even those who share the address.
 type ConnLimiter struct {
 	PerAddress int // anonymous connections of an address
 	Anonymous  int // those of all addresses; the address with the most loses one
@@ -41,6 +41,19 @@ type ConnLimiter struct {
 type addressShare struct {
 	conns []*Conn // oldest first
 	load  int
+}
+
+// victim returns the connection to close: the one that counts most, and of those an old one. The oldest
+// quarter is spared, because otherwise no handshake would ever finish while clients, such as the cells after
+// a restart, connect faster than the server can keep up with.
+func (s *addressShare) victim(active *Conn) *Conn {
+	victim := s.conns[len(s.conns)/4]
+	for _, c := range s.conns {
+		if c.load > victim.load && c != active { // which may be about to name its user
+			victim = c
+		}
+	}
+	return victim
 }
 
 // A Conn is a connection that counts against the limits of a ConnLimiter until it's closed.
@@ -206,7 +219,7 @@ func (l *ConnLimiter) enforce(c *Conn) {
 		return
 	}
 	for own := l.addresses[c.address]; own.load > l.PerAddress; {
-		l.close(own.conns[0])
+		l.close(own.victim(c))
 	}
 	for l.anonymous > l.Anonymous {
 		largest := &addressShare{}
@@ -215,7 +228,7 @@ func (l *ConnLimiter) enforce(c *Conn) {
 				largest = share
 			}
 		}
-		l.close(largest.conns[0])
+		l.close(largest.victim(c))
 	}
 }
 

@@ -57,7 +57,7 @@ func TestConnLimiter(t *testing.T) {
 	add(1).SetUser("ann")
 	add(1).Exempt()
 	add(2, 1, 1, 1, 1)
-	want("an address loses its oldest anonymous connection", "ooo-ooo")
+	want("an address loses an old anonymous connection, but not the oldest", "oooo-oo")
 	add(3, 4)
 	want("the address with the most makes room", "ooo--oooo")
 	all[2].SetUser("ann")
