@@ -28,7 +28,7 @@ func fullApp() app.App {
 			Volumes:      []app.Volume{{Source: "data", Path: "/data"}}, ConfigFiles: []app.ConfigFile{{Path: "/etc/x", Digest: "sha256:0123"}}, Privileged: true, HostNetwork: true, NetworkOf: "vpn", Secrets: []app.SecretFile{{Secret: "key"}}, Services: []app.ServiceBinding{{Service: "db"}}, SecretVersions: map[string]string{"key": "v1"},
 			ContainerOptions: app.ContainerOptions{
 				ExtraHosts: map[string]string{"db": "10.0.0.1"}, StopSignal: "SIGINT", ShmMB: 128, Tmpfs: []string{"/run"}, Ulimits: map[string]app.Ulimit{"core": {}},
-				ReadOnly: true, Sysctls: map[string]string{"net.core.somaxconn": "9"}, CapAdd: []string{"SYS_NICE"}, CapDrop: []string{"ALL"}, Devices: []string{"gpu"},
+				ReadOnly: true, Sysctls: map[string]string{"net.core.somaxconn": "9"}, CapAdd: []string{"SYS_NICE"}, AppArmor: "strict", CapDrop: []string{"ALL"}, Devices: []string{"gpu"},
 				Hostname: "www", DNSSearch: []string{"lan"}, DNS: []string{"10.0.0.1"}, GroupAdd: []string{"video"}, PIDsLimit: 500, CPULimit: 750, NoNetwork: true, Init: new(true), StdinOpen: true, TTY: true,
 			},
 		},
@@ -73,7 +73,8 @@ func TestEveryFlagOfCreateChangesAnApp(t *testing.T) {
 		"env-file": {"", ""}, // as env
 		"volume":   {"other:/data", "Volumes"}, "secret": {"other", "Secrets"}, "config-file": {"/dev/null:/etc/x", "Config file /etc/x"}, "privileged": {"false", "Privileged"}, "host-network": {"false", "Host network"}, "network-of": {"", "Network of"}, "device": {"gpu=2", "Devices"}, "global": {"true", "Instances"},
 		"restart": {"always", "Restart"}, "hostname": {"h", "Hostname"}, "add-host": {"db:10.0.0.2", "Extra hosts"}, "dns-search": {"example.com", "Search domains"}, "dns": {"10.0.0.2", "DNS servers"}, "group-add": {"audio", "Added groups"},
-		"cap-add": {"CHOWN", "Added capabilities"}, "cap-drop": {"KILL", "Dropped capabilities"}, "sysctl": {"net.core.somaxconn=8", "Sysctls"}, "ulimit": {"core=1", "Ulimits"}, "pids-limit": {"9", "Process limit"},
+		"apparmor": {"unconfined", "AppArmor profile"},
+		"cap-add":  {"CHOWN", "Added capabilities"}, "cap-drop": {"KILL", "Dropped capabilities"}, "sysctl": {"net.core.somaxconn=8", "Sysctls"}, "ulimit": {"core=1", "Ulimits"}, "pids-limit": {"9", "Process limit"},
 		"cpu-limit": {"0.5", "CPU limit"}, "shm-size": {"1G", "Shared memory"}, "tmpfs": {"/tmp", "Tmpfs"}, "read-only": {"false", "Read-only"}, "stop-signal": {"SIGQUIT", "Stop signal"},
 		"init": {"false", "Init process"}, "no-network": {"false", "Network"}, "stdin-open": {"false", "Open input"}, "tty": {"false", "Terminal"},
 		"cpus": {"0.5", "CPU reserved"}, "require": {"gpu", "Rules"}, "prefer": {"disk=ssd", "Rules"}, "zone": {"z1", "Rules"}, "avoid": {"db", "Rules"}, "one-per-cell": {"true", "Rules"},
