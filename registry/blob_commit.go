@@ -48,7 +48,7 @@ func (r *Registry) downloadBlob(ctx context.Context, x ref, dgst string, as pull
 			f = &download{}
 		}
 		f.update(func() { f.path, f.size = to.Name(), b.size })
-		err = writeDownload(to, b, f)
+		err = writeDownload(to, &roomReader{Reader: b, hasRoom: r.cfg.HasRoom}, f)
 		b.Close()
 		if err != nil {
 			return err
@@ -117,6 +117,8 @@ func (r *Registry) commitBlob(ctx context.Context, repo string, from *os.File, w
 	if err := from.Sync(); err != nil {
 		return err
 	}
+	r.gcLock.RLock()
+	defer r.gcLock.RUnlock()
 	to := filepath.Join(r.cfg.Dir, blobFile(want))
 	if err := os.MkdirAll(filepath.Dir(to), 0o777); err != nil {
 		return err

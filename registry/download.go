@@ -103,9 +103,7 @@ func (r *Registry) joinDownload(x ref, dgst string, as puller, release func()) *
 	f := &download{progress: progress{size: -1}, release: release, hurrying: make(chan struct{})}
 	f.hurry = sync.OnceFunc(func() { close(f.hurrying) })
 	r.downloads[key] = f
-	r.gcLock.RLock() // never blocks, because the caller holds it too
 	r.background.Go(func() {
-		defer r.gcLock.RUnlock()
 		defer release()
 		err := r.downloadBlob(r.baseCtx, x, dgst, as, f)
 		if now, _ := f.snapshot(); err != nil && now.complete { // no client waits for the result any more

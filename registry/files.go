@@ -43,7 +43,7 @@ func (r *Registry) UseFiles(ctx context.Context, dgst string) error {
 }
 
 // shareFilesInUse adds files to a user's repository if an app in one of the user's projects has them, whoever has
-// uploaded them.
+// uploaded them. The caller holds gcLock for reading.
 func (r *Registry) shareFilesInUse(ctx context.Context, with app.Rights, dgst string) error {
 	to := filesRepo(with)
 	if r.hasManifest(ctx, to, dgst) || !r.hasManifest(ctx, app.FilesRepo, dgst) ||

@@ -4,11 +4,16 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"os"
+	"path"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/distribution/distribution/v3"
 	"github.com/distribution/distribution/v3/registry/storage"
+	"github.com/distribution/distribution/v3/registry/storage/driver"
 	"github.com/opencontainers/go-digest"
 
 	"lattice/app"
@@ -23,11 +28,9 @@ type PruneOptions struct {
 	DryRun        bool
 }
 
-// Prune deletes the selected images that no app uses, and their layers.
+// Prune deletes the selected images that no app uses, and the layers that are part of no image.
 func (r *Registry) Prune(ctx context.Context, rule PruneOptions) (app.PruneResult, error) {
-	if err := r.lockForGC(ctx); err != nil {
-		return app.PruneResult{}, err
-	}
+	r.gcLock.Lock()
 	defer r.gcLock.Unlock()
 	p := app.PruneResult{Images: []app.StoredImage{}}
 	all, err := r.inventory(ctx)
@@ -45,11 +48,10 @@ func (r *Registry) Prune(ctx context.Context, rule PruneOptions) (app.PruneResul
 			}
 		}
 	}
-	if rule.DryRun || len(p.Images) == 0 {
+	if rule.DryRun {
 		return p, nil
 	}
-	err = storage.MarkAndSweep(ctx, r.driver, r.store, storage.GCOpts{Quiet: true})
-	if err != nil && !isPathNotFound(err) {
+	if err := r.sweep(ctx); err != nil {
 		return p, fmt.Errorf("delete unused layers: %w", err)
 	}
 	inUse := r.cfg.InUse()
@@ -59,24 +61,47 @@ func (r *Registry) Prune(ctx context.Context, rule PruneOptions) (app.PruneResul
 	})
 }
 
-// gcLockTimeout is how long Prune waits for a moment without pulls and pushes.
-const gcLockTimeout = 20 * time.Second
+// maxPushTime is how long the layers of a push are kept for its manifest.
+const maxPushTime = time.Hour
 
-// lockForGC blocks pulls and pushes until the caller unlocks gcLock.
-func (r *Registry) lockForGC(ctx context.Context) error {
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
-	for deadline := time.Now().Add(gcLockTimeout); !r.gcLock.TryLock(); {
-		if time.Now().After(deadline) {
-			return fmt.Errorf("images are constantly being pulled or pushed; try again later: %w", app.ErrUnavailable)
-		}
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-tick.C:
+// sweep deletes abandoned uploads and the blobs that no manifest names, except those of pushes that may be under way.
+func (r *Registry) sweep(ctx context.Context) error {
+	r.uploads.expireAll()
+	// The library gives up at a repository without a directory for layers, and any user can make one.
+	err := r.store.(distribution.RepositoryEnumerator).Enumerate(ctx, func(repo string) error {
+		return os.MkdirAll(filepath.Join(r.cfg.Dir, reposDir, repo, "_layers"), 0o777)
+	})
+	if err == nil {
+		err = os.MkdirAll(filepath.Join(r.cfg.Dir, blobsDir), 0o777)
+	}
+	if isPathNotFound(err) { // nothing has been stored yet
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	disk := sparingDriver{r.driver, map[string]bool{}}
+	for d, at := range r.unclaimed.Range {
+		if time.Since(at.(time.Time)) < maxPushTime {
+			disk.spared[d.(digest.Digest).Encoded()] = true
+		} else {
+			r.unclaimed.Delete(d)
 		}
 	}
-	return nil
+	return storage.MarkAndSweep(ctx, disk, r.store, storage.GCOpts{Quiet: true})
+}
+
+// A sparingDriver doesn't delete some blobs, nor the links to them.
+type sparingDriver struct {
+	driver.StorageDriver
+	spared map[string]bool // by the hexadecimal digits of their digest
+}
+
+func (d sparingDriver) Delete(ctx context.Context, name string) error {
+	if d.spared[path.Base(strings.TrimSuffix(name, "/link"))] {
+		return nil
+	}
+	return d.StorageDriver.Delete(ctx, name)
 }
 
 // unusedImages returns the images to delete. Whatever stays is whole, and so is what is left if the

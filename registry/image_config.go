@@ -30,8 +30,6 @@ func (r *Registry) ImageConfig(ctx context.Context, image, dgst, owner string, a
 	if err != nil {
 		return ImageConfig{}, err
 	}
-	r.gcLock.RLock()
-	defer r.gcLock.RUnlock()
 	ctx, cancel := context.WithTimeout(ctx, resolveTimeout)
 	defer cancel()
 	data, err := r.imageConfig(ctx, x, dgst, newPuller(ctx, owner, as))
@@ -162,6 +160,8 @@ func (r *Registry) readBlob(ctx context.Context, x ref, dgst digest.Digest, as p
 	if err != nil {
 		return nil, err
 	}
+	r.gcLock.RLock()
+	defer r.gcLock.RUnlock()
 	_, err = blobs.Put(ctx, "application/octet-stream", data)
 	return data, err
 }

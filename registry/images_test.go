@@ -117,6 +117,7 @@ type testBrain struct {
 	host      string
 	offLimits sync.Map            // addresses to which no project may connect
 	inUse     map[string][]string // by registry.ImageKey
+	noRoom    atomic.Bool
 }
 
 func newBrain(t *testing.T, dir string) *testBrain {
@@ -147,7 +148,7 @@ func newBrain(t *testing.T, dir string) *testBrain {
 			}
 			return at
 		},
-		MaxAge: time.Hour, DiskFull: func() bool { return false },
+		MaxAge: time.Hour, DiskFull: func() bool { return false }, HasRoom: func() bool { return !b.noRoom.Load() },
 		InUse: func() map[string][]string { return b.inUse },
 	})
 	if err != nil {

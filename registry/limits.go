@@ -38,6 +38,10 @@ func acquire(ctx context.Context, from *ratelimit.Slots[string], owner string) (
 
 // startUpload begins the upload of a blob, or mounts it from a repository in which the caller could read it.
 func (r *Registry) startUpload(w http.ResponseWriter, req *http.Request, who Caller, q request) {
+	if !r.cfg.HasRoom() {
+		writeError(w, http.StatusInsufficientStorage, "UNKNOWN", errNoRoom)
+		return
+	}
 	params := req.URL.Query()
 	from := request{method: http.MethodGet, what: blobResource, repo: params.Get("from"), target: params.Get("mount")}
 	if from.repo == app.FilesRepo {
@@ -48,7 +52,7 @@ func (r *Registry) startUpload(w http.ResponseWriter, req *http.Request, who Cal
 		mount = url.Values{"from": {from.repo}, "mount": {from.target}}
 	}
 	if !who.Restricted {
-		r.forward(w, req, q, mount)
+		r.change(w, req, who, q, mount)
 		return
 	}
 	owner := who.Name
@@ -63,10 +67,15 @@ func (r *Registry) startUpload(w http.ResponseWriter, req *http.Request, who Cal
 	}
 	dir := ""
 	defer func() { r.uploads.started(owner, u, dir) }()
-	r.forward(w, req, q, mount)
+	r.change(w, req, who, q, mount)
 	if id := w.Header().Get("Docker-Upload-UUID"); id != "" {
-		dir = filepath.Join(r.cfg.Dir, reposDir, q.repo, "_uploads", id)
+		dir = r.uploadDir(q.repo, id)
 	}
+}
+
+// uploadDir is where the library keeps an unfinished upload.
+func (r *Registry) uploadDir(repo, id string) string {
+	return filepath.Join(r.cfg.Dir, reposDir, repo, "_uploads", id)
 }
 
 // uploadTable counts unfinished uploads. The library deletes the directory of an upload when it ends.
@@ -98,6 +107,15 @@ func (t *uploadTable) started(owner string, u *upload, dir string) {
 	defer t.mu.Unlock()
 	if u.dir = dir; dir == "" {
 		t.byOwner[owner] = slices.DeleteFunc(t.byOwner[owner], func(other *upload) bool { return other == u })
+	}
+}
+
+// expireAll deletes the uploads that were abandoned.
+func (t *uploadTable) expireAll() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for owner, all := range t.byOwner {
+		t.byOwner[owner] = slices.DeleteFunc(all, (*upload).expire)
 	}
 }
 

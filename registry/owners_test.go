@@ -254,6 +254,15 @@ func TestUnfinishedUploadsAreLimited(t *testing.T) {
 	if _, err := os.Stat(files[0]); err == nil {
 		t.Error("the abandoned upload is still there")
 	}
+	if err := os.Chtimes(files[1], time.Time{}, time.Now().Add(-time.Hour)); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := b.Prune(t.Context(), registry.PruneOptions{}); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := os.Stat(files[1]); err == nil {
+		t.Error("an abandoned upload was not pruned")
+	}
 }
 
 // A project whose registry hangs has a few connections to it, and holds up nobody else.

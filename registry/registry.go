@@ -50,6 +50,9 @@ type Config struct {
 	MaxAge   time.Duration
 	DiskFull func() bool
 
+	// HasRoom reports whether more may be stored. While it is false, uploads and downloads fail.
+	HasRoom func() bool
+
 	// InUse returns the names of the apps that need an image, by ImageKey.
 	InUse func() map[string][]string
 }
@@ -75,6 +78,9 @@ type Registry struct {
 	uploads uploadTable
 
 	requests, lookups, transfers ratelimit.Slots[string] // see maxRequests, maxLookups and maxDownloads
+	openUploads                  ratelimit.Slots[string] // one for each upload, by its path
+
+	unclaimed sync.Map // when blobs that no manifest has named since were uploaded: time.Time by digest.Digest
 
 	lastReceived atomic.Int64   // when the last download completed, in Unix nanoseconds
 	committing   sync.Mutex     // held while a blob is committed: one at a time, to leave disk and CPU to the brain
@@ -82,8 +88,8 @@ type Registry struct {
 	baseCtx      context.Context
 	stop         context.CancelFunc
 
-	// gcLock is held for writing during garbage collection and for reading during pulls
-	// and pushes. Writers only use TryLock: one that waits would block new readers.
+	// gcLock is held for writing during garbage collection, and for reading while something is stored or found to be
+	// in use. Readers never wait for the network, and don't nest: the collection waits for them, and new ones for it.
 	gcLock sync.RWMutex
 
 	mu           sync.Mutex              // guards the fields below
@@ -120,7 +126,7 @@ func Open(cfg Config) (*Registry, error) {
 		clients: map[string]cachedClient{}, downloads: map[string]*download{}, layerHolders: map[string][]holder{}, lastUsed: map[string]time.Time{},
 		buildInfo: map[string]app.BuildInfo{}, grants: newGrantTable(cfg.Dir), uploads: uploadTable{byOwner: map[string][]*upload{}},
 	}
-	r.requests.PerKey, r.lookups.PerKey, r.transfers.PerKey = maxRequests, maxLookups, maxDownloads
+	r.requests.PerKey, r.lookups.PerKey, r.transfers.PerKey, r.openUploads.PerKey = maxRequests, maxLookups, maxDownloads, 1
 	r.baseCtx, r.stop = context.WithCancel(context.Background())
 	err = os.RemoveAll(r.incomingDir()) // incomplete downloads of a process that was killed
 	if err == nil {
@@ -163,6 +169,17 @@ func (r *Registry) hasManifest(ctx context.Context, name, dgst string) bool {
 	return err == nil && ok
 }
 
+// use is hasManifest, and also records that the manifest is used, so that it isn't deleted for its age.
+func (r *Registry) use(ctx context.Context, name, dgst string) bool {
+	r.gcLock.RLock()
+	defer r.gcLock.RUnlock()
+	ok := r.hasManifest(ctx, name, dgst)
+	if ok {
+		r.recordUse(name, dgst)
+	}
+	return ok
+}
+
 // storedManifest returns a manifest of a repository.
 func (r *Registry) storedManifest(ctx context.Context, name, dgst string) (distribution.Manifest, error) {
 	repo, err := r.repository(ctx, name)
@@ -176,7 +193,7 @@ func (r *Registry) storedManifest(ctx context.Context, name, dgst string) (distr
 	return ms.Get(ctx, digest.Digest(dgst))
 }
 
-// storeManifest stores a manifest and, if x has no digest, points its tag to it.
+// storeManifest stores a manifest, records its use and, if x has no digest, points its tag to it.
 func (r *Registry) storeManifest(ctx context.Context, x ref, body []byte, kind string) (dgst string, err error) {
 	m, d, err := distribution.UnmarshalManifest(kind, body)
 	if err != nil {
@@ -193,9 +210,12 @@ func (r *Registry) storeManifest(ctx context.Context, x ref, body []byte, kind s
 	if err != nil {
 		return "", err
 	}
+	r.gcLock.RLock()
+	defer r.gcLock.RUnlock()
 	if _, err := ms.Put(ctx, m); err != nil {
 		return "", err
 	}
+	r.recordUse(x.localRepo(), d.Digest.String())
 	if x.digest == "" {
 		err = repo.Tags(ctx).Tag(ctx, x.tag, d)
 	}
@@ -232,8 +252,6 @@ func (r *Registry) Resolve(ctx context.Context, image, owner string, as app.Pull
 	if err := r.cfg.Upstreams.checkAllowed(x); err != nil {
 		return "", err
 	}
-	r.gcLock.RLock()
-	defer r.gcLock.RUnlock()
 	ctx, cancel := context.WithTimeout(ctx, resolveTimeout)
 	defer cancel()
 	switch {
@@ -241,19 +259,15 @@ func (r *Registry) Resolve(ctx context.Context, image, owner string, as app.Pull
 		return "", app.Invalid("the image %s is in another registry: name it without %s", image, app.ClusterImagePrefix)
 	case x.host == "" && as.Username != "":
 		return "", app.Invalid("the image %s is in the cluster's own registry: it needs no login", image)
-	case x.host == "" && x.digest != "" && r.hasManifest(ctx, x.repo, x.digest):
-		dgst = x.digest
-	case x.host == "":
-		if dgst = r.localDigest(ctx, x); dgst == "" {
-			return "", &pullError{x, "it is not in the cluster's registry; 'ltc images' lists the images there, 'ltc push' adds one", errNotPushed}
-		}
-	default:
-		dgst, err = r.resolveUpstream(ctx, x, newPuller(ctx, owner, as))
+	case x.host != "":
+		return r.resolveUpstream(ctx, x, newPuller(ctx, owner, as))
 	}
-	if err != nil {
-		return "", err
+	if dgst = x.digest; dgst == "" {
+		dgst = r.localDigest(ctx, x)
 	}
-	r.recordUse(x.localRepo(), dgst)
+	if dgst == "" || !r.use(ctx, x.repo, dgst) {
+		return "", &pullError{x, "it is not in the cluster's registry; 'ltc images' lists the images there, 'ltc push' adds one", errNotPushed}
+	}
 	return dgst, nil
 }
 
@@ -261,7 +275,7 @@ func (r *Registry) Resolve(ctx context.Context, image, owner string, as app.Pull
 // It is the only place that gives grants.
 func (r *Registry) resolveUpstream(ctx context.Context, x ref, p puller) (string, error) {
 	repo := x.localRepo()
-	if x.digest != "" && p.Username == "" && r.hasManifest(ctx, repo, x.digest) && r.isGranted(ctx, p, repo, x.digest) {
+	if x.digest != "" && p.Username == "" && r.isGranted(ctx, p, repo, x.digest) && r.use(ctx, repo, x.digest) {
 		return x.digest, r.grants.add(repo+"@"+x.digest, p, false)
 	}
 	dgst, public, err := r.fetchManifest(ctx, x, p)
@@ -283,7 +297,7 @@ func (r *Registry) cachedDigest(ctx context.Context, x ref, p puller) string {
 	if dgst == "" {
 		dgst = r.localDigest(ctx, x)
 	}
-	if dgst != "" && r.hasManifest(ctx, repo, dgst) && (r.grants.snapshot()[repo+"@"+dgst].Public || r.isGranted(ctx, p, repo, dgst)) {
+	if dgst != "" && (r.grants.snapshot()[repo+"@"+dgst].Public || r.isGranted(ctx, p, repo, dgst)) && r.use(ctx, repo, dgst) {
 		return dgst
 	}
 	return ""

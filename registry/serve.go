@@ -43,8 +43,6 @@ func (r *Registry) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 		}
 		defer release()
 	}
-	r.gcLock.RLock()
-	defer r.gcLock.RUnlock()
 	switch {
 	case q.isPull() && q.what == manifestResource:
 		r.serveManifest(w, req, who, q)
@@ -55,11 +53,12 @@ func (r *Registry) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 		writeError(w, http.StatusForbidden, "DENIED", app.Invalid("%s is another registry: push as NAME or TEAM/NAME", host))
 	case q.what == uploadResource && q.method == http.MethodPost:
 		r.startUpload(w, req, who, q)
-	default:
+	case q.what == uploadResource:
+		r.continueUpload(w, req, who, q)
+	case q.isRead():
 		r.forward(w, req, q, req.URL.Query())
-		if q.what == manifestResource && q.method == http.MethodPut {
-			r.recordPush(who, q.repo, w.Header().Get("Docker-Content-Digest"))
-		}
+	default:
+		r.change(w, req, who, q, req.URL.Query())
 	}
 }
 
@@ -88,14 +87,16 @@ func (r *Registry) serveManifest(w http.ResponseWriter, req *http.Request, who C
 		}
 		q.target, err = r.resolveUpstream(req.Context(), x, who.puller()) // the tag may move before it is read again
 	case app.IsFilesRepo(q.repo):
+		r.gcLock.RLock()
 		err = r.shareFilesInUse(req.Context(), who.Rights, q.target)
+		r.gcLock.RUnlock()
 	}
 	if err != nil {
 		writePullError(w, err)
 		return
 	}
-	if q.byDigest() && r.hasManifest(req.Context(), q.repo, q.target) {
-		r.recordUse(q.repo, q.target)
+	if q.byDigest() {
+		r.use(req.Context(), q.repo, q.target)
 	}
 	r.forward(w, req, q, url.Values{})
 }
@@ -132,17 +133,6 @@ func (r *Registry) mayReadBlob(ctx context.Context, who Caller, repo, dgst strin
 func (r *Registry) recordSent(req *http.Request, cell, dgst string) {
 	if req.Context().Err() == nil && req.Header.Get("Range") == "" {
 		r.recordHolder(dgst, cell, delayAfterSend)
-	}
-}
-
-// recordPush records a manifest that was pushed. dgst is empty if it was refused.
-func (r *Registry) recordPush(who Caller, repo, dgst string) {
-	switch {
-	case dgst == "":
-	case who.Build != nil:
-		r.recordBuildInfo(repo, dgst, who)
-	case app.IsFilesRepo(repo):
-		r.recordUse(repo, dgst) // its app is still to be created
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
+	"strings"
 	"time"
 
 	"lattice/app"
@@ -44,15 +45,12 @@ func (p puller) mayUseLoginOf(owner string) bool {
 	return p.project == "" || anyInProject([]string{owner}, p.project)
 }
 
-// slotOwner returns the project whose limits apply to what p does with an image; "": none.
+// slotOwner returns the projects whose limits apply to what p does with an image; "": none.
 func (r *Registry) slotOwner(x ref, p puller) string {
 	if p.Restricted {
 		return cmp.Or(p.project, app.DefaultProject)
 	}
-	if rules := r.rulesFor(x, p); len(rules) > 0 {
-		return rules[0]
-	}
-	return ""
+	return strings.Join(r.rulesFor(x, p), " ") // so that no project can use up the slots for an image that others have, too
 }
 
 // key identifies the source of one repository.
