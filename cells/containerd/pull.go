@@ -98,7 +98,7 @@ func (r *Runtime) pull(ctx context.Context, name string, p *progress) (*image, e
 		client.WithMaxConcurrentDownloads(maxDownloads),
 		client.WithResolver(countingResolver{brain, p}),
 		client.WithImageHandlerWrapper(func(h imagestore.Handler) imagestore.Handler {
-			return p.countManifests(store)(limitManifests(store, h))
+			return p.countManifests(store)(limitManifests(store, separateDownloads(name, h)))
 		}),
 	}
 	if !isFilesImage(name) { // the brain has checked those

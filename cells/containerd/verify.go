@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/containerd/containerd/v2/client"
@@ -83,6 +84,16 @@ func limitManifests(store content.Store, h imagestore.Handler) imagestore.Handle
 			}
 		}
 		return children, nil
+	})
+}
+
+// separateDownloads wraps containerd's image handlers to name each download after the registry of an image. Downloads with
+// the same name wait for each other and continue each other's data, so one user's registry could stall or spoil any layer.
+func separateDownloads(image string, h imagestore.Handler) imagestore.Handler {
+	registry, _, _ := strings.Cut(image, "/")
+	return imagestore.HandlerFunc(func(ctx context.Context, d ocispec.Descriptor) ([]ocispec.Descriptor, error) {
+		d.Annotations = map[string]string{ocispec.AnnotationRefName: registry} // see remotes.MakeRefKey
+		return h.Handle(ctx, d)
 	})
 }
 

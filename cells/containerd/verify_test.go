@@ -2,6 +2,7 @@ package containerd_test
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -11,7 +12,9 @@ import (
 	"path"
 	"runtime"
 	"strings"
+	"sync"
 	"testing"
+	"time"
 
 	v1 "github.com/google/go-containerregistry/pkg/v1"
 	"github.com/google/go-containerregistry/pkg/v1/random"
@@ -131,5 +134,35 @@ func TestImageMustHaveWhatItNames(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+func TestStalledRegistryHoldsUpNoOther(t *testing.T) {
+	images := rawRegistry{}
+	l := must(random.Layer(1000, types.OCILayer))
+	layer := images.add(types.OCILayer, must(io.ReadAll(must(l.Compressed()))))
+	manifest := images.manifest(images.config(must(l.DiffID())), layer)
+	stalled := make(chan struct{})
+	reached := sync.OnceFunc(func() { close(stalled) })
+	slow := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
+		if path.Base(req.URL.Path) == layer.Digest.String() {
+			reached()
+			<-req.Context().Done()
+		}
+		images.ServeHTTP(w, req)
+	}))
+	defer slow.Close()
+	r := open(t, config(t))
+	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+	var pull sync.WaitGroup
+	defer pull.Wait()
+	defer cancel()
+	pull.Go(func() { r.Pull(ctx, slow.Listener.Addr().String()+"/web@"+manifest.Digest.String(), nil) })
+	select {
+	case <-stalled:
+	case <-ctx.Done():
+	}
+	if _, err := r.Pull(ctx, images.serve(t, manifest), nil); err != nil {
+		t.Error(err)
 	}
 }
