@@ -12,8 +12,14 @@ import (
 
 // Snapshot writes a consistent copy of the store to w, as a file for Open.
 // Commits can continue in the meantime, but the file grows until Snapshot
-// returns, so w should not be slow.
+// returns, so w should not be slow. It fails if KeyFile doesn't have the store's key, because
+// a backup of both could not be restored.
 func (s *Store) Snapshot(w io.Writer) error {
+	if check := s.meta(keyCheck); check != "" {
+		if _, err := openKey(s.db.Path(), check); err != nil {
+			return fmt.Errorf("a copy of the store would be useless: %w", err)
+		}
+	}
 	err := s.db.View(func(tx *bbolt.Tx) error {
 		_, err := tx.WriteTo(w)
 		return err
@@ -24,7 +30,7 @@ func (s *Store) Snapshot(w io.Writer) error {
 	return nil
 }
 
-// Copy is Snapshot for the store at path, which no process may have open. It needs no key, and leaves
+// Copy is Snapshot for the store at path, which no process may have open. It leaves
 // the store of an older version as it is.
 func Copy(path string, w io.Writer) error {
 	db, err := openFile(path, true)

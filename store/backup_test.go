@@ -59,3 +59,14 @@ func TestSnapshotIsOfOneMoment(t *testing.T) {
 	close(stop)
 	writer.Wait()
 }
+
+func TestNoBackupWithoutTheKey(t *testing.T) {
+	dir := t.TempDir()
+	s := storetest.OpenAt(t, filepath.Join(dir, "brain.db"))
+	if err := os.Remove(filepath.Join(dir, store.KeyFile)); err != nil {
+		t.Fatal(err)
+	}
+	if err := s.Snapshot(new(bytes.Buffer)); err == nil {
+		t.Error("got no error")
+	}
+}

@@ -36,7 +36,7 @@ func openKey(path, check string) (*keyfile.Key, error) {
 	}
 	return nil, fmt.Errorf("its key %s is missing, damaged or another store's: put the right file there, or restore a backup with "+
 		"'lattice restore --force FILE'. If you have neither, move the store and its key away, start the brain, and take over "+
-		"the running apps with 'ltc adopt'", file)
+		"the running apps with 'ltc adopt'; secrets, services and the settings of projects then have to be set again", file)
 }
 
 // markEncrypted records the schema, and which key the store has.

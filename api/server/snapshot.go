@@ -25,7 +25,11 @@ func (s *server) snapshot(c *gin.Context) {
 		return
 	}
 	c.Header("Content-Type", "application/octet-stream")
-	if err := s.cfg.Store.Snapshot(c.Writer); err != nil {
+	switch err := s.cfg.Store.Snapshot(c.Writer); {
+	case err == nil:
+	case !c.Writer.Written():
+		s.respondError(c, err)
+	default:
 		s.cfg.Log.Warn("sending snapshot failed", "err", err)
 		panic(http.ErrAbortHandler) // the client must notice that the download is incomplete
 	}
