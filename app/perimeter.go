@@ -71,11 +71,9 @@ func (c Perimeter) Check(p Project, protocol string, to netip.AddrPort) error {
 	never := func(what string) error {
 		return Forbidden("%s is %s, to which Lattice only connects for admins", to, what)
 	}
-	isMachine := slices.ContainsFunc(c.Machines, func(m netip.Addr) bool { return canonicalAddr(m) == ip })
+	isMachine := IsLoopback(ip) || slices.ContainsFunc(c.Machines, func(m netip.Addr) bool { return canonicalAddr(m) == ip })
 	switch {
-	case ip.IsLoopback(), ip.IsUnspecified(), thisNetwork.Contains(ip):
-		return never("a loopback address")
-	case !ip.IsGlobalUnicast(), slices.Contains(cloudMetadata, ip):
+	case !ip.IsGlobalUnicast() && !IsLoopback(ip), slices.Contains(cloudMetadata, ip):
 		return never("a link-local, multicast or metadata address")
 	case c.Private.Contains(ip):
 		return never("in the private network")
@@ -87,6 +85,12 @@ func (c Perimeter) Check(p Project, protocol string, to netip.AddrPort) error {
 		return p.Check(PermissionHostNetwork, to.String()+", which is on a machine of the cluster")
 	}
 	return nil
+}
+
+// IsLoopback reports whether a connection to ip ends at the loopback interface of the machine that makes it.
+func IsLoopback(ip netip.Addr) bool {
+	ip = canonicalAddr(ip)
+	return ip.IsLoopback() || ip.IsUnspecified() || thisNetwork.Contains(ip)
 }
 
 // canonicalAddr returns the address that a connection to ip ends at, without a zone.

@@ -80,9 +80,13 @@ func (b *brain) checkNFSServers(ctx context.Context, name string, before, after 
 		return nil
 	}
 	_, project := app.SplitName(name)
-	// The permission for NFS is enough for a server on a machine of the cluster.
-	p := b.sched.Project(project).WithPermissions([]app.Permission{app.PermissionHostNetwork}, nil)
-	d := egress.Dialer{Check: func(protocol string, to netip.AddrPort) error { return b.checkDestination(p, protocol, to) }}
+	d := egress.Dialer{Check: func(protocol string, to netip.AddrPort) error {
+		p := b.sched.Project(project)
+		if !app.IsLoopback(to.Addr()) { // the permission for NFS is enough for what a machine of the cluster offers to the network
+			p = p.WithPermissions([]app.Permission{app.PermissionHostNetwork}, nil)
+		}
+		return b.checkDestination(p, protocol, to)
+	}}
 	for _, v := range after {
 		host, port, _, notNFS := v.NFS()
 		if notNFS != nil || slices.ContainsFunc(before, func(had app.Volume) bool { return had.Source == v.Source }) {

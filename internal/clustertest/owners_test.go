@@ -76,21 +76,25 @@ func pushImageOf(t *testing.T, c *clustertest.Cluster, who caller, appName strin
 	return name
 }
 
-func TestBrainKeepsItsLoopbackFromEditors(t *testing.T) {
+func TestBrainsLoopbackNeedsAPermission(t *testing.T) {
 	t.Parallel()
 	c := clustertest.New(t)
 	c.AddCell("a")
 	ann := addUser(t, c, "editor", "shop")
-	if _, err := c.ChangeProject(t.Context(), "shop", api.ProjectChange{Allow: app.Permissions()}); err != nil {
-		t.Fatal(err)
+	change := func(to api.ProjectChange) {
+		t.Helper()
+		if _, err := c.ChangeProject(t.Context(), "shop", to); err != nil {
+			t.Fatal(err)
+		}
 	}
+	change(api.ProjectChange{Allow: []app.Permission{app.PermissionFolders}})
 	var connections atomic.Int64
 	inner := httptest.NewUnstartedServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	inner.Config.ConnState = func(net.Conn, http.ConnState) { connections.Add(1) }
 	inner.Start()
 	defer inner.Close()
 	open, closed := inner.Listener.Addr().String(), fmt.Sprint("127.0.0.1:", porttest.Reserve(t))
-	refused := func(text string) bool { return strings.Contains(text, "only connects for admins") }
+	refused := func(text string) bool { return strings.Contains(text, "ltc projects allow shop host-network") }
 
 	answers := map[string]bool{}
 	for _, host := range []string{open, closed} {
@@ -105,24 +109,38 @@ func TestBrainKeepsItsLoopbackFromEditors(t *testing.T) {
 	if _, err := ann.CreateApp(t.Context(), nfs); !refused(fmt.Sprint(err)) {
 		t.Errorf("an NFS server: got %v", err)
 	}
+	if n := connections.Load(); n > 0 {
+		t.Fatal("the brain has connected for an editor")
+	}
+
+	// The permission opens all ports but the cluster's own.
+	change(api.ProjectChange{Allow: []app.Permission{app.PermissionHostNetwork}})
+	own := strings.TrimPrefix(c.Ready.API, "https://")
+	refused = func(text string) bool { return strings.Contains(text, "only connects for admins") }
 	drains := []app.LogDrain{
-		{Name: "http.shop", LogReceiver: app.LogReceiver{URL: inner.URL}},
-		{Name: "tcp.shop", LogReceiver: app.LogReceiver{URL: "syslog://" + open}},
-		{Name: "udp.shop", LogReceiver: app.LogReceiver{URL: "syslog-udp://" + open}},
+		{Name: "http.shop", LogReceiver: app.LogReceiver{URL: "http://" + own}},
+		{Name: "tcp.shop", LogReceiver: app.LogReceiver{URL: "syslog://" + own}},
+		{Name: "udp.shop", LogReceiver: app.LogReceiver{URL: "syslog-udp://" + own}},
 	}
 	for _, d := range drains {
 		if _, err := ann.PutLogDrain(t.Context(), d, false); err != nil {
 			t.Fatal(err)
 		}
 	}
-	task := app.Task{Name: "job.shop", App: app.App{Spec: spec}, TaskOptions: app.TaskOptions{CallbackURL: inner.URL}}
-	if _, err := ann.CreateTask(t.Context(), task); err != nil {
-		t.Fatal(err)
+	task := app.Task{App: app.App{Spec: spec}}
+	callBack := func(name, url string, until func(app.CallbackStatus) bool) {
+		t.Helper()
+		task.Name, task.CallbackURL = name, url
+		if _, err := ann.CreateTask(t.Context(), task); err != nil {
+			t.Fatal(err)
+		}
+		c.Wait("the callback of "+name+" has its result", func() bool {
+			got, err := ann.Task(t.Context(), name)
+			return err == nil && got.Callback != nil && until(*got.Callback)
+		})
 	}
-	c.Wait("the callback is refused", func() bool {
-		got, err := ann.Task(t.Context(), task.Name)
-		return err == nil && got.Callback != nil && refused(got.Callback.Reason)
-	})
+	callBack("job.shop", c.Ready.API, func(s app.CallbackStatus) bool { return refused(s.Reason) })
+	callBack("other.shop", inner.URL, func(s app.CallbackStatus) bool { return s.Delivered })
 	c.Wait("the drains are refused", func() bool {
 		all, err := ann.LogDrains(t.Context())
 		return err == nil && !slices.ContainsFunc(all, func(d app.LogDrainStatus) bool { return !refused(d.Problem) })
@@ -131,14 +149,14 @@ func TestBrainKeepsItsLoopbackFromEditors(t *testing.T) {
 	if err != nil || !s.Task.Restricted {
 		t.Errorf("a schedule: got %+v, %v", s.Task.TaskOptions, err)
 	}
-	if n := connections.Load(); n > 0 {
-		t.Fatal("the brain has connected for an editor")
-	}
 
 	if changed, err := c.PutLogDrain(t.Context(), drains[0], false); !changed || err != nil {
 		t.Fatalf("an admin sets the same receiver: got %v, %v", changed, err)
 	}
-	c.Wait("it gets the lines", func() bool { return connections.Load() > 0 })
+	c.Wait("it gets the lines", func() bool {
+		all, err := c.LogDrains(t.Context())
+		return err == nil && strings.Contains(all[0].Reason, "400 Bad Request") // the API's answer to plain HTTP
+	})
 }
 
 func TestBuildsOfEditors(t *testing.T) {
