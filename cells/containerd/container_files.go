@@ -208,5 +208,10 @@ func (r *Runtime) withRootfs(ctx context.Context, guid string, img *image, f fun
 
 // withMounted mounts a file system read-only and calls f with it.
 func withMounted(ctx context.Context, mounts []mount.Mount, f func(root *safefs.Dir) error) error {
-	return mount.WithReadonlyTempMount(ctx, mounts, func(root string) error { return safefs.In(root, f) })
+	var inside error // kept from containerd, which would add the host's mount point to what users are told
+	err := mount.WithReadonlyTempMount(ctx, mounts, func(root string) error {
+		inside = safefs.In(root, f)
+		return nil
+	})
+	return errors.Join(inside, err)
 }
