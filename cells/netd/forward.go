@@ -32,13 +32,16 @@ type forwarder struct {
 }
 
 // forward returns the host's answer to a question, or nil if the asker has too
-// many open ones.
+// many open ones, or its project asks too often.
 func (f *forwarder) forward(t *table, from netip.Addr, q *dns.Msg) *dns.Msg {
 	who := t.quotaOwner(from)
 	if !f.quota.take(who) {
 		return nil
 	}
 	defer f.quota.release(who)
+	if !f.quota.mayForward(who.project, time.Now()) {
+		return nil
+	}
 	ctx, cancel := context.WithTimeout(context.Background(), forwardTimeout)
 	defer cancel()
 	servers, chosen := t.ownServers(from)
@@ -74,7 +77,7 @@ type upstream struct {
 }
 
 // ownServers returns those of the servers that a container has chosen which it could also ask itself: we ask
-// with the rights of the host. chosen is false if it uses the host's.
+// with the rights of the host. chosen is false if it uses the host's, which those without egress can't.
 func (t *table) ownServers(from netip.Addr) (servers []upstream, chosen bool) {
 	name, project, _ := strings.Cut(t.config.Containers[from], ".")
 	for _, text := range t.config.Servers[from] {
@@ -93,7 +96,7 @@ func (t *table) ownServers(from netip.Addr) (servers []upstream, chosen bool) {
 			servers = append(servers, upstream{to.String(), networks})
 		}
 	}
-	return servers, len(t.config.Servers[from]) > 0
+	return servers, len(t.config.Servers[from]) > 0 || t.config.NoEgress[app.JoinName(name, project)]
 }
 
 // resolvers returns the addresses of the host's resolvers. It reads their file

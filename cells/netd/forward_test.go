@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/miekg/dns"
 
@@ -75,5 +76,33 @@ func TestNoProjectTakesTheNameServer(t *testing.T) {
 	}
 	if q.total+len(q.containers)+len(q.projects) > 0 {
 		t.Errorf("%d questions are left: %v, %v", q.total, q.containers, q.projects)
+	}
+}
+
+func TestNoOutsideNamesWithoutEgress(t *testing.T) {
+	c, web := twoProjects(), netip.MustParseAddr("10.210.1.6")
+	c.NoEgress = map[string]bool{"web": true}
+	table := &table{config: &c}
+	if reply := new(forwarder).forward(table, web, new(dns.Msg).SetQuestion("example.com.", dns.TypeA)); reply.Rcode != dns.RcodeRefused {
+		t.Errorf("got %v, want it refused", reply)
+	}
+	c.Servers = map[netip.Addr][]string{web: {"192.0.2.53", "10.210.200.1"}}
+	if servers, _ := table.ownServers(web); len(servers) != 1 || servers[0].address != "10.210.200.1:53" {
+		t.Errorf("got the servers %v, want only the app of its project", servers)
+	}
+}
+
+func TestForwardsAreLimitedForEachProject(t *testing.T) {
+	var q quota
+	count := func(project string, now time.Time) (n int) {
+		for n < 10*forwardsBurst && q.mayForward(project, now) {
+			n++
+		}
+		return n
+	}
+	now := time.Now()
+	got := [3]int{count("shop", now), count("bank", now), count("shop", now.Add(time.Second))}
+	if want := [3]int{forwardsBurst, forwardsBurst, forwardsPerSecond}; got != want {
+		t.Errorf("got %v questions, want %v", got, want)
 	}
 }

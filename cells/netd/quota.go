@@ -4,6 +4,9 @@ import (
 	"net"
 	"net/netip"
 	"sync"
+	"time"
+
+	"golang.org/x/time/rate"
 
 	"lattice/app"
 )
@@ -16,6 +19,13 @@ const (
 	minPerProject   = 16
 )
 
+// How many questions of a project are forwarded. Each takes an entry of the host's connection tracking table for
+// 30 seconds, which doesn't count as a connection of the project.
+const (
+	forwardsPerSecond = 1000
+	forwardsBurst     = 2000
+)
+
 // A quota limits the open questions and connections of each container and project, so that
 // none can keep the name server from the others. The zero value is ready to use.
 type quota struct {
@@ -23,6 +33,7 @@ type quota struct {
 	containers map[netip.Addr]int
 	projects   map[string]int
 	total      int
+	forwards   map[string]*rate.Limiter // by project
 }
 
 // An owner is whom a question or connection counts for.
@@ -61,6 +72,19 @@ func (q *quota) release(o owner) {
 	if q.projects[o.project]--; q.projects[o.project] == 0 {
 		delete(q.projects, o.project)
 	}
+}
+
+// mayForward counts a question that would be forwarded, and reports whether it is within the project's rate.
+func (q *quota) mayForward(project string, now time.Time) bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.forwards == nil {
+		q.forwards = map[string]*rate.Limiter{}
+	}
+	if q.forwards[project] == nil {
+		q.forwards[project] = rate.NewLimiter(forwardsPerSecond, forwardsBurst)
+	}
+	return q.forwards[project].AllowN(now, 1)
 }
 
 // A limitedListener closes connections beyond the quota at once.
