@@ -123,7 +123,9 @@ func (p *Proxy) open(ctx context.Context, wg *sync.WaitGroup, l *listener, addre
 	}
 	at := netip.AddrPortFrom(address, uint16(l.port)).String()
 	var err error
-	if host := p.cfg.Host; host.IsValid() && address != host && !address.IsLoopback() {
+	if address.IsLinkLocalUnicast() { // a route at 169.254.1.1:53 would answer the DNS questions of all projects
+		err = syscall.EADDRNOTAVAIL
+	} else if host := p.cfg.Host; host.IsValid() && address != host && !address.IsLoopback() {
 		err = fmt.Errorf("the router only has the address %s", host)
 	} else if l.protocol == app.UDP {
 		var conn net.PacketConn

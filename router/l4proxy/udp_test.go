@@ -200,3 +200,13 @@ func TestAddresses(t *testing.T) {
 		free.Close()
 	}
 }
+
+// The address of the cell's name server isn't for apps, even while nothing listens there.
+func TestNoRoutesAtLinkLocalAddresses(t *testing.T) {
+	for _, address := range []string{"169.254.1.1", "fe80::1"} { // without a zone, the kernel would give another error for the second
+		r := app.PortRoute{ExternalPort: 53, Port: 53, Protocol: app.UDP, Address: netip.MustParseAddr(address)}
+		p := startUDPProxy(t, "127.0.8.1")
+		p.Set(udpApp(r, "127.0.8.2"))
+		waitUntil(t, address+" is refused", func() bool { return p.Problem(r) == app.NoSuchAddress })
+	}
+}
