@@ -52,7 +52,7 @@ func httpRoutes(a app.App) []app.Route {
 	if len(a.Routes) > 0 || a.NoRoutes {
 		return slices.Clone(a.Routes)
 	}
-	return []app.Route{{Host: a.DefaultHost(0)}}
+	return (&app.Status{App: a}).DefaultRoutes()[:1]
 }
 
 // routesOf returns the routes of apps.

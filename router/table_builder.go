@@ -31,7 +31,7 @@ type TableBuilder struct {
 	dirty map[routeKey]bool // routes that were changed in edit
 	apps  map[string]*builtApp
 
-	contested map[routeKey][]string // all apps of the routes that several projects have
+	contested map[routeKey][]string // all apps of the routes that some of them don't serve
 }
 
 // A routeKey identifies a route.
@@ -88,8 +88,8 @@ func (b *TableBuilder) Set(s *app.Status) {
 	}
 	before := built.routes
 	built.fingerprint, built.routes = fingerprint, appRoutes(s, b.domain, b.ports, b.local)
-	if built.defaultHost = ""; s.App.HasDefaultRoutes() && !s.App.Stopped && len(built.routes) > 0 {
-		built.defaultHost = built.routes[0].host
+	if built.defaultHost = ""; s.App.HasDefaultRoutes() {
+		built.defaultHost = qualifyHost(s.App.DefaultHost(0), b.domain)
 	}
 	b.updateRoutes(s.App.Name, before, built.routes)
 }
@@ -114,7 +114,9 @@ func (b *TableBuilder) updateRoutes(name string, before, after []appRoute) {
 	}
 	for i := range after {
 		old := findAppRoute(before, after[i].host, after[i].path)
-		if old == nil || old.awaited != after[i].awaited || !reflect.DeepEqual(old.options, after[i].options) || !slices.EqualFunc(old.backends, after[i].backends, func(a, b *app.Backend) bool { return *a == *b }) {
+		if old == nil || old.awaited != after[i].awaited || old.reserved != after[i].reserved ||
+			!reflect.DeepEqual(old.options, after[i].options) ||
+			!slices.EqualFunc(old.backends, after[i].backends, func(a, b *app.Backend) bool { return *a == *b }) {
 			b.rebuildRoute(after[i].host, after[i].path, name)
 		}
 	}
@@ -151,16 +153,16 @@ func (b *TableBuilder) rebuildRoute(host, path, name string) {
 	}
 	b.dirty[routeKey{host, path}] = true
 	r := &Route{Host: host, Path: path, nextTurn: new(atomic.Uint64)}
-	names := []string{name}
+	names := b.contested[routeKey{host, path}]
 	old := b.edit.get(host, path)
 	if old != nil {
-		r.nextTurn = old.nextTurn
-		if names = slices.Clone(b.contested[routeKey{host, path}]); names == nil {
-			names = slices.Clone(old.Apps)
+		if r.nextTurn = old.nextTurn; names == nil {
+			names = old.Apps
 		}
-		if at, found := slices.BinarySearch(names, name); !found {
-			names = slices.Insert(names, at, name)
-		}
+	}
+	names = slices.Clone(names)
+	if at, found := slices.BinarySearch(names, name); !found {
+		names = slices.Insert(names, at, name)
 	}
 	if isPortHost(host) {
 		names = b.firstApp(host)

@@ -10,6 +10,18 @@ import (
 // Projects never share a route. The brain refuses a host that another project has, but it doesn't know the NAME-PORT
 // hosts of ports that only an image declares, and routes of earlier versions may overlap with those.
 
+// reserveHosts adds a reserved route for each of an app's hosts that looks like a NAME-PORT host, and at which it
+// doesn't serve all paths. Otherwise web.shop could get web-shop-2 while web.shop-2 is stopped.
+func reserveHosts(routes []appRoute, hosts []hostRule) []appRoute {
+	for _, rule := range hosts {
+		label, _, _ := strings.Cut(rule.host, ".")
+		if strings.HasSuffix(strings.TrimRight(label, "0123456789"), "-") && findAppRoute(routes, rule.host, "") == nil {
+			routes = append(routes, appRoute{host: rule.host, reserved: true})
+		}
+	}
+	return routes
+}
+
 // oneProject returns those of the apps with a route that serve it, and remembers the others for when these leave.
 // names is sorted.
 func (b *TableBuilder) oneProject(key routeKey, names []string) []string {
@@ -17,7 +29,8 @@ func (b *TableBuilder) oneProject(key routeKey, names []string) []string {
 		return b.apps[name] == nil || findAppRoute(b.apps[name].routes, key.host, key.path) == nil
 	})
 	delete(b.contested, key)
-	if len(names) < 2 {
+	isReserved := func(name string) bool { return findAppRoute(b.apps[name].routes, key.host, key.path).reserved }
+	if len(names) == 0 || len(names) == 1 && !isReserved(names[0]) {
 		return names
 	}
 	projects := make([]string, len(names))
@@ -31,7 +44,7 @@ func (b *TableBuilder) oneProject(key routeKey, names []string) []string {
 	}
 	var serving []string
 	for i, name := range names {
-		if projects[i] == projects[at] {
+		if projects[i] == projects[at] && !isReserved(name) {
 			serving = append(serving, name)
 		}
 	}

@@ -118,24 +118,43 @@ type appRoute struct {
 	backends   []*app.Backend
 	since      time.Time // see hostRule
 	awaited    bool      // Status.Awaited
+	reserved   bool      // it serves nothing, see reserveHosts
 }
 
-// addApp adds an app to the route. If several apps have options the first one's apply, see preferredOptions.
+// addApp adds an app to the route. See mergeOptions for which options apply.
 func (r *Route) addApp(name string, ar *appRoute) {
 	r.Apps = append(r.Apps, name)
 	r.Backends = append(r.Backends, ar.backends...)
 	r.awaited = r.awaited || ar.awaited
-	if r.Policy == nil || preferredOptions(r.Policy.options, ar.options) != r.Policy.options {
+	if r.Policy == nil {
 		r.Policy = newPolicy(ar.options)
+	} else if ar.options.Restricts() {
+		r.Policy = newPolicy(mergeOptions(r.Policy.options, ar.options))
 	}
 }
 
-// preferredOptions returns the options for a route that is defined twice: the first, unless only the second
-// restrict access, or ask for a password. Either may be nil.
-func preferredOptions(first, second *app.RouteOptions) *app.RouteOptions {
-	hasPassword := func(o *app.RouteOptions) bool { return o != nil && len(o.BasicAuth) > 0 }
-	if first == nil || !first.Restricts() && second.Restricts() || !hasPassword(first) && hasPassword(second) {
+// mergeOptions returns the options for a route that is defined twice: the first that restrict access, or else the first.
+// They also get each kind of restriction that only the second have. Either may be nil, and neither is modified.
+func mergeOptions(first, second *app.RouteOptions) *app.RouteOptions {
+	if first == nil || !first.Restricts() && second.Restricts() {
 		return second
 	}
-	return first
+	if !second.Restricts() {
+		return first
+	}
+	o := *first
+	if len(o.BasicAuth) == 0 {
+		o.BasicAuth = second.BasicAuth
+	}
+	if len(o.AllowedIPs) == 0 {
+		o.AllowedIPs = second.AllowedIPs
+	}
+	if o.RateLimit == "" {
+		o.RateLimit, o.RateBurst = second.RateLimit, second.RateBurst
+	}
+	if o.ClientRateLimit == "" {
+		o.ClientRateLimit, o.ClientRateBurst = second.ClientRateLimit, second.ClientRateBurst
+	}
+	o.RedirectHTTPS = o.RedirectHTTPS || second.RedirectHTTPS
+	return &o
 }

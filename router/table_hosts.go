@@ -2,7 +2,6 @@ package router
 
 import (
 	"net/url"
-	"slices"
 	"strings"
 	"time"
 
@@ -22,8 +21,8 @@ func AppURLs(status app.Status, domain, routerURL string) []string {
 		port = ":" + port
 	}
 	second := "" // host of the primary port's second route
-	if ports := appPorts(&status); len(ports) > 0 {
-		second = qualifyHost(status.App.DefaultHost(ports[0]), domain)
+	if defaults := status.DefaultRoutes(); len(defaults) > 1 {
+		second = qualifyHost(defaults[1].Host, domain)
 	}
 	urls, seen := []string{}, make(map[string]bool)
 	for _, r := range hostRules(&status, domain) {
@@ -52,55 +51,18 @@ type hostRule struct {
 // hostRules returns the routes of an app, or the default ones if it doesn't
 // define any. There may be duplicates.
 func hostRules(s *app.Status, domain string) []hostRule {
-	if len(s.App.Routes) == 0 {
-		if s.App.NoRoutes {
-			return nil
-		}
-		return defaultHostRules(s, domain)
+	routes := s.App.Routes
+	if s.App.HasDefaultRoutes() {
+		routes = s.DefaultRoutes()
 	}
-	rules := make([]hostRule, 0, len(s.App.Routes))
-	for _, r := range s.App.Routes {
+	rules := make([]hostRule, 0, len(routes))
+	for _, r := range routes {
 		rule := hostRule{host: qualifyHost(r.Host, domain), path: strings.TrimRight(r.Path, "/"), port: r.Port, options: r.Options}
 		if rule.host != "" {
 			rules = append(rules, rule)
 		}
 	}
 	return rules
-}
-
-// defaultHostRules returns a rule for the primary port and one for each port, see
-// App.DefaultHost. Ports that are published on the router's machine only aren't open to others
-// here, either.
-func defaultHostRules(s *app.Status, domain string) []hostRule {
-	ports := append([]int{0}, appPorts(s)...)
-	rules := make([]hostRule, 0, len(ports))
-	for _, p := range ports {
-		rule := hostRule{host: qualifyHost(s.App.DefaultHost(p), domain), port: p}
-		if onlyLoopback(s, p) {
-			rule.options = &loopbackClients
-		}
-		if rule.host != "" {
-			rules = append(rules, rule)
-		}
-	}
-	return rules
-}
-
-// appPorts returns the ports of an app: those it defines and those of its
-// instances, which may come from the image.
-func appPorts(s *app.Status) []int {
-	ports := slices.Clone(s.App.Ports)
-	for i := range s.Instances {
-		if s.Instances[i].Stray {
-			continue
-		}
-		for _, p := range s.Instances[i].Ports {
-			if !slices.Contains(ports, p.Container) {
-				ports = append(ports, p.Container)
-			}
-		}
-	}
-	return ports
 }
 
 // qualifyHost returns the normalized host, with domain appended if it has no

@@ -13,9 +13,9 @@ import (
 // appRoutes returns the routes of an app with its backends, at most one per
 // host and path.
 func appRoutes(s *app.Status, domain string, ports Ports, local func(cell string) bool) []appRoute {
-	rules := localhostRules(s, ports)
+	rules, hosts := localhostRules(s, ports), hostRules(s, domain)
 	if !s.App.Stopped { // else its hosts are unknown, as in Cloud Foundry
-		rules = append(hostRules(s, domain), rules...)
+		rules = append(hosts, rules...)
 	}
 	routes := make([]appRoute, 0, len(rules))
 	byPort := map[int][]*app.Backend{}
@@ -28,11 +28,11 @@ func appRoutes(s *app.Status, domain string, ports Ports, local func(cell string
 		}
 		at := slices.IndexFunc(routes, func(ar appRoute) bool { return ar.host == rule.host && ar.path == rule.path })
 		if at < 0 {
-			routes = append(routes, appRoute{rule.host, rule.path, rule.options, backends, rule.since, s.Awaited})
+			routes = append(routes, appRoute{rule.host, rule.path, rule.options, backends, rule.since, s.Awaited, false})
 			continue
 		}
 		if !isPortHost(rule.host) { // there, a port that is open to all stays so
-			routes[at].options = preferredOptions(routes[at].options, rule.options)
+			routes[at].options = mergeOptions(routes[at].options, rule.options)
 		}
 		for _, b := range backends {
 			if !slices.ContainsFunc(routes[at].backends, func(other *app.Backend) bool { return *other == *b }) {
@@ -40,7 +40,7 @@ func appRoutes(s *app.Status, domain string, ports Ports, local func(cell string
 			}
 		}
 	}
-	return routes
+	return reserveHosts(routes, hosts)
 }
 
 // Backends returns the backends for a container port, or for the primary port if port is

@@ -1,7 +1,6 @@
 package router
 
 import (
-	"cmp"
 	"net"
 	"net/netip"
 	"slices"
@@ -22,9 +21,6 @@ type Ports struct{ HTTP, HTTPS int }
 // Has reports whether port is one of p.
 func (p Ports) Has(port int) bool { return port != 0 && (port == p.HTTP || port == p.HTTPS) }
 
-// loopbackClients are the options of routes for clients on the router's machine.
-var loopbackClients = app.RouteOptions{AllowedIPs: []string{"127.0.0.0/8", "::1"}}
-
 // localhostRules returns the rules for an app's TCP routes at ports of the router. TLS ends at
 // the router, so HTTPS requests go where HTTP requests go: to the port that is published at the
 // HTTP port, else to the primary port.
@@ -44,7 +40,7 @@ func localhostRules(s *app.Status, ports Ports) []hostRule {
 		}
 		switch {
 		case r.Address.IsLoopback():
-			rule.options = &loopbackClients
+			rule.options = app.LoopbackClients()
 		case r.Address.IsValid():
 			rule.host = net.JoinHostPort(r.Address.String(), strconv.Itoa(r.ExternalPort))
 		}
@@ -90,23 +86,6 @@ func (b *TableBuilder) firstApp(host string) []string {
 		}
 	}
 	return first
-}
-
-// onlyLoopback reports whether a port of an app has TCP routes, and all are for clients on the
-// router's machine.
-func onlyLoopback(s *app.Status, port int) bool {
-	primary := append(appPorts(s), 0)[0]
-	found := false
-	for _, r := range s.App.PortRoutes {
-		if r.Protocol != app.TCP || cmp.Or(r.Port, primary) != cmp.Or(port, primary) {
-			continue
-		}
-		if !r.Address.IsLoopback() {
-			return false
-		}
-		found = true
-	}
-	return found
 }
 
 // AppAt returns the app that answers at localhost and a port of the router, or "".

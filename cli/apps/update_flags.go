@@ -124,6 +124,7 @@ func (f *updateFlags) apply(given func(flag string) bool, s app.Status, domain s
 	if err := f.changeFiles(&a, asked.ConfigFiles); err != nil {
 		return app.App{}, err
 	}
+	s.App.PortRoutes = a.PortRoutes // they decide who may use the default routes
 	if f.defaultRoutes {
 		a.Routes, a.NoRoutes = nil, false
 	}
@@ -132,7 +133,7 @@ func (f *updateFlags) apply(given func(flag string) bool, s app.Status, domain s
 	}
 	if err == nil {
 		set := cmdutil.RouteSet{Status: s, Domain: domain}
-		err = cmdutil.SetRouteOptions(&a, f.RouteOptions, set.Defaults, set.Same)
+		err = cmdutil.SetRouteOptions(&a, f.RouteOptions, set.Status.DefaultRoutes, set.Same)
 	}
 	return a.WithDefaults(), err
 }
@@ -233,7 +234,7 @@ func (f *updateFlags) changeFiles(a *app.App, files []app.ConfigFile) error {
 // the last route is removed, the app has none, rather than the default ones.
 func (f *updateFlags) changeRoutes(a *app.App, set cmdutil.RouteSet) error {
 	if len(a.Routes) == 0 && !a.NoRoutes {
-		a.Routes = set.Defaults()
+		a.Routes = set.Status.DefaultRoutes()
 	}
 	for _, text := range f.removeRoutes {
 		r, err := cmdutil.ParseRoute(text)

@@ -221,3 +221,19 @@ func TestDifferencesCoverAllFields(t *testing.T) {
 		}
 	}
 }
+
+// Default routes that are written out keep their hosts, and stay closed to other machines.
+func TestDefaultRoutesAreWrittenOut(t *testing.T) {
+	before := app.App{Name: "web.shop", Spec: app.Spec{Image: "nginx", Ports: []int{80, 81}}}.WithDefaults()
+	after, err := apply(t, before, "--tcp-route=127.0.0.1:8081:81", "--route-option=retries=1")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var got []string
+	for _, r := range after.Routes {
+		got = append(got, r.Host+" "+strings.Join(r.Options.AllowedIPs, ","))
+	}
+	if want := []string{"web-shop ", "web-shop-80 ", "web-shop-81 127.0.0.0/8,::1"}; !reflect.DeepEqual(got, want) {
+		t.Errorf("got the routes %q, want %q", got, want)
+	}
+}

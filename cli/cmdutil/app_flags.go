@@ -144,7 +144,7 @@ func (f *AppFlags) Build(name, image string, command []string) (app.App, error) 
 		return app.App{}, err
 	}
 	set := RouteSet{Status: app.Status{App: a}}
-	if err := SetRouteOptions(&a, f.RouteOptions, set.Defaults, set.Same); err != nil {
+	if err := SetRouteOptions(&a, f.RouteOptions, set.Status.DefaultRoutes, set.Same); err != nil {
 		return app.App{}, err
 	}
 	return a, f.checks(&a)

@@ -3,7 +3,6 @@ package cmdutil
 import (
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 
 	"lattice/app"
@@ -101,24 +100,6 @@ func shownOption(text string) string {
 type RouteSet struct {
 	Status app.Status
 	Domain string
-}
-
-// Defaults returns the default routes of the app, written out.
-func (t RouteSet) Defaults() []app.Route {
-	name := t.Status.App.Name
-	routes := []app.Route{{Host: name}}
-	ports := slices.Clone(t.Status.App.Ports)
-	for _, in := range t.Status.Instances {
-		for _, p := range in.Ports { // ports of the image
-			if !in.Stray && !slices.Contains(ports, p.Container) {
-				ports = append(ports, p.Container)
-			}
-		}
-	}
-	for _, p := range ports {
-		routes = append(routes, app.Route{Host: name + "-" + strconv.Itoa(p), Port: p})
-	}
-	return routes
 }
 
 // Same reports whether a and b have the same host and path.
