@@ -71,6 +71,9 @@ func (p *problems) contradictions(a App) {
 	if (a.Isolated || a.NoEgress) && (a.HostNetwork || a.NetworkOf != "") {
 		p.add("isolated and no_egress only work for an app with a network of its own: remove them, or host_network or network_of")
 	}
+	if a.Privileged && len(a.CapDrop) > 0 {
+		p.add("a privileged app has all capabilities: remove cap_drop or privileged")
+	}
 	if a.NetworkOf != "" {
 		p.networkOf(a)
 	}

@@ -95,6 +95,7 @@ func TestValidateInvalid(t *testing.T) {
 		{func(a *app.App) { a.Ports = []int{65536} }, "invalid port 65536"},
 		{func(a *app.App) { a.Ports = []int{80, 80} }, "port 80 is listed twice"},
 		{func(a *app.App) { a.HostNetwork, a.NoNetwork = true, true }, "remove host_network or no_network"},
+		{func(a *app.App) { a.Privileged, a.CapDrop = true, []string{"ALL"} }, "remove cap_drop or privileged"},
 		{func(a *app.App) { a.NetworkOf = "web" }, "another app of the same project"},
 		{func(a *app.App) { a.NetworkOf, a.HostNetwork = "vpn", true }, "only use one network"},
 		{func(a *app.App) { a.NetworkOf, a.Global = "vpn", true }, "runs on each cell"},

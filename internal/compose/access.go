@@ -136,14 +136,19 @@ func (c converter) restrictProcess(a *app.App) {
 			name, value = option[:i], option[i+1:]
 		}
 		switch {
+		case name == "apparmor" && value == app.Unconfined:
+			// The profile only forbids what takes such capabilities anyway, and privileged services get none.
+			if a.NeedsPrivilegedCell() && !s.Privileged {
+				a.AppArmor = value
+			}
 		case name == "apparmor":
-			if a.AppArmor = value; value == "docker-default" && !s.Privileged || value == app.Unconfined && s.Privileged {
-				a.AppArmor = "" // it gets that anyway
+			if value != "docker-default" || s.Privileged {
+				a.AppArmor = value
 			}
 		case value == "unconfined":
 			c.addNote("security_opt: apps always run in a user namespace, with a seccomp profile and without new privileges")
 		case name == "no-new-privileges" && (!s.Privileged || value == "false"),
-			name == "label" && value == "disable",
+			name == "label" && slices.Contains([]string{"disable", "nested", "type:spc_t", "type:container_runtime_t"}, value),
 			name == "seccomp" && value == "builtin" && !s.Privileged, name == "writable-cgroups":
 		case s.Privileged:
 			c.addUnsupported("security_opt %s: nothing confines a privileged service: remove one of the two", option)

@@ -39,6 +39,7 @@ func TestRestrictionsWorkOrAreRefused(t *testing.T) {
 		{"security_opt: ['no-new-privileges'], privileged: true", "", refused},
 		{"security_opt: ['seccomp=./strict.json']", "", refused},
 		{"security_opt: ['apparmor:strict', 'seccomp:unconfined']", "", accepted},
+		{"security_opt: ['apparmor:unconfined', 'label=type:container_runtime_t', 'systempaths=unconfined']", "", "!apparmor"},
 		{"security_opt: ['label:type:strict_t']", "", refused},
 		{"cap_drop: [ALL]", "", `"cap_drop":["ALL"]`},
 		{"cap_drop: [ALL], privileged: true", "", refused},

@@ -8,11 +8,12 @@ import (
 
 func TestAppArmorOption(t *testing.T) {
 	for settings, want := range map[string]string{
-		`security_opt: ["apparmor=strict", "no-new-privileges"]`:  "strict",
-		`security_opt: ["apparmor:unconfined"]`:                   "unconfined",
-		`security_opt: ["apparmor=docker-default"]`:               "",
-		`security_opt: ["apparmor=unconfined"], privileged: true`: "",
-		`security_opt: ["apparmor=strict"], privileged: true`:     "strict",
+		`security_opt: ["apparmor=strict", "no-new-privileges"]`:      "strict",
+		`security_opt: ["apparmor:unconfined"]`:                       "",
+		`security_opt: ["apparmor:unconfined"], cap_add: [SYS_ADMIN]`: "unconfined",
+		`security_opt: ["apparmor=docker-default"]`:                   "",
+		`security_opt: ["apparmor=unconfined"], privileged: true`:     "",
+		`security_opt: ["apparmor=strict"], privileged: true`:         "strict",
 	} {
 		file := compose.File{Name: "compose.yaml", Content: []byte("name: shop\nservices: {web: {image: x, " + settings + "}}")}
 		p, err := compose.Load(t.Context(), t.TempDir(), []compose.File{file}, nil)
