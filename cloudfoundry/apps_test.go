@@ -142,6 +142,10 @@ func TestSecurityGroups(t *testing.T) {
 	expect("default[]new[]own[public]shop[10.0.0.0/8:80,443/tcp 192.0.2.1:80,443/tcp]")
 	try(p.cf.SecurityGroups.Delete(ctx, g.GUID)).or(t)
 	expect("default[]new[]own[public]shop[]")
+	try(p.CreateApp(ctx, app.App{Name: "web.later", Spec: app.Spec{Image: clustertest.Image}})).or(t)
+	expect("default[]later[]new[]own[public]shop[]")
+	try(p.ChangeProject(ctx, "later", api.ProjectChange{Allow: []app.Permission{app.PermissionPorts}})).or(t)
+	expect("default[]later[]new[]own[public]shop[]")
 	p.send(p.Ready.Token, allowAll, `{"globally_enabled":{"running":true}}`)
 	expect("own[public]")
 }

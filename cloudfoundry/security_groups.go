@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"net/http"
+	"reflect"
 	"slices"
 	"strconv"
 	"strings"
@@ -91,6 +92,15 @@ func egressFor(groups []securityGroup, space string) app.Egress {
 		}
 	}
 	return e
+}
+
+// Egress returns what the security groups allow a project, which need not exist, or nil if that is everything. It is for
+// projects without a limit in their settings, such as those that ltc has created since a group last changed.
+func (s *Server) Egress(project string) *app.Egress {
+	if _, changed := s.groups.get(s.derive("security group")); !changed { // allowAll applies everywhere
+		return nil
+	}
+	return app.Project{}.WithEgress(egressFor(s.allGroups(), s.projectSpace(project).GUID)).Egress
 }
 
 // buildsExceedStaging reports whether the builds of a space, which have the rules of its running apps, may connect to
@@ -320,7 +330,7 @@ func (c *call) bindGroup() (any, error) {
 func (c *call) checkFollowsGroups(s spaceRecord) error {
 	projects, err := c.lattice.Projects(c.r.Context())
 	now, _ := first(projects, "Project", func(p app.Project) bool { return p.Name == s.Project })
-	if err == nil && now.Egress != nil && egressText(now) != s.Egress {
+	if err == nil && now.Egress != nil && egressText(now) != s.Egress && !reflect.DeepEqual(now.Egress, c.Egress(s.Project)) {
 		return unprocessable("The space %s has rules from ltc, so groups don't apply to it. Remove them with `ltc projects egress %s any`.",
 			s.Name, s.Project)
 	}

@@ -169,3 +169,29 @@ func TestCellsLearnOfAllNodes(t *testing.T) {
 		t.Errorf("stored: %+v %v", loaded.Network, err)
 	}
 }
+
+func TestDefaultEgressReachesTheCell(t *testing.T) {
+	s := startWith(t, scheduler.Config{
+		Store: storetest.Open(t), Members: newFakeMembers(aliveCell("a", 1000)).get, NetworkRange: netip.MustParsePrefix("10.192.0.0/11"),
+		DefaultEgress: func(string) *app.Egress { return &app.Egress{} },
+	})
+	limited := func() bool {
+		w, err := s.DesiredState("a")
+		if err != nil || w.Network == nil {
+			return false
+		}
+		_, ok := w.Network.Egress[app.DefaultProject]
+		return ok
+	}
+	if _, err := s.Create(t.Context(), webApp(1)); err != nil {
+		t.Fatal(err)
+	}
+	until(t, s, "the project is limited", limited)
+	reportRunning(t, s, "a")
+	if err := s.Remove(t.Context(), "web", false); err != nil {
+		t.Fatal(err)
+	}
+	if !limited() || s.Project("unknown").Egress == nil {
+		t.Error("the limit doesn't apply to an instance that is stopping, or to a project without apps")
+	}
+}

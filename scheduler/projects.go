@@ -26,7 +26,7 @@ func (s *Scheduler) Projects() []app.Project {
 	usage := s.quotaUsage(app.StoreChange{}, func(app.Project) bool { return true })
 	list := make([]app.Project, 0, len(all))
 	for _, name := range slices.Sorted(maps.Keys(all)) {
-		p := all[name]
+		p := s.withDefaultEgress(all[name])
 		p.Usage = usage[name]
 		list = append(list, p)
 	}
@@ -37,10 +37,41 @@ func (s *Scheduler) Projects() []app.Project {
 func (s *Scheduler) Project(name string) app.Project {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.project(name)
+	return s.withDefaultEgress(s.project(name))
 }
 
-// project is Project for callers that hold s.mu.
+// withDefaultEgress returns p with the limit that applies to it.
+func (s *Scheduler) withDefaultEgress(p app.Project) app.Project {
+	if p.Egress == nil {
+		p.Egress = s.cfg.DefaultEgress(p.Name)
+	}
+	return p
+}
+
+// addDefaultEgress adds Config.DefaultEgress to the network in the desired state of a cell, for everything that the cell
+// should run or is still stopping. The caller holds s.mu.
+func (s *Scheduler) addDefaultEgress(cell string, w app.CellDesiredState) {
+	here := map[string]bool{}
+	add := func(name string) {
+		_, project := app.SplitName(name)
+		here[project] = true
+	}
+	for _, assignments := range [][]app.Assignment{w.Assignments, w.Tasks} {
+		for i := range assignments {
+			add(assignments[i].App.Name)
+		}
+	}
+	for i := range s.reports[cell].Instances {
+		add(s.reports[cell].Instances[i].App)
+	}
+	for project := range here {
+		if e := s.withDefaultEgress(s.project(project)).Egress; e != nil && w.Network != nil {
+			w.Network.Egress[project] = *e
+		}
+	}
+}
+
+// project returns the stored settings of a project. The caller holds s.mu.
 func (s *Scheduler) project(name string) app.Project {
 	p := s.projects[name]
 	p.Name = name
@@ -61,5 +92,5 @@ func (s *Scheduler) ChangeProject(_ context.Context, name string, change func(ap
 		return app.Project{}, err
 	}
 	defer s.planRequested.Notify() // a quota may have held global apps back
-	return p, s.commit(app.StoreChange{PutProjects: []app.Project{p}})
+	return s.withDefaultEgress(p), s.commit(app.StoreChange{PutProjects: []app.Project{p}})
 }

@@ -53,6 +53,10 @@ type Config struct {
 	TaskDeleted func(task string)
 	Log         *slog.Logger
 
+	// DefaultEgress returns the limit of a project that has none in its settings, or nil. It must be quick, and
+	// must not call the Scheduler.
+	DefaultEgress func(project string) *app.Egress
+
 	// TCP and UDP routes without a port get one from FirstTCPPort to LastTCPPort. ReservedPorts
 	// returns ports that no route can have, with what uses them, and RouterPorts those of the
 	// HTTP router, see app.AppStatus.
@@ -149,6 +153,9 @@ func New(cfg Config) (*Scheduler, error) {
 	}
 	if cfg.ReservedPorts == nil {
 		cfg.ReservedPorts = func() map[int]string { return nil }
+	}
+	if cfg.DefaultEgress == nil {
+		cfg.DefaultEgress = func(string) *app.Egress { return nil }
 	}
 	if cfg.EditedProjects == nil {
 		cfg.EditedProjects = func() []string { return nil }

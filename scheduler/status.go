@@ -259,5 +259,6 @@ func (s *Scheduler) DesiredState(cell string) (app.CellDesiredState, error) {
 		a := forCells(s.specOf(*p))
 		w.Assignments = append(w.Assignments, app.Assignment{ID: p.ID, Index: p.Index, App: a, Volumes: s.assignedVolumes(&a, p.Index)})
 	}
+	s.addDefaultEgress(cell, w)
 	return w, nil
 }

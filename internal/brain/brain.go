@@ -173,6 +173,7 @@ func openBrain(cfg config.BrainConfig, localCell, version string, log *slog.Logg
 		Store: b.store, Members: b.cells, Domain: cfg.Domain, ReservedHost: b.receptorHost(), RestartGrace: restartGrace, Log: log.With("part", "scheduler"),
 		RebalanceNewCells: cfg.Rebalance,
 		EditedProjects:    b.editedProjects,
+		DefaultEgress:     b.defaultEgress,
 		Placement:         placement.Options{Pack: cfg.Pack, MaxStarts: cfg.MaxStarts, MaxStartsPerCell: cfg.MaxStartsPerCell},
 		OpenRequests:      b.openRequests,
 		FirstTCPPort:      cfg.Router.FirstTCPPort, LastTCPPort: cfg.Router.LastTCPPort, ReservedPorts: b.reservedPorts, RouterPorts: b.routerPorts, PortsInUse: b.portsInUse,

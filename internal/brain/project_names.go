@@ -26,3 +26,11 @@ func (b *brain) changeProjectDomains(project string, change api.ProjectChange) e
 	})
 	return err
 }
+
+// defaultEgress implements scheduler.Config.DefaultEgress.
+func (b *brain) defaultEgress(project string) *app.Egress {
+	if cf := b.cloudFoundry.Load(); cf != nil {
+		return cf.Egress(project)
+	}
+	return nil
+}
