@@ -2,6 +2,7 @@ package router_test
 
 import (
 	"bufio"
+	"context"
 	"encoding/base64"
 	"encoding/binary"
 	"fmt"
@@ -217,7 +218,8 @@ func TestGuardsApplyToOtherSpellings(t *testing.T) {
 
 func TestGuardsApplyInHTTP2(t *testing.T) {
 	at := servePlain(t, newRouter(t, guardedTable("web web/admin!", nobody, addr(startInstance(t, "app", nil)))))
-	tr := &http.Transport{Protocols: new(http.Protocols), Dial: func(string, string) (net.Conn, error) { return net.Dial("tcp", at) }}
+	dial := func(context.Context, string, string) (net.Conn, error) { return net.Dial("tcp", at) }
+	tr := &http.Transport{Protocols: new(http.Protocols), DialContext: dial}
 	tr.Protocols.SetUnencryptedHTTP2(true)
 	defer tr.CloseIdleConnections()
 	for raw, want := range map[string]int{"/x": 200, "/x/../admin": 403, "/admin#": 403, `/\admin`: 403, "/%2561dmin": 403, "/admin x": 400} {
