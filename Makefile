@@ -35,7 +35,7 @@ timed = echo "=== $(1)"; began=$$(date +%s); { $(2); } && echo "=== $(1): $$(($$
 include cells/containerd/bundle/bundle.mk
 
 # The image of the sample app, which is in the binary.
-HELLO := internal/cell/bundle/hello.tar
+HELLO := node/cell/bundle/hello.tar
 
 $(HELLO): go.sum $(wildcard examples/hello/*.go examples/hello/image/*.go)
 	@echo "building the sample app"
@@ -305,4 +305,4 @@ fuzz: ## fuzz every parser of outside input for FUZZTIME (default 30s) each
 
 .PHONY: clean
 clean: ## delete what was built
-	rm -rf bin build dist cells/containerd/bundle/out internal/cell/bundle
+	rm -rf bin build dist cells/containerd/bundle/out node/cell/bundle

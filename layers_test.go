@@ -25,19 +25,19 @@ const buildingBlocks = "internal/atomicfile internal/backoff internal/egress int
 // would say, or a process boundary.
 func mayImport() map[string]string {
 	return map[string]string{
-		".":                "cli",
-		"cli":              "api api/client app cli/cmdutil cli/apps cli/tasks cli/images cli/cluster cli/serve",
-		"cli/cmdutil":      "api api/client app internal/compose internal/yaml registry/archive",
-		"cli/tasks":        "api api/client app cli/cmdutil internal/manifest",
-		"cli/images":       "api api/client app cli/cmdutil cli/tasks registry/archive internal/manifest internal/tarball",
-		"cli/apps":         "api api/client app cli/cmdutil cli/tasks cli/images internal/compose internal/explain internal/manifest internal/tarball",
-		"cli/cluster":      "api api/client app cli/cmdutil cli/tui internal/config internal/doctor internal/run internal/selftest internal/explain internal/yaml scheduler/simulate",
-		"cli/serve":        "api api/client app cli/apps cli/cluster cli/cmdutil internal/config internal/install internal/brain internal/cell internal/run",
-		"cli/tui":          "api api/client app",
-		"internal/brain":   "*",
-		"internal/cell":    "*",
-		"internal/ingress": "app router router/certs router/http1 router/httpproxy router/l4proxy internal/config internal/run internal/systemd",
-		"internal/e2e":     "*",
+		".":            "cli",
+		"cli":          "api api/client app cli/cmdutil cli/apps cli/tasks cli/images cli/cluster cli/serve",
+		"cli/cmdutil":  "api api/client app internal/compose internal/yaml registry/archive",
+		"cli/tasks":    "api api/client app cli/cmdutil internal/manifest",
+		"cli/images":   "api api/client app cli/cmdutil cli/tasks registry/archive internal/manifest internal/tarball",
+		"cli/apps":     "api api/client app cli/cmdutil cli/tasks cli/images internal/compose internal/explain internal/manifest internal/tarball",
+		"cli/cluster":  "api api/client app cli/cmdutil cli/tui node/config internal/doctor node/run internal/selftest internal/explain internal/yaml scheduler/simulate",
+		"cli/serve":    "api api/client app cli/apps cli/cluster cli/cmdutil node/config node/install node/brain node/cell node/run",
+		"cli/tui":      "api api/client app",
+		"node/brain":   "*",
+		"node/cell":    "*",
+		"node/ingress": "app router router/certs router/http1 router/httpproxy router/l4proxy node/config node/run node/systemd",
+		"internal/e2e": "*",
 
 		"internal/clustertest": "*",
 
@@ -104,14 +104,14 @@ func mayImport() map[string]string {
 
 		"cells/containerd/bundle": "",
 
-		"internal/config": "app",
+		"node/config":     "app",
 		"internal/backup": "app internal/atomicfile",
 		"internal/pki":    "app",
 
 		"internal/yaml":     "app",
 		"internal/manifest": "app internal/yaml",
 		"internal/compose":  "app internal/manifest internal/yaml",
-		"internal/run":      "",
+		"node/run":          "",
 		"internal/du":       "",
 
 		"internal/atomicfile": "",
@@ -128,8 +128,8 @@ func mayImport() map[string]string {
 		"internal/debuglog":   "app",
 		"internal/tlsbuffer":  "",
 
-		"internal/systemd": "",
-		"internal/install": "app",
+		"node/systemd":     "",
+		"node/install":     "app",
 		"internal/tarball": "",
 
 		"cells/logship/logshiptest": "app cells/logship",
@@ -154,7 +154,7 @@ func soleImporter() map[string]string {
 		"tags.cncf.io/":                    "cells/containerd",
 		"github.com/vishvananda/netlink":   "cells/network cells/netd",
 		"github.com/google/nftables":       "cells/network",
-		"github.com/spf13/viper":           "internal/config",
+		"github.com/spf13/viper":           "node/config",
 		"github.com/compose-spec":          "internal/compose",
 		"github.com/spf13/cobra":           "cli cli/cmdutil cli/apps cli/tasks cli/images cli/cluster cli/serve",
 		"github.com/caddyserver/certmagic": "router/certs",
@@ -162,7 +162,7 @@ func soleImporter() map[string]string {
 		"github.com/charmbracelet/":        "cli/tui",
 		"github.com/chromedp/":             "internal/e2e",
 
-		"filippo.io/age":                        "internal/brain",
+		"filippo.io/age":                        "node/brain",
 		"github.com/coder/websocket":            "api/client api/wsconn",
 		"github.com/tg123/go-htpasswd":          "router",
 		"github.com/miekg/dns":                  "cells/netd",
@@ -199,13 +199,13 @@ func TestLayers(t *testing.T) {
 // its package only has an interface, but nothing from above.
 func permits(allowed string, f source, ours string) bool {
 	return allowed == "*" || slices.Contains(strings.Fields(allowed+" "+buildingBlocks), ours) ||
-		f.test && ours != "cli" && ours != "internal/brain" && ours != "internal/cell"
+		f.test && ours != "cli" && ours != "node/brain" && ours != "node/cell"
 }
 
 // The command line must build where no containers run, so nothing of a server
 // may be linked there. TestLayers sees to it that containerd comes with cells.
 func TestClientHasNoServer(t *testing.T) {
-	server := []string{"internal/brain", "internal/cell", "cells", "cells/agent", "cells/containerd", "cells/network", "cluster", "store"}
+	server := []string{"node/brain", "node/cell", "cells", "cells/agent", "cells/containerd", "cells/network", "cluster", "store"}
 	all := sources(t)
 	for _, goos := range []string{"darwin", "windows"} {
 		linked := map[string]bool{".": true}

@@ -54,7 +54,7 @@ func trustedPaths() map[string]string {
 			cells/helper cells/builder cells/buildcontext/oom.go cells/buildcontext/source.go:WriteResult`,
 
 		"uses the host's configuration, /proc and /sys": `
-			internal/config internal/doctor internal/install internal/run internal/sockets cells/network cells/netd/...
+			node/config internal/doctor node/install node/run internal/sockets cells/network cells/netd/...
 			router/certs router/error_pages.go
 			cells/containerd/cgroup.go cells/containerd/user_namespace.go cells/containerd/container_files.go:readHostFile
 			cells/containerd/listeners.go:processes cells/containerd/spec.go:swapAccounting cells/containerd/rootfs.go:openRoot
@@ -62,7 +62,7 @@ func trustedPaths() map[string]string {
 			cells/volumes/nfs.go:kernelHasNFS cells/volumes/nfs.go:isMount`,
 
 		"keeps files under names of its own, in directories that no container has": `
-			internal/atomicfile internal/keyfile internal/salvage internal/pki internal/backup internal/brain internal/cell
+			internal/atomicfile internal/keyfile internal/salvage internal/pki internal/backup node/brain node/cell
 			store cluster events logs registry exec/sshd/keys.go cloudfoundry/packages.go:receiveBits
 			cells/logship cells/shim cells/volume_files.go cells/agent/record_store.go cells/agent/secrets.go
 			cells/containerd/blobs.go cells/containerd/bundled.go cells/containerd/unbundled.go cells/containerd/containerd.go

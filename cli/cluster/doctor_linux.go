@@ -7,9 +7,9 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"lattice/internal/config"
 	"lattice/internal/doctor"
-	"lattice/internal/run"
+	"lattice/node/config"
+	"lattice/node/run"
 )
 
 // hostFlags select the Lattice installation on this machine.

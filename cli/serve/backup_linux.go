@@ -12,9 +12,9 @@ import (
 
 	"lattice/app"
 	"lattice/cli/cmdutil"
-	"lattice/internal/brain"
-	"lattice/internal/config"
-	"lattice/internal/install"
+	"lattice/node/brain"
+	"lattice/node/config"
+	"lattice/node/install"
 )
 
 // nodeFlags select the Lattice installation on this machine.

@@ -6,7 +6,7 @@ import (
 
 	"lattice/cli/apps"
 	"lattice/cli/cmdutil"
-	"lattice/internal/config"
+	"lattice/node/config"
 )
 
 func newConfig(st *cmdutil.Streams) *cobra.Command {

@@ -13,8 +13,8 @@ import (
 	"syscall"
 
 	"lattice/cli/cmdutil"
-	"lattice/internal/config"
-	"lattice/internal/run"
+	"lattice/node/config"
+	"lattice/node/run"
 )
 
 // A detached child reports over this file descriptor that it is ready.

@@ -18,11 +18,11 @@ import (
 
 	"lattice/app"
 	"lattice/cli/cmdutil"
-	"lattice/internal/brain"
-	"lattice/internal/cell"
-	"lattice/internal/config"
-	"lattice/internal/install"
-	"lattice/internal/run"
+	"lattice/node/brain"
+	"lattice/node/cell"
+	"lattice/node/config"
+	"lattice/node/install"
+	"lattice/node/run"
 )
 
 func newInstall(st *cmdutil.Streams) *cobra.Command {

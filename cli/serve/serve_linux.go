@@ -16,9 +16,9 @@ import (
 	"lattice/cli/apps"
 	"lattice/cli/cluster"
 	"lattice/cli/cmdutil"
-	"lattice/internal/brain"
-	"lattice/internal/cell"
-	"lattice/internal/config"
+	"lattice/node/brain"
+	"lattice/node/cell"
+	"lattice/node/config"
 )
 
 // Commands returns the commands that run and maintain nodes on this machine.

@@ -4,7 +4,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"lattice/cli/cmdutil"
-	"lattice/internal/cell"
+	"lattice/node/cell"
 )
 
 // newTunnel returns the command of the service that install adds beside a brain, which may

@@ -12,9 +12,9 @@ import (
 
 	"lattice/app"
 	"lattice/cli/cmdutil"
-	"lattice/internal/brain"
-	"lattice/internal/cell"
-	"lattice/internal/install"
+	"lattice/node/brain"
+	"lattice/node/cell"
+	"lattice/node/install"
 )
 
 func newUninstall(st *cmdutil.Streams) *cobra.Command {

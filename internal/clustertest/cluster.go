@@ -36,10 +36,10 @@ import (
 	"lattice/api/client"
 	"lattice/app"
 	"lattice/cells"
-	"lattice/internal/brain"
-	"lattice/internal/cell"
-	"lattice/internal/config"
 	"lattice/internal/porttest"
+	"lattice/node/brain"
+	"lattice/node/cell"
+	"lattice/node/config"
 )
 
 // Image is an image in the cluster's registry. Its containers run the Program

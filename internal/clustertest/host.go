@@ -25,9 +25,9 @@ import (
 	"lattice/cells"
 	"lattice/cells/logship"
 	"lattice/exec/exectest"
-	"lattice/internal/cell"
-	"lattice/internal/config"
 	"lattice/internal/porttest"
+	"lattice/node/cell"
+	"lattice/node/config"
 )
 
 // A host runs the containers of a cell as goroutines, each with a loopback

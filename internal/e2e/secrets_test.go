@@ -19,7 +19,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lattice/app"
-	"lattice/internal/brain"
+	"lattice/node/brain"
 )
 
 const secretsCompose = `

@@ -24,9 +24,9 @@ import (
 
 	"lattice/api/client"
 	"lattice/app"
-	brainserver "lattice/internal/brain"
-	"lattice/internal/config"
 	"lattice/internal/notify"
+	brainserver "lattice/node/brain"
+	"lattice/node/config"
 )
 
 // brain is the measured process.

@@ -1,0 +1,502 @@
+package brain
+
+import (
+	"context"
+	"crypto/tls"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"net"
+	"net/http"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"lattice/api"
+	"lattice/api/server"
+	"lattice/app"
+	"lattice/cells/network"
+	"lattice/cloudfoundry"
+	"lattice/cluster"
+	"lattice/events"
+	"lattice/exec"
+	"lattice/internal/backup"
+	"lattice/internal/changes"
+	"lattice/internal/notify"
+	"lattice/internal/pki"
+	"lattice/internal/tlsbuffer"
+	"lattice/logs"
+	"lattice/node/cell"
+	"lattice/node/config"
+	"lattice/node/ingress"
+	"lattice/node/run"
+	"lattice/node/systemd"
+	"lattice/registry"
+	"lattice/router"
+	"lattice/scheduler"
+	"lattice/scheduler/placement"
+	"lattice/store"
+	"lattice/web"
+)
+
+// brain is the brain half of a process.
+type brain struct {
+	ingress *ingress.Ingress
+
+	cfg       config.BrainConfig
+	localCell string // ID of the cell in this process; empty: none
+	version   string
+	log       *slog.Logger
+
+	ca      *pki.CA
+	appsCA  *pki.AppsCA
+	secrets *pki.Secrets
+	users   *pki.Users
+	store   *store.Store
+	sched   *scheduler.Scheduler
+	logs    *logs.Store
+	access  *cell.LogQueue // lines of this router's access log that aren't in logs yet
+	drains  *logDrains
+	journal *events.Journal
+	routers *routerTracker // on cells
+	tunnels *tunnelTracker
+	members *cluster.Cluster
+
+	netd          cell.Netd // nil: there is a cell in this process, which has the tunnel
+	tunnelKeys    *cell.TunnelKeys
+	tunnelProblem atomic.Pointer[string] // why there is no tunnel; nil or empty: there is one
+
+	registries *registry.Upstreams
+	registry   *registry.Registry
+	newBuilds  buildCounter
+
+	unreadImages sync.Map // digests of images that apps got while their configuration couldn't be read
+
+	simulated    SimulatedCells   // for benchmarks; nil: none
+	cellsChanged notify.Broadcast // sent when cells join, leave or are revoked
+	keyAcks      keyAckTable
+
+	broker  *exec.Broker
+	volumes volumesAPI
+	ssh     *sshPort // never nil once open
+
+	history *history
+
+	cloudFoundry atomic.Pointer[cloudfoundry.Server] // nil: off, or not started yet
+
+	sockets *systemd.Sockets
+	apiLn   net.Listener
+
+	leftOut []string // see leaveOut; doesn't change once the brain runs
+}
+
+const (
+	// restartGrace is how long the instances of a cell are not replaced after
+	// it left in order, as it does during an upgrade, or after the brain
+	// started.
+	restartGrace = 30 * time.Second
+	// missingCellTimeout is how long the router waits after the start for cells
+	// that have instances but are not in the cluster.
+	missingCellTimeout = 5 * time.Second
+)
+
+// openBrain opens the files and ports of a brain, so that errors show up
+// immediately.
+func openBrain(cfg config.BrainConfig, localCell, version string, log *slog.Logger) (_ *brain, err error) {
+	node := localCell
+	if node == "" {
+		if node, err = nodeName(); err != nil {
+			return nil, err
+		}
+	}
+	b := &brain{ingress: ingress.New(cfg.Router, localCell, log), tunnels: newTunnelTracker(node, time.Now()), cfg: cfg, version: version, log: log}
+	b.localCell = localCell
+	defer func() {
+		if err != nil {
+			b.close()
+		}
+	}()
+	dir := filepath.Join(cfg.DataDir, "brain")
+	if b.ca, err = pki.OpenCA(dir); err != nil {
+		return nil, err
+	}
+	if b.appsCA, err = pki.OpenAppsCA(dir, cfg.Domain); err != nil {
+		return nil, err
+	}
+	if b.secrets, err = pki.OpenSecrets(dir); err != nil {
+		return nil, err
+	}
+	if b.users, err = pki.OpenUsers(dir); err != nil {
+		return nil, err
+	}
+	b.leaveOut(errors.Join(b.secrets.Damaged(), b.users.Damaged()))
+	stored, err := b.openStore(filepath.Join(dir, "brain.db"))
+	if err != nil {
+		return nil, err
+	}
+	if b.journal, err = events.Open(filepath.Join(dir, "events"), events.Limits{}, log.With("part", "events")); err != nil {
+		return nil, err
+	}
+	keep := logs.Retention{Age: cfg.LogRetention, AppBytes: int64(cfg.LogAppMB) << 20, TotalBytes: int64(cfg.LogTotalMB) << 20}
+	if b.logs, err = logs.Open(filepath.Join(dir, logsDir), keep, log.With("part", "logs")); err != nil {
+		return nil, err
+	}
+	b.access = cell.NewLogQueue()
+	if b.sockets, err = systemd.Inherit(); err != nil {
+		return nil, err
+	}
+	if b.apiLn, err = b.sockets.Listen("api", cfg.API); err != nil {
+		return nil, fmt.Errorf("can't serve the API on %s: %w", cfg.API, err)
+	}
+	if err := b.ingress.Listen(b.sockets); err != nil {
+		return nil, err
+	}
+	if err := b.listenSSH(dir); err != nil {
+		return nil, err
+	}
+	if err := b.sockets.CloseUnused(); err != nil {
+		return nil, err
+	}
+	networkRange, err := b.networkRange(stored.Network.Range)
+	if err != nil {
+		return nil, err
+	}
+	b.sched, err = scheduler.New(scheduler.Config{
+		Store: b.store, Members: b.cells, Domain: cfg.Domain, ReservedHost: b.receptorHost(), RestartGrace: restartGrace, Log: log.With("part", "scheduler"),
+		RebalanceNewCells: cfg.Rebalance,
+		EditedProjects:    b.editedProjects,
+		DefaultEgress:     b.defaultEgress,
+		Placement:         placement.Options{Pack: cfg.Pack, MaxStarts: cfg.MaxStarts, MaxStartsPerCell: cfg.MaxStartsPerCell},
+		OpenRequests:      b.openRequests,
+		FirstTCPPort:      cfg.Router.FirstTCPPort, LastTCPPort: cfg.Router.LastTCPPort, ReservedPorts: b.reservedPorts, RouterPorts: b.routerPorts, PortsInUse: b.portsInUse,
+		NetworkRange: networkRange, NeedsHostPorts: func(cell string) (needs, certain bool) { return b.tunnels.needsHostPorts(cell, time.Now()) },
+		EmitEvent:   b.journal.Emit,
+		TaskDeleted: func(task string) { b.logs.Forget(task) },
+	})
+	if err != nil {
+		return nil, err
+	}
+	b.broker = exec.New(exec.Config{
+		Cells: b.sched.Cells, CellsChanged: b.sched.Changed, Emit: b.journal.Emit, Log: log.With("part", "sessions"),
+	})
+	backups, err := backup.Open(backup.Config{Location: cfg.VolumeBackups, S3Endpoint: cfg.S3Endpoint, S3Credentials: cfg.S3Credentials})
+	if err != nil {
+		return nil, err
+	}
+	b.volumes = volumesAPI{b.sched, backups, b.broker}
+	if err = b.openRegistry(); err != nil {
+		return nil, err
+	}
+	if b.drains, err = b.openLogDrains(dir); err != nil {
+		return nil, err
+	}
+	b.ingress.OwnHost, b.ingress.OwnHandler = b.receptorHost(), b.serveReceptor
+	b.ingress.OnUnreachable = b.emitUnreachable
+	if err = b.ingress.Open(dir, b.appsCA.Certificate, b.access); err != nil {
+		return nil, err
+	}
+	b.routers = newRouterTracker()
+	b.history = newHistory(b.sched.Usage, b.totalsByRouter)
+	return b, nil
+}
+
+// openStore opens the store and returns its content.
+func (b *brain) openStore(path string) (st app.StoreState, err error) {
+	if b.store, err = store.Open(path); err != nil {
+		return st, err
+	}
+	if st, err = b.store.Load(); err != nil {
+		return st, err
+	}
+	lost := false
+	for _, d := range st.Damaged {
+		b.leaveOut(errors.New(d.Problem))
+		lost = lost || d.Lost
+	}
+	if lost { // cells would stop instances of unknown apps, but not those of another store
+		err = b.store.RenewID()
+	}
+	return st, err
+}
+
+// networkRange returns the range of the private network: that of the store, or a
+// free one for a new cluster.
+func (b *brain) networkRange(have netip.Prefix) (netip.Prefix, error) {
+	wanted := b.cfg.Network
+	switch {
+	case have.IsValid() && wanted.IsValid() && have != wanted:
+		return have, app.Invalid("the private network of this cluster is %v and can't be changed: remove --network %v", have, wanted)
+	case have.IsValid():
+		return have, nil
+	case wanted.IsValid():
+		return wanted, nil
+	}
+	return network.FreeRange()
+}
+
+// close releases all resources. All parts must have stopped.
+func (b *brain) close() {
+	b.ingress.Close()
+	if b.apiLn != nil {
+		b.apiLn.Close() // already closed if its server ran
+	}
+	if b.ssh != nil && b.ssh.ln != nil {
+		b.ssh.ln.Close() // likewise
+	}
+	if b.store != nil {
+		if err := b.store.Close(); err != nil {
+			b.log.Error("can't close the store", "err", err)
+		}
+	}
+}
+
+// openGossip opens the cluster membership. local configures the cell in this
+// process; it is nil if there is none.
+func (b *brain) openGossip(local *config.CellConfig) (*cluster.Cluster, error) {
+	meta := cluster.Meta{Version: b.version}
+	if local != nil {
+		meta = cell.Meta(*local, b.version)
+	}
+	meta.API = net.JoinHostPort(b.cfg.Advertise, strconv.Itoa(run.Port(b.apiLn)))
+	var err error
+	b.members, err = cluster.New(cluster.Config{
+		Name: b.tunnels.local, Bind: b.cfg.Gossip, ProbeInterval: b.cfg.ProbeInterval, Advertise: b.cfg.Advertise, PeersFile: filepath.Join(b.cfg.DataDir, "peers.json"),
+		Keys: b.secrets.Keyring().PrimaryFirst(), Label: b.gossipLabel(), Meta: meta, Log: b.log.With("part", "gossip"),
+	})
+	return b.members, err
+}
+
+// nodeName returns the name of a brain without a cell among the nodes.
+func nodeName() (string, error) {
+	host, err := os.Hostname()
+	if err != nil {
+		return "", fmt.Errorf("get the name of this host: %w", err)
+	}
+	return "brain-" + host, nil
+}
+
+// addParts adds the brain's parts to g, each after the ones it needs.
+func (b *brain) addParts(g *run.Group, members *cluster.Cluster) {
+	b.journal.Emit(app.Event{Kind: app.EventBrainStarted, Message: "lattice " + b.version})
+	g.Add("events", b.journal.Run)
+	g.Add("problems", b.reportProblems)
+	g.Add("gossip", members.Run)
+	g.Add("presence", b.watchMembership)
+	g.Add("gossip keys", b.rotateKeys)
+	g.Add("ports", func(ctx context.Context) error {
+		return cell.WatchNode(ctx, b.ingress, b.log, func(n app.Node) { b.sched.SetLocalNode(b.localCell, n) })
+	})
+	g.Add("scheduler", b.sched.Run)
+	g.Add("callbacks", newWebhookSender(b.sched, b.senderDialer, b.log.With("part", "callbacks")).Run)
+	g.Add("logs", b.logs.Run)
+	g.Add("log of the router", func(ctx context.Context) error { return b.access.Ship(ctx, logSink{b.logs}) })
+	g.Add("log drains", b.drains.Run)
+	g.Add("routes", b.syncRoutes)
+	g.Add("history", b.history.Run)
+	g.Add("registry", b.registry.Run)
+	g.Add("image configurations", b.findImageConfigs)
+	g.Add("volume backups", b.backUpVolumes)
+	g.Add("logins", b.pruneLogins)
+	g.Add("api", b.serveAPI)
+	g.Add("sessions", b.broker.Run)
+	if b.ssh.ln != nil {
+		g.Add("ssh", b.serveSSH)
+	}
+	g.Add("routers on cells", b.trackRouters)
+	b.ingress.AddParts(g, b.countsByRouter)
+}
+
+// syncRoutes updates the router's table whenever an app or instance changes.
+func (b *brain) syncRoutes(ctx context.Context) error {
+	routes := b.ingress.NewTable(b.cfg.Domain)
+	settled := false
+	feed := b.sched.Subscribe(changes.Key{Kind: changes.Routes}, changes.Key{Kind: changes.Peer}, changes.Key{Kind: changes.Cell}) // cells for allReported
+	defer feed.Close()
+	var reached map[string]netip.Prefix
+	began, late := time.Now(), time.After(missingCellTimeout)
+	for {
+		heard := !settled && b.allReported(time.Since(began)) // must be checked before reading the feed
+		names, changed := feed.Next()
+		apps, gone := b.sched.StatusesOf(names[changes.Routes])
+		if !settled || len(names[changes.Peer]) > 0 {
+			b.ingress.Router.SetContainerSources(b.sched.ContainerSources(b.localCell))
+		}
+		if now := b.tunnels.localTunnels(b.sched.NetworkPeers()); !maps.Equal(now, reached) {
+			reached, apps = now, b.sched.Statuses()
+		}
+		for i := range apps {
+			router.PreferTunnels(&apps[i], reached)
+			routes.Set(&apps[i])
+			b.ingress.L4.Set(&apps[i])
+		}
+		for _, name := range gone {
+			routes.Remove(name)
+			b.ingress.L4.Remove(name)
+		}
+		b.ingress.Router.Swap(routes.Table())
+		if reached != nil && b.tunnels.setReached(ownRouter, slices.Collect(maps.Keys(reached))) {
+			b.sched.UpdateNetwork()
+		}
+		if heard {
+			settled = true
+			b.ingress.SetTableReady()
+		}
+		if len(names) > 0 {
+			continue // a cell may have reported after allReported
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-changed:
+		case <-b.tunnels.changed:
+		case <-late:
+		}
+	}
+}
+
+// allReported reports whether all cells have reported their instances. Some
+// time after the start, it ignores cells that are not alive.
+func (b *brain) allReported(after time.Duration) bool {
+	unheard := b.sched.CellsWithoutReport()
+	if len(unheard) == 0 || after < missingCellTimeout {
+		return len(unheard) == 0
+	}
+	cells, _ := b.cells()
+	return !slices.ContainsFunc(cells, func(c app.Cell) bool {
+		return c.State == app.CellAlive && slices.Contains(unheard, c.ID)
+	})
+}
+
+// serveAPI serves the API, the registry and the dashboard.
+func (b *brain) serveAPI(ctx context.Context) error {
+	streams, endStreams := context.WithCancel(context.Background())
+	defer endStreams()
+	log := b.log.With("part", "api")
+	handler := server.New(server.Config{
+		Apps: appsAPI{b.sched, b}, Cells: cellsAPI{b.sched, b}, Tasks: tasksAPI{b.sched, b}, Volumes: b.sched, VolumeCopies: b.volumes, Projects: b.sched, Secrets: secretsAPI{b.sched, b.store.Key()}, Images: imagesAPI{b}, Builds: buildsAPI{b}, Registry: b.registry, Logs: b.logs, LogDrains: b.drains, Enrollment: trustAPI{b}, Auth: authAPI{b.secrets}, Store: b.store, CLIDownloads: newCLIDownloads(filepath.Join(b.cfg.DataDir, "clients")),
+		Info:         api.Info{Version: b.version, Domain: b.cfg.Domain, RouterURL: b.ingress.HTTPURL(b.cfg.Domain), HTTPSURL: b.ingress.HTTPSURL(b.cfg.Domain), AppsCA: string(b.appsCA.PEM()), Cluster: b.store.ID(), SSH: b.ssh.info(), ReservedPorts: b.reservedPorts(), RouterPorts: b.routerPorts()},
+		ExecSessions: execAPI{b.broker, b}, SSHKeys: sshKeysAPI{b.ssh.keys},
+		Events: b.journal, Routes: routesAPI{b}, CellRouters: routersAPI{b}, Doctor: doctorAPI{b}, Log: log, Done: streams,
+		Users: usersAPI{b.users, b.ca}, MetricsHistory: b.history, Web: web.Handler(),
+	})
+	if b.cfg.CloudFoundry || b.cfg.Receptor {
+		cf, err := cloudfoundry.New(cloudfoundry.Config{
+			API: handler, SSH: b.ssh.info(), Records: b.store, Key: b.store.Key(), Cluster: b.store.ID(), Log: log,
+			Dir: filepath.Join(b.cfg.DataDir, "brain", "cloudfoundry"), MaxUpload: int64(b.cfg.MaxBuildSourceMB) << 20,
+			Domain: b.cfg.Domain, Builder: b.cfg.CFBuilder, RunImage: b.cfg.CFRunImage,
+		})
+		if err != nil {
+			return err
+		}
+		if err := cf.GiveDomains(b.changeProjectDomains); err != nil { // it is tried again at the next start
+			log.Warn("can't give projects the domains of their spaces", "err", err)
+		}
+		b.cloudFoundry.Store(cf)
+		if b.cfg.CloudFoundry {
+			handler = cf
+		}
+	}
+	conns := server.NewConnLimiter()
+	srv := &http.Server{
+		Handler:           conns.Handler(handler),
+		TLSConfig:         b.ca.TLSConfig(serverNames(), serverIPs(b.cfg.Advertise)),
+		ReadHeaderTimeout: 10 * time.Second,
+		IdleTimeout:       2 * time.Minute,
+		MaxHeaderBytes:    32 << 10,
+		HTTP2:             &http.HTTP2Config{MaxReadFrameSize: 64 << 10}, // frames are buffered before any login
+		ErrorLog:          slog.NewLogLogger(log.Handler(), slog.LevelDebug),
+	}
+	srv.RegisterOnShutdown(endStreams)
+	return run.HTTP(tls.NewListener(tlsbuffer.NewListener(conns.Listener(b.apiLn), srv), srv.TLSConfig), srv, run.DrainTimeout)(ctx)
+}
+
+// issueLocalCert enrolls the cell in this process, which needs no token.
+func (b *brain) issueLocalCert(id string) (*cell.Credentials, error) {
+	csr, key, err := pki.NewRequest(id)
+	if err != nil {
+		return nil, err
+	}
+	cert, err := b.secrets.JoinLocal(b.ca, id, csr, b.cfg.CertificateLife)
+	if err != nil {
+		return nil, err
+	}
+	hash := b.ca.Hash()
+	return cell.NewCredentials(cell.CredentialsFile{
+		URL: "https://" + b.apiAddress(), CAHash: hex.EncodeToString(hash[:]), Cell: id,
+		Certificate: string(cert), Key: string(key), Membership: api.Membership{CA: string(b.ca.PEM())},
+	})
+}
+
+// waitForCell waits until the cell is alive, so that instances can be placed on
+// it. It returns false if ctx is done first.
+func (b *brain) waitForCell(ctx context.Context, id string) bool {
+	for {
+		changed := b.sched.Changed()
+		for _, c := range b.sched.Cells() {
+			if c.ID == id && c.State == app.CellAlive {
+				return true
+			}
+		}
+		select {
+		case <-ctx.Done():
+			return false
+		case <-changed:
+		}
+	}
+}
+
+// apiAddress returns an address at which this host reaches the API.
+func (b *brain) apiAddress() string { return localAddress(b.apiLn.Addr()) }
+
+// localAddress returns an address at which this host reaches a listener.
+func localAddress(addr net.Addr) string {
+	host, port, _ := net.SplitHostPort(addr.String())
+	if ip := net.ParseIP(host); ip == nil || ip.IsUnspecified() {
+		host = "127.0.0.1"
+	}
+	return net.JoinHostPort(host, port)
+}
+
+func (b *brain) readyInfo() Ready {
+	return Ready{
+		Roles: "brain", API: "https://" + b.apiAddress(), CA: string(b.ca.PEM()),
+		Token:  string(b.secrets.Admin()),
+		Domain: b.cfg.Domain, RouterURL: b.ingress.HTTPURL(b.cfg.Domain), Note: b.ingress.Note,
+		Address: joinAddress(b.cfg.Advertise, strconv.Itoa(run.Port(b.apiLn))), DataDir: b.cfg.DataDir,
+		CloudFoundry: b.cfg.CloudFoundry,
+	}
+}
+
+// joinAddress returns the address for --join, without the API's default port.
+func joinAddress(host, port string) string {
+	if port == "7443" {
+		return host
+	}
+	return net.JoinHostPort(host, port)
+}
+
+// serverNames and serverIPs are the names and addresses in the API's
+// certificate for browsers. Our own clients expect pki.ServerName.
+func serverNames() []string {
+	names := []string{"localhost"}
+	if host, err := os.Hostname(); err == nil {
+		names = append(names, strings.ToLower(host))
+	}
+	return names
+}
+
+func serverIPs(advertise string) []net.IP {
+	ips := []net.IP{net.IPv4(127, 0, 0, 1), net.IPv6loopback}
+	if ip := net.ParseIP(advertise); ip != nil {
+		ips = append(ips, ip)
+	}
+	return ips
+}

@@ -1,0 +1,101 @@
+package brain
+
+import (
+	"cmp"
+	"net"
+	"slices"
+	"strconv"
+	"strings"
+
+	"lattice/app"
+	"lattice/node/run"
+)
+
+// routerPorts returns the ports of the HTTP router. It is scheduler.Config.RouterPorts.
+func (b *brain) routerPorts() []int {
+	p := b.ingress.RouterPorts()
+	return []int{p.HTTP, p.HTTPS}
+}
+
+// reservedPorts returns the other ports that lattice itself uses, with a description.
+// It is scheduler.Config.ReservedPorts.
+func (b *brain) reservedPorts() map[int]string {
+	all := b.ingress.OtherPorts()
+	all[run.Port(b.apiLn)] = "the API"
+	if b.ssh != nil && b.ssh.ln != nil {
+		all[run.Port(b.ssh.ln)] = "the SSH port"
+	}
+	if _, port, err := net.SplitHostPort(b.cfg.Gossip); err == nil {
+		if n, err := strconv.Atoi(port); err == nil {
+			all[n] = "gossip"
+		}
+	}
+	return all
+}
+
+// portsInUse returns the ports that other programs have on the machines of all routers. It is
+// scheduler.Config.PortsInUse.
+func (b *brain) portsInUse() []app.PortInUse {
+	all, err := b.ingress.L4.PortsInUse()
+	if err != nil {
+		b.log.Warn("can't find out which ports are in use", "err", err)
+	}
+	on := func(machine string, ports []app.PortInUse) []app.PortInUse {
+		ports = slices.Clone(ports)
+		for i := range ports {
+			if ports[i].Port == app.TunnelPort && ports[i].Protocol == app.UDP {
+				ports[i].By = "the private network"
+			}
+			ports[i].By = cmp.Or(ports[i].By, "another program") + " on " + machine
+		}
+		return ports
+	}
+	all = on("the brain's machine", all)
+	for cell, stats := range b.routers.counts() {
+		all = append(all, on("cell "+cell, stats.PortsInUse)...)
+	}
+	return all
+}
+
+// portAddresses returns the public addresses of an app's TCP and UDP routes.
+func (b *brain) portAddresses(a app.App) []app.PortAddress {
+	var all []app.PortAddress
+	for _, r := range a.PortRoutes {
+		host, problem := b.cfg.Domain, b.ingress.L4.Problem(r)
+		if _, ok := a.RouterPorts[r.ExternalPort]; ok && r.Protocol == app.TCP {
+			host = b.machineName()
+			if first := b.ingress.Router.AppAt(r.ExternalPort); first != "" && first != a.Name {
+				problem = "the router uses this port, and " + first + " asked for it first: use the app's URL"
+			}
+		}
+		if r.Address.IsValid() {
+			host = r.Address.String()
+		}
+		if problem == app.NoSuchAddress && b.isOpenOnCell(a.Name, r) {
+			problem = ""
+		}
+		all = append(all, app.PortAddress{Address: net.JoinHostPort(host, strconv.Itoa(r.ExternalPort)), Protocol: r.Protocol, SNI: r.SNI, Port: r.Port, Problem: problem})
+	}
+	return all
+}
+
+// isOpenOnCell reports whether the router of a cell has opened the port of a route.
+func (b *brain) isOpenOnCell(name string, r app.PortRoute) bool {
+	for _, stats := range b.routers.counts() {
+		for _, c := range stats.PortRoutes {
+			if c.App == name && c.ExternalPort == r.ExternalPort && c.Protocol == r.Protocol && c.Address == r.Address && c.Problem == "" {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// machineName returns how users call the brain's machine, without the domain: localhost if only
+// they can use the domain, else its address.
+func (b *brain) machineName() string {
+	if strings.HasSuffix("."+b.cfg.Domain, ".localhost") {
+		return "localhost"
+	}
+	return b.cfg.Advertise
+}

@@ -1,0 +1,216 @@
+package brain
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"path/filepath"
+
+	"lattice/api"
+	"lattice/api/server"
+	"lattice/app"
+	"lattice/exec"
+	"lattice/exec/sshd"
+	"lattice/internal/atomicfile"
+	"lattice/internal/pki"
+	"lattice/node/config"
+	"lattice/node/run"
+)
+
+// execAPI implements api.Execs: sessions in containers.
+type execAPI struct {
+	*exec.Broker
+	b *brain
+}
+
+func (e execAPI) FindInstance(name string, index int) (app.Instance, error) {
+	st, err := e.b.sched.Status(name)
+	if err != nil {
+		return app.Instance{}, err
+	}
+	return exec.FindInstance(st, index)
+}
+
+func (e execAPI) FindTask(name string) (app.Instance, error) {
+	t, err := e.b.sched.Task(name)
+	if err != nil {
+		return app.Instance{}, err
+	}
+	return exec.FindTask(t)
+}
+
+func (e execAPI) Open(ctx, in context.Context, o app.SessionSpec) (app.SessionConn, error) {
+	if cf := e.b.cloudFoundry.Load(); cf != nil && o.Target.Task == nil && !e.b.isAdmin(o.Actor) {
+		if err := cf.CheckSession(o.Target.App); err != nil {
+			return nil, err
+		}
+	}
+	s, err := e.Broker.Open(ctx, in, o)
+	if err != nil {
+		return nil, err // s would be a non-nil interface with a nil pointer
+	}
+	return s, nil
+}
+
+func (b *brain) isAdmin(user string) bool {
+	who, ok := usersAPI{b.users, b.ca}.UserByName(user)
+	return user == adminName || ok && who.Role == server.RoleAdmin
+}
+
+// An sshPort is the listener and the keys of the SSH server.
+type sshPort struct {
+	ln      net.Listener // nil if the SSH server is disabled
+	hostKey sshd.HostKey
+	keys    *sshd.AuthorizedKeys
+}
+
+// listenSSH opens the keys and the port of the SSH server. If no port is
+// configured it tries 2222; if that is in use there is no SSH server, and a
+// note tells the user.
+func (b *brain) listenSSH(dir string) (err error) {
+	b.ssh = &sshPort{}
+	b.ssh.keys, err = sshd.OpenAuthorizedKeys(filepath.Join(dir, "ssh_keys"), atomicfile.WriteFile)
+	b.leaveOut(err)
+	if b.ssh.hostKey, err = sshd.OpenHostKey(filepath.Join(dir, "ssh_host_key"), atomicfile.WriteFile); err != nil {
+		b.leaveOut(fmt.Errorf("plain ssh is disabled: %w", err))
+		return nil
+	}
+	switch b.cfg.SSH {
+	case config.SSHOff:
+	case "":
+		if b.ssh.ln, err = b.sockets.Listen("ssh", ":2222"); err != nil {
+			b.ssh.ln = nil
+			note := "port 2222 is in use, so plain ssh is disabled (`ltc ssh` still works); choose another port with --ssh"
+			if b.ingress.Note != "" {
+				note = b.ingress.Note + "\n" + note
+			}
+			b.ingress.Note = note
+		}
+	default:
+		if b.ssh.ln, err = b.sockets.Listen("ssh", b.cfg.SSH); err != nil {
+			b.ssh.ln = nil
+			return fmt.Errorf("can't serve SSH on %s: %w", b.cfg.SSH, err)
+		}
+	}
+	return nil
+}
+
+// info describes the SSH server to clients, or returns nil if it is disabled.
+func (p *sshPort) info() *api.SSH {
+	if p.ln == nil {
+		return nil
+	}
+	return &api.SSH{Port: run.Port(p.ln), HostKey: p.hostKey.Public(), Fingerprint: p.hostKey.Fingerprint()}
+}
+
+func (b *brain) serveSSH(ctx context.Context) error {
+	return sshd.New(sshd.Config{
+		HostKey: b.ssh.hostKey, Keys: b.ssh.keys, UserByToken: b.sshUserByToken, UserByName: b.sshUserByName,
+		FindTarget: b.sshTarget, Open: execAPI{b.broker, b}.Open, Log: b.log.With("part", "ssh"),
+	}).Serve(ctx, b.ssh.ln)
+}
+
+// sshTarget is sshd.Config.FindTarget.
+func (b *brain) sshTarget(user, name string, index int) (app.Instance, error) {
+	who := server.Caller{Name: adminName, Role: server.RoleAdmin}
+	if user != adminName {
+		var ok bool
+		if who, ok = (usersAPI{b.users, b.ca}).UserByName(user); !ok {
+			return app.Instance{}, app.Unauthorized("the user %s was removed", user)
+		}
+	}
+	if cf := b.cloudFoundry.Load(); cf != nil {
+		var err error
+		if name, err = cf.AppBySSHUser(name, who.Sees); err != nil {
+			return app.Instance{}, err
+		}
+	}
+	if !who.Sees(name) {
+		return app.Instance{}, who.NotFound(name)
+	}
+	e := execAPI{b.broker, b}
+	target, err := e.FindInstance(name, index)
+	if errors.Is(err, app.ErrNotFound) && index == app.NoIndex {
+		if t, taskErr := b.sched.Task(name); taskErr == nil && who.CheckSession(t) != nil {
+			return app.Instance{}, who.CheckSession(t)
+		}
+		if task, taskErr := e.FindTask(name); !errors.Is(taskErr, app.ErrNotFound) {
+			return task, taskErr
+		}
+	}
+	return target, err
+}
+
+// adminName is the user name of the admin token.
+const adminName = "admin"
+
+// sshUserByToken authenticates a user by token. Viewers are refused.
+func (b *brain) sshUserByToken(token string) (sshd.User, error) {
+	if role, err := b.secrets.Role(token); err == nil && role == pki.RoleAdmin {
+		return b.sshUserByName(adminName)
+	}
+	if cf := b.cloudFoundry.Load(); cf != nil {
+		if name, ok := cf.UserBySSHCode(token); ok {
+			return b.sshUserByName(name)
+		}
+	}
+	user, err := b.users.ByToken(token)
+	if err != nil {
+		return sshd.User{}, err
+	}
+	g, err := b.sshUserByName(user.Name)
+	g.CheckAccess = func() error { return b.checkSSHAccess(user.Name, user) }
+	return g, err
+}
+
+// sshUserByName returns the owner of an SSH key. Viewers are refused. Keys
+// added with the admin token belong to adminName.
+func (b *brain) sshUserByName(name string) (sshd.User, error) {
+	if name == adminName {
+		return sshd.User{Name: name, CheckAccess: func() error { return nil }}, nil
+	}
+	user, _ := b.users.Find(name)
+	g := sshd.User{Name: name, CheckAccess: func() error { return b.checkSSHAccess(name, user) }}
+	return g, g.CheckAccess()
+}
+
+// checkSSHAccess returns an error if the user, who logged in as seen, is a
+// viewer, was removed since, or got other rights or credentials.
+func (b *brain) checkSSHAccess(name string, seen pki.User) error {
+	user, ok := b.users.Find(name)
+	switch {
+	case !ok:
+		return app.Unauthorized("the user %s was removed", name)
+	case user.Role != pki.RoleAdmin && user.Role != pki.RoleEditor:
+		return app.Unauthorized("%s has read-only access and can't open sessions: ask an admin", name)
+	case !user.Changed.Equal(seen.Changed):
+		return app.Unauthorized("the token, password or rights of %s have changed: log in again", name)
+	}
+	return nil
+}
+
+// sshKeysAPI implements api.SSHKeys.
+type sshKeysAPI struct{ keys *sshd.AuthorizedKeys }
+
+func (k sshKeysAPI) SSHKeys() []api.SSHKey {
+	var all []api.SSHKey
+	for _, key := range k.keys.List() {
+		all = append(all, sshKey(key))
+	}
+	return all
+}
+
+func (k sshKeysAPI) AddSSHKey(r api.SSHKeyRequest) (api.SSHKey, error) {
+	key, err := k.keys.Add(r.Name, r.User, r.Key)
+	if err != nil {
+		return api.SSHKey{}, err
+	}
+	return sshKey(key), nil
+}
+
+func (k sshKeysAPI) RemoveSSHKey(name, user string) error { return k.keys.Remove(name, user) }
+
+func sshKey(k sshd.Key) api.SSHKey {
+	return api.SSHKey{Name: k.Name, Fingerprint: k.Fingerprint(), Type: k.Type(), User: k.User, CreatedAt: k.Created}
+}

@@ -1,0 +1,111 @@
+package brain
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+	"reflect"
+	"strings"
+	"time"
+
+	"lattice/app"
+	"lattice/cells"
+	"lattice/cells/netd/control"
+	"lattice/internal/changes"
+	"lattice/node/cell"
+)
+
+// followTunnel connects a brain without a cell with the private network until ctx
+// is done, so that its router reaches instances at their own addresses. Without
+// it, cells open host ports for the router.
+func (b *brain) followTunnel(ctx context.Context) error {
+	log := b.log.With("part", "private network")
+	feed := b.sched.Subscribe(changes.Key{Kind: changes.Peer})
+	defer feed.Close()
+	tick := time.NewTicker(cell.TunnelInterval)
+	defer tick.Stop()
+	var applied control.Config
+	for {
+		_, changed := feed.Next()
+		status, err := b.updateTunnel(ctx, &applied)
+		if ctx.Err() != nil {
+			return nil
+		}
+		problem := ""
+		if err != nil {
+			problem = err.Error()
+		}
+		if before := b.tunnelProblem.Swap(&problem); problem != "" && (before == nil || *before != problem) {
+			log.Warn("the router can't use the private network, so cells keep ports open for it", "err", err)
+		}
+		if b.tunnels.setReached(b.tunnels.local, status.Tunnel.Connected(time.Now())) {
+			b.sched.UpdateNetwork()
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-changed:
+		case <-tick.C:
+		}
+	}
+}
+
+// updateTunnel applies the current state of the private network if it differs from
+// applied, and returns the state of the tunnel.
+func (b *brain) updateTunnel(ctx context.Context, applied *control.Config) (status control.Status, err error) {
+	ip, err := netip.ParseAddr(b.cfg.Advertise)
+	if err != nil {
+		return status, fmt.Errorf("the brain's address must be an IP address: %w", err)
+	}
+	if status, err = b.netd.Status(ctx); err != nil {
+		return status, err // others needn't know of it
+	}
+	key, err := b.tunnelKeys.Announced()
+	if err != nil {
+		return status, err
+	}
+	b.sched.JoinNetwork(b.tunnels.local, app.Tunnel{Endpoint: netip.AddrPortFrom(ip, app.TunnelPort), PublicKey: key})
+	n := b.sched.NodeNetwork(b.tunnels.local)
+	if n == nil {
+		return status, nil // not yet
+	}
+	c := control.Config{
+		PrivateNetwork: cells.PrivateNetwork{Range: n.Range, Subnet: n.Subnet}, NoNames: true,
+		Interface: cell.TunnelName(b.cfg.Common), Port: app.TunnelPort,
+	}
+	known := ""
+	for _, p := range b.sched.NetworkPeers() {
+		if p.Cell == b.tunnels.local {
+			known = p.PublicKey
+			continue
+		}
+		c.Peers = append(c.Peers, cells.Peer{Cell: p.Cell, Subnet: p.Subnet, Endpoint: p.Endpoint, PublicKey: p.PublicKey})
+	}
+	if c.PrivateKey, err = b.tunnelKeys.InUse(known); err != nil {
+		return status, err
+	}
+	if reflect.DeepEqual(c, *applied) {
+		return status, nil
+	}
+	if status, err = b.netd.Apply(ctx, c); err == nil {
+		*applied = c
+	}
+	return status, err
+}
+
+// checkTunnel checks that the router of a brain without a cell reaches all cells.
+func (b *brain) checkTunnel() app.Finding {
+	f := app.Finding{Check: "private network of the brain", State: app.FindingWarning, Fix: "run 'lattice install brain' again, or start the brain as root"}
+	if problem := b.tunnelProblem.Load(); problem != nil && *problem != "" {
+		f.Message = "its router needs ports of the cells, because there is no tunnel: " + *problem
+		return f
+	}
+	all := append(b.sched.Cells(), app.Cell{ID: b.tunnels.local, State: app.CellAlive})
+	b.tunnels.addUnreachable(all, b.sched.NetworkPeers())
+	if missing := all[len(all)-1].Unreachable; len(missing) > 0 {
+		f.Message = fmt.Sprintf("no connection to %s: the router needs ports of these cells", strings.Join(missing, ", "))
+		f.Fix = fmt.Sprintf("open UDP port %d between the brain and these machines in all firewalls", app.TunnelPort)
+		return f
+	}
+	return app.Finding{Check: f.Check, State: app.FindingOK, Message: "its router reaches all cells"}
+}

@@ -1,0 +1,209 @@
+package cell
+
+import (
+	"context"
+	"log/slog"
+	"net"
+	"path/filepath"
+	"time"
+
+	"lattice/api/client"
+	"lattice/app"
+	"lattice/cells/agent"
+	"lattice/cells/exec"
+	"lattice/cells/layerpeer"
+	"lattice/cells/logship"
+	"lattice/cells/volumes"
+	"lattice/cluster"
+	"lattice/internal/doctor"
+	"lattice/internal/keyfile"
+	"lattice/node/config"
+	"lattice/node/run"
+)
+
+// A Cell is a cell in this process. Its parts are added to a run.Group, which can
+// also run the parts of a brain.
+type Cell struct {
+	cfg     config.CellConfig
+	version string
+	log     *slog.Logger
+
+	members     *cluster.Cluster
+	layersLn    net.Listener // nil: none
+	layerClient *layerpeer.Client
+
+	openHost    OpenHost
+	credentials *Credentials
+	net         Network // nil until Open
+	netd        Netd    // nil: the host has none
+	devices     hostDevices
+	volumes     *volumes.Volumes
+	runtime     Runtime // nil until Open
+	client      *client.Client
+	agent       *agent.Agent
+	events      *logship.EventLog
+	routes      *routerSync
+
+	appArmorProblem func() error // see Host
+}
+
+// New returns a cell, which must then be opened with Open and connected to its
+// brain with Connect.
+func New(cfg config.CellConfig, host OpenHost, version string, log *slog.Logger) *Cell {
+	return &Cell{cfg: cfg, openHost: host, version: version, log: log}
+}
+
+func (c *Cell) dir(name string) string { return dir(c.cfg.Common, name) }
+
+// dir returns the path of a file or folder of the cell.
+func dir(c config.Common, name string) string { return filepath.Join(c.DataDir, "cell", name) }
+
+// Open starts the container runtime, the network and the volumes. Running
+// containers are taken over.
+func (c *Cell) Open(ctx context.Context) error {
+	host, err := c.openHost(ctx, c.cfg, c.registryClient, c.log)
+	if err != nil {
+		return err
+	}
+	c.runtime, c.net, c.netd, c.devices.list = host.Runtime, host.Network, host.Netd, host.Devices
+	c.appArmorProblem = host.AppArmorProblem
+	if c.volumes, err = volumes.Open(c.dir("volumes"), c.cfg.StateDir); err != nil {
+		return err
+	}
+	return c.listenLayers()
+}
+
+// Close releases all resources. Containers keep running.
+func (c *Cell) Close() {
+	if c.routes != nil && c.routes.ingress != nil {
+		c.routes.ingress.Close()
+	}
+	if c.events != nil {
+		if err := c.events.Close(); err != nil {
+			c.log.Error("can't close the event log", "err", err)
+		}
+	}
+	if c.layersLn != nil {
+		c.layersLn.Close() // already closed if its server ran
+	}
+	if c.runtime != nil {
+		if err := c.runtime.Close(); err != nil {
+			c.log.Error("can't close containerd", "err", err)
+		}
+	}
+	if c.net != nil {
+		if err := c.net.Close(); err != nil {
+			c.log.Error("can't close the network", "err", err)
+		}
+	}
+}
+
+// Connect creates the client for the brain, and the agent. members is the cluster
+// that the cell has joined.
+func (c *Cell) Connect(s *Credentials, members *cluster.Cluster) (err error) {
+	c.credentials, c.members = s, members
+	j := s.get()
+	if c.client, err = client.New(client.Config{URL: j.URL, CAHash: j.CAHash, Certificate: s.certificate}); err != nil {
+		return err
+	}
+	_, way := c.client.RegistryEndpoint()
+	c.layerClient = layerpeer.NewClient(way, c.peerTLS(), c.log.With("part", "layers"))
+	if c.events, err = logship.NewEventLog(c.dir("logs"), c.log.With("part", "logs")); err != nil {
+		return err
+	}
+	if c.routes == nil { // a brain in this process has the router
+		if err := c.openRoutes(nil, j.Domain); err != nil {
+			return err
+		}
+	}
+	c.routes.client, c.routes.network.members, c.routes.network.logEvent = c.client, members, c.events.Event
+	key, err := keyfile.Open(c.dir("secrets.key"))
+	if err != nil {
+		return err
+	}
+	c.agent = agent.New(agent.Config{
+		ID: c.cfg.ID, Host: c.cfg.Advertise, Dir: c.dir("instances"), Runtime: c.runtime, Network: c.net, Volumes: c.volumes,
+		SecretDir: c.dir("secrets"), SecretKey: key,
+		Brain: c.client, LogEvent: c.events.Event, LastLogSeq: c.lastLogSeq, HostStatus: c.hostStatus, HostResources: c.hostResources,
+		Images: c.runtime, ImageAge: c.cfg.ImageAge, DiskFull: doctor.DiskFull(c.cfg.DataDir, c.cfg.ImageDisk), OnChange: c.routes.instancesChanged.Notify, PrivateNetwork: c.routes.network, Log: c.log.With("part", "agent"),
+	})
+	return nil
+}
+
+// networkRepairInterval is the time between two checks of the host's network.
+const networkRepairInterval = time.Minute
+
+// AddParts adds the cell's parts to g, each after the ones it needs.
+func (c *Cell) AddParts(g *run.Group) {
+	g.Add("network", c.repairNetwork)
+	g.Add("certificate", c.renewCertificate)
+	if c.layersLn != nil {
+		g.Add("layers", c.serveLayers)
+	}
+	c.routes.addParts(g, c.agent.Instances)
+	g.Add("agent", c.agent.Run)
+	g.Add("sessions", exec.New(exec.Config{
+		Cell: c.cfg.ID, Brain: c.client, Runtime: c.runtime, Network: c.net, Volumes: c.agent, Log: c.log.With("part", "sessions"),
+	}).Run)
+	g.Add("welcome", c.undrainOnStart)
+	g.Add("log shipper", (&logship.Shipper{
+		Root: c.dir("logs"), Sink: brainLogs{c.client, c.cfg.ID}, Live: c.liveLogs, Log: c.log.With("part", "logs"),
+	}).Run)
+}
+
+// repairNetwork regularly restores network rules and links that other programs
+// have changed, and warns about problems that it can't fix, until ctx is done.
+func (c *Cell) repairNetwork(ctx context.Context) error {
+	tick := time.NewTicker(networkRepairInterval)
+	defer tick.Stop()
+	warned := ""
+	for {
+		w := c.net.Warning()
+		if w != "" && w != warned {
+			c.log.Warn("another firewall on this host blocks traffic", "reason", w)
+		}
+		warned = w
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-tick.C:
+		}
+		if err := c.net.Repair(ctx); err != nil && ctx.Err() == nil {
+			c.log.Warn("can't repair the cell's network", "err", err)
+		}
+	}
+}
+
+// liveLogs returns the GUIDs of logs that can still grow: those of containers
+// and of placements, to which the platform's own messages belong.
+func (c *Cell) liveLogs() map[string]bool {
+	live := map[string]bool{}
+	for _, in := range c.agent.Instances() {
+		live[in.GUID], live[in.ID] = true, true
+	}
+	return live
+}
+
+// lastLogSeq returns the sequence number of the last line in a log. It is
+// agent.Config.LastLogSeq.
+func (c *Cell) lastLogSeq(guid string) uint64 {
+	last, err := logship.LastSeq(filepath.Join(c.dir("logs"), guid))
+	if err != nil {
+		c.log.Warn("can't read the end of a log", "guid", guid, "err", err)
+	}
+	return last
+}
+
+// brainLogs sends log lines to the brain.
+type brainLogs struct {
+	client *client.Client
+	cell   string
+}
+
+func (s brainLogs) LogCursors(ctx context.Context, guids []string) (map[string]uint64, error) {
+	return s.client.LogCursors(ctx, s.cell, guids)
+}
+
+func (s brainLogs) SendLogs(ctx context.Context, lines []app.LogLine) error {
+	return s.client.SendLogs(ctx, s.cell, lines)
+}

@@ -1,0 +1,100 @@
+package cell
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"time"
+
+	"lattice/internal/atomicfile"
+	"lattice/internal/backoff"
+	"lattice/node/config"
+)
+
+const (
+	evacuationPollInterval = 100 * time.Millisecond // between checks of the remaining instances
+	evacuationLogInterval  = 10 * time.Second       // between progress messages in the log
+	undrainRetry           = 2 * time.Second
+)
+
+// evacuatedMarker is the path of a file that exists from the start of an
+// evacuation until the restarted cell accepts instances again.
+func evacuatedMarker(c config.Common) string { return filepath.Join(c.DataDir, "cell", "evacuated") }
+
+// EvacuateOnStop returns a context that is done after ctx is done and, if the
+// cell is so configured, its instances have moved to other cells.
+func (c *Cell) EvacuateOnStop(ctx context.Context) context.Context {
+	if !c.cfg.EvacuateOnStop {
+		return ctx
+	}
+	later, end := context.WithCancelCause(context.WithoutCancel(ctx))
+	context.AfterFunc(ctx, func() {
+		c.evacuate(later)
+		end(context.Cause(ctx))
+	})
+	return later
+}
+
+// evacuate drains the cell, and returns when no instances are left or the time
+// limit is reached. The remaining instances keep running.
+func (c *Cell) evacuate(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, c.cfg.EvacuateTimeout)
+	defer cancel()
+	start := time.Now()
+	c.log.Info("moving instances to other cells before stopping", "cell", c.cfg.ID, "limit", c.cfg.EvacuateTimeout)
+	if err := atomicfile.WriteFile(evacuatedMarker(c.cfg.Common), nil); err != nil {
+		c.log.Warn("can't record the evacuation; after the restart, run `lattice cell undrain` to let the cell accept instances again", "cell", c.cfg.ID, "err", err)
+	}
+	if err := c.client.Drain(ctx, c.cfg.ID, 0); err != nil {
+		c.log.Error("can't evacuate the cell, its instances keep running here", "cell", c.cfg.ID, "err", err)
+		return
+	}
+	look := time.NewTicker(evacuationPollInterval)
+	defer look.Stop()
+	for noted := start; ; {
+		left, bound := c.agent.Movable()
+		switch {
+		case left == 0 && bound > 0:
+			c.log.Info("all instances have moved, except those bound to a volume on this cell, which keep running", "cell", c.cfg.ID, "left", bound, "took", time.Since(start))
+			return
+		case left == 0:
+			c.log.Info("all instances have moved", "cell", c.cfg.ID, "took", time.Since(start))
+			return
+		case time.Since(noted) >= evacuationLogInterval:
+			noted = time.Now()
+			c.log.Info("still moving instances", "cell", c.cfg.ID, "left", left)
+		}
+		select {
+		case <-ctx.Done():
+			c.log.Error("not all instances could be moved in time, the remaining ones keep running here", "cell", c.cfg.ID, "left", left)
+			return
+		case <-look.C:
+		}
+	}
+}
+
+// undrainOnStart lets a cell that was evacuated when it stopped accept
+// instances again.
+func (c *Cell) undrainOnStart(ctx context.Context) error {
+	mark := evacuatedMarker(c.cfg.Common)
+	for told := false; ; {
+		if _, err := os.Stat(mark); errors.Is(err, fs.ErrNotExist) {
+			break
+		}
+		err := c.client.Undrain(ctx, c.cfg.ID)
+		if err == nil {
+			err = os.Remove(mark)
+		}
+		if err != nil && ctx.Err() == nil && !told {
+			told = true
+			c.log.Warn("can't end the evacuation, the cell accepts no instances yet; retrying", "cell", c.cfg.ID, "err", err)
+		}
+		if !backoff.Sleep(ctx, undrainRetry) {
+			return nil
+		}
+	}
+	<-ctx.Done()
+	return nil
+}

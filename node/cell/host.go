@@ -1,0 +1,103 @@
+package cell
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"net/http"
+	"net/url"
+	"os"
+	"path/filepath"
+
+	"lattice/cells"
+	"lattice/cells/containerd"
+	"lattice/cells/exec"
+	"lattice/cells/layerpeer"
+	"lattice/cells/netd/control"
+	"lattice/cells/network"
+	"lattice/node/config"
+)
+
+// A Host runs the containers of a cell and connects them.
+type Host struct {
+	Runtime Runtime
+	Network Network
+	Netd    Netd // nil: containers get the host's name servers, and no tunnel
+
+	// Devices returns the names of the host's devices that apps can ask for, and problems with
+	// them. nil: there are none.
+	Devices func() (names, problems []string)
+
+	// AppArmorProblem returns why containers get no profile although the host has AppArmor. It may be nil.
+	AppArmorProblem func() error
+}
+
+// Netd is the name server of a cell's containers, and the tunnel to other cells.
+type Netd interface {
+	Run(ctx context.Context) error // keeps it running until ctx is done; then it runs on by itself
+	Apply(ctx context.Context, c control.Config) (control.Status, error)
+	Status(ctx context.Context) (control.Status, error)
+}
+
+// A Runtime runs containers, and commands in them. It stores images and serves
+// their layers.
+type Runtime interface {
+	cells.Runtime
+	cells.Images
+	exec.Runtime
+	layerpeer.Store
+	Close() error // containers keep running
+}
+
+// A Network connects containers with each other, with the host and with
+// sessions.
+type Network interface {
+	cells.Network
+	exec.Network
+	SetPrivateNetwork(ctx context.Context, n cells.PrivateNetwork) error
+	SetMTU(mtu int)                   // of new containers' links
+	ForwardBlocked() bool             // a firewall drops what comes from other hosts for containers
+	NamesBlocked() bool               // containers must ask the host's name servers, because a firewall blocks ours
+	Repair(ctx context.Context) error // restores what other programs changed
+	Warning() string                  // about a problem on the host that Repair can't fix, or ""
+	// RefusedConnections returns those that PrivateNetwork.Egress refused since the last call.
+	RefusedConnections() ([]cells.RefusedConnection, error)
+	// LimitConnections refuses new connections of projects that have limit open ones, and returns those that are new among them.
+	LimitConnections() (reached []string, limit int, err error)
+	Close() error // containers stay connected
+}
+
+// OpenHost opens a Host and takes over its running containers. registry returns
+// the URL of the brain's registry and a client for it; it can't be called before
+// the cell has joined.
+type OpenHost func(ctx context.Context, cfg config.CellConfig, registry func() (*url.URL, http.RoundTripper), log *slog.Logger) (Host, error)
+
+// Containerd is the OpenHost that runs containers on this machine, with
+// containerd and a network of its own.
+func Containerd(ctx context.Context, cfg config.CellConfig, registry func() (*url.URL, http.RoundTripper), log *slog.Logger) (Host, error) {
+	if os.Getuid() != 0 {
+		return Host{}, errors.New("a cell needs root to run containers: start it with sudo")
+	}
+	bin, err := containerd.Unpack(dir(cfg.Common, "bin"))
+	if err != nil {
+		return Host{}, err
+	}
+	net, err := network.Open(network.Config{Name: installationID(cfg.Common), Dir: dir(cfg.Common, "network"), Log: log.With("part", "network")})
+	if err != nil {
+		return Host{}, err
+	}
+	rt, err := containerd.Open(ctx, containerd.Config{
+		Root: dir(cfg.Common, "containerd"), State: cfg.StateDir, Bin: bin, LogRoot: dir(cfg.Common, "logs"), Network: net,
+		Address: cfg.Containerd, Registry: registry, BuildCacheMB: cfg.BuildCacheMB, Bundled: BundledImages(), Log: log.With("part", "containerd"),
+	})
+	if err != nil {
+		return Host{}, errors.Join(err, net.Close())
+	}
+	return Host{Runtime: rt, Network: net, Devices: containerd.Devices, AppArmorProblem: rt.AppArmorProblem, Netd: &control.Process{
+		Program: filepath.Join(bin, "lattice-netd"), Dir: netdDir(cfg.Common), Log: log.With("part", "private network"),
+	}}, nil
+}
+
+// installationID identifies this installation among others on the same host, by
+// eight hexadecimal digits.
+func installationID(c config.Common) string { return filepath.Base(c.StateDir) }

@@ -1,0 +1,38 @@
+package cell
+
+import (
+	"lattice/app"
+	"lattice/internal/doctor"
+	"lattice/node/run"
+)
+
+// hostStatus returns the state of this cell's host, with warnings about
+// problems.
+func (c *Cell) hostStatus() app.HostStatus {
+	var v app.HostStatus
+	free, total, files, err := doctor.DiskSpace(c.cfg.DataDir)
+	v.DiskFreeMB, v.DiskTotalMB, v.InodesFree = free, total, files
+	if err != nil {
+		v.Warnings = append(v.Warnings, "can't determine the free disk space: "+err.Error())
+	}
+	if w := c.net.Warning(); w != "" {
+		v.Warnings = append(v.Warnings, "another firewall blocks traffic: "+w)
+	}
+	if c.routes != nil && c.routes.ingress != nil {
+		v.Warnings = append(v.Warnings, c.routes.ingress.Problems()...)
+	}
+	_, problems := c.devices.get()
+	v.Warnings = append(v.Warnings, problems...)
+	if c.appArmorProblem != nil {
+		if err := c.appArmorProblem(); err != nil {
+			v.Warnings = append(v.Warnings, "containers run without an AppArmor profile: "+err.Error())
+		}
+	}
+	if c.layersLn != nil {
+		v.LayersPort = run.Port(c.layersLn)
+	}
+	if cert := c.credentials.certificate(); cert != nil && cert.Leaf != nil {
+		v.CertificateExpiresAt = cert.Leaf.NotAfter
+	}
+	return v
+}

@@ -1,0 +1,159 @@
+package cell
+
+import (
+	"context"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"path/filepath"
+	"time"
+
+	"lattice/api"
+	"lattice/api/client"
+	"lattice/app"
+	"lattice/cells/network"
+	"lattice/cluster"
+	"lattice/internal/backoff"
+	"lattice/internal/pki"
+	"lattice/node/config"
+)
+
+// joinTimeout is how long a starting cell waits for a response of the brain.
+const joinTimeout = 5 * time.Second
+
+// join joins the cluster: with the certificate from an earlier run, or else
+// with the join token.
+func (c *Cell) join(ctx context.Context) (*Credentials, error) {
+	s, err := openCredentials(c.dir("join.json"))
+	if err != nil {
+		return nil, err
+	}
+	token, ca := pki.Token{}, ""
+	if c.cfg.Token != "" {
+		if token, err = pki.ParseToken(string(c.cfg.Token)); err != nil {
+			return nil, err
+		}
+		ca = hex.EncodeToString(token.CA[:])
+	}
+	why := s.unusableReason(c.cfg.ID, ca)
+	if why == "" {
+		err := c.rejoin(ctx, s)
+		if !errors.Is(err, app.ErrUnauthorized) || ca == "" {
+			return s, err
+		}
+		why = err.Error()
+		c.log.Warn("the brain rejected this cell's certificate, joining again with the token", "err", err)
+	}
+	if ca == "" {
+		return nil, app.Unauthorized("%s: start it with --join and --token-file, with a token from `lattice token` on the brain", why)
+	}
+	return s, c.joinWithToken(ctx, s, CredentialsFile{URL: "https://" + c.cfg.Join, CAHash: ca, Cell: c.cfg.ID}, token.Secret)
+}
+
+// rejoin gets the current membership from the brain. If the brain can't be
+// reached, the stored one is used.
+func (c *Cell) rejoin(ctx context.Context, s *Credentials) error {
+	j := s.get()
+	if c.cfg.Join != "" {
+		j.URL = "https://" + c.cfg.Join
+	}
+	client, err := client.New(client.Config{URL: j.URL, CAHash: j.CAHash, Certificate: s.certificate, Timeout: joinTimeout})
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	enough := errors.New("enough")
+	err = client.WatchMembership(ctx, c.cfg.ID, func(m api.Membership) error {
+		j.Membership = m
+		return enough
+	})
+	switch {
+	case errors.Is(err, enough):
+		return s.update(func(now *CredentialsFile) { *now = j })
+	case errors.Is(err, app.ErrUnavailable):
+		c.log.Warn("the brain can't be reached, using its last known state", "err", err)
+		return nil
+	}
+	return fmt.Errorf("join the cluster: %w", err)
+}
+
+// joinWithToken joins with a join token. It retries while the brain can't be
+// reached.
+func (c *Cell) joinWithToken(ctx context.Context, s *Credentials, j CredentialsFile, token pki.Secret) error {
+	client, err := client.New(client.Config{URL: j.URL, Token: string(token), CAHash: j.CAHash, Timeout: joinTimeout})
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	csr, key, err := pki.NewRequest(j.Cell)
+	if err != nil {
+		return err
+	}
+	for {
+		reply, err := client.Join(ctx, api.JoinRequest{Cell: j.Cell, Version: c.version, CSR: string(csr)})
+		switch {
+		case err == nil:
+			j.Certificate, j.Key, j.Membership = reply.Certificate, string(key), reply.Membership
+			return s.update(func(now *CredentialsFile) { *now = j })
+		case !errors.Is(err, app.ErrUnavailable):
+			return fmt.Errorf("join the cluster: %w", err)
+		}
+		c.log.Warn("the brain can't be reached, retrying", "err", err)
+		if !backoff.Sleep(ctx, time.Second+rand.N(time.Second)) {
+			return ctx.Err()
+		}
+	}
+}
+
+// openGossip opens the cluster membership of a cell that has joined.
+func (c *Cell) openGossip(j CredentialsFile) (*cluster.Cluster, error) {
+	members, err := cluster.New(cluster.Config{
+		Name: c.cfg.ID, Bind: c.cfg.Gossip, ProbeInterval: c.cfg.ProbeInterval, Advertise: c.cfg.Advertise, PeersFile: filepath.Join(c.cfg.DataDir, "peers.json"),
+		Keys: j.Keyring.Keys, Label: j.Cluster, Meta: Meta(c.cfg, c.version), Log: c.log.With("part", "gossip"),
+	})
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+	defer cancel()
+	if err := members.Join(ctx, j.Gossip); errors.Is(err, app.ErrExists) {
+		return nil, errors.Join(err, members.Close())
+	} else if err != nil {
+		c.log.Warn("no other node can be reached yet, retrying", "err", err)
+	}
+	return members, nil
+}
+
+// Meta describes a cell to the other nodes.
+func Meta(c config.CellConfig, version string) cluster.Meta {
+	return cluster.Meta{
+		Cell: c.ID, Zone: c.Zone, Labels: c.Labels, Version: version, Router: c.Router != nil, AllowsPrivileged: c.AllowPrivileged,
+		Capacity: app.Resources{MemoryMB: c.MemoryMB, DiskMB: c.DiskMB, Containers: c.MaxContainers, CPUMilli: 1000 * c.CPUs},
+	}
+}
+
+// Joined reports whether this node is a cell that has joined a cluster and is
+// still allowed there. If the brain can't be reached, it is assumed to be.
+func Joined(ctx context.Context, c config.Common) (bool, error) {
+	s, err := openCredentials(filepath.Join(c.DataDir, "cell", "join.json"))
+	if err != nil {
+		return false, err
+	}
+	j := s.get()
+	if j.URL == "" {
+		return false, nil
+	}
+	client, err := client.New(client.Config{URL: j.URL, CAHash: j.CAHash, Certificate: s.certificate, Timeout: joinTimeout})
+	if err != nil {
+		return false, err
+	}
+	defer client.Close()
+	enough := errors.New("enough")
+	err = client.WatchMembership(ctx, j.Cell, func(api.Membership) error { return enough })
+	return !errors.Is(err, app.ErrUnauthorized), nil
+}
+
+// AppPorts returns the first and last port at which routers on other nodes
+// reach the instances of a cell.
+func AppPorts() [2]int { return [2]int{network.DefaultFirstPort, network.DefaultLastPort} }

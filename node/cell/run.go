@@ -1,0 +1,83 @@
+// Package cell runs a cell: it connects the agent, the container runtime, the
+// network and the other parts with each other and with the brain. A cell can
+// also run a router.
+//
+// Begin with Run and then Cell.AddParts in cell.go.
+package cell
+
+import (
+	"context"
+	"log/slog"
+
+	"lattice/internal/debuglog"
+	"lattice/node/config"
+	"lattice/node/run"
+	"lattice/node/systemd"
+)
+
+// Ready describes a cell that has started.
+type Ready struct {
+	ID      string
+	Router  bool   // the cell also runs a router
+	Note    string // notes about ports for the user, or ""
+	DataDir string
+	Service bool // started by systemd, so that output goes to the journal
+}
+
+// Run runs a cell until ctx is done. It calls ready when it has joined the
+// cluster. A cell that joined before also starts while its brain is
+// unreachable.
+func Run(ctx context.Context, cfg config.CellConfig, host OpenHost, version string, log *slog.Logger, ready func(Ready)) error {
+	release, err := run.LockDir(cfg.DataDir)
+	if err != nil {
+		return err
+	}
+	defer release()
+	debug, log := debuglog.New(cfg.ID, log)
+	sockets, err := systemd.Inherit()
+	if err != nil {
+		return err
+	}
+	c := New(cfg, host, version, log)
+	defer c.Close()
+	if err := c.Open(ctx); err != nil {
+		return err
+	}
+	credentials, err := c.join(ctx)
+	if err != nil {
+		return err
+	}
+	if err := c.openRoutes(sockets, credentials.get().Domain); err != nil {
+		return err
+	}
+	if err := sockets.CloseUnused(); err != nil {
+		return err
+	}
+	members, err := c.openGossip(credentials.get())
+	if err != nil {
+		return err
+	}
+	g := &run.Group{Log: log}
+	g.Add("memory", run.TrimMemory)
+	g.Add("gossip", members.Run)
+	if err := c.Connect(credentials, members); err != nil {
+		return err
+	}
+	g.Add("membership", func(ctx context.Context) error { return c.followMembership(ctx, members) })
+	g.Add("ports", c.watchNode)
+	c.AddParts(g)
+	g.Add("debug log", func(ctx context.Context) error { return debug.Run(ctx, brainLogs{c.client, cfg.ID}) })
+	g.Add("start", func(ctx context.Context) error {
+		r := Ready{ID: cfg.ID, Router: c.routes.ingress != nil, DataDir: cfg.DataDir, Service: systemd.IsService()}
+		if r.Router {
+			r.Note = c.routes.ingress.Note
+		}
+		ready(r)
+		if err := systemd.Ready(); err != nil {
+			log.Error("can't notify systemd that lattice is ready", "err", err)
+		}
+		<-ctx.Done()
+		return nil
+	})
+	return g.Run(c.EvacuateOnStop(ctx), run.StopTimeout)
+}

@@ -1,0 +1,83 @@
+package ingress
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"net"
+	"path/filepath"
+	"syscall"
+
+	"lattice/node/config"
+	"lattice/node/run"
+	"lattice/node/systemd"
+	"lattice/router/certs"
+	"lattice/router/http1"
+)
+
+// openCertificates opens the sources of certificates for HTTPS.
+func (in *Ingress) openCertificates(dir string, own func(name string) (*tls.Certificate, error)) {
+	cfg := certs.Config{LocalCA: own, Folder: in.cfg.CertificateDir, Log: in.log.With("part", "certificates")}
+	for _, file := range in.cfg.Certificates {
+		cfg.Files = append(cfg.Files, certs.KeyPair(file))
+	}
+	if in.cfg.ACMEURL != "" {
+		var err error
+		if cfg.ACME, err = in.acmeConfig(filepath.Join(dir, "acme")); err != nil {
+			in.leaveOut(fmt.Errorf("no certificates from %s: %w", in.cfg.ACMEURL, err))
+		}
+	}
+	in.https.certs = certs.New(cfg)
+}
+
+// acmeConfig returns the configuration for ACME.
+func (in *Ingress) acmeConfig(dir string) (*certs.ACME, error) {
+	var roots *x509.CertPool
+	if file := in.cfg.ACMERoots; file != "" {
+		var err error
+		if roots, err = certs.ReadRoots(file); err != nil {
+			return nil, fmt.Errorf("read the CAs for the ACME directory: %w", err)
+		}
+	}
+	return &certs.ACME{
+		URL: in.cfg.ACMEURL, Email: in.cfg.ACMEEmail, Roots: roots, Dir: dir,
+		HTTPPort: run.Port(in.httpLn), HTTPSPort: run.Port(in.https.ln),
+		HasRoute: func(host string) bool { return in.Router.HasHost(host) || in.Router.IsOwnHost(host) },
+	}, nil
+}
+
+// listenHTTPS opens the router's HTTPS port. If none is configured it tries 443
+// and then 8443, on the same address as plain HTTP. If both are unavailable
+// there is no HTTPS. note tells the user if it isn't 443.
+func (in *Ingress) listenHTTPS(sockets *systemd.Sockets, addr string) (ln net.Listener, note string, err error) {
+	if addr == config.Off {
+		return nil, "", nil
+	}
+	if addr != "" {
+		if ln, err = sockets.Listen("https", addr); err != nil {
+			return nil, "", fmt.Errorf("can't serve HTTPS on %s: %w", addr, err)
+		}
+		return ln, "", nil
+	}
+	host, _, _ := net.SplitHostPort(in.cfg.HTTP) // it may be empty
+	ln, err = sockets.Listen("https-443", net.JoinHostPort(host, "443"))
+	if err == nil {
+		return ln, "", nil
+	}
+	why := "in use"
+	if errors.Is(err, syscall.EACCES) {
+		why = "not permitted"
+	}
+	if ln, err = sockets.Listen("https-8443", net.JoinHostPort(host, "8443")); err != nil {
+		return nil, "port 443 is " + why + " and port 8443 is in use, so HTTPS is disabled: choose a port with --https, or --https off", nil
+	}
+	return ln, "port 443 is " + why + ", so HTTPS is served on port 8443", nil
+}
+
+// serveHTTPS serves apps over HTTPS once the route table is ready.
+func (in *Ingress) serveHTTPS(ctx context.Context) error {
+	in.WaitForTable(ctx)
+	return http1.ServeTLS(ctx, in.https.ln, in.https.certs.TLSConfig(), in.httpProxy, run.DrainTimeout)
+}
