@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"lattice/app"
-	"lattice/internal/yaml"
+	"lattice/apply/yaml"
 )
 
 // A droplet is an image. It is part of the record of its build.

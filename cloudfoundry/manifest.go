@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"lattice/app"
-	"lattice/internal/yaml"
+	"lattice/apply/yaml"
 )
 
 // manifestApp is an app in a manifest. Clients have merged their flags into it. Nil fields change

@@ -14,7 +14,7 @@ import (
 
 	"lattice/api"
 	"lattice/app"
-	"lattice/internal/manifest"
+	"lattice/apply/manifest"
 )
 
 // Diego's Receptor API, as the Lattice of 2015 had it. A desired LRP is an app, and an actual LRP an

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"lattice/app"
-	"lattice/internal/manifest"
+	"lattice/apply/manifest"
 )
 
 // cfDiegoDomain has the apps that were pushed with cf.

@@ -11,7 +11,7 @@ import (
 	"strings"
 
 	"lattice/app"
-	"lattice/internal/yaml"
+	"lattice/apply/yaml"
 )
 
 // Cloud Foundry's staticfile buildpack reads Staticfile and Staticfile.auth, and Paketo's web server reads neither. So the

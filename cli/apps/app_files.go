@@ -15,9 +15,9 @@ import (
 
 	"lattice/api/client"
 	"lattice/app"
+	"lattice/apply/compose"
+	"lattice/apply/manifest"
 	"lattice/cli/cmdutil"
-	"lattice/internal/compose"
-	"lattice/internal/manifest"
 )
 
 // fileFlags select the files that describe apps.

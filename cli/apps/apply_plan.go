@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"lattice/app"
+	"lattice/apply/manifest"
 	"lattice/cli/cmdutil"
-	"lattice/internal/manifest"
 )
 
 // An action is what apply does with an app.

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"lattice/app"
-	"lattice/internal/manifest"
+	"lattice/apply/manifest"
 )
 
 func TestPlanApply(t *testing.T) {

@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"lattice/app"
+	"lattice/apply/compose"
 	"lattice/cli/cmdutil"
-	"lattice/internal/compose"
 )
 
 // newSecretContent is what apply sets a secret to.

@@ -13,9 +13,9 @@ import (
 
 	"lattice/api/client"
 	"lattice/app"
+	"lattice/apply/compose"
+	"lattice/apply/manifest"
 	"lattice/cli/cmdutil"
-	"lattice/internal/compose"
-	"lattice/internal/manifest"
 )
 
 // A composeCmd has the options between 'compose' and its command.

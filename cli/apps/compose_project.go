@@ -11,9 +11,9 @@ import (
 
 	"lattice/api/client"
 	"lattice/app"
+	"lattice/apply/compose"
+	"lattice/apply/manifest"
 	"lattice/cli/cmdutil"
-	"lattice/internal/compose"
-	"lattice/internal/manifest"
 )
 
 // composeNames are the files that Compose looks for, in this order. Each may have an override.

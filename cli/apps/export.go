@@ -8,8 +8,8 @@ import (
 
 	"lattice/api/client"
 	"lattice/app"
+	"lattice/apply/manifest"
 	"lattice/cli/cmdutil"
-	"lattice/internal/manifest"
 )
 
 func newExport(st *cmdutil.Streams) *cobra.Command {

@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"lattice/app"
+	"lattice/apply/compose"
 	"lattice/cli/cmdutil"
-	"lattice/internal/compose"
 )
 
 // findExternalVolumes lets the apps of a Compose project use its external volumes. Those that

@@ -8,8 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"lattice/apply/yaml"
 	"lattice/cli/cmdutil"
-	"lattice/internal/yaml"
 	"lattice/scheduler/simulate"
 )
 

@@ -15,7 +15,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"lattice/app"
-	"lattice/internal/compose"
+	"lattice/apply/compose"
 )
 
 // AppFlags are the flags that describe an app, before they are validated.

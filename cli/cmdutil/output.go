@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"lattice/internal/yaml"
+	"lattice/apply/yaml"
 )
 
 // A Format is the value of the flag --output.

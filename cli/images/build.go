@@ -18,9 +18,9 @@ import (
 
 	"lattice/api/client"
 	"lattice/app"
+	"lattice/apply/manifest"
 	"lattice/cli/cmdutil"
 	"lattice/cli/tasks"
-	"lattice/internal/manifest"
 )
 
 // buildFlags are the flags that describe a build, before they are validated.

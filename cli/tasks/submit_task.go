@@ -12,8 +12,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"lattice/app"
+	"lattice/apply/manifest"
 	"lattice/cli/cmdutil"
-	"lattice/internal/manifest"
 )
 
 func newSubmitTask(st *cmdutil.Streams) *cobra.Command {

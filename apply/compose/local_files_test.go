@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"lattice/internal/compose"
-	"lattice/internal/manifest"
+	"lattice/apply/compose"
+	"lattice/apply/manifest"
 )
 
 func TestFilesOutsideOfTheProject(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 	"github.com/compose-spec/compose-go/v2/interpolation"
 	"github.com/compose-spec/compose-go/v2/tree"
 
-	"lattice/internal/manifest"
+	"lattice/apply/manifest"
 )
 
 // loadedFiles records the files that the loader reads for include and extends. The loader doesn't report

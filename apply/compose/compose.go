@@ -23,8 +23,8 @@ import (
 	"github.com/sirupsen/logrus"
 
 	"lattice/app"
-	"lattice/internal/manifest"
-	"lattice/internal/yaml"
+	"lattice/apply/manifest"
+	"lattice/apply/yaml"
 )
 
 // A File is one of the files of a project. Later files override earlier ones.

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"lattice/app"
-	"lattice/internal/compose"
-	"lattice/internal/manifest"
+	"lattice/apply/compose"
+	"lattice/apply/manifest"
 )
 
 func load(t *testing.T, text string, env map[string]string) (compose.Project, error) {

@@ -3,7 +3,7 @@ package compose_test
 import (
 	"testing"
 
-	"lattice/internal/compose"
+	"lattice/apply/compose"
 )
 
 func TestAppArmorOption(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"lattice/app"
-	"lattice/internal/manifest"
+	"lattice/apply/manifest"
 )
 
 func TestParse(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"lattice/app"
-	"lattice/internal/compose"
+	"lattice/apply/compose"
 )
 
 func TestCommands(t *testing.T) {

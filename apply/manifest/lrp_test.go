@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"lattice/app"
-	"lattice/internal/manifest"
+	"lattice/apply/manifest"
 )
 
 func TestParseLRP(t *testing.T) {

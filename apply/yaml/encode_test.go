@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"lattice/internal/yaml"
+	"lattice/apply/yaml"
 )
 
 // What is written must be the same when it's read again, by older parsers too.

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"lattice/app"
-	"lattice/internal/compose"
+	"lattice/apply/compose"
 )
 
 func sum(path string) string {

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"lattice/app"
-	"lattice/internal/compose"
+	"lattice/apply/compose"
 )
 
 func TestBuildSecrets(t *testing.T) {

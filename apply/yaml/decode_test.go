@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"lattice/app"
-	"lattice/internal/yaml"
+	"lattice/apply/yaml"
 )
 
 func TestAliasesAreLimited(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"lattice/app"
-	"lattice/internal/yaml"
+	"lattice/apply/yaml"
 )
 
 // Write returns apps in the format of Parse, one document each. Default values are omitted.

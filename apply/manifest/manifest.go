@@ -9,7 +9,7 @@ import (
 	"slices"
 
 	"lattice/app"
-	"lattice/internal/yaml"
+	"lattice/apply/yaml"
 )
 
 // MaxBytes limits the size of a file.

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"lattice/app"
-	"lattice/internal/compose"
+	"lattice/apply/compose"
 )
 
 func TestHostAccess(t *testing.T) {
