@@ -22,7 +22,7 @@ func mayDial() map[string]string {
 		"cli":               "runs on the user's machine",
 		"api/client":        "to the brain",
 		"registry/archive":  "runs on the user's machine",
-		"internal/selftest": "runs on the user's machine",
+		"diagnose/selftest": "runs on the user's machine",
 
 		"router":                          "to instances, at the addresses that cells report",
 		"cells/agent/probe.go":            "to the instance that is checked",

@@ -30,8 +30,8 @@ func mayImport() map[string]string {
 		"cli/cmdutil":  "api api/client app apply/compose apply/yaml registry/archive",
 		"cli/tasks":    "api api/client app cli/cmdutil apply/manifest",
 		"cli/images":   "api api/client app cli/cmdutil cli/tasks registry/archive apply/manifest internal/tarball",
-		"cli/apps":     "api api/client app cli/cmdutil cli/tasks cli/images apply/compose internal/explain apply/manifest internal/tarball",
-		"cli/cluster":  "api api/client app cli/cmdutil cli/tui node/config internal/doctor node/run internal/selftest internal/explain apply/yaml scheduler/simulate",
+		"cli/apps":     "api api/client app cli/cmdutil cli/tasks cli/images apply/compose diagnose/explain apply/manifest internal/tarball",
+		"cli/cluster":  "api api/client app cli/cmdutil cli/tui node/config diagnose/doctor node/run diagnose/selftest diagnose/explain apply/yaml scheduler/simulate",
 		"cli/serve":    "api api/client app cli/apps cli/cluster cli/cmdutil node/config node/install node/brain node/cell node/run",
 		"cli/tui":      "api api/client app",
 		"node/brain":   "*",
@@ -41,9 +41,9 @@ func mayImport() map[string]string {
 
 		"internal/clustertest": "*",
 
-		"internal/selftest": "api api/client app",
-		"internal/explain":  "app",
-		"internal/doctor":   "app",
+		"diagnose/selftest": "api api/client app",
+		"diagnose/explain":  "app",
+		"diagnose/doctor":   "app",
 
 		"internal/bench/start":     "api api/client app",
 		"internal/bench/images":    "api api/client app",

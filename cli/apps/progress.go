@@ -9,7 +9,7 @@ import (
 
 	"lattice/app"
 	"lattice/cli/cmdutil"
-	"lattice/internal/explain"
+	"lattice/diagnose/explain"
 )
 
 const (

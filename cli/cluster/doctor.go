@@ -16,7 +16,7 @@ import (
 	"lattice/api/client"
 	"lattice/app"
 	"lattice/cli/cmdutil"
-	"lattice/internal/doctor"
+	"lattice/diagnose/doctor"
 )
 
 func newDoctor(st *cmdutil.Streams) *cobra.Command {

@@ -7,7 +7,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"lattice/internal/doctor"
+	"lattice/diagnose/doctor"
 	"lattice/node/config"
 	"lattice/node/run"
 )

@@ -5,7 +5,7 @@ package cluster
 import (
 	"github.com/spf13/cobra"
 
-	"lattice/internal/doctor"
+	"lattice/diagnose/doctor"
 )
 
 // hostFlags are empty, because Lattice only serves on Linux.

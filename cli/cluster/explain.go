@@ -17,7 +17,7 @@ import (
 	"lattice/api/client"
 	"lattice/app"
 	"lattice/cli/cmdutil"
-	"lattice/internal/explain"
+	"lattice/diagnose/explain"
 )
 
 // explainLogLines is how many log lines are searched for the cause of a problem.

@@ -13,7 +13,7 @@ import (
 	"lattice/api"
 	"lattice/api/client"
 	"lattice/cli/cmdutil"
-	"lattice/internal/selftest"
+	"lattice/diagnose/selftest"
 )
 
 func newTest(st *cmdutil.Streams) *cobra.Command {

@@ -22,7 +22,7 @@ import (
 	"lattice/api/client"
 	"lattice/app"
 	"lattice/cli/cmdutil"
-	"lattice/internal/doctor"
+	"lattice/diagnose/doctor"
 )
 
 func newSupportBundle(st *cmdutil.Streams) *cobra.Command {

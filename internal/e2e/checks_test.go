@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"lattice/app"
-	"lattice/internal/explain"
+	"lattice/diagnose/explain"
 )
 
 // TestHealthchecks runs images with a HEALTHCHECK: one that soon passes although it has an interval of an

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"lattice/app"
-	"lattice/internal/explain"
+	"lattice/diagnose/explain"
 )
 
 // explain returns what `ltc explain NAME -o json` tells.

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"lattice/app"
-	"lattice/internal/doctor"
+	"lattice/diagnose/doctor"
 )
 
 // doctorAPI implements api.Doctor.

@@ -14,7 +14,7 @@ import (
 	"lattice/api"
 	"lattice/api/server"
 	"lattice/app"
-	"lattice/internal/doctor"
+	"lattice/diagnose/doctor"
 	"lattice/node/cell"
 	"lattice/registry"
 )

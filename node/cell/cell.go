@@ -15,7 +15,7 @@ import (
 	"lattice/cells/logship"
 	"lattice/cells/volumes"
 	"lattice/cluster"
-	"lattice/internal/doctor"
+	"lattice/diagnose/doctor"
 	"lattice/internal/keyfile"
 	"lattice/node/config"
 	"lattice/node/run"

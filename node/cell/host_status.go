@@ -2,7 +2,7 @@ package cell
 
 import (
 	"lattice/app"
-	"lattice/internal/doctor"
+	"lattice/diagnose/doctor"
 	"lattice/node/run"
 )
 

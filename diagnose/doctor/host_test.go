@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"lattice/app"
-	"lattice/internal/doctor"
+	"lattice/diagnose/doctor"
 )
 
 // TestHost relies on the test host being able to run containers: only the taken port

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"lattice/app"
-	"lattice/internal/explain"
+	"lattice/diagnose/explain"
 )
 
 var noon = time.Date(2026, 5, 1, 12, 0, 0, 0, time.UTC)

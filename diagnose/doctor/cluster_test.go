@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"lattice/app"
-	"lattice/internal/doctor"
+	"lattice/diagnose/doctor"
 )
 
 var now = time.Date(2026, 5, 1, 12, 0, 0, 0, time.UTC)
