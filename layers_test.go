@@ -106,7 +106,7 @@ func mayImport() map[string]string {
 
 		"node/config":     "app",
 		"internal/backup": "app internal/atomicfile",
-		"internal/pki":    "app",
+		"auth":            "app",
 
 		"apply/yaml":     "app",
 		"apply/manifest": "app apply/yaml",

@@ -30,7 +30,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"lattice/app"
-	"lattice/internal/pki"
+	"lattice/auth"
 	"lattice/router"
 	"lattice/router/certs"
 	"lattice/router/http1"
@@ -42,7 +42,7 @@ import (
 func serveTLS(t testing.TB, r *router.Router) (addr, caFile string, roots *x509.CertPool) {
 	t.Helper()
 	dir := t.TempDir()
-	ca, err := pki.OpenAppsCA(dir, "lab")
+	ca, err := auth.OpenAppsCA(dir, "lab")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -15,8 +15,8 @@ import (
 	"lattice/api/client"
 	"lattice/api/server"
 	"lattice/app"
+	"lattice/auth"
 	"lattice/internal/clustertest"
-	"lattice/internal/pki"
 )
 
 // rights says who may use each path below /api/v1. A new path needs an entry.
@@ -255,7 +255,7 @@ func enroll(t *testing.T, c *clustertest.Cluster, id string) (*client.Client, ap
 	if err != nil {
 		t.Fatal(err)
 	}
-	csr, key, err := pki.NewRequest(id)
+	csr, key, err := auth.NewRequest(id)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -263,7 +263,7 @@ func enroll(t *testing.T, c *clustertest.Cluster, id string) (*client.Client, ap
 	if err != nil {
 		t.Fatal(err)
 	}
-	cert, err := pki.KeyPair([]byte(joined.Certificate), key)
+	cert, err := auth.KeyPair([]byte(joined.Certificate), key)
 	if err != nil {
 		t.Fatal(err)
 	}

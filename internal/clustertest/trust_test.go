@@ -7,8 +7,8 @@ import (
 
 	"lattice/api"
 	"lattice/app"
+	"lattice/auth"
 	"lattice/internal/clustertest"
-	"lattice/internal/pki"
 )
 
 func TestRevokedCell(t *testing.T) {
@@ -76,7 +76,7 @@ func TestJoinTokens(t *testing.T) {
 
 func request(t *testing.T, cell string) api.JoinRequest {
 	t.Helper()
-	csr, _, err := pki.NewRequest(cell)
+	csr, _, err := auth.NewRequest(cell)
 	if err != nil {
 		t.Fatal(err)
 	}

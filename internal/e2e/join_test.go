@@ -17,7 +17,7 @@ import (
 
 	"lattice/api"
 	"lattice/app"
-	"lattice/internal/pki"
+	"lattice/auth"
 )
 
 // newToken makes a join token and returns its ID and its text.
@@ -381,9 +381,9 @@ func TestGossipKeyIsRotatedWithoutAStop(t *testing.T) {
 }
 
 // ring returns the gossip keys that the brain keeps.
-func (h *host) ring() pki.Keyring {
+func (h *host) ring() auth.Keyring {
 	h.t.Helper()
-	var file struct{ Gossip pki.Keyring }
+	var file struct{ Gossip auth.Keyring }
 	b, err := os.ReadFile(filepath.Join(h.data(), "brain", "secrets.json"))
 	if err == nil {
 		err = json.Unmarshal(b, &file)

@@ -7,7 +7,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"lattice/internal/pki"
+	"lattice/auth"
 	"lattice/node/config"
 )
 
@@ -18,11 +18,11 @@ func Access(c config.BrainConfig) (Ready, error) {
 	if _, err := os.Stat(filepath.Join(dir, "secrets.json")); errors.Is(err, fs.ErrNotExist) {
 		return Ready{}, nil
 	}
-	ca, err := pki.OpenCA(dir)
+	ca, err := auth.OpenCA(dir)
 	if err != nil {
 		return Ready{}, err
 	}
-	secrets, err := pki.OpenSecrets(dir)
+	secrets, err := auth.OpenSecrets(dir)
 	if err != nil {
 		return Ready{}, err
 	}

@@ -10,18 +10,18 @@ import (
 	"lattice/api"
 	"lattice/api/server"
 	"lattice/app"
-	"lattice/internal/pki"
+	"lattice/auth"
 	"lattice/scheduler"
 )
 
 // authAPI implements api.Auth.
-type authAPI struct{ secrets *pki.Secrets }
+type authAPI struct{ secrets *auth.Secrets }
 
 func (a authAPI) Role(token string) (server.Role, error) {
 	switch role, err := a.secrets.Role(token); {
 	case err != nil:
 		return "", err
-	case role == pki.RoleAdmin:
+	case role == auth.RoleAdmin:
 		return server.RoleAdmin, nil
 	}
 	return server.RoleJoin, nil
@@ -153,12 +153,12 @@ func (t trustAPI) CreateJoinToken(r api.JoinTokenRequest) (api.NewJoinToken, err
 	if err != nil {
 		return api.NewJoinToken{}, err
 	}
-	return api.NewJoinToken{JoinTokenStatus: tokenStatus(token), Token: pki.Token{CA: t.b.ca.Hash(), Secret: secret}.Reveal()}, nil
+	return api.NewJoinToken{JoinTokenStatus: tokenStatus(token), Token: auth.Token{CA: t.b.ca.Hash(), Secret: secret}.Reveal()}, nil
 }
 
 func (t trustAPI) RevokeJoinToken(id string) error { return t.b.secrets.RevokeToken(id) }
 
-func tokenStatus(t pki.JoinToken) api.JoinTokenStatus {
+func tokenStatus(t auth.JoinToken) api.JoinTokenStatus {
 	return api.JoinTokenStatus{
 		ID: t.ID, State: t.State(time.Now()), CreatedAt: t.Created, ExpiresAt: t.Expires, Uses: t.Uses, Used: t.Used,
 		Cells: append([]string{}, t.Cells...),

@@ -5,13 +5,13 @@ import (
 
 	"lattice/api"
 	"lattice/api/server"
-	"lattice/internal/pki"
+	"lattice/auth"
 )
 
 // usersAPI implements api.Users.
 type usersAPI struct {
-	users *pki.Users
-	ca    *pki.CA
+	users *auth.Users
+	ca    *auth.CA
 }
 
 func (u usersAPI) Users() []api.UserStatus {
@@ -22,12 +22,12 @@ func (u usersAPI) Users() []api.UserStatus {
 	return all
 }
 
-func userStatus(u pki.User) api.UserStatus {
+func userStatus(u auth.User) api.UserStatus {
 	return api.UserStatus{Name: u.Name, Role: string(u.Role), Projects: u.Projects, Password: u.Password, CreatedAt: u.Created, ChangedAt: u.Changed}
 }
 
 func (u usersAPI) AddUser(r api.UserRequest) (api.NewUser, error) {
-	user, secret, err := u.users.Add(r.Name, pki.Role(r.Role), r.Projects, pki.Secret(r.Password))
+	user, secret, err := u.users.Add(r.Name, auth.Role(r.Role), r.Projects, auth.Secret(r.Password))
 	if err != nil {
 		return api.NewUser{}, err
 	}
@@ -35,22 +35,22 @@ func (u usersAPI) AddUser(r api.UserRequest) (api.NewUser, error) {
 }
 
 // fullToken returns the text of a token with this secret.
-func (u usersAPI) fullToken(secret pki.Secret) string {
-	return pki.Token{CA: u.ca.Hash(), Secret: secret}.Reveal()
+func (u usersAPI) fullToken(secret auth.Secret) string {
+	return auth.Token{CA: u.ca.Hash(), Secret: secret}.Reveal()
 }
 
 func (u usersAPI) ChangeUser(name string, r api.UserChange) (api.NewUser, error) {
 	if r.Rights != nil {
 		now, _ := u.users.Find(name) // SetRights reports that there is none
-		role, projects := cmp.Or(pki.Role(r.Rights.Role), now.Role, pki.RoleViewer), r.Rights.Projects
-		if projects == nil && role != pki.RoleAdmin {
+		role, projects := cmp.Or(auth.Role(r.Rights.Role), now.Role, auth.RoleViewer), r.Rights.Projects
+		if projects == nil && role != auth.RoleAdmin {
 			projects = now.Projects
 		}
 		user, err := u.users.SetRights(name, role, projects)
 		return api.NewUser{UserStatus: userStatus(user)}, err
 	}
 	if r.Password != "" {
-		user, err := u.users.SetPassword(name, pki.Secret(r.Password))
+		user, err := u.users.SetPassword(name, auth.Secret(r.Password))
 		return api.NewUser{UserStatus: userStatus(user)}, err
 	}
 	user, secret, err := u.users.NewToken(name)
@@ -77,12 +77,12 @@ func (u usersAPI) UserByName(name string) (server.Caller, bool) {
 	return toCaller(user), ok
 }
 
-func toCaller(u pki.User) server.Caller {
+func toCaller(u auth.User) server.Caller {
 	role := server.RoleViewer
 	switch u.Role {
-	case pki.RoleAdmin:
+	case auth.RoleAdmin:
 		role = server.RoleAdmin
-	case pki.RoleEditor:
+	case auth.RoleEditor:
 		role = server.RoleEditor
 	}
 	return server.Caller{Name: u.Name, Role: role, Projects: u.Projects, CredentialsSince: u.Changed}

@@ -23,6 +23,7 @@ import (
 	"lattice/api"
 	"lattice/api/server"
 	"lattice/app"
+	"lattice/auth"
 	"lattice/cells/network"
 	"lattice/cloudfoundry"
 	"lattice/cluster"
@@ -31,7 +32,6 @@ import (
 	"lattice/internal/backup"
 	"lattice/internal/changes"
 	"lattice/internal/notify"
-	"lattice/internal/pki"
 	"lattice/internal/tlsbuffer"
 	"lattice/logs"
 	"lattice/node/cell"
@@ -56,10 +56,10 @@ type brain struct {
 	version   string
 	log       *slog.Logger
 
-	ca      *pki.CA
-	appsCA  *pki.AppsCA
-	secrets *pki.Secrets
-	users   *pki.Users
+	ca      *auth.CA
+	appsCA  *auth.AppsCA
+	secrets *auth.Secrets
+	users   *auth.Users
 	store   *store.Store
 	sched   *scheduler.Scheduler
 	logs    *logs.Store
@@ -125,16 +125,16 @@ func openBrain(cfg config.BrainConfig, localCell, version string, log *slog.Logg
 		}
 	}()
 	dir := filepath.Join(cfg.DataDir, "brain")
-	if b.ca, err = pki.OpenCA(dir); err != nil {
+	if b.ca, err = auth.OpenCA(dir); err != nil {
 		return nil, err
 	}
-	if b.appsCA, err = pki.OpenAppsCA(dir, cfg.Domain); err != nil {
+	if b.appsCA, err = auth.OpenAppsCA(dir, cfg.Domain); err != nil {
 		return nil, err
 	}
-	if b.secrets, err = pki.OpenSecrets(dir); err != nil {
+	if b.secrets, err = auth.OpenSecrets(dir); err != nil {
 		return nil, err
 	}
-	if b.users, err = pki.OpenUsers(dir); err != nil {
+	if b.users, err = auth.OpenUsers(dir); err != nil {
 		return nil, err
 	}
 	b.leaveOut(errors.Join(b.secrets.Damaged(), b.users.Damaged()))
@@ -420,7 +420,7 @@ func (b *brain) serveAPI(ctx context.Context) error {
 
 // issueLocalCert enrolls the cell in this process, which needs no token.
 func (b *brain) issueLocalCert(id string) (*cell.Credentials, error) {
-	csr, key, err := pki.NewRequest(id)
+	csr, key, err := auth.NewRequest(id)
 	if err != nil {
 		return nil, err
 	}
@@ -484,7 +484,7 @@ func joinAddress(host, port string) string {
 }
 
 // serverNames and serverIPs are the names and addresses in the API's
-// certificate for browsers. Our own clients expect pki.ServerName.
+// certificate for browsers. Our own clients expect auth.ServerName.
 func serverNames() []string {
 	names := []string{"localhost"}
 	if host, err := os.Hostname(); err == nil {

@@ -5,14 +5,14 @@ import (
 
 	"lattice/api"
 	"lattice/app"
-	"lattice/internal/pki"
+	"lattice/auth"
 )
 
 // editedProjects implements scheduler.Config.EditedProjects.
 func (b *brain) editedProjects() []string {
 	var all []string
 	for _, user := range b.users.List() {
-		if user.Role == pki.RoleEditor {
+		if user.Role == auth.RoleEditor {
 			all = append(all, user.Projects...)
 		}
 	}

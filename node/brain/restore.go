@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/auth"
 	"lattice/internal/atomicfile"
-	"lattice/internal/pki"
 	"lattice/node/config"
 	"lattice/node/run"
 	"lattice/store"
@@ -147,8 +147,8 @@ func verifyBackup(dir string) (apps int, err error) {
 			return 0, app.Invalid("it doesn't contain %s", name)
 		}
 	}
-	_, err1 := pki.OpenCA(dir)
-	_, err2 := pki.OpenSecrets(dir)
+	_, err1 := auth.OpenCA(dir)
+	_, err2 := auth.OpenSecrets(dir)
 	if err := errors.Join(err1, err2); err != nil {
 		return 0, err
 	}

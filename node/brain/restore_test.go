@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"lattice/app"
-	"lattice/internal/pki"
+	"lattice/auth"
 	"lattice/node/config"
 	"lattice/node/run"
 	"lattice/store"
@@ -23,8 +23,8 @@ func newBrainDir(t *testing.T) (config.BrainConfig, string) {
 	t.Helper()
 	cfg := config.BrainConfig{Common: config.Common{DataDir: t.TempDir(), Advertise: "127.0.0.1"}, API: ":7443", Domain: "lab"}
 	dir := filepath.Join(cfg.DataDir, "brain")
-	_, err1 := pki.OpenCA(dir)
-	_, err2 := pki.OpenSecrets(dir)
+	_, err1 := auth.OpenCA(dir)
+	_, err2 := auth.OpenSecrets(dir)
 	s, err3 := store.Open(filepath.Join(dir, storeFile))
 	if err := errors.Join(err1, err2, err3); err != nil {
 		t.Fatal(err)

@@ -10,10 +10,10 @@ import (
 	"lattice/api"
 	"lattice/api/server"
 	"lattice/app"
+	"lattice/auth"
 	"lattice/exec"
 	"lattice/exec/sshd"
 	"lattice/internal/atomicfile"
-	"lattice/internal/pki"
 	"lattice/node/config"
 	"lattice/node/run"
 )
@@ -147,7 +147,7 @@ const adminName = "admin"
 
 // sshUserByToken authenticates a user by token. Viewers are refused.
 func (b *brain) sshUserByToken(token string) (sshd.User, error) {
-	if role, err := b.secrets.Role(token); err == nil && role == pki.RoleAdmin {
+	if role, err := b.secrets.Role(token); err == nil && role == auth.RoleAdmin {
 		return b.sshUserByName(adminName)
 	}
 	if cf := b.cloudFoundry.Load(); cf != nil {
@@ -177,12 +177,12 @@ func (b *brain) sshUserByName(name string) (sshd.User, error) {
 
 // checkSSHAccess returns an error if the user, who logged in as seen, is a
 // viewer, was removed since, or got other rights or credentials.
-func (b *brain) checkSSHAccess(name string, seen pki.User) error {
+func (b *brain) checkSSHAccess(name string, seen auth.User) error {
 	user, ok := b.users.Find(name)
 	switch {
 	case !ok:
 		return app.Unauthorized("the user %s was removed", name)
-	case user.Role != pki.RoleAdmin && user.Role != pki.RoleEditor:
+	case user.Role != auth.RoleAdmin && user.Role != auth.RoleEditor:
 		return app.Unauthorized("%s has read-only access and can't open sessions: ask an admin", name)
 	case !user.Changed.Equal(seen.Changed):
 		return app.Unauthorized("the token, password or rights of %s have changed: log in again", name)

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"lattice/app"
-	"lattice/internal/pki"
+	"lattice/auth"
 	"lattice/scheduler"
 	"lattice/store/storetest"
 )
@@ -15,7 +15,7 @@ import (
 func TestSSHTargetsOfLimitedUsers(t *testing.T) {
 	b := &brain{}
 	var err error
-	if b.users, err = pki.OpenUsers(t.TempDir()); err != nil {
+	if b.users, err = auth.OpenUsers(t.TempDir()); err != nil {
 		t.Fatal(err)
 	}
 	noCells := func() ([]app.Cell, <-chan struct{}) { return nil, nil }
@@ -31,7 +31,7 @@ func TestSSHTargetsOfLimitedUsers(t *testing.T) {
 	if _, err := b.sched.CreateTask(t.Context(), build); err != nil {
 		t.Fatal(err)
 	}
-	if _, _, err := b.users.Add("ann", pki.RoleEditor, []string{"shop"}, ""); err != nil {
+	if _, _, err := b.users.Add("ann", auth.RoleEditor, []string{"shop"}, ""); err != nil {
 		t.Fatal(err)
 	}
 	ann, err := b.sshUserByName("ann")
@@ -55,7 +55,7 @@ func TestSSHTargetsOfLimitedUsers(t *testing.T) {
 			t.Errorf("%s to %s: got %v", tt.user, tt.target, err)
 		}
 	}
-	if _, err := b.users.SetRights("ann", pki.RoleEditor, []string{"zebra"}); err != nil {
+	if _, err := b.users.SetRights("ann", auth.RoleEditor, []string{"zebra"}); err != nil {
 		t.Fatal(err)
 	}
 	if err := ann.CheckAccess(); !errors.Is(err, app.ErrUnauthorized) {

@@ -14,9 +14,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"lattice/auth"
 	"lattice/internal/atomicfile"
 	"lattice/internal/backoff"
-	"lattice/internal/pki"
 )
 
 const (
@@ -51,7 +51,7 @@ func (o *appsCertificate) load() error {
 	var k certificateFile
 	var cert *tls.Certificate
 	if err = json.Unmarshal(data, &k); err == nil {
-		cert, err = pki.KeyPair([]byte(k.Certificate), pki.Secret(k.Key))
+		cert, err = auth.KeyPair([]byte(k.Certificate), auth.Secret(k.Key))
 	}
 	if err != nil {
 		o.log.Error("the router's certificate is damaged, requesting a new one", "file", o.path, "err", err)
@@ -73,7 +73,7 @@ func (o *appsCertificate) certificate(string) (*tls.Certificate, error) {
 // renewal.
 func (o *appsCertificate) covers(names []string) bool {
 	cert := o.current.Load()
-	return cert != nil && time.Now().Before(pki.RenewAt(cert.Leaf)) &&
+	return cert != nil && time.Now().Before(auth.RenewAt(cert.Leaf)) &&
 		!slices.ContainsFunc(names, func(n string) bool { return !slices.Contains(cert.Leaf.DNSNames, n) })
 }
 
@@ -101,7 +101,7 @@ func (rs *routerSync) renewCertificate(ctx context.Context) error {
 
 // requestCertificate requests and stores a certificate for names.
 func (rs *routerSync) requestCertificate(ctx context.Context, names []string) error {
-	csr, key, err := pki.NewRequest(rs.id, names...)
+	csr, key, err := auth.NewRequest(rs.id, names...)
 	if err != nil {
 		return err
 	}
@@ -109,7 +109,7 @@ func (rs *routerSync) requestCertificate(ctx context.Context, names []string) er
 	if err != nil {
 		return err
 	}
-	cert, err := pki.KeyPair(pem, key)
+	cert, err := auth.KeyPair(pem, key)
 	if err != nil {
 		return err
 	}

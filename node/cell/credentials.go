@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"lattice/api"
+	"lattice/auth"
 	"lattice/internal/atomicfile"
-	"lattice/internal/pki"
 )
 
 // A CredentialsFile has everything a cell needs to restart without its brain:
@@ -23,7 +23,7 @@ type CredentialsFile struct {
 	CAHash      string `json:"ca_hash"` // hexadecimal
 	Cell        string `json:"cell"`
 	Certificate string `json:"certificate"` // PEM
-	Key         string `json:"key"`         // PEM; not a pki.Secret, which would be written masked
+	Key         string `json:"key"`         // PEM; not a auth.Secret, which would be written masked
 	api.Membership
 }
 
@@ -93,7 +93,7 @@ func (c *Credentials) update(fn func(*CredentialsFile)) error {
 }
 
 func (c *Credentials) load(j CredentialsFile) error {
-	cert, err := pki.KeyPair([]byte(j.Certificate), pki.Secret(j.Key))
+	cert, err := auth.KeyPair([]byte(j.Certificate), auth.Secret(j.Key))
 	if err != nil {
 		return err
 	}

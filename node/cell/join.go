@@ -12,10 +12,10 @@ import (
 	"lattice/api"
 	"lattice/api/client"
 	"lattice/app"
+	"lattice/auth"
 	"lattice/cells/network"
 	"lattice/cluster"
 	"lattice/internal/backoff"
-	"lattice/internal/pki"
 	"lattice/node/config"
 )
 
@@ -29,9 +29,9 @@ func (c *Cell) join(ctx context.Context) (*Credentials, error) {
 	if err != nil {
 		return nil, err
 	}
-	token, ca := pki.Token{}, ""
+	token, ca := auth.Token{}, ""
 	if c.cfg.Token != "" {
-		if token, err = pki.ParseToken(string(c.cfg.Token)); err != nil {
+		if token, err = auth.ParseToken(string(c.cfg.Token)); err != nil {
 			return nil, err
 		}
 		ca = hex.EncodeToString(token.CA[:])
@@ -80,13 +80,13 @@ func (c *Cell) rejoin(ctx context.Context, s *Credentials) error {
 
 // joinWithToken joins with a join token. It retries while the brain can't be
 // reached.
-func (c *Cell) joinWithToken(ctx context.Context, s *Credentials, j CredentialsFile, token pki.Secret) error {
+func (c *Cell) joinWithToken(ctx context.Context, s *Credentials, j CredentialsFile, token auth.Secret) error {
 	client, err := client.New(client.Config{URL: j.URL, Token: string(token), CAHash: j.CAHash, Timeout: joinTimeout})
 	if err != nil {
 		return err
 	}
 	defer client.Close()
-	csr, key, err := pki.NewRequest(j.Cell)
+	csr, key, err := auth.NewRequest(j.Cell)
 	if err != nil {
 		return err
 	}

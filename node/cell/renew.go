@@ -7,9 +7,9 @@ import (
 
 	"lattice/api"
 	"lattice/app"
+	"lattice/auth"
 	"lattice/cluster"
 	"lattice/internal/backoff"
-	"lattice/internal/pki"
 )
 
 const (
@@ -26,7 +26,7 @@ const (
 func (c *Cell) renewCertificate(ctx context.Context) error {
 	for {
 		cert := c.credentials.certificate().Leaf
-		left := time.Until(pki.RenewAt(cert))
+		left := time.Until(auth.RenewAt(cert))
 		if left > 0 {
 			if !backoff.Sleep(ctx, min(left, renewCheckInterval)) {
 				return nil
@@ -46,7 +46,7 @@ func (c *Cell) renewCertificate(ctx context.Context) error {
 		}
 		// Also wait after a success: with a wrong clock, the next renewal could
 		// be due immediately.
-		wait := min(max(cert.NotAfter.Sub(pki.RenewAt(cert))/10, minRenewRetry), maxRenewRetry)
+		wait := min(max(cert.NotAfter.Sub(auth.RenewAt(cert))/10, minRenewRetry), maxRenewRetry)
 		if !backoff.Sleep(ctx, backoff.Jitter(wait)) {
 			return nil
 		}
@@ -55,7 +55,7 @@ func (c *Cell) renewCertificate(ctx context.Context) error {
 
 // requestCertificate requests and stores a new certificate.
 func (c *Cell) requestCertificate(ctx context.Context) error {
-	csr, key, err := pki.NewRequest(c.cfg.ID)
+	csr, key, err := auth.NewRequest(c.cfg.ID)
 	if err != nil {
 		return err
 	}

@@ -24,7 +24,7 @@ import (
 	"github.com/miekg/dns"
 
 	"lattice/app"
-	"lattice/internal/pki"
+	"lattice/auth"
 	"lattice/router"
 	"lattice/router/certs"
 	"lattice/router/http1"
@@ -34,7 +34,7 @@ import (
 // writeCertificate creates a certificate for a name under lab.
 func writeCertificate(t *testing.T, name, cert, key string) *x509.Certificate {
 	t.Helper()
-	ca, err := pki.OpenAppsCA(t.TempDir(), "lab")
+	ca, err := auth.OpenAppsCA(t.TempDir(), "lab")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -16,9 +16,9 @@ import (
 	"lattice/api"
 	"lattice/api/client"
 	"lattice/app"
+	"lattice/auth"
 	"lattice/internal/backoff"
 	"lattice/internal/notify"
-	"lattice/internal/pki"
 )
 
 const (
@@ -131,11 +131,11 @@ type cell struct {
 
 // join gets a certificate like a real cell.
 func (c *cell) join(ctx context.Context, b *brain, token string) error {
-	csr, key, err := pki.NewRequest(c.id)
+	csr, key, err := auth.NewRequest(c.id)
 	if err != nil {
 		return err
 	}
-	t, err := pki.ParseToken(token)
+	t, err := auth.ParseToken(token)
 	if err != nil {
 		return err
 	}
@@ -148,7 +148,7 @@ func (c *cell) join(ctx context.Context, b *brain, token string) error {
 	if err != nil {
 		return err
 	}
-	if c.cert, err = pki.KeyPair([]byte(reply.Certificate), key); err != nil {
+	if c.cert, err = auth.KeyPair([]byte(reply.Certificate), key); err != nil {
 		return err
 	}
 	if c.client, err = client.New(client.Config{URL: b.url, CA: b.ca, Certificate: func() *tls.Certificate { return c.cert }}); err != nil {

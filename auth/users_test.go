@@ -1,4 +1,4 @@
-package pki_test
+package auth_test
 
 import (
 	"bytes"
@@ -9,29 +9,29 @@ import (
 	"testing"
 
 	"lattice/app"
-	"lattice/internal/pki"
+	"lattice/auth"
 )
 
 func TestUsers(t *testing.T) {
 	dir := t.TempDir()
-	u, err := pki.OpenUsers(dir)
+	u, err := auth.OpenUsers(dir)
 	if err != nil {
 		t.Fatal(err)
 	}
 	const password = "a password of some length"
-	ann, token, err := u.Add("ann", pki.RoleViewer, nil, password)
+	ann, token, err := u.Add("ann", auth.RoleViewer, nil, password)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, _, err := u.Add("bob", pki.RoleAdmin, nil, ""); err != nil {
+	if _, _, err := u.Add("bob", auth.RoleAdmin, nil, ""); err != nil {
 		t.Fatal(err)
 	}
-	again, err := pki.OpenUsers(dir)
+	again, err := auth.OpenUsers(dir)
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, u := range []*pki.Users{u, again} {
-		if got, err := u.Login("ann", password); err != nil || got.Role != pki.RoleViewer {
+	for _, u := range []*auth.Users{u, again} {
+		if got, err := u.Login("ann", password); err != nil || got.Role != auth.RoleViewer {
 			t.Errorf("login: %+v, %v", got, err)
 		}
 		if got, err := u.ByToken(string(token)); err != nil || got.Name != "ann" {
@@ -66,28 +66,28 @@ func TestUsers(t *testing.T) {
 }
 
 func TestInvalidUsersAreRefused(t *testing.T) {
-	u, err := pki.OpenUsers(t.TempDir())
+	u, err := auth.OpenUsers(t.TempDir())
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, tt := range []struct {
 		name     string
-		role     pki.Role
+		role     auth.Role
 		projects []string
-		password pki.Secret
+		password auth.Secret
 	}{
-		{"", pki.RoleAdmin, nil, ""}, {"Ann", pki.RoleAdmin, nil, ""}, {"a b", pki.RoleAdmin, nil, ""}, {"admin", pki.RoleAdmin, nil, ""},
-		{"ann", pki.RoleJoin, nil, ""}, {"ann", "", nil, ""}, {"ann", pki.RoleAdmin, nil, "short"},
-		{"ann", pki.RoleAdmin, []string{"shop"}, ""}, {"ann", pki.RoleEditor, []string{""}, ""}, {"ann", pki.RoleEditor, []string{"shop", "*"}, ""},
+		{"", auth.RoleAdmin, nil, ""}, {"Ann", auth.RoleAdmin, nil, ""}, {"a b", auth.RoleAdmin, nil, ""}, {"admin", auth.RoleAdmin, nil, ""},
+		{"ann", auth.RoleJoin, nil, ""}, {"ann", "", nil, ""}, {"ann", auth.RoleAdmin, nil, "short"},
+		{"ann", auth.RoleAdmin, []string{"shop"}, ""}, {"ann", auth.RoleEditor, []string{""}, ""}, {"ann", auth.RoleEditor, []string{"shop", "*"}, ""},
 	} {
 		if _, _, err := u.Add(tt.name, tt.role, tt.projects, tt.password); !errors.Is(err, app.ErrInvalid) {
 			t.Errorf("%+v: %v", tt, err)
 		}
 	}
-	if _, _, err := u.Add("ann", pki.RoleViewer, nil, ""); err != nil {
+	if _, _, err := u.Add("ann", auth.RoleViewer, nil, ""); err != nil {
 		t.Fatal(err)
 	}
-	if _, _, err := u.Add("ann", pki.RoleViewer, nil, ""); !errors.Is(err, app.ErrExists) {
+	if _, _, err := u.Add("ann", auth.RoleViewer, nil, ""); !errors.Is(err, app.ErrExists) {
 		t.Errorf("twice: %v", err)
 	}
 	if _, err := u.SetPassword("ann", ""); !errors.Is(err, app.ErrInvalid) {
@@ -97,25 +97,25 @@ func TestInvalidUsersAreRefused(t *testing.T) {
 
 func TestRightsOfUsers(t *testing.T) {
 	dir := t.TempDir()
-	u, err := pki.OpenUsers(dir)
+	u, err := auth.OpenUsers(dir)
 	if err != nil {
 		t.Fatal(err)
 	}
-	ann, token, err := u.Add("ann", pki.RoleEditor, []string{"shop", "blog", "shop"}, "")
+	ann, token, err := u.Add("ann", auth.RoleEditor, []string{"shop", "blog", "shop"}, "")
 	if err != nil || !slices.Equal(ann.Projects, []string{"blog", "shop"}) {
 		t.Errorf("got %+v, %v", ann, err)
 	}
-	changed, err := u.SetRights("ann", pki.RoleViewer, []string{"shop"})
-	if err != nil || changed.Role != pki.RoleViewer || !changed.Changed.After(ann.Changed) {
+	changed, err := u.SetRights("ann", auth.RoleViewer, []string{"shop"})
+	if err != nil || changed.Role != auth.RoleViewer || !changed.Changed.After(ann.Changed) {
 		t.Errorf("got %+v, %v", changed, err)
 	}
-	if _, err := u.SetRights("ann", pki.RoleAdmin, []string{"shop"}); !errors.Is(err, app.ErrInvalid) {
+	if _, err := u.SetRights("ann", auth.RoleAdmin, []string{"shop"}); !errors.Is(err, app.ErrInvalid) {
 		t.Errorf("a limited admin: %v", err)
 	}
-	if u, err = pki.OpenUsers(dir); err != nil {
+	if u, err = auth.OpenUsers(dir); err != nil {
 		t.Fatal(err)
 	}
-	if got, err := u.ByToken(string(token)); err != nil || got.Role != pki.RoleViewer || !slices.Equal(got.Projects, []string{"shop"}) {
+	if got, err := u.ByToken(string(token)); err != nil || got.Role != auth.RoleViewer || !slices.Equal(got.Projects, []string{"shop"}) {
 		t.Errorf("with the same token after a restart: %+v, %v", got, err)
 	}
 }

@@ -1,4 +1,4 @@
-// Package pki manages the trust of a cluster: its certificate authorities, its
+// Package auth manages the trust of a cluster: its certificate authorities, its
 // secrets, join tokens, enrolled cells, and users.
 //
 // Clients don't need the CA installed. A Token carries the hash of the CA, and
@@ -8,7 +8,7 @@
 //
 // Begin with CA for certificates, with Secrets for tokens and cells, and with
 // Users for people. Types that hold a secret are masked when printed.
-package pki
+package auth
 
 import (
 	"crypto/ecdsa"

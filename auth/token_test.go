@@ -1,4 +1,4 @@
-package pki_test
+package auth_test
 
 import (
 	"bytes"
@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"lattice/app"
-	"lattice/internal/pki"
+	"lattice/auth"
 )
 
 func TestSecretsAreCreatedOnce(t *testing.T) {
@@ -36,7 +36,7 @@ func TestDamagedSecretsStay(t *testing.T) {
 		if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		_, err := pki.OpenSecrets(filepath.Dir(path))
+		_, err := auth.OpenSecrets(filepath.Dir(path))
 		if !errors.Is(err, app.ErrInvalid) || strings.Contains(err.Error(), "sesame") {
 			t.Errorf("%q: got error %v, want app.ErrInvalid without the content", content, err)
 		}
@@ -54,11 +54,11 @@ func TestDamagedEntriesAreLeftOut(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	u, err := pki.OpenUsers(dir)
+	u, err := auth.OpenUsers(dir)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, _, err := u.Add("ann", pki.RoleViewer, nil, ""); err != nil {
+	if _, _, err := u.Add("ann", auth.RoleViewer, nil, ""); err != nil {
 		t.Fatal(err)
 	}
 	for file, change := range map[string][2]string{"secrets.json": {`"tokens": [`, `"tokens": ["sesame",`}, "users.json": {"[", `["sesame",`}} {
@@ -72,10 +72,10 @@ func TestDamagedEntriesAreLeftOut(t *testing.T) {
 		}
 	}
 	s = openSecrets(t, dir)
-	if role, err := s.Role(string(token)); err != nil || role != pki.RoleJoin {
+	if role, err := s.Role(string(token)); err != nil || role != auth.RoleJoin {
 		t.Errorf("another token: got %v, %v", role, err)
 	}
-	if u, err = pki.OpenUsers(dir); err != nil || len(u.List()) != 1 {
+	if u, err = auth.OpenUsers(dir); err != nil || len(u.List()) != 1 {
 		t.Fatalf("another user: got %v, %v", u, err)
 	}
 	for _, err := range []error{s.Damaged(), u.Damaged()} {
@@ -93,12 +93,12 @@ func TestRole(t *testing.T) {
 	}
 	for _, c := range []struct {
 		name, token string
-		want        pki.Role
+		want        auth.Role
 	}{
-		{"admin secret", string(s.Admin()), pki.RoleAdmin},
-		{"join secret", string(join), pki.RoleJoin},
-		{"admin token", pki.Token{Secret: s.Admin()}.Reveal(), pki.RoleAdmin},
-		{"join token", pki.Token{Secret: join}.Reveal(), pki.RoleJoin},
+		{"admin secret", string(s.Admin()), auth.RoleAdmin},
+		{"join secret", string(join), auth.RoleJoin},
+		{"admin token", auth.Token{Secret: s.Admin()}.Reveal(), auth.RoleAdmin},
+		{"join token", auth.Token{Secret: join}.Reveal(), auth.RoleJoin},
 		{"nothing", "", ""},
 		{"a part", string(s.Admin())[:10], ""},
 		{"of another cluster", string(other.Admin()), ""},
@@ -112,9 +112,9 @@ func TestRole(t *testing.T) {
 
 func TestParseToken(t *testing.T) {
 	s := openSecrets(t, t.TempDir())
-	want := pki.Token{CA: pki.Hash{1, 2, 3}, Secret: s.Admin()}
+	want := auth.Token{CA: auth.Hash{1, 2, 3}, Secret: s.Admin()}
 	good := want.Reveal()
-	got, err := pki.ParseToken(" " + good + "\n")
+	got, err := auth.ParseToken(" " + good + "\n")
 	if err != nil || got != want {
 		t.Errorf("got %v, %v, want %v", got, err, want)
 	}
@@ -129,7 +129,7 @@ func TestParseToken(t *testing.T) {
 		"broken line":   good[:60] + "\n" + good[60:],
 		"endless":       good + strings.Repeat("A", 1000),
 	} {
-		_, err := pki.ParseToken(bad)
+		_, err := auth.ParseToken(bad)
 		if !errors.Is(err, app.ErrInvalid) {
 			t.Errorf("%s: got %v, want app.ErrInvalid", name, err)
 		} else if len(bad) > 3 && strings.Contains(err.Error(), bad) {
@@ -140,11 +140,11 @@ func TestParseToken(t *testing.T) {
 
 func TestSecretsAreNotPrinted(t *testing.T) {
 	s := openSecrets(t, t.TempDir())
-	token := pki.Token{Secret: s.Admin()}
+	token := auth.Token{Secret: s.Admin()}
 	var out bytes.Buffer
 	log := slog.New(slog.NewJSONHandler(&out, nil))
-	log.Info("x", "token", token, "secret", s.Admin(), "ring", s.Keyring(), "all", s, "nested", struct{ T pki.Token }{token})
-	for _, v := range []any{s, s.Admin(), token, &token, []any{token}, struct{ S pki.Secret }{s.Admin()}} {
+	log.Info("x", "token", token, "secret", s.Admin(), "ring", s.Keyring(), "all", s, "nested", struct{ T auth.Token }{token})
+	for _, v := range []any{s, s.Admin(), token, &token, []any{token}, struct{ S auth.Secret }{s.Admin()}} {
 		b, _ := json.Marshal(v)
 		fmt.Fprintf(&out, "%v %+v %s %q %s\n", v, v, v, v, b)
 	}
@@ -158,12 +158,12 @@ func TestSecretsAreNotPrinted(t *testing.T) {
 }
 
 func FuzzParseToken(f *testing.F) {
-	secret := pki.Secret(strings.Repeat("A", 32))
-	for _, s := range []string{"", "lat1..", "lat1.AAAA.AAAA", "lat2.x.y", pki.Token{Secret: secret}.Reveal(), "....", "lat1.\x00.é", "lat1.AA\nAA.AA\rAA"} {
+	secret := auth.Secret(strings.Repeat("A", 32))
+	for _, s := range []string{"", "lat1..", "lat1.AAAA.AAAA", "lat2.x.y", auth.Token{Secret: secret}.Reveal(), "....", "lat1.\x00.é", "lat1.AA\nAA.AA\rAA"} {
 		f.Add(s)
 	}
 	f.Fuzz(func(t *testing.T, s string) {
-		token, err := pki.ParseToken(s)
+		token, err := auth.ParseToken(s)
 		if err != nil {
 			return
 		}
@@ -173,9 +173,9 @@ func FuzzParseToken(f *testing.F) {
 	})
 }
 
-func openSecrets(t *testing.T, dir string) *pki.Secrets {
+func openSecrets(t *testing.T, dir string) *auth.Secrets {
 	t.Helper()
-	s, err := pki.OpenSecrets(dir)
+	s, err := auth.OpenSecrets(dir)
 	if err != nil {
 		t.Fatal(err)
 	}

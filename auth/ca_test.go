@@ -1,4 +1,4 @@
-package pki_test
+package auth_test
 
 import (
 	"bytes"
@@ -16,7 +16,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"lattice/internal/pki"
+	"lattice/auth"
 )
 
 func TestCAIsCreatedOnce(t *testing.T) {
@@ -27,7 +27,7 @@ func TestCAIsCreatedOnce(t *testing.T) {
 		t.Error("opened again it is another one")
 	}
 	block, _ := pem.Decode(first.PEM())
-	if got := pki.Hash(sha256.Sum256(block.Bytes)); got != first.Hash() {
+	if got := auth.Hash(sha256.Sum256(block.Bytes)); got != first.Hash() {
 		t.Errorf("got hash %x, want that of the DER, %x", first.Hash(), got)
 	}
 	cert, err := x509.ParseCertificate(block.Bytes)
@@ -57,7 +57,7 @@ func TestCAIsNeverReplaced(t *testing.T) {
 		if err := c.damage(dir); err != nil {
 			t.Fatal(err)
 		}
-		_, err := pki.OpenCA(dir)
+		_, err := auth.OpenCA(dir)
 		if c.want == "" && err != nil || c.want != "" && (err == nil || !strings.Contains(err.Error(), c.want)) {
 			t.Errorf("%s: got error %v, want %q in it", c.name, err, c.want)
 		}
@@ -83,16 +83,16 @@ func TestClientPinsCA(t *testing.T) {
 	}()
 	for _, c := range []struct {
 		name, dial string
-		pin        pki.Hash
+		pin        auth.Hash
 		max        uint16
 		want       string
 	}{
-		{"our name", pki.ServerName, ours.Hash(), 0, ""},
+		{"our name", auth.ServerName, ours.Hash(), 0, ""},
 		{"its own name", "box.lan", ours.Hash(), 0, ""},
 		{"its address", "127.0.0.1", ours.Hash(), 0, ""},
 		{"a foreign name", "evil.example", ours.Hash(), 0, "not evil.example"},
-		{"another CA", pki.ServerName, other.Hash(), 0, "not the pinned CA"},
-		{"old TLS", pki.ServerName, ours.Hash(), tls.VersionTLS12, "protocol version"},
+		{"another CA", auth.ServerName, other.Hash(), 0, "not the pinned CA"},
+		{"old TLS", auth.ServerName, ours.Hash(), tls.VersionTLS12, "protocol version"},
 	} {
 		conn, err := tls.Dial("tcp", ln.Addr().String(), pinned(c.dial, c.pin, c.max))
 		if err == nil {
@@ -131,7 +131,7 @@ func TestServerCertificateRenewsItself(t *testing.T) {
 }
 
 // pinned is what a client does: it trusts a chain that contains the pinned CA.
-func pinned(name string, pin pki.Hash, max uint16) *tls.Config {
+func pinned(name string, pin auth.Hash, max uint16) *tls.Config {
 	return &tls.Config{
 		ServerName: name, MaxVersion: max,
 		InsecureSkipVerify: true, // replaced by:
@@ -151,9 +151,9 @@ func pinned(name string, pin pki.Hash, max uint16) *tls.Config {
 	}
 }
 
-func openCA(t *testing.T, dir string) *pki.CA {
+func openCA(t *testing.T, dir string) *auth.CA {
 	t.Helper()
-	ca, err := pki.OpenCA(dir)
+	ca, err := auth.OpenCA(dir)
 	if err != nil {
 		t.Fatal(err)
 	}

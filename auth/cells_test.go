@@ -1,4 +1,4 @@
-package pki_test
+package auth_test
 
 import (
 	"bytes"
@@ -21,7 +21,7 @@ import (
 	"time"
 
 	"lattice/app"
-	"lattice/internal/pki"
+	"lattice/auth"
 )
 
 const life = 30 * 24 * time.Hour
@@ -30,8 +30,8 @@ const life = 30 * 24 * time.Hour
 type cluster struct {
 	*testing.T
 	dir string
-	ca  *pki.CA
-	*pki.Secrets
+	ca  *auth.CA
+	*auth.Secrets
 }
 
 func newCluster(t *testing.T) cluster {
@@ -46,13 +46,13 @@ func (c cluster) token(ttl time.Duration, uses int) (string, string) {
 	if err != nil {
 		c.Fatal(err)
 	}
-	return info.ID, pki.Token{CA: c.ca.Hash(), Secret: secret}.Reveal()
+	return info.ID, auth.Token{CA: c.ca.Hash(), Secret: secret}.Reveal()
 }
 
 // join lets a cell in and returns its certificate.
 func (c cluster) join(token, cell string) (*x509.Certificate, error) {
 	c.Helper()
-	csr, key, err := pki.NewRequest(cell)
+	csr, key, err := auth.NewRequest(cell)
 	if err != nil {
 		c.Fatal(err)
 	}
@@ -60,7 +60,7 @@ func (c cluster) join(token, cell string) (*x509.Certificate, error) {
 	if err != nil {
 		return nil, err
 	}
-	pair, err := pki.KeyPair(cert, key)
+	pair, err := auth.KeyPair(cert, key)
 	if err != nil {
 		c.Fatal(err)
 	}
@@ -168,7 +168,7 @@ func TestCellIsIdentifiedByItsCertificate(t *testing.T) {
 	if _, err := cert.Verify(x509.VerifyOptions{Roots: roots, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}}); err != nil {
 		t.Error(err)
 	}
-	if _, err := cert.Verify(x509.VerifyOptions{Roots: roots, DNSName: pki.ServerName}); err == nil {
+	if _, err := cert.Verify(x509.VerifyOptions{Roots: roots, DNSName: auth.ServerName}); err == nil {
 		t.Error("the certificate of a cell is good for a brain")
 	}
 	id, in, err := c.Cell(cert)
@@ -194,7 +194,7 @@ func TestCellIsIdentifiedByItsCertificate(t *testing.T) {
 
 func TestBadCertificateRequestsAreRefused(t *testing.T) {
 	c := newCluster(t)
-	good, _, err := pki.NewRequest("c1")
+	good, _, err := auth.NewRequest("c1")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -231,11 +231,11 @@ func TestRenewalKeepsACellIn(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if at := time.Until(pki.RenewAt(first)); at < 19*24*time.Hour || at > 21*24*time.Hour {
+		if at := time.Until(auth.RenewAt(first)); at < 19*24*time.Hour || at > 21*24*time.Hour {
 			t.Errorf("to be renewed in %v, want 20 days", at)
 		}
 		time.Sleep(20 * 24 * time.Hour)
-		csr, key, err := pki.NewRequest("c1")
+		csr, key, err := auth.NewRequest("c1")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -243,7 +243,7 @@ func TestRenewalKeepsACellIn(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		second, err := pki.KeyPair(cert, key)
+		second, err := auth.KeyPair(cert, key)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -278,14 +278,14 @@ func TestRevokedCellIsRefusedUntilItRejoins(t *testing.T) {
 	}
 	<-changed
 	refused(t, context.Cause(in), "was removed")
-	for _, s := range []*pki.Secrets{c.Secrets, openSecrets(t, c.dir)} {
+	for _, s := range []*auth.Secrets{c.Secrets, openSecrets(t, c.dir)} {
 		_, _, err = s.Cell(cert)
 		refused(t, err, "was removed")
 		if s.Allowed("c1") || !s.Allowed("c2") {
 			t.Error("the wrong one is welcome")
 		}
 	}
-	csr, _, err := pki.NewRequest("c1")
+	csr, _, err := auth.NewRequest("c1")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -373,16 +373,16 @@ func TestOldFileFormatIsRead(t *testing.T) {
 }
 
 func FuzzJoinRequest(f *testing.F) {
-	good, _, err := pki.NewRequest("c1")
+	good, _, err := auth.NewRequest("c1")
 	if err != nil {
 		f.Fatal(err)
 	}
 	dir := f.TempDir()
-	ca, err := pki.OpenCA(dir)
+	ca, err := auth.OpenCA(dir)
 	if err != nil {
 		f.Fatal(err)
 	}
-	s, err := pki.OpenSecrets(dir)
+	s, err := auth.OpenSecrets(dir)
 	if err != nil {
 		f.Fatal(err)
 	}

@@ -1,4 +1,4 @@
-package pki_test
+package auth_test
 
 import (
 	"crypto/x509"
@@ -8,12 +8,12 @@ import (
 	"time"
 
 	"lattice/app"
-	"lattice/internal/pki"
+	"lattice/auth"
 )
 
 func TestAppsCA(t *testing.T) {
 	dir := t.TempDir()
-	ca, err := pki.OpenAppsCA(dir, "apps.lab")
+	ca, err := auth.OpenAppsCA(dir, "apps.lab")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -35,7 +35,7 @@ func TestAppsCA(t *testing.T) {
 	for names, good := range map[string]bool{
 		"apps.lab *.apps.lab *.a.apps.lab": true, "*.apps.lab example.com": false, "notapps.lab": false, "*": false,
 	} {
-		csr, key, err := pki.NewRequest("c1", strings.Fields(names)...)
+		csr, key, err := auth.NewRequest("c1", strings.Fields(names)...)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -46,7 +46,7 @@ func TestAppsCA(t *testing.T) {
 			}
 			continue
 		}
-		cert, err := pki.KeyPair(signed, key)
+		cert, err := auth.KeyPair(signed, key)
 		if err == nil {
 			_, err = cert.Leaf.Verify(x509.VerifyOptions{DNSName: "x.a.apps.lab", Roots: roots})
 		}
@@ -54,11 +54,11 @@ func TestAppsCA(t *testing.T) {
 			t.Errorf("%q: %v", names, err)
 		}
 	}
-	again, err := pki.OpenAppsCA(dir, "apps.lab")
+	again, err := auth.OpenAppsCA(dir, "apps.lab")
 	if err != nil || string(again.PEM()) != string(ca.PEM()) {
 		t.Errorf("the CA is not kept: %v", err)
 	}
-	other, err := pki.OpenAppsCA(dir, "other.lab")
+	other, err := auth.OpenAppsCA(dir, "other.lab")
 	if err != nil || string(other.PEM()) == string(ca.PEM()) {
 		t.Errorf("another domain has the same CA: %v", err)
 	}

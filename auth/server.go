@@ -1,4 +1,4 @@
-package pki
+package auth
 
 import (
 	"crypto/tls"
