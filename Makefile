@@ -179,13 +179,13 @@ test-fast: ## vet and the tests that need neither root nor containers
 
 .PHONY: test-unit
 test-unit: # some need root and real containers
-	@$(call timed,unit tests,$(GO) test -race -vet=off -timeout 30m $$($(GO) list ./... | grep -v /internal/e2e))
+	@$(call timed,unit tests,$(GO) test -race -vet=off -timeout 30m $$($(GO) list ./... | grep -v /test/e2e))
 
 # It runs in the package's folder, for only so its progress is shown at once. The
 # race detector would see nothing but the tests themselves.
 .PHONY: test-e2e
 test-e2e:
-	@$(call timed,end-to-end tests,$(GO) test -C internal/e2e -vet=off -parallel 4 -timeout 60m)
+	@$(call timed,end-to-end tests,$(GO) test -C test/e2e -vet=off -parallel 4 -timeout 60m)
 
 .PHONY: lint
 lint: ## gofmt, go vet, staticcheck, and the client half for other systems
@@ -217,25 +217,25 @@ $(CACHE)/base/%/bin/lattice:
 	@PATH="$$($(GO) env GOROOT)/bin:$$PATH" $(MAKE) --no-print-directory -C $(CACHE)/base/$* build GO=go VERSION=$*
 
 $(CACHE)/base/%/bin/bench-router: $(CACHE)/base/%/bin/lattice
-	$(GO) build -C $(CACHE)/base/$* -o bin/bench-router ./internal/bench/router
+	$(GO) build -C $(CACHE)/base/$* -o bin/bench-router ./test/bench/router
 
 $(CACHE)/base/%/bin/bench-scale: $(CACHE)/base/%/bin/lattice
-	CGO_ENABLED=0 $(GO) build -C $(CACHE)/base/$* -trimpath -tags bundle -o bin/bench-scale ./internal/bench/scale
+	CGO_ENABLED=0 $(GO) build -C $(CACHE)/base/$* -trimpath -tags bundle -o bin/bench-scale ./test/bench/scale
 
 .PHONY: bench-start
 bench-start: build $(if $(BASE),$(BASE_DIR)/bin/lattice) ## time from create to the first answer, beside ctr
-	$(GO) run ./internal/bench/start $(if $(BASE),-base $(BASE_DIR)/bin/lattice)
+	$(GO) run ./test/bench/start $(if $(BASE),-base $(BASE_DIR)/bin/lattice)
 
 .PHONY: bench-images
 bench-images: build ## time to pull an image, beside ctr, on one cell and on three at once
-	$(GO) run ./internal/bench/images
+	$(GO) run ./test/bench/images
 
 # Docker doesn't start: the benchmark runs a daemon of its own.
 .PHONY: bench-network
 bench-network: build ## throughput and latency between apps, beside the bare network and Docker's bridge
 	@dpkg -s docker.io >/dev/null 2>&1 || { apt-get update -qq && RUNLEVEL=1 DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends docker.io iptables && \
 	  { systemctl disable --now docker.service docker.socket containerd >/dev/null 2>&1 || true; }; }
-	$(GO) run ./internal/bench/network
+	$(GO) run ./test/bench/network
 
 # Debian's syslog-ng can't be installed beside rsyslog.
 $(CACHE)/syslog-ng:
@@ -246,16 +246,16 @@ $(CACHE)/syslog-ng:
 .PHONY: bench-logs
 bench-logs: build $(CACHE)/syslog-ng ## logs beside rsyslog and syslog-ng, and searches beside ripgrep
 	@$(call apt,rsyslog rsyslog-openssl ripgrep openssl procps iproute2 libivykis0 libnet1 libpcre3 libwrap0 libglib2.0-0 libjson-c5)
-	CGO_ENABLED=0 $(GO) build -trimpath -o bin/bench-logs ./internal/bench/logs
+	CGO_ENABLED=0 $(GO) build -trimpath -o bin/bench-logs ./test/bench/logs
 	@unshare --net bin/bench-logs -syslog-ng $(CACHE)/syslog-ng
 
 .PHONY: bench-scheduler
 bench-scheduler: ## placements beside Diego's, and on large clusters, on one core
-	$(GO) run ./internal/bench/scheduler
+	$(GO) run ./test/bench/scheduler
 
 .PHONY: bench-scale
 bench-scale: bundle $(HELLO) $(if $(BASE),$(BASE_DIR)/bin/bench-scale) ## one brain with 1,000 simulated cells and 50,000 instances, then more
-	CGO_ENABLED=0 $(GO) run -trimpath -tags bundle,nomsgpack ./internal/bench/scale $(if $(BASE),-base $(BASE_DIR)/bin/bench-scale)
+	CGO_ENABLED=0 $(GO) run -trimpath -tags bundle,nomsgpack ./test/bench/scale $(if $(BASE),-base $(BASE_DIR)/bin/bench-scale)
 
 # The router's peers. Debian starts what it installs: that is undone, because
 # they want port 80.
@@ -267,17 +267,17 @@ bench-router: $(if $(BASE),$(BASE_DIR)/bin/bench-router) ## the router beside ng
 	@for p in $(PEERS); do dpkg -s $$p >/dev/null 2>&1 && continue; \
 	  apt-get update -qq && RUNLEVEL=1 DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends $$p || exit 1; \
 	  systemctl disable --now $${p%-light} >/dev/null 2>&1 || true; done
-	$(GO) run ./internal/bench/router $(if $(BASE),-base $(BASE_DIR)/bin/bench-router)
+	$(GO) run ./test/bench/router $(if $(BASE),-base $(BASE_DIR)/bin/bench-router)
 
 .PHONY: pictures
 pictures: test-deps build ## make the pictures of README and docs, in a quarter of an hour
 	@mkdir -p docs/pictures
-	PICTURES=$(CURDIR)/docs/pictures $(GO) test -count=1 -timeout 40m -tags pictures,nomsgpack -run '^TestPictures$$' -v ./internal/e2e
+	PICTURES=$(CURDIR)/docs/pictures $(GO) test -count=1 -timeout 40m -tags pictures,nomsgpack -run '^TestPictures$$' -v ./test/e2e
 
 .PHONY: screenshots
 screenshots: test-deps build ## take a screenshot of every page of the dashboard, into build/screenshots
 	@mkdir -p build/screenshots
-	SCREENSHOTS=$(CURDIR)/build/screenshots $(GO) test -count=1 -run '^TestDashboard$$' ./internal/e2e
+	SCREENSHOTS=$(CURDIR)/build/screenshots $(GO) test -count=1 -run '^TestDashboard$$' ./test/e2e
 
 # Debian starts what it installs: the test starts a libvirtd of its own where
 # none runs, and ends it.
@@ -295,7 +295,7 @@ MINUTES ?= 10
 chaos: test-deps build ## random faults on 1 brain and 3 cells for MINUTES (default 10); SEED repeats a run
 	@mkdir -p build; rm -f build/chaos.txt
 	CHAOS_MINUTES=$(MINUTES) CHAOS_SEED=$(SEED) CHAOS_OUT=$(CURDIR)/build/chaos.txt \
-	  $(GO) test -count=1 -timeout 0 -run '^TestChaos$$' -v ./internal/e2e; code=$$?; cat build/chaos.txt; exit $$code
+	  $(GO) test -count=1 -timeout 0 -run '^TestChaos$$' -v ./test/e2e; code=$$?; cat build/chaos.txt; exit $$code
 
 .PHONY: fuzz
 fuzz: ## fuzz every parser of outside input for FUZZTIME (default 30s) each

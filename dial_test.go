@@ -37,10 +37,10 @@ func mayDial() map[string]string {
 		"node/brain/api_doctor.go":        "to the brain's own router",
 		"node/config/detect.go":           "sends nothing",
 		"internal/backup":                 "to the storage that the brain was started with",
-		"internal/bench":                  "for tests",
-		"internal/clustertest":            "for tests",
-		"internal/e2e":                    "for tests",
-		"exec/exectest":                   "for tests",
+		"test/bench":                      "for tests",
+		"test/clustertest":                "for tests",
+		"test/e2e":                        "for tests",
+		"test/exectest":                   "for tests",
 	}
 }
 

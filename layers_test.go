@@ -37,21 +37,21 @@ func mayImport() map[string]string {
 		"node/brain":   "*",
 		"node/cell":    "*",
 		"node/ingress": "app router router/certs router/http1 router/httpproxy router/l4proxy node/config node/run node/systemd",
-		"internal/e2e": "*",
+		"test/e2e":     "*",
 
-		"internal/clustertest": "*",
+		"test/clustertest": "*",
 
 		"diagnose/selftest": "api api/client app",
 		"diagnose/explain":  "app",
 		"diagnose/doctor":   "app",
 
-		"internal/bench/start":     "api api/client app",
-		"internal/bench/images":    "api api/client app",
-		"internal/bench/logs":      "",
-		"internal/bench/network":   "app",
-		"internal/bench/router":    "app router router/http1 router/httpproxy",
-		"internal/bench/scheduler": "app scheduler/placement scheduler/simulate",
-		"internal/bench/scale":     "*",
+		"test/bench/start":     "api api/client app",
+		"test/bench/images":    "api api/client app",
+		"test/bench/logs":      "",
+		"test/bench/network":   "app",
+		"test/bench/router":    "app router router/http1 router/httpproxy",
+		"test/bench/scheduler": "app scheduler/placement scheduler/simulate",
+		"test/bench/scale":     "*",
 
 		"app":                 "",
 		"api":                 "app",
@@ -78,7 +78,7 @@ func mayImport() map[string]string {
 		"exec":      "app",
 		"exec/sshd": "app",
 
-		"exec/exectest": "app cells",
+		"test/exectest": "app cells",
 
 		"router/http1":         "router router/http1/message router/httpproxy",
 		"router/http1/message": "",
@@ -120,7 +120,7 @@ func mayImport() map[string]string {
 		"internal/egress":     "",
 		"internal/keyfile":    "",
 		"internal/notify":     "",
-		"internal/porttest":   "",
+		"test/porttest":       "",
 		"internal/ratelimit":  "",
 		"internal/safefs":     "",
 		"internal/salvage":    "",
@@ -160,7 +160,7 @@ func soleImporter() map[string]string {
 		"github.com/caddyserver/certmagic": "router/certs",
 		"github.com/netresearch/go-cron":   "scheduler",
 		"github.com/charmbracelet/":        "cli/tui",
-		"github.com/chromedp/":             "internal/e2e",
+		"github.com/chromedp/":             "test/e2e",
 
 		"filippo.io/age":                        "node/brain",
 		"github.com/coder/websocket":            "api/client api/wsconn",

@@ -13,9 +13,9 @@ import (
 	"lattice/api"
 	"lattice/app"
 	"lattice/exec"
-	"lattice/exec/exectest"
 	"lattice/exec/sshd"
 	"lattice/internal/tarball"
+	"lattice/test/exectest"
 )
 
 // fakeExecs plays sessions in the instances of a fakeBrain. They know these

@@ -11,7 +11,7 @@ import (
 
 	"lattice/api"
 	"lattice/app"
-	"lattice/internal/clustertest"
+	"lattice/test/clustertest"
 )
 
 func TestBadManifestChangesNothing(t *testing.T) {

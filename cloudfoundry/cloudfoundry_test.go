@@ -14,7 +14,7 @@ import (
 
 	"lattice/api"
 	"lattice/app"
-	"lattice/internal/clustertest"
+	"lattice/test/clustertest"
 )
 
 // login returns a client of Cloud Foundry's API, written by others, for a user.

@@ -13,7 +13,7 @@ import (
 	"github.com/cloudfoundry/go-cfclient/v3/resource"
 	"golang.org/x/crypto/ssh"
 
-	"lattice/internal/clustertest"
+	"lattice/test/clustertest"
 )
 
 func TestSSHIsRecorded(t *testing.T) {

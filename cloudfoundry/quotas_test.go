@@ -9,7 +9,7 @@ import (
 
 	"lattice/api"
 	"lattice/app"
-	"lattice/internal/clustertest"
+	"lattice/test/clustertest"
 )
 
 // cfDefaults is what cf 9 sends in a new quota for the limits that the user doesn't name.

@@ -32,7 +32,7 @@ import (
 	"lattice/app"
 	cellexec "lattice/cells/exec"
 	"lattice/exec"
-	"lattice/exec/exectest"
+	"lattice/test/exectest"
 )
 
 const testToken = "token-of-a-user"

@@ -13,7 +13,7 @@ import (
 
 	"lattice/app"
 	"lattice/exec"
-	"lattice/exec/exectest"
+	"lattice/test/exectest"
 )
 
 // fakeCells is the Config of a broker: its cells and its events.

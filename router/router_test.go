@@ -15,9 +15,9 @@ import (
 	"time"
 
 	"lattice/app"
-	"lattice/internal/porttest"
 	"lattice/router"
 	"lattice/router/httpproxy"
+	"lattice/test/porttest"
 )
 
 // startInstance starts an instance and returns its server. If h is nil it responds with name.

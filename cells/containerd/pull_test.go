@@ -24,7 +24,7 @@ import (
 
 	"lattice/app"
 	"lattice/cells"
-	"lattice/internal/porttest"
+	"lattice/test/porttest"
 )
 
 // registry starts Debian's docker-registry on loopback. It returns host:port

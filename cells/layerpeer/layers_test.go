@@ -26,7 +26,7 @@ import (
 
 	"lattice/app"
 	"lattice/cells/layerpeer"
-	"lattice/internal/porttest"
+	"lattice/test/porttest"
 )
 
 // A ca is the CA of a cluster.

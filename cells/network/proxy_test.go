@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"testing"
 
-	"lattice/internal/porttest"
+	"lattice/test/porttest"
 )
 
 // newProxy returns a proxy on a free loopback port that forwards to the given

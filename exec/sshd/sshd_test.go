@@ -21,8 +21,8 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"lattice/app"
-	"lattice/exec/exectest"
 	"lattice/exec/sshd"
+	"lattice/test/exectest"
 )
 
 // A testServer is a Server on loopback; play handles its sessions.

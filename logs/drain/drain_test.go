@@ -15,10 +15,10 @@ import (
 	"time"
 
 	"lattice/app"
-	"lattice/internal/porttest"
 	"lattice/logs"
 	"lattice/logs/drain"
 	"lattice/logs/logstest"
+	"lattice/test/porttest"
 )
 
 // oddTexts are texts that get lost or changed easily.

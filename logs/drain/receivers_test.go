@@ -21,8 +21,8 @@ import (
 
 	"lattice/app"
 	"lattice/internal/egress"
-	"lattice/internal/porttest"
 	"lattice/logs/drain"
+	"lattice/test/porttest"
 )
 
 // newCertificate returns the path of a file with a certificate for 127.0.0.1 that vouches for itself, and its key.

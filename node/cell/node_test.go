@@ -6,8 +6,8 @@ import (
 	"strconv"
 	"testing"
 
-	"lattice/internal/porttest"
 	"lattice/internal/sockets"
+	"lattice/test/porttest"
 )
 
 // A listener that is added one day must be closed to containers without anybody thinking of it.

@@ -9,8 +9,8 @@ import (
 	"testing"
 
 	"lattice/app"
-	"lattice/internal/porttest"
 	"lattice/internal/sockets"
+	"lattice/test/porttest"
 )
 
 func TestPortsInUse(t *testing.T) {

@@ -18,8 +18,8 @@ import (
 	"time"
 
 	"lattice/app"
-	"lattice/internal/porttest"
 	"lattice/router"
+	"lattice/test/porttest"
 )
 
 // startTLSServer returns the address of a TLS server that responds with its name.

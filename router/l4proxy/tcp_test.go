@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"lattice/app"
-	"lattice/internal/porttest"
+	"lattice/test/porttest"
 )
 
 const testTimeout = 30 * time.Second

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"lattice/app"
-	"lattice/internal/porttest"
+	"lattice/test/porttest"
 )
 
 // startUDPServer answers each packet with name and the packet. It returns its port.

@@ -8,7 +8,7 @@ import (
 	"lattice/api"
 	"lattice/app"
 	"lattice/auth"
-	"lattice/internal/clustertest"
+	"lattice/test/clustertest"
 )
 
 func TestRevokedCell(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 
 	"lattice/api"
 	"lattice/app"
-	"lattice/internal/clustertest"
+	"lattice/test/clustertest"
 )
 
 // An editor gets hosts only in her project's domains. What her apps have already stays, and doctor lists it.

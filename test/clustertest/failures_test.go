@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"lattice/app"
-	"lattice/internal/clustertest"
+	"lattice/test/clustertest"
 )
 
 func TestCrashedInstanceRestartsWithBackoff(t *testing.T) {

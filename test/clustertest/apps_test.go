@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"lattice/app"
-	"lattice/internal/clustertest"
+	"lattice/test/clustertest"
 )
 
 func TestCreateAndScale(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 
 	"lattice/api"
 	"lattice/app"
-	"lattice/internal/clustertest"
+	"lattice/test/clustertest"
 )
 
 // keeper is a program that prints the content of a file in its volume, and writes it if it is new.

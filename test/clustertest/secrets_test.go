@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"lattice/app"
-	"lattice/internal/clustertest"
+	"lattice/test/clustertest"
 )
 
 // printSecrets prints the first line of the container's secrets.

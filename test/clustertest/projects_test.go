@@ -10,7 +10,7 @@ import (
 	"lattice/api"
 	"lattice/api/server"
 	"lattice/app"
-	"lattice/internal/clustertest"
+	"lattice/test/clustertest"
 )
 
 // newTwoProjects returns a cluster with an app, a task, a schedule and a volume in each of the

@@ -13,7 +13,7 @@ import (
 
 	"lattice/api"
 	"lattice/app"
-	"lattice/internal/clustertest"
+	"lattice/test/clustertest"
 )
 
 // A logReceiver keeps the log lines that it gets as lines of JSON.

@@ -11,8 +11,8 @@ import (
 
 	"lattice/api"
 	"lattice/app"
-	"lattice/internal/clustertest"
 	"lattice/store/storetest"
+	"lattice/test/clustertest"
 )
 
 // TestDamagedFilesDontAffectOthers damages one of each setting and record while the processes are

@@ -19,8 +19,8 @@ import (
 	"lattice/api"
 	"lattice/api/server"
 	"lattice/app"
-	"lattice/internal/clustertest"
 	"lattice/store"
+	"lattice/test/clustertest"
 )
 
 // A victim is the project zebra, with an object of every kind. Users of the project shop attack it.

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"lattice/app"
-	"lattice/internal/clustertest"
+	"lattice/test/clustertest"
 )
 
 // Instances have host ports only as long as a router on another machine can't reach them

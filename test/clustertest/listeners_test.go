@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"lattice/app"
-	"lattice/internal/clustertest"
-	"lattice/internal/porttest"
+	"lattice/test/clustertest"
+	"lattice/test/porttest"
 )
 
 // TestClosedPort checks that a port on which an app should listen and doesn't is reported, until

@@ -13,9 +13,9 @@ import (
 
 	"lattice/api"
 	"lattice/app"
-	"lattice/internal/clustertest"
-	"lattice/internal/porttest"
 	"lattice/registry/archive"
+	"lattice/test/clustertest"
+	"lattice/test/porttest"
 )
 
 func TestConfigFilesHaveOwners(t *testing.T) {

@@ -36,10 +36,10 @@ import (
 	"lattice/api/client"
 	"lattice/app"
 	"lattice/cells"
-	"lattice/internal/porttest"
 	"lattice/node/brain"
 	"lattice/node/cell"
 	"lattice/node/config"
+	"lattice/test/porttest"
 )
 
 // Image is an image in the cluster's registry. Its containers run the Program

@@ -16,7 +16,7 @@ import (
 	"lattice/api/server"
 	"lattice/app"
 	"lattice/auth"
-	"lattice/internal/clustertest"
+	"lattice/test/clustertest"
 )
 
 // rights says who may use each path below /api/v1. A new path needs an entry.

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"lattice/app"
-	"lattice/internal/clustertest"
+	"lattice/test/clustertest"
 )
 
 func TestTask(t *testing.T) {

@@ -24,10 +24,10 @@ import (
 	"lattice/app"
 	"lattice/cells"
 	"lattice/cells/logship"
-	"lattice/exec/exectest"
-	"lattice/internal/porttest"
 	"lattice/node/cell"
 	"lattice/node/config"
+	"lattice/test/exectest"
+	"lattice/test/porttest"
 )
 
 // A host runs the containers of a cell as goroutines, each with a loopback

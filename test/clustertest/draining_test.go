@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"lattice/app"
-	"lattice/internal/clustertest"
+	"lattice/test/clustertest"
 )
 
 // startUpload begins to send a body to an app through a router. finish sends the rest and returns

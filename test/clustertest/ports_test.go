@@ -17,7 +17,7 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"lattice/app"
-	"lattice/internal/clustertest"
+	"lattice/test/clustertest"
 )
 
 func TestHTTPS(t *testing.T) {

@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"lattice/app"
-	"lattice/internal/clustertest"
-	"lattice/internal/porttest"
+	"lattice/test/clustertest"
+	"lattice/test/porttest"
 )
 
 // An app that uses the network of another one runs on its cell, has its address, and starts again with it.

@@ -16,7 +16,7 @@ import (
 
 	"lattice/api"
 	"lattice/app"
-	"lattice/internal/clustertest"
+	"lattice/test/clustertest"
 )
 
 // beginRequest sends the head of a request on a new connection, which stays open until the test ends.

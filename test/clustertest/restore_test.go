@@ -6,7 +6,7 @@ import (
 
 	"lattice/api"
 	"lattice/app"
-	"lattice/internal/clustertest"
+	"lattice/test/clustertest"
 )
 
 func TestRestoredBrain(t *testing.T) {

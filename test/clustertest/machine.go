@@ -7,7 +7,7 @@ import (
 	"sync"
 	"testing"
 
-	"lattice/internal/porttest"
+	"lattice/test/porttest"
 )
 
 // A machine is a loopback address with a network connection that can be cut.

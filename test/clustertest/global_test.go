@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"lattice/app"
-	"lattice/internal/clustertest"
+	"lattice/test/clustertest"
 )
 
 func TestGlobalApp(t *testing.T) {

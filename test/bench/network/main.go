@@ -65,7 +65,7 @@ func bench(rounds int, each time.Duration) (err error) {
 	}
 	defer os.RemoveAll(dir)
 	agent := filepath.Join(dir, "agent")
-	build := exec.Command("go", "build", "-o", agent, "./internal/bench/network")
+	build := exec.Command("go", "build", "-o", agent, "./test/bench/network")
 	build.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := build.CombinedOutput(); err != nil {
 		return fmt.Errorf("build the measuring program: %w: %s", err, out)

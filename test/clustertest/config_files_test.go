@@ -12,8 +12,8 @@ import (
 
 	"lattice/api"
 	"lattice/app"
-	"lattice/internal/clustertest"
 	"lattice/registry/archive"
+	"lattice/test/clustertest"
 )
 
 // upload uploads a file with that text and returns its digest.
