@@ -104,9 +104,9 @@ func mayImport() map[string]string {
 
 		"cells/containerd/bundle": "",
 
-		"node/config":     "app",
-		"internal/backup": "app internal/atomicfile",
-		"auth":            "app",
+		"node/config":        "app",
+		"store/volumebackup": "app internal/atomicfile",
+		"auth":               "app",
 
 		"apply/yaml":     "app",
 		"apply/manifest": "app apply/yaml",
@@ -125,7 +125,7 @@ func mayImport() map[string]string {
 		"internal/safefs":     "",
 		"internal/salvage":    "",
 		"internal/sockets":    "",
-		"internal/debuglog":   "app",
+		"logs/debuglog":       "app",
 		"internal/tlsbuffer":  "",
 
 		"node/systemd":     "",
@@ -166,7 +166,7 @@ func soleImporter() map[string]string {
 		"github.com/coder/websocket":            "api/client api/wsconn",
 		"github.com/tg123/go-htpasswd":          "router",
 		"github.com/miekg/dns":                  "cells/netd",
-		"github.com/minio/minio-go":             "internal/backup",
+		"github.com/minio/minio-go":             "store/volumebackup",
 		"golang.zx2c4.com/wireguard":            "cells/netd",
 		"golang.org/x/crypto/ssh":               "exec/sshd",
 		"github.com/pkg/sftp":                   "cells/helper",

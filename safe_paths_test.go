@@ -62,7 +62,7 @@ func trustedPaths() map[string]string {
 			cells/volumes/nfs.go:kernelHasNFS cells/volumes/nfs.go:isMount`,
 
 		"keeps files under names of its own, in directories that no container has": `
-			internal/atomicfile internal/keyfile internal/salvage auth internal/backup node/brain node/cell
+			internal/atomicfile internal/keyfile internal/salvage auth store/volumebackup node/brain node/cell
 			store cluster events logs registry exec/sshd/keys.go cloudfoundry/packages.go:receiveBits
 			cells/logship cells/shim cells/volume_files.go cells/agent/record_store.go cells/agent/secrets.go
 			cells/containerd/blobs.go cells/containerd/bundled.go cells/containerd/unbundled.go cells/containerd/containerd.go

@@ -13,14 +13,14 @@ import (
 	"lattice/app"
 	"lattice/exec"
 	"lattice/internal/backoff"
-	"lattice/internal/backup"
 	"lattice/scheduler"
+	"lattice/store/volumebackup"
 )
 
 // volumesAPI implements server.VolumeCopies: it copies volumes between cells and to where backups are.
 type volumesAPI struct {
 	*scheduler.Scheduler
-	backups *backup.Store
+	backups *volumebackup.Store
 	broker  *exec.Broker
 }
 

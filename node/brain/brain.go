@@ -29,7 +29,6 @@ import (
 	"lattice/cluster"
 	"lattice/events"
 	"lattice/exec"
-	"lattice/internal/backup"
 	"lattice/internal/changes"
 	"lattice/internal/notify"
 	"lattice/internal/tlsbuffer"
@@ -44,6 +43,7 @@ import (
 	"lattice/scheduler"
 	"lattice/scheduler/placement"
 	"lattice/store"
+	"lattice/store/volumebackup"
 	"lattice/web"
 )
 
@@ -187,7 +187,7 @@ func openBrain(cfg config.BrainConfig, localCell, version string, log *slog.Logg
 	b.broker = exec.New(exec.Config{
 		Cells: b.sched.Cells, CellsChanged: b.sched.Changed, Emit: b.journal.Emit, Log: log.With("part", "sessions"),
 	})
-	backups, err := backup.Open(backup.Config{Location: cfg.VolumeBackups, S3Endpoint: cfg.S3Endpoint, S3Credentials: cfg.S3Credentials})
+	backups, err := volumebackup.Open(volumebackup.Config{Location: cfg.VolumeBackups, S3Endpoint: cfg.S3Endpoint, S3Credentials: cfg.S3Credentials})
 	if err != nil {
 		return nil, err
 	}

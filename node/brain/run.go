@@ -12,7 +12,7 @@ import (
 	"path/filepath"
 
 	"lattice/app"
-	"lattice/internal/debuglog"
+	"lattice/logs/debuglog"
 	"lattice/node/cell"
 	"lattice/node/config"
 	"lattice/node/run"

@@ -9,7 +9,7 @@ import (
 	"context"
 	"log/slog"
 
-	"lattice/internal/debuglog"
+	"lattice/logs/debuglog"
 	"lattice/node/config"
 	"lattice/node/run"
 	"lattice/node/systemd"

@@ -1,7 +1,7 @@
-// Package backup keeps backups of volumes in a folder or in S3. Each is an archive, NAME.tar.zst, and
+// Package volumebackup keeps backups of volumes in a folder or in S3. Each is an archive, NAME.tar.zst, and
 // its description, NAME.json, which is written last: an archive without one is incomplete. A Store is
 // safe for concurrent use.
-package backup
+package volumebackup
 
 import (
 	"cmp"

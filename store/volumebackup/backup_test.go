@@ -1,4 +1,4 @@
-package backup_test
+package volumebackup_test
 
 import (
 	"bytes"
@@ -18,7 +18,7 @@ import (
 	"github.com/johannesboyne/gofakes3/backend/s3mem"
 
 	"lattice/app"
-	"lattice/internal/backup"
+	"lattice/store/volumebackup"
 )
 
 // Both kinds of stores keep backups, never replace one, and notice damage.
@@ -41,14 +41,14 @@ func TestStores(t *testing.T) {
 	damageFile := func(name string, data []byte) error { return os.WriteFile(filepath.Join(dir, name), data, 0o600) }
 	for _, c := range []struct {
 		name   string
-		cfg    backup.Config
+		cfg    volumebackup.Config
 		damage func(name string, data []byte) error
 	}{
-		{"folder", backup.Config{Location: dir}, damageFile},
-		{"S3", backup.Config{Location: "s3://lab/cluster/a", S3Endpoint: srv.URL, S3Credentials: login}, damageS3},
+		{"folder", volumebackup.Config{Location: dir}, damageFile},
+		{"S3", volumebackup.Config{Location: "s3://lab/cluster/a", S3Endpoint: srv.URL, S3Credentials: login}, damageS3},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			s, err := backup.Open(c.cfg)
+			s, err := volumebackup.Open(c.cfg)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -120,7 +120,7 @@ type failing struct{}
 func (failing) Read([]byte) (int, error) { return 0, errors.New("the cell is gone") }
 
 func TestInvalidEndpoint(t *testing.T) {
-	if _, err := backup.Open(backup.Config{Location: "s3://lab", S3Endpoint: "minio:9000"}); !errors.Is(err, app.ErrInvalid) {
+	if _, err := volumebackup.Open(volumebackup.Config{Location: "s3://lab", S3Endpoint: "minio:9000"}); !errors.Is(err, app.ErrInvalid) {
 		t.Errorf("got %v", err)
 	}
 }
@@ -128,7 +128,7 @@ func TestInvalidEndpoint(t *testing.T) {
 // A backup whose description is damaged is listed with the others.
 func TestDamagedDescription(t *testing.T) {
 	dir := t.TempDir()
-	s, err := backup.Open(backup.Config{Location: dir})
+	s, err := volumebackup.Open(volumebackup.Config{Location: dir})
 	if err != nil {
 		t.Fatal(err)
 	}
