@@ -217,10 +217,10 @@ $(CACHE)/base/%/bin/lattice:
 	@PATH="$$($(GO) env GOROOT)/bin:$$PATH" $(MAKE) --no-print-directory -C $(CACHE)/base/$* build GO=go VERSION=$*
 
 $(CACHE)/base/%/bin/bench-router: $(CACHE)/base/%/bin/lattice
-	$(GO) build -C $(CACHE)/base/$* -o bin/bench-router ./test/bench/router
+	$(GO) build -C $(CACHE)/base/$* -o bin/bench-router $$(cd $(CACHE)/base/$* && echo ./*/bench/router)
 
 $(CACHE)/base/%/bin/bench-scale: $(CACHE)/base/%/bin/lattice
-	CGO_ENABLED=0 $(GO) build -C $(CACHE)/base/$* -trimpath -tags bundle -o bin/bench-scale ./test/bench/scale
+	CGO_ENABLED=0 $(GO) build -C $(CACHE)/base/$* -trimpath -tags bundle -o bin/bench-scale $$(cd $(CACHE)/base/$* && echo ./*/bench/scale)
 
 .PHONY: bench-start
 bench-start: build $(if $(BASE),$(BASE_DIR)/bin/lattice) ## time from create to the first answer, beside ctr
