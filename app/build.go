@@ -14,7 +14,7 @@ const (
 	DefaultBuildMemoryMB = 1024
 	DefaultBuildDiskMB   = 8192
 	DefaultBuildTimeout  = 30 * time.Minute
-	MaxProjectBuilds     = 8 // unfinished ones, for users other than admins
+	MaxProjectBuilds     = 8 // that run at a time, of users other than admins; more wait
 	MaxBuildArgs         = 256
 	MaxBuildArgBytes     = 32 << 10
 	MaxInlineBytes       = 64 << 10 // of Build.Inline

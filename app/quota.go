@@ -3,6 +3,7 @@ package app
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 )
@@ -115,6 +116,47 @@ func (q Quota) check(owner string, raise func(flag string, to any) string, befor
 	return nil
 }
 
+// A Headroom is how much more some projects may have on the cells. It can be negative.
+type Headroom struct {
+	Owner               string // of the quota, for messages
+	Projects            []string
+	MemoryMB, Instances int // math.MaxInt: no limit
+}
+
+// Headrooms returns a Headroom for each quota of projects. asked is what they have asked for, and held all
+// that they have on the cells, both by project. That includes the instances that are stopping, draining or being
+// replaced, which no quota refuses. They can take as much again as the quota, so that all apps can be updated at once.
+func Headrooms(projects []Project, asked, held map[string]QuotaUsage) (all []Headroom) {
+	add := func(q Quota, owner string, names []string) {
+		var sumAsked, sumHeld QuotaUsage
+		for _, name := range names {
+			sumAsked, sumHeld = sumAsked.plus(asked[name]), sumHeld.plus(held[name])
+		}
+		left := func(limit *int, asked, held int) int {
+			if limit == nil {
+				return math.MaxInt
+			}
+			return 2*min(max(*limit, asked), math.MaxInt/2) - held // asked is more if the quota was lowered
+		}
+		all = append(all, Headroom{
+			owner, names, left(q.MemoryMB, sumAsked.MemoryMB, sumHeld.MemoryMB), left(q.Instances, sumAsked.Instances, sumHeld.Instances),
+		})
+	}
+	members := map[string][]string{}
+	for _, p := range projects {
+		members[p.SharedQuota.Name] = append(members[p.SharedQuota.Name], p.Name)
+	}
+	for _, p := range projects {
+		if p.Quota.IsSet() {
+			add(p.Quota, "the project "+p.Name, []string{p.Name})
+		}
+		if names := members[p.SharedQuota.Name]; p.SharedQuota.IsSet() && names[0] == p.Name {
+			add(p.SharedQuota.Quota, "its organization", names)
+		}
+	}
+	return all
+}
+
 type quotaError string
 
 func (e quotaError) Error() string { return string(e) }
@@ -122,7 +164,7 @@ func (e quotaError) Unwrap() error { return ErrQuota }
 
 // A QuotaCounter adds up what projects use. It counts what they have asked for, whether it runs yet or
 // not, so that nothing the scheduler does on its own makes the usage grow. The extra instances of a
-// rollout or a drain don't count.
+// rollout or a drain don't count; see Headrooms for their limit.
 type QuotaCounter struct {
 	projects map[string]Project
 	usage    map[string]QuotaUsage

@@ -16,19 +16,12 @@ const dryRunTimeout = 2 * time.Second
 // DryRunCreate returns what Create would do, without changing anything. It returns the same
 // errors.
 func (s *Scheduler) DryRunCreate(ctx context.Context, a app.App) (app.DryRun, error) {
-	s.writeMu.Lock()
-	defer s.writeMu.Unlock()
-	if err := s.checkNameFree(a.Name); err != nil && !s.failedToStart(a.Name) {
-		return app.DryRun{}, err
-	}
-	a, c, err := s.newApp(ctx, a)
-	if err == nil {
-		err = s.admit(s.withApp(c, a))
-	}
-	if err != nil {
-		return app.DryRun{}, err
-	}
-	return s.dryRun(a, c), nil
+	return s.dryRun(func() (app.App, app.StoreChange, error) {
+		if err := s.checkNameFree(a.Name); err != nil && !s.failedToStart(a.Name) {
+			return a, app.StoreChange{}, err
+		}
+		return s.newApp(ctx, a)
+	})
 }
 
 // DryRunScale is a dry run of Scale.
@@ -45,27 +38,41 @@ func (s *Scheduler) DryRunUpdate(ctx context.Context, a app.App, o app.RolloutOp
 }
 
 func (s *Scheduler) dryRunChange(name string, do func(app.App) (app.App, app.StoreChange, error)) (app.DryRun, error) {
+	return s.dryRun(func() (app.App, app.StoreChange, error) {
+		was, ok := s.findApp(name)
+		if !ok {
+			return was, app.StoreChange{}, fmt.Errorf("app %q %w", name, app.ErrNotFound)
+		}
+		a, c, err := do(was)
+		if err != nil {
+			return a, c, err
+		}
+		return s.fitToQuota(was, a, c)
+	})
+}
+
+// dryRun plans as if the result of change had been stored. The plans can take seconds, so they work on a
+// copy of the state, and hold up no other change.
+func (s *Scheduler) dryRun(change func() (app.App, app.StoreChange, error)) (app.DryRun, error) {
+	a, in, err := s.dryRunInput(change)
+	if err != nil {
+		return app.DryRun{}, err
+	}
+	end := time.Now().Add(dryRunTimeout)
+	return placement.DryRun(in, a, func() bool { return time.Now().Before(end) }), nil
+}
+
+// dryRunInput calls change with s.writeMu held, and returns the app and the input of a plan after it.
+func (s *Scheduler) dryRunInput(change func() (app.App, app.StoreChange, error)) (app.App, placement.Input, error) {
 	s.writeMu.Lock()
 	defer s.writeMu.Unlock()
-	was, ok := s.findApp(name)
-	if !ok {
-		return app.DryRun{}, fmt.Errorf("app %q %w", name, app.ErrNotFound)
-	}
-	a, c, err := do(was)
-	if err == nil {
-		a, c, err = s.fitToQuota(was, a, c)
-	}
+	a, c, err := change()
 	if err == nil {
 		err = s.admit(s.withApp(c, a))
 	}
 	if err != nil {
-		return app.DryRun{}, err
+		return a, placement.Input{}, err
 	}
-	return s.dryRun(a, c), nil
-}
-
-// dryRun plans as if an app had been stored. The caller holds s.writeMu.
-func (s *Scheduler) dryRun(a app.App, c app.StoreChange) app.DryRun {
 	cells, _ := s.cfg.Members()
 	now := time.Now()
 	f := s.planInput(cells, now)
@@ -79,8 +86,7 @@ func (s *Scheduler) dryRun(a app.App, c app.StoreChange) app.DryRun {
 	for _, v := range s.volumesToShare(&a) {
 		f.VolumeCells[v.VolumeKey] = v.Cell
 	}
-	end := now.Add(dryRunTimeout)
-	return placement.DryRun(f, a, func() bool { return time.Now().Before(end) })
+	return a, f, nil
 }
 
 // stoppingByCell returns stoppingResources of each cell.

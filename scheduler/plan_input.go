@@ -48,6 +48,7 @@ func (s *Scheduler) updatePlanner(cells []app.Cell, now time.Time) ([]app.Cell, 
 		s.planner.SetStopping(cell, s.stoppingResources(cell, attempts))
 	}
 	clear(s.index.changedCells)
+	s.planner.SetHeadroom(s.headroom(tasks, attempts))
 	return cells, tasks
 }
 
@@ -77,13 +78,18 @@ func (s *Scheduler) observedInstances(name string, now time.Time) (placed []plac
 // that are no longer placed there. attempts are the current ones of tasks.
 func (s *Scheduler) stoppingResources(cell string, attempts map[string]bool) (taken app.Resources) {
 	for _, in := range s.reports[cell].Instances {
-		if _, placed := s.placements[in.ID]; !placed && !attempts[in.ID] && in.State != app.Completed {
+		if s.isStopping(&in, attempts) {
 			taken.MemoryMB += in.MemoryMB
 			taken.DiskMB += in.DiskMB
 			taken.Containers++
 		}
 	}
 	return taken
+}
+
+// isStopping reports whether a reported instance or task attempt is still on its cell, although it's no longer placed.
+func (s *Scheduler) isStopping(in *app.Instance, attempts map[string]bool) bool {
+	return s.placements[in.ID] == nil && !attempts[in.ID] && in.State != app.Completed
 }
 
 // recordEnded stores the end of instances that are not started again. From then on they need no

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/scheduler/placement"
 )
 
 // admit returns an error if c would take a project beyond a quota or another of its limits. The answer
@@ -15,7 +16,7 @@ import (
 func (s *Scheduler) admit(c app.StoreChange) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return cmp.Or(s.records.check(c), s.checkImagesKnown(c), s.checkQuotas(c))
+	return cmp.Or(s.records.check(c), s.checkImagesKnown(c), s.checkQuotas(c), s.checkInstanceLimit(c))
 }
 
 // checkQuotas returns an app.ErrQuota if c needs more than a quota allows. The caller holds s.mu.
@@ -23,12 +24,61 @@ func (s *Scheduler) checkQuotas(c app.StoreChange) error {
 	if len(c.PutApps)+len(c.PutTasks)+len(c.PutVolumes) == 0 {
 		return nil
 	}
-	limited := slices.DeleteFunc(slices.Collect(maps.Values(s.projects)), func(p app.Project) bool { return !p.HasQuota() })
+	limited := s.projectsWithQuota()
 	if len(limited) == 0 {
 		return nil
 	}
-	slices.SortFunc(limited, func(a, b app.Project) int { return strings.Compare(a.Name, b.Name) })
 	return app.CheckQuotas(limited, s.quotaUsage(app.StoreChange{}, app.Project.HasQuota), s.quotaUsage(c, app.Project.HasQuota))
+}
+
+// projectsWithQuota returns the projects that have a quota, by name. The caller holds s.mu.
+func (s *Scheduler) projectsWithQuota() []app.Project {
+	limited := slices.DeleteFunc(slices.Collect(maps.Values(s.projects)), func(p app.Project) bool { return !p.HasQuota() })
+	slices.SortFunc(limited, func(a, b app.Project) int { return strings.Compare(a.Name, b.Name) })
+	return limited
+}
+
+// headroom returns what plans may add to the projects that have a quota. tasks and attempts are the results of
+// taskInput. The caller holds s.mu.
+func (s *Scheduler) headroom(tasks []placement.Task, attempts map[string]bool) []app.Headroom {
+	limited := s.projectsWithQuota()
+	if len(limited) == 0 {
+		return nil
+	}
+	asked, held := app.NewQuotaCounter(s.projects), map[string]app.QuotaUsage{}
+	hold := func(p app.Project, memoryMB int) {
+		u := held[p.Name]
+		u.MemoryMB, u.Instances = u.MemoryMB+cmp.Or(memoryMB, p.DefaultLimitMB()), u.Instances+1
+		held[p.Name] = u
+	}
+	for name := range s.apps {
+		if project := s.projectOf(name); project.HasQuota() {
+			a := s.apps[name]
+			asked.AddApp(&a, s.fallbackOf(&a), nil)
+			for p := range s.placementsOf(name) {
+				if spec := s.specs[app.RevisionKey{App: name, Number: p.Revision}]; spec != nil && p.Ended == nil {
+					hold(project, spec.MemoryMB)
+				}
+			}
+		}
+	}
+	for _, t := range tasks {
+		if project := s.projectOf(t.Name); project.HasQuota() {
+			if asked.AddTask(new(s.tasks.byName[t.Name])); t.Cell != "" {
+				hold(project, t.App.MemoryMB)
+			}
+		}
+	}
+	for name, reported := range s.index.reportedByApp {
+		if project := s.projectOf(name); project.HasQuota() {
+			for _, in := range reported {
+				if s.isStopping(in, attempts) && !in.Stray {
+					hold(project, in.MemoryMB)
+				}
+			}
+		}
+	}
+	return app.Headrooms(limited, asked.Usage(), held)
 }
 
 // checkImagesKnown refuses a new image under a volume quota while it's unknown which volumes the image

@@ -3,7 +3,9 @@ package scheduler_test
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -20,13 +22,16 @@ type quotaTest struct {
 	*scheduler.Scheduler
 	t     *testing.T
 	cells *fakeMembers
+
+	neverStop map[string]app.Instance   // if not nil, what step has reported, and goes on reporting; by ID
+	stalls    func(app.Assignment) bool // which instances never become healthy
 }
 
 // withQuota runs a test in a bubble, with one cell.
 func withQuota(t *testing.T, q app.Quota, test func(quotaTest)) {
 	synctest.Test(t, func(t *testing.T) {
 		cells := newFakeMembers(aliveCell("a", 1<<20))
-		s := quotaTest{start(t, storetest.Open(t), cells, time.Minute), t, cells}
+		s := quotaTest{start(t, storetest.Open(t), cells, time.Minute), t, cells, nil, func(app.Assignment) bool { return false }}
 		s.setQuota(q)
 		s.settle()
 		test(s)
@@ -59,13 +64,22 @@ func (s quotaTest) step() []app.Assignment {
 	s.ok(nil, err)
 	r := app.CellReport{Cell: "a"}
 	for _, as := range w.Assignments {
-		in := app.Instance{ID: as.ID, App: as.App.Name, Index: as.Index, Cell: "a", State: app.Running}
+		in := app.Instance{ID: as.ID, App: as.App.Name, Index: as.Index, Cell: "a", State: app.Running, MemoryMB: as.App.MemoryMB}
+		if s.stalls(as) {
+			in.State = app.Claimed
+		}
 		if as.App.Image == "bad" {
 			in.State, in.Crashes = app.Crashed, 3
 		}
 		if as.Task == nil {
 			r.Instances = append(r.Instances, in)
 		}
+	}
+	if s.neverStop != nil {
+		for _, in := range r.Instances {
+			s.neverStop[in.ID] = in
+		}
+		r.Instances = slices.Collect(maps.Values(s.neverStop))
 	}
 	s.ok(nil, s.Report(r))
 	return w.Assignments
@@ -162,6 +176,97 @@ func TestFailedRolloutStaysWithinTheQuota(t *testing.T) {
 				s.t.Errorf("image %s: got %d instances, want %d", tt.image, n, tt.want)
 			}
 		}
+	})
+}
+
+func TestStoppingInstancesCanOnlyDoubleTheQuota(t *testing.T) {
+	for name, change := range map[string]func(quotaTest){
+		"restart": func(s quotaTest) { s.ok(s.Restart(s.t.Context(), "web", -1)) },
+		"remove": func(s quotaTest) {
+			s.ok(nil, s.Remove(s.t.Context(), "web", false))
+			s.ok(s.Create(s.t.Context(), sized("web", 2, 512)))
+		},
+	} {
+		for _, q := range []app.Quota{{MemoryMB: new(1024)}, {Instances: new(2)}} {
+			withQuota(t, q, func(s quotaTest) {
+				s.neverStop = map[string]app.Instance{}
+				s.ok(s.Create(s.t.Context(), sized("web", 2, 512)))
+				for range 4 {
+					s.settle()
+					change(s)
+				}
+				s.settle()
+				st, _ := s.Status("web")
+				explained := slices.ContainsFunc(st.Instances, func(in app.Instance) bool { return strings.Contains(in.Reason, "twice its quota") })
+				if len(s.neverStop) != 4 || !explained {
+					s.t.Errorf("%s: got %+v, want 4 containers, and a reason for those that wait", name, st.Instances)
+				}
+				s.neverStop = nil
+				if all := s.settle(); len(all) != 2 || all[0].App.Revision != s.app("web").Revision {
+					s.t.Errorf("%s: after the old instances have stopped, got %+v", name, all)
+				}
+			})
+		}
+	}
+}
+
+// The old instances of each rollout stay, and are joined by more instances with less memory each.
+func TestStalledRolloutsCanOnlyDoubleTheQuota(t *testing.T) {
+	withQuota(t, app.Quota{MemoryMB: new(1024)}, func(s quotaTest) {
+		s.ok(s.Create(s.t.Context(), sized("web", 1, 1024)))
+		s.settle()
+		s.stalls = func(as app.Assignment) bool { return as.Index < 1024/as.App.MemoryMB/2 } // replacements never become healthy
+		for n := 2; n <= 64; n *= 2 {
+			s.ok(s.update("web", app.Rolling, func(a *app.App) { a.Instances, a.MemoryMB = n, 1024/n }))
+			memory := 0
+			for _, as := range s.settle() {
+				memory += as.App.MemoryMB
+			}
+			if memory > 2048 {
+				s.t.Fatalf("with %d instances: got %d MiB on the cell", n, memory)
+			}
+		}
+	})
+}
+
+func TestInstancesThatFitNowhereAreLimited(t *testing.T) {
+	withQuota(t, app.Quota{}, func(s quotaTest) {
+		for i := range 10 {
+			s.ok(s.Create(s.t.Context(), sized(fmt.Sprint("app", i), 1000, 1<<21)))
+		}
+		if _, err := s.Create(s.t.Context(), sized("more", 0, 16)); !errors.Is(err, app.ErrInvalid) {
+			s.t.Errorf("beyond the limit: got %v", err)
+		}
+		s.ok(s.Create(s.t.Context(), sized("more.other", 1, 16)))
+		s.ok(s.Restart(s.t.Context(), "app0", -1))
+		s.ok(s.SetStopped(s.t.Context(), "app0", true))
+		s.ok(s.Create(s.t.Context(), sized("more", 999, 1<<21)))
+	})
+}
+
+func TestBuildsOfAProjectWaitForTheirTurn(t *testing.T) {
+	withQuota(t, app.Quota{}, func(s quotaTest) {
+		build := func(project string) {
+			b := app.BuildRequest{Build: app.Build{Image: "cluster/x"}, Project: project, DiskMB: 1}.Task().WithDefaults()
+			b.Restricted = true
+			s.ok(s.CreateTask(s.t.Context(), b))
+		}
+		running := func(want int) []app.Assignment {
+			time.Sleep(time.Second)
+			w, _ := s.DesiredState("a")
+			if len(w.Tasks) != want {
+				s.t.Fatalf("got %d builds on the cell, want %d", len(w.Tasks), want)
+			}
+			return w.Tasks
+		}
+		for range app.MaxProjectBuilds + 2 {
+			build("shop")
+		}
+		first := running(app.MaxProjectBuilds)[0]
+		build("bank")
+		running(app.MaxProjectBuilds + 1)
+		s.ok(s.CancelTask(s.t.Context(), first.App.Name))
+		running(app.MaxProjectBuilds + 1)
 	})
 }
 

@@ -15,7 +15,44 @@ const (
 
 	maxTasks     = 10_000 // including completed ones
 	maxSchedules = 1000
+
+	maxInstances = 10_000 // that apps ask for, unless the cells can run more; each app counts as at least one
 )
+
+// checkInstanceLimit returns an app.ErrInvalid if c gives a project far more instances than can run. Each of them
+// would take memory, and time in every plan, while it waits for room. The caller holds s.mu.
+func (s *Scheduler) checkInstanceLimit(c app.StoreChange) error {
+	count := func(a app.App) int {
+		if a.Stopped {
+			return 1
+		}
+		return max(a.Instances, 1)
+	}
+	for _, a := range c.PutApps {
+		more := count(a)
+		if before, exists := s.apps[a.Name]; exists {
+			more -= count(before)
+		}
+		_, project := app.SplitName(a.Name)
+		if more <= 0 {
+			continue
+		}
+		total, capacity := more, 0
+		for name, other := range s.apps {
+			if _, of := app.SplitName(name); of == project {
+				total += count(other)
+			}
+		}
+		for _, cell := range s.knownCells {
+			capacity += cell.Capacity.Containers
+		}
+		if limit := max(maxInstances, capacity); total > limit {
+			return app.Invalid("the apps of the project %s would have %d instances, and the limit for each project is %d: "+
+				"scale down or remove some", project, total, limit)
+		}
+	}
+	return nil
+}
 
 // A recordKey identifies a record. name is the unique name of what it belongs to.
 type recordKey struct{ kind, name, version string }

@@ -105,12 +105,14 @@ func (s *Scheduler) taskInput(now time.Time) (tasks []placement.Task, current ma
 	current = map[string]bool{}
 	for name := range s.tasks.active {
 		t := s.tasks.byName[name]
+		task := placement.Task{Name: name, App: &t.App, LimitedBuild: t.Build != nil && t.Restricted}
 		if cur := t.CurrentAttempt(); cur != nil {
 			current[cur.ID] = true
-			tasks = append(tasks, placement.Task{Name: name, App: &t.App, Cell: cur.Cell, Starting: cur.StartedAt.IsZero() && now.Sub(cur.At) < startingTimeout})
-		} else if !t.RetryAt.After(now) {
-			tasks = append(tasks, placement.Task{Name: name, App: &t.App})
+			task.Cell, task.Starting = cur.Cell, cur.StartedAt.IsZero() && now.Sub(cur.At) < startingTimeout
+		} else if t.RetryAt.After(now) {
+			continue
 		}
+		tasks = append(tasks, task)
 	}
 	return tasks, current
 }

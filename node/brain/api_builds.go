@@ -11,10 +11,8 @@ import (
 	"fmt"
 	"io"
 	"strings"
-	"sync"
 	"time"
 
-	"lattice/api"
 	"lattice/api/server"
 	"lattice/app"
 	"lattice/internal/backoff"
@@ -34,46 +32,7 @@ func (s buildsAPI) CreateBuild(ctx context.Context, r app.BuildRequest) (app.Tas
 	if err := t.Validate(); err != nil {
 		return t, err
 	}
-	if app.RightsFromContext(ctx).Restricted {
-		_, project := app.SplitName(t.Name)
-		done, err := s.b.newBuilds.reserve(project, s.b.sched.Tasks)
-		if err != nil {
-			return app.Task{}, err
-		}
-		defer done()
-	}
 	return tasksAPI{s.b.sched, s.b}.CreateTask(ctx, t)
-}
-
-// A buildCounter counts the builds that are being created, which takes as long as their builder's registry does.
-type buildCounter struct {
-	mu        sync.Mutex
-	byProject map[string]int
-}
-
-// reserve returns an error if a project has too many unfinished builds. Call done when the new one is among the tasks.
-func (c *buildCounter) reserve(project string, tasks func() []app.Task) (done func(), err error) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	n := c.byProject[project]
-	for _, t := range tasks() {
-		if _, of := app.SplitName(t.Name); of == project && t.Build != nil && t.State != app.Completed {
-			n++
-		}
-	}
-	if n >= app.MaxProjectBuilds {
-		return nil, api.Errorf(api.ErrTooManyRequests, "the project %s has %d unfinished builds, which is the limit: wait for one, or cancel it",
-			project, n)
-	}
-	if c.byProject == nil {
-		c.byProject = map[string]int{}
-	}
-	c.byProject[project]++
-	return func() {
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		c.byProject[project]--
-	}, nil
 }
 
 // SendSource sends the build context to the builder in the container of a

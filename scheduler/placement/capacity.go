@@ -25,6 +25,8 @@ type clusterCapacity struct {
 	starting     int           // instances and tasks that are starting, on all cells
 	reservations []reservation // of the current plan
 
+	startingByProject map[string]int
+
 	cellSelector
 }
 
@@ -48,13 +50,14 @@ type cellCapacity struct {
 // A reservation holds resources of a cell until the end of the plan.
 type reservation struct {
 	cell      *cellCapacity
+	project   string
 	resources app.Resources
 	starting  bool
 	task      bool
 }
 
 func newClusterCapacity(cells []app.Cell, o Options) *clusterCapacity {
-	cluster := &clusterCapacity{Options: o, byID: make(map[string]*cellCapacity, len(cells))}
+	cluster := &clusterCapacity{Options: o, byID: make(map[string]*cellCapacity, len(cells)), startingByProject: map[string]int{}}
 	for _, c := range cells {
 		cell := &cellCapacity{Cell: c}
 		cell.Used = app.Resources{}
@@ -82,17 +85,20 @@ func (cc *clusterCapacity) reserve(cell *cellCapacity, need app.Resources, times
 }
 
 // countStarting counts a starting instance, or removes it from the count if times is -1.
-func (cc *clusterCapacity) countStarting(cell *cellCapacity, need app.Resources, times int) {
+func (cc *clusterCapacity) countStarting(cell *cellCapacity, project string, need app.Resources, times int) {
 	cell.startingUse.Add(need, times)
 	cell.starting += times
 	cc.starting += times
+	if cc.startingByProject[project] += times; cc.startingByProject[project] == 0 {
+		delete(cc.startingByProject, project)
+	}
 }
 
 // reserveForPlan makes a reservation that lasts until releasePlan.
 func (cc *clusterCapacity) reserveForPlan(b reservation) {
 	cc.reserve(b.cell, b.resources, 1)
 	if b.starting {
-		cc.countStarting(b.cell, b.resources, 1)
+		cc.countStarting(b.cell, b.project, b.resources, 1)
 	}
 	b.cell.tasks += toInt(b.task)
 	cc.reservations = append(cc.reservations, b)
@@ -103,7 +109,7 @@ func (cc *clusterCapacity) releasePlan() {
 	for _, b := range cc.reservations {
 		cc.reserve(b.cell, b.resources, -1)
 		if b.starting {
-			cc.countStarting(b.cell, b.resources, -1)
+			cc.countStarting(b.cell, b.project, b.resources, -1)
 		}
 		b.cell.tasks -= toInt(b.task)
 	}

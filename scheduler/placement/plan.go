@@ -20,6 +20,7 @@ type Input struct {
 	Drains      map[string]app.CellDrain // by cell; only draining cells
 	Images      map[string][]string      // by cell: images already there; may be incomplete
 	VolumeCells map[app.VolumeKey]string // which cell holds each named volume that an instance or task has used
+	Headroom    []app.Headroom           // of the projects that have a quota
 	Options
 }
 
@@ -58,6 +59,8 @@ type Task struct {
 	App      *app.App
 	Cell     string // empty: waiting for a cell
 	Starting bool   // like Instance.Starting
+
+	LimitedBuild bool // it counts against app.MaxProjectBuilds
 }
 
 // A Decision lists the changes that give every app its instances and every task
@@ -115,6 +118,9 @@ type RolloutChange struct {
 // Priority. Missing instances come before replacements. The first instance of each
 // app comes before tasks, and tasks before further instances; larger before smaller.
 //
+// Projects. Nothing is placed beyond a project's headroom. A project that has less than an eighth of the
+// limits for starts in use may exceed them, up to twice as many.
+//
 // The cost of a placement hardly depends on the number of cells or instances.
 func Plan(in Input) Decision { return newPlannerFor(in).Plan(in.Tasks) }
 
@@ -123,6 +129,7 @@ func newPlannerFor(in Input) *Planner {
 	p := NewPlanner(in.Options, in.Revisions)
 	p.SetCells(in.Cells, in.Drains)
 	p.SetImages(in.Images)
+	p.SetHeadroom(in.Headroom)
 	p.SetVolumeCells(in.VolumeCells)
 	for cell, r := range in.Stopping {
 		p.SetStopping(cell, r)

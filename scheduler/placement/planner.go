@@ -19,6 +19,7 @@ type Planner struct {
 	stopping    map[string]app.Resources // used by instances that are no longer placed, by cell
 	volumeCells map[app.VolumeKey]string // the cell that holds each volume
 	heldVolumes map[app.VolumeKey]string // volumes that no instance may use now: why
+	headroom    []app.Headroom
 	apps        map[string]*appState
 	avoidedBy   map[string]map[string]bool // for each app, the apps that avoid it
 	guests      map[string]map[string]bool // for each app, the apps that use its network
@@ -37,11 +38,17 @@ type planState struct {
 	reasonCache    map[reasonKey]rejection
 	newVolumes     map[app.VolumeKey]string // like Planner.volumeCells: shared volumes that this plan creates
 	newHosts       map[string]*cellCapacity // where this plan places APP/INDEX, if others use its network
+
+	headroomLeft map[string][]*app.Headroom // by project
+	builds       map[string]int             // tasks with LimitedBuild that have a cell, by project
+	postponed    []pendingInstance          // for placeExtraStarts
+	extraStarts  int                        // during placeExtraStarts, how many instances a project may have starting; else 0
 }
 
 // A pendingInstance needs a cell.
 type pendingInstance struct {
-	app         *appState
+	app         *appState // nil for a task
+	task        *Task
 	spec        *app.App
 	index       int
 	oldCell     *cellCapacity // the cell of the instance it replaces; nil: it replaces none
@@ -53,6 +60,7 @@ type pendingInstance struct {
 // An appState is an app with its placements.
 type appState struct {
 	name      string
+	project   string
 	spec      *app.App        // nil: the app was removed
 	instances []Instance      // by index, the oldest first
 	cells     []*cellCapacity // cells[i] runs instances[i]; nil: the cell is dead or unknown, or the instance has ended
@@ -78,7 +86,7 @@ func NewPlanner(o Options, revisions map[app.RevisionKey]*app.App) *Planner {
 func (p *Planner) SetApp(name string, a *app.App, placed []Instance) {
 	state := p.apps[name]
 	if state == nil {
-		state = &appState{name: name}
+		state = &appState{name: name, project: projectOf(name)}
 		p.apps[name] = state
 	}
 	p.release(state)
@@ -129,7 +137,7 @@ func (p *Planner) reserve(state *appState) {
 			}
 			p.capacity.reserve(cell, need, 1)
 			if inst.Starting {
-				p.capacity.countStarting(cell, need, 1)
+				p.capacity.countStarting(cell, state.project, need, 1)
 			}
 		}
 		state.cells, state.reserved = append(state.cells, cell), append(state.reserved, need)
@@ -142,7 +150,7 @@ func (p *Planner) release(state *appState) {
 		if cell != nil {
 			p.capacity.reserve(cell, state.reserved[i], -1)
 			if state.instances[i].Starting {
-				p.capacity.countStarting(cell, state.reserved[i], -1)
+				p.capacity.countStarting(cell, state.project, state.reserved[i], -1)
 			}
 		}
 	}
@@ -202,7 +210,7 @@ func (p *Planner) SetStopping(cell string, r app.Resources) {
 // Plan returns what has to change; see the function Plan. tasks are all tasks that have
 // not ended.
 func (p *Planner) Plan(tasks []Task) Decision {
-	p.planState = planState{reasonCache: map[reasonKey]rejection{}}
+	p.planState = planState{reasonCache: map[reasonKey]rejection{}, headroomLeft: p.copyHeadroom()}
 	for _, cell := range p.capacity.cells {
 		cell.movingAway = 0
 	}
@@ -219,6 +227,7 @@ func (p *Planner) Plan(tasks []Task) Decision {
 	p.place(rest)
 	p.place(guests)
 	p.place(p.startableReplacements())
+	p.placeExtraStarts()
 	p.capacity.releasePlan()
 	for _, state := range apps {
 		if state.newCells = state.newCells[:0]; state.settled {
@@ -268,13 +277,16 @@ func (p *Planner) beginApp(state *appState, spec *app.App) {
 func (p *Planner) placeOne(pending pendingInstance) {
 	target, r := p.selectCell(pending)
 	if target == nil {
-		p.decision.Unplaceable = append(p.decision.Unplaceable, app.Unplaceable{App: pending.spec.Name, Index: pending.index, Cause: r.cause, Reason: r.reason})
+		p.reject(pending, r)
 		return
 	}
 	if pending.predecessor != nil && !p.removePredecessor(pending) {
 		return
 	}
-	p.capacity.reserveForPlan(reservation{cell: target, resources: p.additionalResources(pending, target), starting: true})
+	p.capacity.reserveForPlan(reservation{
+		cell: target, project: pending.project(), resources: p.additionalResources(pending, target), starting: true,
+	})
+	p.countForProject(pending)
 	p.capacity.assign(target)
 	p.bindSharedVolumes(pending.spec, target.ID)
 	p.recordHost(pending, target)
@@ -287,6 +299,9 @@ func (p *Planner) placeOne(pending pendingInstance) {
 
 // selectCell returns the best cell for an instance, or nil and the reason.
 func (p *Planner) selectCell(pending pendingInstance) (*cellCapacity, rejection) {
+	if r := p.waitsForProject(pending); r != (rejection{}) {
+		return nil, r
+	}
 	if p.capacity.startLimitReached() {
 		return nil, p.explainUnplaceable(pending.spec)
 	}

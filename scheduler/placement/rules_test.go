@@ -77,6 +77,37 @@ func TestPlanPlacementRules(t *testing.T) {
 	}
 }
 
+func TestProjectsStartWhileAnotherUsesUpTheLimits(t *testing.T) {
+	other := web(3)
+	other.Name = "web.bank"
+	for _, o := range []placement.Options{{MaxStarts: 2}, {MaxStartsPerCell: 2}} {
+		f := planInput(apps(web(3), other), instances(starting(on(0, "a")), starting(on(1, "a"))), cells(cell("a", 8192)))
+		f.Options, f.Tasks = o, []placement.Task{{Name: "job.blog", App: &other}, {Name: "job.wiki", App: &other}}
+		d := placement.Plan(f)
+		if len(d.Start) != 1 || d.Start[0].App != "web.bank" || len(d.Tasks) != 1 || len(d.Unplaceable) != 4 {
+			t.Errorf("%+v: got %s, want one start each for two other projects", o, formatDecision(d))
+		}
+		for _, u := range d.Unplaceable {
+			if u.Cause != app.CauseTurn {
+				t.Errorf("%+v: got %+v", o, u)
+			}
+		}
+	}
+}
+
+func TestSharedQuotasShareTheirHeadroom(t *testing.T) {
+	other, org := web(3), app.SharedQuota{Name: "org", Quota: app.Quota{MemoryMB: new(512)}}
+	other.Name = "web.bank"
+	f := planInput(apps(web(3), other), nil, cells(cell("a", 8192)))
+	projects := []app.Project{{Name: "bank", SharedQuota: org}, {Name: app.DefaultProject, SharedQuota: org}}
+	f.Headroom = app.Headrooms(projects, nil, map[string]app.QuotaUsage{"bank": {MemoryMB: 256}})
+	for range 2 { // a plan doesn't change its input
+		if d := placement.Plan(f); len(d.Start) != 3 {
+			t.Errorf("got %s, want 3 starts", formatDecision(d))
+		}
+	}
+}
+
 func TestUnplaceableCauses(t *testing.T) {
 	for _, c := range []struct {
 		name    string

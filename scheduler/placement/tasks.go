@@ -4,20 +4,22 @@ import (
 	"cmp"
 	"slices"
 	"strings"
-
-	"lattice/app"
 )
 
 // reserveTasks reserves the resources of tasks that have a cell, whatever its state, and
 // returns the tasks that are waiting for one, larger before smaller.
 func (p *Planner) reserveTasks(tasks []Task) []*Task {
 	var waiting []*Task
+	p.builds = map[string]int{}
 	for i := range tasks {
 		switch t := &tasks[i]; {
 		case t.Cell == "":
 			waiting = append(waiting, t)
 		case p.capacity.byID[t.Cell] != nil:
-			p.capacity.reserveForPlan(reservation{cell: p.capacity.byID[t.Cell], resources: t.App.Resources(), starting: t.Starting, task: true})
+			p.capacity.reserveForPlan(reservation{
+				cell: p.capacity.byID[t.Cell], project: projectOf(t.Name), resources: t.App.Resources(), starting: t.Starting, task: true,
+			})
+			p.builds[projectOf(t.Name)] += toInt(t.LimitedBuild)
 		}
 	}
 	slices.SortFunc(waiting, func(a, b *Task) int {
@@ -39,12 +41,14 @@ func (p *Planner) placeTasks(tasks []*Task) {
 }
 
 func (p *Planner) placeTask(t *Task) {
-	target, r := p.selectCell(pendingInstance{spec: t.App})
+	pending := pendingInstance{task: t, spec: t.App}
+	target, r := p.selectCell(pending)
 	if target == nil {
-		p.decision.Unplaceable = append(p.decision.Unplaceable, app.Unplaceable{Task: t.Name, Cause: r.cause, Reason: r.reason})
+		p.reject(pending, r)
 		return
 	}
-	p.capacity.reserveForPlan(reservation{cell: target, resources: t.App.Resources(), starting: true, task: true})
+	p.capacity.reserveForPlan(reservation{cell: target, project: pending.project(), resources: t.App.Resources(), starting: true, task: true})
+	p.countForProject(pending)
 	p.capacity.assign(target)
 	p.bindSharedVolumes(t.App, target.ID)
 	p.decision.Tasks = append(p.decision.Tasks, Task{Name: t.Name, App: t.App, Cell: target.ID})

@@ -162,7 +162,7 @@ func TestBrainsLoopbackNeedsAPermission(t *testing.T) {
 func TestBuildsOfEditors(t *testing.T) {
 	t.Parallel()
 	c := clustertest.New(t) // without a cell, builds wait
-	ann, bob := addUser(t, c, "editor", "shop"), addUser(t, c, "editor", "bank")
+	ann := addUser(t, c, "editor", "shop")
 	build := func(who caller, project string) (app.Task, error) {
 		b := app.Build{Image: "cluster/" + project + "/web", Builder: pushImageOf(t, c, who, "builder."+project)}
 		return who.CreateBuild(t.Context(), app.BuildRequest{Build: b, Project: project})
@@ -176,21 +176,9 @@ func TestBuildsOfEditors(t *testing.T) {
 			t.Errorf("send a source to an admin's build: got %v", err)
 		}
 	}
-	for range app.MaxProjectBuilds - 1 {
+	for range app.MaxProjectBuilds + 2 { // those that can't run yet wait
 		if _, err := build(ann, "shop"); err != nil {
 			t.Fatal(err)
 		}
-	}
-	if _, err := build(ann, "shop"); !errors.Is(err, api.ErrTooManyRequests) {
-		t.Errorf("one build too many: got %v", err)
-	}
-	if _, err := build(bob, "bank"); err != nil {
-		t.Errorf("another project: got %v", err)
-	}
-	if _, err := c.CancelTask(t.Context(), byAdmin.Name); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := build(ann, "shop"); err != nil {
-		t.Errorf("after one has ended: got %v", err)
 	}
 }
