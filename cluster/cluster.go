@@ -102,8 +102,11 @@ func New(cfg Config) (*Cluster, error) {
 	c.meta.Store(&encoded)
 	d := &delegate{meta: c.meta, table: c.table, log: cfg.Log}
 	ml.Delegate, ml.Events, ml.Ping, ml.Conflict = d, d, d, d
-	ml.Logger = log.New(&logWriter{log: cfg.Log, suspect: c.table.setSuspect}, "", 0)
-	if c.list, err = memberlist.Create(ml); err != nil {
+	ml.Logger = log.New(newLogWriter(cfg.Log, c.table.setSuspect), "", 0)
+	if ml.Transport, err = newTransport(ml); err == nil {
+		c.list, err = memberlist.Create(ml)
+	}
+	if err != nil {
 		return nil, fmt.Errorf("gossip on %s: %w", cfg.Bind, err)
 	}
 	c.addr = c.list.LocalNode().Address()

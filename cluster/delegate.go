@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/memberlist"
+
+	"lattice/internal/ratelimit"
 )
 
 // A delegate receives the callbacks of memberlist, mostly while memberlist
@@ -70,17 +72,20 @@ func (l *delegate) LocalState(bool) []byte { return nil }
 // MergeRemoteState is not used.
 func (l *delegate) MergeRemoteState([]byte, bool) {}
 
-// keyWarningInterval limits warnings about messages with an unknown key. A
-// removed node, or anybody else, can send many of them.
-const keyWarningInterval = time.Minute
-
 // A logWriter passes memberlist's log to slog, one line a call. It also detects
 // from it that a probe of a node failed, which memberlist reports in no other
 // way.
 type logWriter struct {
-	log            *slog.Logger
-	suspect        func(name string)
-	lastKeyWarning atomic.Int64 // time of the last warning about an unknown key, in Unix nanoseconds
+	log     *slog.Logger
+	suspect func(name string)
+
+	// Most warnings are about messages, of which a removed node, or anybody else, can send many. Those
+	// beyond the limit are logged at the debug level. The key is whether they are about an unknown gossip key.
+	warnings ratelimit.Limiter[bool]
+}
+
+func newLogWriter(log *slog.Logger, suspect func(name string)) *logWriter {
+	return &logWriter{log, suspect, ratelimit.Limiter[bool]{Burst: 5, Every: time.Minute}}
 }
 
 func (w *logWriter) Write(p []byte) (int, error) {
@@ -91,7 +96,7 @@ func (w *logWriter) Write(p []byte) (int, error) {
 			level = slog.LevelWarn
 		}
 	}
-	if level == slog.LevelWarn && strings.Contains(text, "could decrypt") && !w.keyWarningDue(time.Now()) {
+	if level == slog.LevelWarn && w.warnings.Take(strings.Contains(text, "could decrypt"), time.Now()) > 0 {
 		level = slog.LevelDebug
 	}
 	if rest, ok := strings.CutPrefix(text, "Suspect "); ok {
@@ -101,11 +106,4 @@ func (w *logWriter) Write(p []byte) (int, error) {
 	}
 	w.log.Log(context.Background(), level, "gossip", "reason", text)
 	return len(p), nil
-}
-
-// keyWarningDue reports whether another warning may be logged, and if so counts
-// it.
-func (w *logWriter) keyWarningDue(now time.Time) bool {
-	last := w.lastKeyWarning.Load()
-	return now.Sub(time.Unix(0, last)) >= keyWarningInterval && w.lastKeyWarning.CompareAndSwap(last, now.UnixNano())
 }

@@ -1,0 +1,73 @@
+package cluster
+
+import (
+	"io"
+	"net"
+
+	"github.com/hashicorp/memberlist"
+
+	"lattice/internal/ratelimit"
+)
+
+// maxStreamBytes limits what a connection can send. memberlist keeps all of it in memory before it checks the key,
+// and would accept 20 MiB. The state of a node has at most about 600 bytes.
+const maxStreamBytes = 2 << 20
+
+// A limitedTransport is memberlist's transport with limits for incoming connections, which anybody can open.
+type limitedTransport struct {
+	*memberlist.NetTransport
+	streams chan net.Conn
+	closed  chan struct{}
+}
+
+// newTransport opens the ports of cfg. If cfg has none, it chooses one and sets it.
+func newTransport(cfg *memberlist.Config) (*limitedTransport, error) {
+	listen := &memberlist.NetTransportConfig{BindAddrs: []string{cfg.BindAddr}, BindPort: cfg.BindPort, Logger: cfg.Logger}
+	inner, err := memberlist.NewNetTransport(listen)
+	for try := 0; err != nil && cfg.BindPort == 0 && try < 10; try++ { // a free TCP port may be in use for UDP
+		inner, err = memberlist.NewNetTransport(listen)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if cfg.BindPort == 0 {
+		cfg.BindPort, cfg.AdvertisePort = inner.GetAutoBindPort(), inner.GetAutoBindPort()
+	}
+	t := &limitedTransport{inner, make(chan net.Conn), make(chan struct{})}
+	go t.passStreams()
+	return t, nil
+}
+
+// passStreams passes incoming connections on until Shutdown.
+func (t *limitedTransport) passStreams() {
+	limiter := &ratelimit.ConnLimiter{PerAddress: 128, Anonymous: 512}
+	for {
+		select {
+		case <-t.closed:
+			return
+		case conn := <-t.NetTransport.StreamCh():
+			counted := limiter.Add(conn)
+			select {
+			case t.streams <- limitedStream{counted, io.LimitReader(counted, maxStreamBytes)}:
+			case <-t.closed:
+				counted.Close()
+			}
+		}
+	}
+}
+
+// StreamCh implements memberlist.Transport.
+func (t *limitedTransport) StreamCh() <-chan net.Conn { return t.streams }
+
+// Shutdown implements memberlist.Transport. It must be called only once.
+func (t *limitedTransport) Shutdown() error {
+	defer close(t.closed)
+	return t.NetTransport.Shutdown()
+}
+
+type limitedStream struct {
+	net.Conn
+	r io.Reader
+}
+
+func (s limitedStream) Read(p []byte) (int, error) { return s.r.Read(p) }
