@@ -8,6 +8,8 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"runtime"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -114,6 +116,32 @@ func TestServeRejectsHugeHeaders(t *testing.T) {
 	go io.WriteString(c, "GET / HTTP/1.1\r\nHost: web.lab\r\nX: "+strings.Repeat("x", 1<<20)+"\r\n\r\n")
 	if res, err := http.ReadResponse(bufio.NewReader(c), nil); err != nil || res.StatusCode != 431 {
 		t.Errorf("got %v, %v; want 431", res, err)
+	}
+}
+
+func TestUnfinishedLargeHeadersDisplaceOlderOnes(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // for one event loop
+	ln, _, _ := startServing(t, tableFor("web"), time.Second)
+	begin := func(size int) net.Conn {
+		c := dial(t, ln)
+		io.WriteString(c, "GET / HTTP/1.1\r\nHost: web.lab\r\nX: "+strings.Repeat("x", size))
+		return c
+	}
+	small := begin(100)
+	var large []net.Conn
+	for range 300 {
+		large = append(large, begin(20_000))
+	}
+	answered := func(c net.Conn) bool {
+		io.WriteString(c, "\r\n\r\n")
+		_, err := http.ReadResponse(bufio.NewReader(c), nil)
+		return err == nil
+	}
+	if !answered(begin(20_000)) || !answered(small) {
+		t.Error("a new request, or a small one, got no answer")
+	}
+	if n := len(slices.DeleteFunc(large, answered)); n != 128 {
+		t.Errorf("%d of 300 connections were closed, want 128", n)
 	}
 }
 

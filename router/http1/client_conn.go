@@ -169,6 +169,9 @@ func (l *eventLoop) startRequest(c *clientConn) (more bool) {
 			c.setPhase(phaseReadingHead, l.now)
 		}
 		if len(c.buf) == cap(c.buf) {
+			if cap(c.buf) == smallBufferSize {
+				l.addLargeHead(c)
+			}
 			c.buf = append(make([]byte, 0, min(4*cap(c.buf), router.MaxHeaderSize)), c.buf...)
 		}
 		return true

@@ -44,6 +44,7 @@ type eventLoop struct {
 	stopping      bool
 
 	nextPlainClose time.Duration // see replaceSocket
+	largeHeads     []largeHead   // oldest first; some may have ended
 
 	scratch     scratch  // shared by all requests, used only while handling an event
 	freeBuffers [][]byte // for clientConn.buf
