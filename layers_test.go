@@ -18,7 +18,7 @@ import (
 const module = "lattice/"
 
 // buildingBlocks know nothing of Lattice, and any package may import them.
-const buildingBlocks = "internal/atomicfile internal/backoff internal/egress internal/keyfile internal/notify internal/ratelimit internal/safefs internal/salvage internal/sockets"
+const buildingBlocks = "internal/atomicfile internal/backoff internal/diskspace internal/egress internal/keyfile internal/notify internal/ratelimit internal/safefs internal/salvage internal/sockets"
 
 // mayImport says for each package which others of ours it may import; "*" is all. A
 // package that isn't here fails the test: a new folder must be a noun a user
@@ -116,6 +116,7 @@ func mayImport() map[string]string {
 
 		"internal/atomicfile": "",
 		"internal/backoff":    "",
+		"internal/diskspace":  "",
 		"internal/changes":    "",
 		"internal/egress":     "",
 		"internal/keyfile":    "",

@@ -48,6 +48,20 @@ type ProjectChange struct {
 	SharedQuota *app.SharedQuota `json:"shared_quota,omitempty"` // replaces app.Project.SharedQuota
 }
 
+// Apply returns p with the change.
+func (c ProjectChange) Apply(p app.Project) app.Project {
+	if c.Quota != nil {
+		p = c.Quota.Apply(p)
+	}
+	if c.SharedQuota != nil {
+		p.SharedQuota = *c.SharedQuota
+	}
+	if c.Egress != nil {
+		p = p.WithEgress(*c.Egress)
+	}
+	return p.WithPermissions(c.Allow, c.Disallow).WithDomains(c.AddDomains, c.RemoveDomains)
+}
+
 // NoLimit removes a limit in a QuotaChange.
 const NoLimit = -1
 

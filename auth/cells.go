@@ -50,6 +50,9 @@ func (s *Secrets) Allowed(id string) bool {
 	return err == nil
 }
 
+// CellCount returns how many cells have joined, including those that were revoked or have expired lately.
+func (s *Secrets) CellCount() int { return len(s.state.Load().Cells) }
+
 // Cell authenticates a cell by its certificate, which must already be verified
 // against the CA. It returns the cell's ID and a context that is canceled when
 // the cell is revoked or its certificate expires, with the reason as its cause.

@@ -213,7 +213,7 @@ func (c *call) uploadDroplet() (any, error) {
 		return nil, unprocessable("Droplet may be uploaded only once. Create a new droplet to upload bits.")
 	}
 	name := app.NewGUID() + ".tgz"
-	if _, err := c.receiveBits(name); err != nil {
+	if _, err := c.receiveBits(name, a.project()); err != nil {
 		return nil, err
 	}
 	defer c.removeUpload(name)

@@ -2,12 +2,18 @@ package cloudfoundry
 
 import (
 	"fmt"
+	"log/slog"
 	"net/http"
 	"net/http/httptest"
+	"reflect"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
+	"lattice/api"
 	"lattice/app"
+	"lattice/store/storetest"
 )
 
 // Patterns returns the methods and paths of the API.
@@ -17,6 +23,57 @@ func Patterns() []string {
 		all = append(all, r.pattern)
 	}
 	return all
+}
+
+func TestUnusedSSHCodesAreLimitedForEachUser(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var codes sshCodes
+		create := func(user string, want bool) {
+			t.Helper()
+			if _, err := codes.create(user, nil); (err == nil) != want {
+				t.Fatalf("%s: got %v", user, err)
+			}
+		}
+		for range maxSSHCodes {
+			create("ann", true)
+		}
+		create("ann", false)
+		create("bob", true)
+		time.Sleep(sshCodeTTL + time.Second)
+		create("ann", true)
+	})
+}
+
+func TestQuotasOfTheFirstVersionAreAppliedOnce(t *testing.T) {
+	cfg := Config{Records: storetest.Open(t), Log: slog.New(slog.DiscardHandler)}
+	for key, row := range map[string]string{
+		"quota/q1": `{"GUID":"q1","Org":"o","Limits":{"apps.total_memory_in_mb":64,"routes.total_routes":5}}`,
+		"quota/q2": `{"GUID":"q2","Limits":{"apps.total_instances":3}}`,
+		"org/o":    `{"GUID":"o","Quota":"q2"}`,
+		"space/a":  `{"GUID":"a","Org":"o","Project":"shop","Quota":"q1"}`,
+		"space/b":  `{"GUID":"b","Org":"o","Project":"bank"}`,
+		"space/c":  `{"GUID":"c","Org":"other","Project":"blog"}`,
+	} {
+		if err := cfg.Records.PutRecord(key, []byte(row)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	shared := app.SharedQuota{Name: "o", Quota: app.Quota{Instances: new(3)}}
+	first := map[string]app.Project{"shop": {Quota: app.Quota{MemoryMB: new(64)}, SharedQuota: shared}, "bank": {SharedQuota: shared}}
+	for start, want := range []map[string]app.Project{first, {}} {
+		got := map[string]app.Project{}
+		s, err := New(cfg)
+		if err == nil {
+			err = s.ApplyOldQuotas(func(project string, c api.ProjectChange) error {
+				p := c.Apply(app.Project{})
+				got[project] = app.Project{Quota: p.Quota, SharedQuota: p.SharedQuota}
+				return nil
+			})
+		}
+		if err != nil || !reflect.DeepEqual(got, want) {
+			t.Errorf("start %d: got %+v and %v, want %+v", start, got, err, want)
+		}
+	}
 }
 
 func TestSelector(t *testing.T) {

@@ -16,6 +16,7 @@ import (
 
 	"lattice/app"
 	"lattice/internal/atomicfile"
+	"lattice/internal/diskspace"
 )
 
 // packagesOf returns the packages of an app, newest first. One that was made with ltc has what
@@ -184,7 +185,7 @@ func (c *call) matchResources() (any, error) {
 
 // uploadPackage stores the source of an app, so that it can be built again.
 func (c *call) uploadPackage() (any, error) {
-	_, p, err := c.pathPackage(c.r.PathValue("package"))
+	a, p, err := c.pathPackage(c.r.PathValue("package"))
 	switch {
 	case err != nil:
 		return nil, err
@@ -194,7 +195,7 @@ func (c *call) uploadPackage() (any, error) {
 		return nil, unprocessable("Bits may be uploaded only once. Create a new package to upload different bits.")
 	}
 	file := sourceFile(p.GUID)
-	checksum, err := c.receiveBits(file)
+	checksum, err := c.receiveBits(file, a.project())
 	if err != nil {
 		return nil, err
 	}
@@ -229,7 +230,7 @@ func (c *call) checkArchive(file string) error {
 }
 
 // receiveBits writes the field "bits" of an upload to a file in Config.Dir, and returns its SHA-256.
-func (c *call) receiveBits(file string) (string, error) {
+func (c *call) receiveBits(file, project string) (string, error) {
 	body := &io.LimitedReader{R: c.r.Body}
 	c.r.Body = io.NopCloser(body)
 	parts, err := c.r.MultipartReader()
@@ -245,11 +246,15 @@ func (c *call) receiveBits(file string) (string, error) {
 	if err != nil {
 		return "", unprocessable("Upload must include bits")
 	}
-	sum := sha256.New()
+	sum, bits := sha256.New(), diskspace.Reader(part, c.cfg.Dir, c.packageBytes(project))
+	var failed error
 	err = atomicfile.Write(filepath.Join(c.cfg.Dir, file), 0o600, func(w io.Writer) error {
-		_, err := io.Copy(io.MultiWriter(w, sum), part)
-		return err
+		_, failed = io.Copy(io.MultiWriter(w, sum), bits)
+		return failed
 	})
+	if errors.Is(err, diskspace.ErrFull) {
+		err = unprocessable("The brain can't store the files: %v. Delete apps that you no longer need, or ask an admin to free space.", failed)
+	}
 	if big, ok := errors.AsType[*http.MaxBytesError](err); ok {
 		err = unprocessable("The files have more than %d MiB: exclude some in .cfignore, or start the brain with a larger --max-build-source-mb.", big.Limit>>20)
 	}

@@ -2,6 +2,7 @@ package cloudfoundry
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"maps"
 	"math"
@@ -271,13 +272,47 @@ func (c *call) setSpaceQuota(s spaceRecord, q quotaRecord) error {
 
 // shareQuota puts a space under q, the quota of its organisation.
 func (c *call) shareQuota(s spaceRecord, q quotaRecord) error {
-	var shared app.SharedQuota
-	if q.quota().IsSet() {
-		shared = app.SharedQuota{Name: s.Org, Quota: q.quota()}
-	}
-	_, err := c.lattice.ChangeProject(c.r.Context(), s.Project, api.ProjectChange{SharedQuota: &shared})
+	_, err := c.lattice.ChangeProject(c.r.Context(), s.Project, api.ProjectChange{SharedQuota: q.sharedBy(s.Org)})
 	return err
 }
+
+// sharedBy returns q as the quota of the spaces of an organisation.
+func (q quotaRecord) sharedBy(org string) *app.SharedQuota {
+	if !q.quota().IsSet() {
+		return &app.SharedQuota{}
+	}
+	return &app.SharedQuota{Name: org, Quota: q.quota()}
+}
+
+// ApplyOldQuotas gives projects the quotas that were assigned to their spaces and organisations in version 0.1.0,
+// which only recorded them. It does so once, in order not to undo what admins do with ltc. Call it before the
+// server gets requests.
+func (s *Server) ApplyOldQuotas(change ProjectChanger) error {
+	if done, _ := s.upgrades.get("quotas"); done {
+		return nil
+	}
+	for _, space := range s.spaces.all() {
+		var c api.ProjectChange
+		if q, _ := s.quotas.get(space.Quota); q.quota().IsSet() {
+			c.Quota = q.change()
+		}
+		org, _ := s.orgs.get(space.Org)
+		if q, _ := s.quotas.get(s.quotaOf(org)); q.quota().IsSet() && space.Org != s.derive("org", "") { // see checkAssignment
+			c.SharedQuota = q.sharedBy(space.Org)
+		}
+		if c.Quota != nil || c.SharedQuota != nil {
+			if err := change(space.Project, c); err != nil {
+				return err
+			}
+			s.cfg.Log.Warn("a quota that was assigned with cf is enforced from now on", "project", space.Project)
+		}
+	}
+	return s.upgrades.put("quotas", true)
+}
+
+// quotaCheckTime is how long a request may spend in checkQuota, while the changes of all other users wait. A dry run
+// can wait much longer, for the user's other ones or for a registry.
+const quotaCheckTime = 2 * time.Second
 
 // checkQuota returns an error if a quota would refuse the memory that a running app is about to get.
 // Clients stop the app before they start it with that, so it would be too late then.
@@ -290,7 +325,9 @@ func (c *call) checkQuota(a cfApp) error {
 	if !slices.ContainsFunc(projects, func(p app.Project) bool { return p.Name == a.project() && p.HasQuota() }) {
 		return err
 	}
-	if _, err := c.lattice.DryRunUpdate(c.r.Context(), next, app.RolloutOptions{}); errors.Is(err, app.ErrQuota) {
+	ctx, cancel := context.WithDeadline(c.r.Context(), c.turnBegan.Add(quotaCheckTime))
+	defer cancel()
+	if _, err := c.lattice.DryRunUpdate(ctx, next, app.RolloutOptions{}); errors.Is(err, app.ErrQuota) {
 		return err
 	}
 	return nil // the start reports other problems

@@ -40,6 +40,7 @@ type tables struct {
 	fresh     table[freshDomain]
 	refusals  table[[]time.Time] // of SSH logins, by app; the newest last
 	deleted   table[usageApp]
+	upgrades  table[bool] // the steps that are done, by name
 }
 
 // load reads the tables.
@@ -67,6 +68,7 @@ func (s *Server) load() error {
 	s.fresh.open("fresh", s, all)
 	s.refusals.open("ssh-refusals", s, all)
 	s.deleted.open("deleted-app", s, all)
+	s.upgrades.open("upgrade", s, all)
 	return nil
 }
 

@@ -119,12 +119,13 @@ func isOurs(r *http.Request) bool {
 // A call is a request with what its handler needs.
 type call struct {
 	*Server
-	r       *http.Request
-	w       http.ResponseWriter
-	body    []byte // nil for uploads
-	query   url.Values
-	asked   map[string]bool // parameters of query that the handler has looked at
-	endTurn func()          // not nil while it holds Server.changing
+	r         *http.Request
+	w         http.ResponseWriter
+	body      []byte // nil for uploads
+	query     url.Values
+	asked     map[string]bool // parameters of query that the handler has looked at
+	endTurn   func()          // not nil while it holds Server.changing
+	turnBegan time.Time
 
 	who     api.LoginSession // the user who makes the request
 	lattice *client.Client   // acts for that user
@@ -150,10 +151,9 @@ func (c *call) handle(to route, token string) (any, error) {
 		return to.handle(c)
 	}
 	if n := c.r.ContentLength; (n < 0 || n > largeBody) && to.access != public && c.who.Role != "admin" {
-		release, ok := c.largeBodies.TryAcquire(c.who.Name)
-		if !ok {
-			return nil, api.Errorf(api.ErrTooManyRequests,
-				"%s is sending %d large requests, which is the limit for each user: send fewer at a time.", c.who.Name, maxLargeBodies)
+		release, err := c.acquireLargeBody(to.access)
+		if err != nil {
+			return nil, err
 		}
 		defer release()
 	}
@@ -173,9 +173,24 @@ func (c *call) handle(to route, token string) (any, error) {
 			return nil, err
 		}
 		c.changing.Lock()
+		c.turnBegan = time.Now()
 		defer c.release()
 	}
 	return to.handle(c)
+}
+
+// acquireLargeBody takes one of the user's slots for large bodies. Uploads wait for one, so that many apps can be
+// pushed at once, but not with HTTP/2, where what the client sends meanwhile would be held in memory.
+func (c *call) acquireLargeBody(kind access) (release func(), err error) {
+	if kind == upload && c.r.ProtoMajor == 1 {
+		return c.largeBodies.Acquire(c.r.Context(), c.who.Name)
+	}
+	release, ok := c.largeBodies.TryAcquire(c.who.Name)
+	if !ok {
+		return nil, api.Errorf(api.ErrTooManyRequests,
+			"%s is sending %d large requests, which is the limit for each user: send fewer at a time.", c.who.Name, maxLargeBodies)
+	}
+	return release, nil
 }
 
 // release lets other changes go on. Handlers call it before they wait for a registry or a container.

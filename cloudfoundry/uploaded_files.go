@@ -27,3 +27,17 @@ func (s *Server) linkUpload(old, name string) error {
 func (s *Server) removeUpload(name string) error {
 	return safefs.In(s.cfg.Dir, func(dir *safefs.Dir) error { return dir.Remove(name) })
 }
+
+// packageBytes returns the size of the files of a project's packages.
+func (s *Server) packageBytes(project string) (sum int64) {
+	packages := s.packages.where(func(p packageRecord) bool { return s.packages.chargeOf(p.GUID).owner == project })
+	_ = safefs.In(s.cfg.Dir, func(dir *safefs.Dir) error { // it doesn't exist before the first upload
+		for _, p := range packages {
+			if info, err := dir.Stat(sourceFile(p.GUID)); err == nil {
+				sum += info.Size()
+			}
+		}
+		return nil
+	})
+	return sum
+}

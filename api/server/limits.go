@@ -17,18 +17,22 @@ const (
 	maxRequests    = 512 // including streams and sessions
 	maxLargeBodies = 8
 	maxLogSearches = 8 // more wait for their turn
+	maxCopies      = 4 // backups, restores and moves of volumes; more wait
 
 	largeBody = 32 << 10 // bytes; a body of unknown length is large, too
 )
 
 // NewConnLimiter returns the limits for the connections of the API's port. The server tells it whose they are.
-func NewConnLimiter() *ratelimit.ConnLimiter {
-	return &ratelimit.ConnLimiter{PerAddress: 256, Anonymous: 1024, PerUser: 2 * maxRequests}
+// cells returns how many cells are enrolled: after a restart of the brain, they all connect at once, and are
+// anonymous until their handshakes are done.
+func NewConnLimiter(cells func() int) *ratelimit.ConnLimiter {
+	const perCell = 8
+	return &ratelimit.ConnLimiter{PerAddress: 256, Anonymous: 1024, PerUser: 2 * maxRequests, Extra: func() int { return perCell * cells() }}
 }
 
 // userLimits has the slots of each user, by name.
 type userLimits struct {
-	requests, largeBodies, logSearches, dryRuns ratelimit.Slots[string]
+	requests, largeBodies, logSearches, copies, dryRuns ratelimit.Slots[string]
 }
 
 func newUserLimits() *userLimits {
@@ -36,7 +40,8 @@ func newUserLimits() *userLimits {
 		requests:    ratelimit.Slots[string]{PerKey: maxRequests},
 		largeBodies: ratelimit.Slots[string]{PerKey: maxLargeBodies},
 		logSearches: ratelimit.Slots[string]{PerKey: maxLogSearches},
-		dryRuns:     ratelimit.Slots[string]{PerKey: 1}, // each can hold the scheduler up for seconds
+		copies:      ratelimit.Slots[string]{PerKey: maxCopies},
+		dryRuns:     ratelimit.Slots[string]{PerKey: 1}, // each can keep a core busy for seconds
 	}
 }
 

@@ -34,18 +34,7 @@ func (s *server) changeProject(c *gin.Context) {
 		s.respondError(c, err)
 		return
 	}
-	p, err := s.cfg.Projects.ChangeProject(c.Request.Context(), c.Param("name"), func(p app.Project) app.Project {
-		if r.Quota != nil {
-			p = r.Quota.Apply(p)
-		}
-		if r.SharedQuota != nil {
-			p.SharedQuota = *r.SharedQuota
-		}
-		if r.Egress != nil {
-			p = p.WithEgress(*r.Egress)
-		}
-		return p.WithPermissions(r.Allow, r.Disallow).WithDomains(r.AddDomains, r.RemoveDomains)
-	})
+	p, err := s.cfg.Projects.ChangeProject(c.Request.Context(), c.Param("name"), r.Apply)
 	s.respond(c, http.StatusOK, p, err)
 }
 

@@ -30,6 +30,11 @@ type VolumeCopies interface {
 // copyVolume streams the progress of run, which returns the last line.
 func (s *server) copyVolume(c *gin.Context, run func(context.Context, func(app.VolumeProgress)) (app.VolumeProgress, error)) {
 	s.stream(c, func(ctx context.Context, out *stream) error {
+		release, err := waitForSlot(ctx, &s.limits.copies, callerOf(c))
+		if err != nil {
+			return err
+		}
+		defer release()
 		last, err := run(ctx, func(p app.VolumeProgress) { _ = send(out, p) }) // if it fails, ctx ends
 		if err != nil {
 			return err

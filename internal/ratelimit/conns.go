@@ -30,6 +30,10 @@ type ConnLimiter struct {
 	Anonymous  int // those of all addresses; the address with the most loses one
 	PerUser    int // further connections of a user are closed
 
+	// Extra returns how many connections to allow in addition to PerAddress and Anonymous, for trusted clients
+	// that may all connect at once. It must be quick. Nil: none.
+	Extra func() int
+
 	mu        sync.Mutex       // guards what follows, and the connections' fields
 	conns     map[string]*Conn // by connKey
 	addresses map[netip.Prefix]*addressShare
@@ -218,10 +222,14 @@ func (l *ConnLimiter) enforce(c *Conn) {
 		}
 		return
 	}
-	for own := l.addresses[c.address]; own.load > l.PerAddress; {
+	extra := 0
+	if l.Extra != nil {
+		extra = l.Extra()
+	}
+	for own := l.addresses[c.address]; own.load > l.PerAddress+extra; {
 		l.close(own.victim(c))
 	}
-	for l.anonymous > l.Anonymous {
+	for l.anonymous > l.Anonymous+extra {
 		largest := &addressShare{}
 		for _, share := range l.addresses {
 			if share.load > largest.load {

@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -31,6 +32,17 @@ func dialer(t *testing.T, l *ConnLimiter) func(host byte) *Conn {
 		}
 		t.Cleanup(func() { client.Close(); server.Close() })
 		return server.(*Conn)
+	}
+}
+
+func TestExtraConnections(t *testing.T) {
+	dial := dialer(t, &ConnLimiter{PerAddress: 1, Anonymous: 2, Extra: func() int { return 4 }})
+	var all []*Conn
+	for range 6 {
+		all = append(all, dial(1))
+	}
+	if open := slices.DeleteFunc(all, func(c *Conn) bool { return c.SetDeadline(time.Time{}) != nil }); len(open) != 5 {
+		t.Errorf("got %d open connections, want 5", len(open))
 	}
 }
 

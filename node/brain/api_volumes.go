@@ -8,11 +8,13 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"lattice/app"
 	"lattice/exec"
 	"lattice/internal/backoff"
+	"lattice/internal/ratelimit"
 	"lattice/scheduler"
 	"lattice/store/volumebackup"
 )
@@ -228,8 +230,12 @@ func (r *progressReader) Read(p []byte) (int, error) {
 // backupInterval is how often the brain looks for volumes whose backup is due.
 const backupInterval = 5 * time.Second
 
-// backUpVolumes makes the planned backups, one after the other.
+// backUpVolumes makes the planned backups: those of a project one after the other, so that no project waits for another.
 func (b *brain) backUpVolumes(ctx context.Context) error {
+	var running sync.WaitGroup
+	defer running.Wait()
+	var queued sync.Map // IDs of the volumes whose backup waits or runs
+	turns := ratelimit.Slots[string]{PerKey: 1}
 	for backoff.Sleep(ctx, backupInterval) {
 		due, err := b.sched.DueVolumeBackups(time.Now())
 		if err != nil {
@@ -237,17 +243,29 @@ func (b *brain) backUpVolumes(ctx context.Context) error {
 			continue
 		}
 		for _, v := range due {
-			err := b.volumes.backUpAndPrune(ctx, v)
-			if ctx.Err() != nil {
-				return nil
+			if _, already := queued.LoadOrStore(v.ID, true); already {
+				continue
 			}
-			if err != nil {
-				b.log.Error("can't back up a volume", "volume", v.VolumeKey, "err", err)
-				b.journal.Emit(app.Event{Kind: app.EventVolumeBackupFailed, App: v.App, Index: v.Index, Cell: v.Cell, Message: fmt.Sprintf("volume %s: %v", v.VolumeKey, err)})
-			}
+			running.Go(func() {
+				defer queued.Delete(v.ID)
+				_, project := app.SplitName(v.Owner())
+				if release, err := turns.Acquire(ctx, project); err == nil {
+					defer release()
+					b.makePlannedBackup(ctx, v)
+				}
+			})
 		}
 	}
 	return nil
+}
+
+func (b *brain) makePlannedBackup(ctx context.Context, v app.StoredVolume) {
+	if err := b.volumes.backUpAndPrune(ctx, v); err != nil && ctx.Err() == nil {
+		b.log.Error("can't back up a volume", "volume", v.VolumeKey, "err", err)
+		b.journal.Emit(app.Event{
+			Kind: app.EventVolumeBackupFailed, App: v.App, Index: v.Index, Cell: v.Cell, Message: fmt.Sprintf("volume %s: %v", v.VolumeKey, err),
+		})
+	}
 }
 
 // backUpAndPrune makes a planned backup, and deletes the oldest ones that are too many.

@@ -76,7 +76,6 @@ type brain struct {
 
 	registries *registry.Upstreams
 	registry   *registry.Registry
-	newBuilds  buildCounter
 
 	unreadImages sync.Map // digests of images that apps got while their configuration couldn't be read
 
@@ -396,15 +395,15 @@ func (b *brain) serveAPI(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if err := cf.GiveDomains(b.changeProjectDomains); err != nil { // it is tried again at the next start
-			log.Warn("can't give projects the domains of their spaces", "err", err)
+		if err := errors.Join(cf.GiveDomains(b.changeProject), cf.ApplyOldQuotas(b.changeProject)); err != nil {
+			log.Warn("can't give projects the domains and quotas of their spaces, will retry at the next start", "err", err)
 		}
 		b.cloudFoundry.Store(cf)
 		if b.cfg.CloudFoundry {
 			handler = cf
 		}
 	}
-	conns := server.NewConnLimiter()
+	conns := server.NewConnLimiter(b.secrets.CellCount)
 	srv := &http.Server{
 		Handler:           conns.Handler(handler),
 		TLSConfig:         b.ca.TLSConfig(serverNames(), serverIPs(b.cfg.Advertise)),

@@ -19,11 +19,9 @@ func (b *brain) editedProjects() []string {
 	return all
 }
 
-// changeProjectDomains applies the part of a change that concerns domains.
-func (b *brain) changeProjectDomains(project string, change api.ProjectChange) error {
-	_, err := b.sched.ChangeProject(context.Background(), project, func(p app.Project) app.Project {
-		return p.WithDomains(change.AddDomains, change.RemoveDomains)
-	})
+// changeProject is a cloudfoundry.ProjectChanger.
+func (b *brain) changeProject(project string, change api.ProjectChange) error {
+	_, err := b.sched.ChangeProject(context.Background(), project, change.Apply)
 	return err
 }
 

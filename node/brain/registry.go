@@ -15,6 +15,7 @@ import (
 	"lattice/api/server"
 	"lattice/app"
 	"lattice/diagnose/doctor"
+	"lattice/internal/diskspace"
 	"lattice/node/cell"
 	"lattice/registry"
 )
@@ -34,22 +35,12 @@ func (b *brain) openRegistry() (err error) {
 		CheckDestination: func(project, protocol string, to netip.AddrPort) error {
 			return b.checkDestination(b.sched.Project(project), protocol, to)
 		},
-		MaxAge: b.cfg.ImageAge, DiskFull: doctor.DiskFull(b.cfg.DataDir, b.cfg.ImageDisk), HasRoom: func() bool { return hasRoomForImages(dir) },
+		MaxAge: b.cfg.ImageAge, DiskFull: doctor.DiskFull(b.cfg.DataDir, b.cfg.ImageDisk), HasRoom: func() bool { return diskspace.Check(dir, 0) == nil },
 	})
 	if err == nil {
 		b.deleteUnusedLogins()
 	}
 	return err
-}
-
-// reservedDiskMB is what images leave free on the brain's disk, or 2 % of a smaller one, so that whoever fills it can't
-// keep others from changing their apps.
-const reservedDiskMB = 256
-
-// hasRoomForImages is registry.Config.HasRoom for the disk of dir.
-func hasRoomForImages(dir string) bool {
-	freeMB, totalMB, _, err := doctor.DiskSpace(dir)
-	return err != nil || freeMB >= min(reservedDiskMB, totalMB/50)
 }
 
 // registryCaller returns who has sent a request to the registry. Cells authenticate with their

@@ -116,6 +116,34 @@ func TestWebhookIsRetriedUntilAccepted(t *testing.T) {
 	}
 }
 
+func TestSlowWebhooksHoldUpOnlyTheirProject(t *testing.T) {
+	calls, finish := make(chan string, 100), make(chan struct{})
+	srv := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		calls <- r.URL.Path
+		<-finish
+	}))
+	defer srv.Close()
+	sender := newWebhookSender(&fakeTasks{changed: make(chan struct{})}, new(brain).senderDialer, slog.New(slog.DiscardHandler))
+	var sending sync.WaitGroup
+	defer sending.Wait()
+	defer close(finish)
+	send := func(project string, n int) {
+		task := app.Task{Name: "job." + project, Callback: &app.CallbackStatus{}}
+		task.CallbackURL = srv.URL + "/" + project
+		for range n {
+			sending.Go(func() { sender.sendWhenFree(t.Context(), task) })
+		}
+	}
+	send("shop", 3*maxParallelWebhooks)
+	for range maxParallelWebhooks {
+		<-calls
+	}
+	send("bank", 1)
+	if got := <-calls; got != "/bank" {
+		t.Errorf("got a call of %s while those of shop are at their limit, want /bank", got)
+	}
+}
+
 func TestWebhookGivesUp(t *testing.T) {
 	c, now, total := app.CallbackStatus{}, time.Now(), time.Duration(0)
 	for n := 1; !c.Finished(); n++ {

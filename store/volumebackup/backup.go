@@ -18,6 +18,7 @@ import (
 	"strings"
 
 	"lattice/app"
+	"lattice/internal/diskspace"
 )
 
 const (
@@ -61,10 +62,18 @@ func Open(cfg Config) (*Store, error) {
 	return &Store{f, cfg.Location}, err
 }
 
-// Save writes a backup and returns it with the size and checksum of its archive.
+// Save writes a backup and returns it with the size and checksum of its archive. The error is app.ErrDiskFull if
+// the volume's project may store no more in the directory, see diskspace.Check.
 func (s *Store) Save(ctx context.Context, b app.VolumeBackup, archive io.Reader) (app.VolumeBackup, error) {
+	if dir, ok := s.files.(folder); ok {
+		archive = diskspace.Reader(archive, string(dir), s.projectBytes(ctx, b.Volume))
+	}
 	r := &summedReader{r: archive, sum: sha256.New()}
-	if err := s.files.put(ctx, b.Name+archiveSuffix, r); err != nil {
+	switch err := s.files.put(ctx, b.Name+archiveSuffix, r); {
+	case errors.Is(err, diskspace.ErrFull):
+		return b, diskFullError{fmt.Errorf("can't back up %s: %w: delete backups that you no longer need ('ltc volumes backups' lists them)",
+			b.Volume, r.err)}
+	case err != nil:
 		return b, fmt.Errorf("write the backup %s to %s: %w", b.Name, s.where, err)
 	}
 	b.ArchiveBytes, b.SHA256 = r.n, hex.EncodeToString(r.sum.Sum(nil))
@@ -78,6 +87,23 @@ func (s *Store) Save(ctx context.Context, b app.VolumeBackup, archive io.Reader)
 	}
 	return b, nil
 }
+
+// projectBytes returns the size of all backups in the project of a volume.
+func (s *Store) projectBytes(ctx context.Context, volume app.VolumeKey) (sum int64) {
+	_, project := app.SplitName(volume.Owner())
+	all, _ := s.List(ctx) // if it fails, that is no reason to go without a backup
+	for _, b := range all {
+		if _, of := app.SplitName(b.Volume.Owner()); of == project {
+			sum += b.ArchiveBytes
+		}
+	}
+	return sum
+}
+
+// A diskFullError is an app.ErrDiskFull with a text of its own.
+type diskFullError struct{ error }
+
+func (diskFullError) Unwrap() error { return app.ErrDiskFull }
 
 // Open returns a backup and its archive. If that isn't what was saved, reading its end fails. The error
 // is app.ErrNotFound if there is no such backup.
@@ -121,10 +147,11 @@ func (s *Store) List(ctx context.Context) ([]app.VolumeBackup, error) {
 	if err != nil {
 		return nil, fmt.Errorf("list the backups in %s: %w", s.where, err)
 	}
+	slices.Sort(names)
 	all := []app.VolumeBackup{}
 	for _, file := range names {
 		name, ok := strings.CutSuffix(file, manifestSuffix)
-		if !ok || !slices.Contains(names, name+archiveSuffix) {
+		if _, complete := slices.BinarySearch(names, name+archiveSuffix); !ok || !complete {
 			continue
 		}
 		b, err := s.manifest(ctx, name)
@@ -166,11 +193,12 @@ type summedReader struct {
 	sum  hash.Hash
 	n    int64
 	want string
+	err  error // of the last Read of r
 }
 
 func (s *summedReader) Read(p []byte) (int, error) {
 	n, err := s.r.Read(p)
-	s.n += int64(n)
+	s.n, s.err = s.n+int64(n), err
 	s.sum.Write(p[:n])
 	if err == io.EOF && s.want != "" && hex.EncodeToString(s.sum.Sum(nil)) != s.want {
 		return n, errors.New("the backup is damaged: its checksum differs from that in its description")

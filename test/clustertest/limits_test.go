@@ -104,6 +104,24 @@ func TestOpenRequestsAreLimitedForEachUser(t *testing.T) {
 	}
 }
 
+func TestUploadsWaitForTheirTurn(t *testing.T) {
+	c := clustertest.New(t)
+	ann := addUser(t, c, "editor", "shop")
+	var uploads []net.Conn
+	for i := range 17 {
+		if uploads = append(uploads, beginRequest(t, c, "POST /v3/resource_matches", ann.token, 1<<20)); i < 16 {
+			firstStatus(t, uploads[i])
+		}
+	}
+	if _, err := ann.Apps(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	uploads[0].Close()
+	if got := firstStatus(t, uploads[16]); got != http.StatusContinue {
+		t.Errorf("got %d after another upload has ended", got)
+	}
+}
+
 func TestLoginsDisplaceOnlyTheirUser(t *testing.T) {
 	c := clustertest.New(t)
 	viewer := addUser(t, c, "viewer", "shop")

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"lattice/api"
 	"lattice/app"
@@ -139,5 +140,34 @@ func TestVolumeCopies(t *testing.T) {
 			}
 		}
 		return err == nil && n == 1 && len(seen) > 1
+	})
+}
+
+func TestPlannedBackupsDontWaitForOtherProjects(t *testing.T) {
+	t.Parallel()
+	c := clustertest.New(t)
+	c.AddCell("a")
+	c.Program("keeper", keeper)
+	c.Program("stubborn", func(p *clustertest.Process) int { // so that its backup, which stops it first, doesn't end
+		<-p.Killed
+		return 0
+	})
+	for _, name := range []string{"stubborn", "keeper"} {
+		full := map[string]string{"stubborn": "a.shop", "keeper": "b.bank"}[name] // in the order of their backups
+		a := app.App{Name: full, Scale: app.Scale{Instances: 1, StopGrace: app.Duration(time.Hour)}}
+		a.Image, a.Command, a.Check.Type = clustertest.Image, []string{name}, app.CheckNone
+		a.Volumes = []app.Volume{{Source: "data", Path: "/data"}}
+		if _, err := c.CreateApp(t.Context(), a); err != nil {
+			t.Fatal(err)
+		}
+		c.WaitRunning(full, 1)
+		plan := app.VolumeBackupPlan{Cron: "@every 1s", Stop: name == "stubborn"}
+		if err := c.PlanVolumeBackups(t.Context(), findVolume(t, c, full+"/data/0").ID, plan); err != nil {
+			t.Fatal(err)
+		}
+	}
+	c.Wait("the other project has a backup", func() bool {
+		all, err := c.VolumeBackups(t.Context())
+		return err == nil && len(all) > 0 && all[0].Volume.App == "b.bank"
 	})
 }

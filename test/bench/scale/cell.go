@@ -63,17 +63,10 @@ func (c *crowd) join(ctx context.Context, n int) error {
 			}
 		}
 	}
-	for batch := range slices.Chunk(c.cells, 4*atOnce) { // they all have one address, whose handshakes the brain limits
-		for _, one := range batch {
-			ctx, end := context.WithCancel(context.Background())
-			c.ends = append(c.ends, end)
-			c.parts.Go(func() { one.run(ctx) })
-		}
-		for slices.ContainsFunc(batch, func(one *cell) bool { return !one.connected.Load() }) {
-			if !backoff.Sleep(ctx, 5*time.Millisecond) {
-				return ctx.Err()
-			}
-		}
+	for _, one := range c.cells {
+		ctx, end := context.WithCancel(context.Background())
+		c.ends = append(c.ends, end)
+		c.parts.Go(func() { one.run(ctx) })
 	}
 	return nil
 }
@@ -123,7 +116,6 @@ type cell struct {
 
 	dirty          notify.Signal // there is something to report
 	reportInterval atomic.Int64  // time.Duration
-	connected      atomic.Bool   // it has received a desired state
 
 	mu        sync.Mutex // guards what follows
 	instances map[string]*app.Instance
@@ -193,7 +185,6 @@ func (c *cell) follow(ctx context.Context, stream func() error) {
 func (c *cell) applyDesiredState(w app.CellDesiredState) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.connected.Store(true)
 	c.reportInterval.Store(int64(w.ReportInterval))
 	wanted := make(map[string]bool, len(w.Assignments))
 	for _, as := range w.Assignments {

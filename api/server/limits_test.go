@@ -1,0 +1,92 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"net/http/httptest"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/gin-gonic/gin"
+
+	"lattice/api"
+	"lattice/app"
+)
+
+// slowLogs calls work for each search.
+type slowLogs struct {
+	Logs
+	work func()
+}
+
+func (l slowLogs) Search(context.Context, app.LogQuery, int, func([]app.LogLine) error) error {
+	l.work()
+	return nil
+}
+
+func TestExpensiveRequestsWaitForTheirUser(t *testing.T) {
+	for name, tt := range map[string]struct {
+		limit   int32
+		request func(s *server, c *gin.Context, work func())
+	}{
+		"log searches": {maxLogSearches, func(s *server, c *gin.Context, _ func()) {
+			s.searchInTurn(c.Request.Context(), callerOf(c), app.LogQuery{}, 1, nil)
+		}},
+		"dry runs": {1, func(s *server, c *gin.Context, work func()) {
+			s.handleDryRun(c, func(context.Context) (r app.DryRun, _ error) { work(); return r, nil })
+		}},
+		"copies of volumes": {maxCopies, func(s *server, c *gin.Context, work func()) {
+			s.copyVolume(c, func(context.Context, func(app.VolumeProgress)) (p app.VolumeProgress, _ error) { work(); return p, nil })
+		}},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			var begun atomic.Int32
+			finish := make(chan struct{})
+			work := func() { begun.Add(1); <-finish }
+			s := &server{limits: newUserLimits(), cfg: Config{Logs: slowLogs{work: work}, Done: t.Context(), Heartbeat: time.Hour}}
+			send := func(who Caller, want int32) {
+				for range 20 {
+					c, _ := gin.CreateTestContext(httptest.NewRecorder())
+					c.Request = httptest.NewRequest(http.MethodGet, "/?dry_run=true", nil)
+					c.Set(callerKey, who)
+					go tt.request(s, c, work)
+				}
+				if synctest.Wait(); begun.Load() != want {
+					t.Errorf("%s: after those of %s, %d have begun, want %d", name, who.Name, begun.Load(), want)
+				}
+			}
+			send(Caller{Name: "ann", Role: RoleEditor}, tt.limit)
+			send(Caller{Name: "bob", Role: RoleEditor}, 2*tt.limit)
+			send(Caller{Name: "admin", Role: RoleAdmin}, 2*tt.limit+20)
+			close(finish)
+			if synctest.Wait(); begun.Load() != 60 {
+				t.Errorf("%s: %d of 60 had their turn", name, begun.Load())
+			}
+		})
+	}
+}
+
+func TestRightPasswordsAreLimitedForEachAddress(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, password := newLoginLimiter(), api.LoginRequest{Name: "ann", Password: "right"}
+		login := func(addr string, r api.LoginRequest, want error) {
+			t.Helper()
+			if _, err := l.try(t.Context(), addr, r, func() (Caller, error) { return Caller{}, nil }); !errors.Is(err, want) {
+				t.Fatalf("from %s: got %v, want %v", addr, err, want)
+			}
+		}
+		for range 100 {
+			login("192.0.2.1:1", password, nil)
+		}
+		for range 60 { // none of them counts as a failed login
+			login("192.0.2.1:1", password, api.ErrTooManyRequests)
+		}
+		login("192.0.2.1:1", api.LoginRequest{Token: "right"}, nil)
+		login("192.0.2.2:1", password, nil)
+		time.Sleep(time.Second)
+		login("192.0.2.1:1", password, nil)
+	})
+}
