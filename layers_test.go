@@ -17,194 +17,114 @@ import (
 
 const module = "lattice/"
 
-// buildingBlocks know nothing of Lattice, and any package may import them.
-const buildingBlocks = "internal/atomicfile internal/backoff internal/diskspace internal/egress internal/keyfile internal/notify internal/ratelimit internal/safefs internal/salvage internal/sockets"
-
-// mayImport says for each package which others of ours it may import; "*" is all. A
-// package that isn't here fails the test: a new folder must be a noun a user
-// would say, or a process boundary.
-func mayImport() map[string]string {
-	return map[string]string{
-		".":            "cli",
-		"cli":          "api api/client app cli/cmdutil cli/apps cli/tasks cli/images cli/cluster cli/serve",
-		"cli/cmdutil":  "api api/client app apply/compose apply/yaml registry/archive",
-		"cli/tasks":    "api api/client app cli/cmdutil apply/manifest",
-		"cli/images":   "api api/client app cli/cmdutil cli/tasks registry/archive apply/manifest internal/tarball",
-		"cli/apps":     "api api/client app cli/cmdutil cli/tasks cli/images apply/compose diagnose/explain apply/manifest internal/tarball",
-		"cli/cluster":  "api api/client app cli/cmdutil cli/tui node/config diagnose/doctor node/run diagnose/selftest diagnose/explain apply/yaml scheduler/simulate",
-		"cli/serve":    "api api/client app cli/apps cli/cluster cli/cmdutil node/config node/install node/brain node/cell node/run",
-		"cli/tui":      "api api/client app",
-		"node/brain":   "*",
-		"node/cell":    "*",
-		"node/ingress": "app router router/certs router/http1 router/httpproxy router/l4proxy node/config node/run node/systemd",
-		"test/e2e":     "*",
-
-		"test/clustertest": "*",
-
-		"diagnose/selftest": "api api/client app",
-		"diagnose/explain":  "app",
-		"diagnose/doctor":   "app",
-
-		"test/bench/start":     "api api/client app",
-		"test/bench/images":    "api api/client app",
-		"test/bench/logs":      "",
-		"test/bench/network":   "app",
-		"test/bench/router":    "app router router/http1 router/httpproxy",
-		"test/bench/scheduler": "app scheduler/placement scheduler/simulate",
-		"test/bench/scale":     "*",
-
-		"app":                 "",
-		"api":                 "app",
-		"api/client":          "api api/wsconn app",
-		"api/server":          "api api/wsconn app internal/changes",
-		"api/wsconn":          "app",
-		"api/servertest":      "api/server app internal/changes",
-		"scheduler":           "app internal/changes scheduler/placement",
-		"scheduler/placement": "app",
-		"scheduler/simulate":  "app scheduler/placement",
-		"store":               "app",
-		"cluster":             "app",
-		"cloudfoundry":        "api api/client app apply/manifest apply/yaml",
-		"router":              "app internal/notify",
-		"logs":                "app",
-		"logs/logstest":       "app logs",
-		"logs/drain":          "app",
-		"events":              "app",
-		"web":                 "",
-		"registry":            "app internal/tlsbuffer",
-
-		"registry/archive": "app internal/tarball",
-
-		"exec":      "app",
-		"exec/sshd": "app",
-
-		"test/exectest": "app cells",
-
-		"router/http1":         "router router/http1/message router/httpproxy",
-		"router/http1/message": "",
-		"router/httpproxy":     "router",
-		"router/l4proxy":       "app router internal/notify",
-		"router/certs":         "",
-
-		"cells":            "app internal/atomicfile",
-		"cells/agent":      "app cells",
-		"cells/containerd": "app cells internal/du internal/tarball",
-		"cells/volumes":    "app cells internal/du internal/tarball",
-		"cells/network":    "app cells",
-		"cells/logship":    "app",
-		"cells/shim":       "app cells/logship",
-		"cells/exec":       "app cells",
-		"cells/layerpeer":  "app internal/tlsbuffer",
-		"cells/netd":       "app cells cells/netd/control",
-		"cells/helper":     "app cells/buildcontext internal/tarball",
-		"cells/builder":    "app cells/buildcontext",
-
-		"cells/buildcontext": "app internal/tarball",
-		"cells/netd/control": "app cells",
-
-		"cells/containerd/bundle": "",
-
-		"node/config":        "app",
-		"store/volumebackup": "app internal/atomicfile",
-		"auth":               "app",
-
-		"apply/yaml":     "app",
-		"apply/manifest": "app apply/yaml",
-		"apply/compose":  "app apply/manifest apply/yaml",
-		"node/run":       "",
-		"internal/du":    "",
-
-		"internal/atomicfile": "",
-		"internal/backoff":    "",
-		"internal/diskspace":  "",
-		"internal/changes":    "",
-		"internal/egress":     "",
-		"internal/keyfile":    "",
-		"internal/notify":     "",
-		"test/porttest":       "",
-		"internal/ratelimit":  "",
-		"internal/safefs":     "",
-		"internal/salvage":    "",
-		"internal/sockets":    "",
-		"logs/debuglog":       "app",
-		"internal/tlsbuffer":  "",
-
-		"node/systemd":     "",
-		"node/install":     "app",
-		"internal/tarball": "",
-
-		"cells/logship/logshiptest": "app cells/logship",
-
-		"store/storetest":      "app store",
-		"examples/hello":       "",
-		"examples/hello/image": "",
-	}
+// layers lists the top-level directories from top to bottom. A directory imports only those in the rows below its own.
+// A new one must be a noun that a user would say, or a process boundary.
+var layers = []string{
+	".",
+	"cli",
+	"test",
+	"node",
+	"cloudfoundry",
+	"apply",
+	"diagnose",
+	"auth",
+	components,
+	"app",      // imports only the standard library
+	"internal", // knows nothing of Lattice
+	"examples",
 }
 
-// soleImporter says for each heavy dependency which package alone may import it.
-// Of the programs that run in containers each is a world of its own.
-func soleImporter() map[string]string {
-	return map[string]string{
-		"github.com/gin-gonic/gin":         "api/server",
-		"go.etcd.io/bbolt":                 "store store/storetest cells/builder",
-		"github.com/hashicorp/memberlist":  "cluster",
-		"github.com/containerd/":           "cells/containerd cells/builder cells/shim",
-		"github.com/moby/buildkit":         "cells/builder",
-		"github.com/moby/patternmatcher":   "cli/images",
-		"github.com/opencontainers/runc":   "cells/containerd",
-		"tags.cncf.io/":                    "cells/containerd",
-		"github.com/vishvananda/netlink":   "cells/network cells/netd",
-		"github.com/google/nftables":       "cells/network",
-		"github.com/spf13/viper":           "node/config",
-		"github.com/compose-spec":          "apply/compose",
-		"github.com/spf13/cobra":           "cli cli/cmdutil cli/apps cli/tasks cli/images cli/cluster cli/serve",
-		"github.com/caddyserver/certmagic": "router/certs",
-		"github.com/netresearch/go-cron":   "scheduler",
-		"github.com/charmbracelet/":        "cli/tui",
-		"github.com/chromedp/":             "test/e2e",
+// components don't import each other: each declares the small interface it needs, and node passes the value in.
+// The same goes for the packages inside a component, which may only import their parents, their children and sharedInComponent.
+const (
+	components        = "api cells cluster events exec logs registry router scheduler store web"
+	sharedInComponent = "api/server api/wsconn cells/buildcontext cells/logship router/httpproxy scheduler/placement"
+)
 
-		"filippo.io/age":                        "node/brain",
-		"github.com/coder/websocket":            "api/client api/wsconn",
-		"github.com/tg123/go-htpasswd":          "router",
-		"github.com/miekg/dns":                  "cells/netd",
-		"github.com/minio/minio-go":             "store/volumebackup",
-		"golang.zx2c4.com/wireguard":            "cells/netd",
-		"golang.org/x/crypto/ssh":               "exec/sshd",
-		"github.com/pkg/sftp":                   "cells/helper",
-		"github.com/distribution/distribution/": "registry",
-	}
-}
-
-func TestLayers(t *testing.T) {
-	rules, heavy := mayImport(), soleImporter()
+func TestDirectoriesImportOnlyThoseBelow(t *testing.T) {
 	for _, f := range sources(t) {
-		allowed, known := rules[f.pkg]
-		if !known {
-			t.Errorf("%s: package %s has no line in mayImport", f.name, f.pkg)
+		if layer(f.pkg) < 0 {
+			t.Errorf("%s: the directory %s is missing from layers", f.name, top(f.pkg))
 			continue
 		}
 		for _, imp := range f.imports {
-			if ours, ok := strings.CutPrefix(imp, module); ok && !permits(allowed, f, ours) {
+			ours, isOurs := strings.CutPrefix(imp, module)
+			standard := !isOurs && !strings.Contains(top(imp), ".")
+			switch {
+			case f.test: // may use the real thing where its package only has an interface, but not a whole program
+				if listed("cli node/brain node/cell", ours) && layer(f.pkg) > layer(ours) {
+					t.Errorf("%s: a test of %s must not import %s", f.name, f.pkg, ours)
+				}
+			case top(f.pkg) == "app" && !standard:
+				t.Errorf("%s: app must import only the standard library, not %s", f.name, imp)
+			case isOurs && !mayImport(f.pkg, ours):
 				t.Errorf("%s: %s must not import %s", f.name, f.pkg, ours)
 			}
-			for dep, owner := range heavy {
-				if strings.HasPrefix(imp, dep) && !slices.Contains(strings.Fields(owner), f.pkg) && !f.test {
-					t.Errorf("%s: only %s may import %s", f.name, owner, imp)
+		}
+	}
+}
+
+func mayImport(from, to string) bool {
+	if top(from) != top(to) {
+		return layer(from) < layer(to)
+	}
+	related := strings.HasPrefix(from, to+"/") || strings.HasPrefix(to, from+"/")
+	return !listed(components, top(from)) || related || listed(sharedInComponent, to)
+}
+
+// layer returns the row of a package in layers, or -1.
+func layer(pkg string) int {
+	return slices.IndexFunc(layers, func(row string) bool { return listed(row, top(pkg)) })
+}
+
+func top(pkg string) string { return strings.Split(pkg, "/")[0] }
+
+func listed(list, name string) bool { return slices.Contains(strings.Fields(list), name) }
+
+// importers says which packages may import each heavy dependency. The programs that run in containers have their own copies.
+var importers = map[string]string{
+	"github.com/gin-gonic/gin":              "api/server",
+	"go.etcd.io/bbolt":                      "store store/storetest cells/builder",
+	"github.com/hashicorp/memberlist":       "cluster",
+	"github.com/containerd/":                "cells/containerd cells/builder cells/shim",
+	"github.com/moby/buildkit":              "cells/builder",
+	"github.com/moby/patternmatcher":        "cli/images",
+	"github.com/opencontainers/runc":        "cells/containerd",
+	"tags.cncf.io/":                         "cells/containerd",
+	"github.com/vishvananda/netlink":        "cells/network cells/netd",
+	"github.com/google/nftables":            "cells/network",
+	"github.com/spf13/viper":                "node/config",
+	"github.com/compose-spec":               "apply/compose",
+	"github.com/spf13/cobra":                "cli cli/cmdutil cli/apps cli/tasks cli/images cli/cluster cli/serve",
+	"github.com/caddyserver/certmagic":      "router/certs",
+	"github.com/netresearch/go-cron":        "scheduler",
+	"github.com/charmbracelet/":             "cli/tui",
+	"github.com/chromedp/":                  "test/e2e",
+	"filippo.io/age":                        "node/brain",
+	"github.com/coder/websocket":            "api/client api/wsconn",
+	"github.com/tg123/go-htpasswd":          "router",
+	"github.com/miekg/dns":                  "cells/netd",
+	"github.com/minio/minio-go":             "store/volumebackup",
+	"golang.zx2c4.com/wireguard":            "cells/netd",
+	"golang.org/x/crypto/ssh":               "exec/sshd",
+	"github.com/pkg/sftp":                   "cells/helper",
+	"github.com/distribution/distribution/": "registry",
+}
+
+func TestHeavyDependenciesStayInTheirPackages(t *testing.T) {
+	for _, f := range sources(t) {
+		for _, imp := range f.imports {
+			for dep, owners := range importers {
+				if strings.HasPrefix(imp, dep) && !listed(owners, f.pkg) && !f.test {
+					t.Errorf("%s: only %s may import %s", f.name, owners, imp)
 				}
 			}
 		}
 	}
 }
 
-// permits reports whether f may import ours. A test may use the real thing where
-// its package only has an interface, but nothing from above.
-func permits(allowed string, f source, ours string) bool {
-	return allowed == "*" || slices.Contains(strings.Fields(allowed+" "+buildingBlocks), ours) ||
-		f.test && ours != "cli" && ours != "node/brain" && ours != "node/cell"
-}
-
 // The command line must build where no containers run, so nothing of a server
-// may be linked there. TestLayers sees to it that containerd comes with cells.
+// may be linked there. The test above ensures that containerd only comes with cells.
 func TestClientHasNoServer(t *testing.T) {
 	server := []string{"node/brain", "node/cell", "cells", "cells/agent", "cells/containerd", "cells/network", "cluster", "store"}
 	all := sources(t)
@@ -281,7 +201,7 @@ func TestPromisesNameTests(t *testing.T) {
 // A source is what the tests look at in one Go file.
 type source struct {
 	name    string // path from the module's root
-	pkg     string // its folder; "." is the root
+	pkg     string // its directory; "." is the root
 	test    bool
 	imports []string
 	doc     string // of the package
