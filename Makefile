@@ -134,6 +134,7 @@ TEST_PACKAGES += debootstrap systemd-container shellcheck vagrant vagrant-libvir
 CACHE     := $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/lattice-test
 LIFECYCLE := $(CACHE)/lifecycle-0.20.3
 AXE       := $(CACHE)/axe-4.14.1
+PRETTIER  := $(CACHE)/prettier-3.10.3
 MACHINE   := $(CACHE)/machine-bookworm-1
 COLLECTOR := $(CACHE)/collector-0.146.0
 OLDER     := $(CACHE)/base/d570e5d/bin/lattice
@@ -145,10 +146,12 @@ $(LIFECYCLE):
 	  -trimpath -ldflags "-s -w -X github.com/buildpacks/lifecycle/cmd.Version=0.20.3" -o $@.new/ ./cmd/lifecycle ./cmd/launcher
 	@mv $@.new $@
 
-$(AXE):
+$(AXE): PACKAGE = axe-core@4.14.1
+$(PRETTIER): PACKAGE = prettier@3.10.3
+$(AXE) $(PRETTIER):
 	@command -v npm >/dev/null || { $(call apt,npm); }
 	@rm -rf $@.new && mkdir -p $@.new
-	@cd $@.new && tar xzf "$$(npm pack --silent axe-core@4.14.1)"
+	@cd $@.new && tar xzf "$$(npm pack --silent $(PACKAGE))"
 	@mv $@.new $@
 
 $(COLLECTOR):
@@ -187,13 +190,21 @@ test-unit: # some need root and real containers
 test-e2e:
 	@$(call timed,end-to-end tests,$(GO) test -C test/e2e -vet=off -parallel 4 -timeout 60m)
 
+prettier = node $(PRETTIER)/package/bin/prettier.cjs --log-level warn $(1) web/static '!web/static/assets/vendor'
+
+.PHONY: fmt
+fmt: $(PRETTIER) ## format the Go code with gofmt and the dashboard with Prettier
+	$$($(GO) env GOROOT)/bin/gofmt -w $$(git ls-files '*.go')
+	$(call prettier,--write)
+
 .PHONY: lint
-lint: ## gofmt, go vet, staticcheck, and the client half for other systems
+lint: ## gofmt, Prettier, go vet, staticcheck, and the client half for other systems
 	@$(call timed,lint,$(MAKE) --no-print-directory lint-all)
 
 .PHONY: lint-all
-lint-all:
+lint-all: $(PRETTIER)
 	@bad=$$($$($(GO) env GOROOT)/bin/gofmt -l $$(git ls-files '*.go')); [ -z "$$bad" ] || { echo "run gofmt -w on these:"; echo "$$bad"; exit 1; }
+	@$(call prettier,--check) || { echo "run make fmt"; exit 1; }
 	$(GO) vet ./...
 	$(GO) tool staticcheck ./...
 	GOOS=darwin CGO_ENABLED=0 $(GO) build -o /dev/null .

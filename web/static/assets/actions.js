@@ -6,83 +6,216 @@ import { count } from './format.js';
 
 const named = (spec) => spec?.volumes?.some((v) => !v.source.includes('://'));
 const inFlight = (n) => Math.max(1, Math.floor(n / 4));
-const steps = (n, spec) => named(spec) ? html`Because it has volumes, each old container stops before its new one starts, ${inFlight(n) === 1 ? 'one at a time' : `${inFlight(n)} at a time`}.` : html`New containers start before old ones stop, ${inFlight(n) === 1 ? 'one at a time' : `${inFlight(n)} at a time`}. No request fails.`;
+const steps = (n, spec) =>
+  named(spec)
+    ? html`Because it has volumes, each old container stops before its new one starts,
+      ${inFlight(n) === 1 ? 'one at a time' : `${inFlight(n)} at a time`}.`
+    : html`New containers start before old ones stop,
+      ${inFlight(n) === 1 ? 'one at a time' : `${inFlight(n)} at a time`}. No request fails.`;
 
 export function scale(spec) {
   ask({
-    title: `Scale ${spec.name}`, action: 'Scale', form: { n: spec.instances },
+    title: `Scale ${spec.name}`,
+    action: 'Scale',
+    form: { n: spec.instances },
     command: (f) => `ltc scale ${spec.name} ${f.n}`,
-    body: (f, set) => html`<label class="field">Instances<input type="number" min="0" max="1000" required value=${f.n} onInput=${(e) => set('n', e.target.valueAsNumber)} /></label>
-      <p role="status">${said(spec, f.n)}</p>`,
-    run: async (f) => { await call('PUT', app(spec.name) + '/instances', { instances: f.n }); return `${spec.name} is scaling to ${count(f.n, 'instance')}.`; },
+    body: (f, set) =>
+      html`<label class="field">
+          Instances
+          <input
+            type="number"
+            min="0"
+            max="1000"
+            required
+            value=${f.n}
+            onInput=${(e) => set('n', e.target.valueAsNumber)}
+          />
+        </label>
+        <p role="status">${said(spec, f.n)}</p>`,
+    run: async (f) => {
+      await call('PUT', app(spec.name) + '/instances', { instances: f.n });
+      return `${spec.name} is scaling to ${count(f.n, 'instance')}.`;
+    },
   });
 }
 
 function said(spec, n) {
   const d = n - spec.instances;
   if (!Number.isInteger(n) || n < 0) return 'Enter the number of instances.';
-  if (spec.held) return `The feature ${spec.held} is disabled, so nothing starts now. When it's enabled again, ${count(n, 'instance')} will run.`;
-  if (spec.stopped) return `${spec.name} is stopped, so nothing starts now. When you start it, ${count(n, 'instance')} will run.`;
+  if (spec.held)
+    return `The feature ${spec.held} is disabled, so nothing starts now. When it's enabled again, ${count(n, 'instance')} will run.`;
+  if (spec.stopped)
+    return `${spec.name} is stopped, so nothing starts now. When you start it, ${count(n, 'instance')} will run.`;
   if (d > 0) return `${count(d, 'new instance')} will start, each with ${spec.memory_mb} MiB.`;
-  if (d < 0) return `${count(-d, 'instance')} will stop after finishing open requests. ${n === 0 ? 'The app will no longer answer.' : ''}`;
+  if (d < 0)
+    return `${count(-d, 'instance')} will stop after finishing open requests. ${n === 0 ? 'The app will no longer answer.' : ''}`;
   return 'Nothing changes.';
 }
 
 export function restart(spec) {
-  ask({ title: `Restart ${spec.name}`, action: 'Restart', command: `ltc restart ${spec.name}`,
+  ask({
+    title: `Restart ${spec.name}`,
+    action: 'Restart',
+    command: `ltc restart ${spec.name}`,
     body: html`<p>All ${count(spec.instances, 'instance')} get new containers. ${steps(spec.instances, spec)}</p>`,
-    run: async () => { await call('POST', app(spec.name) + '/restart', {}); return `${spec.name} is restarting.`; } });
+    run: async () => {
+      await call('POST', app(spec.name) + '/restart', {});
+      return `${spec.name} is restarting.`;
+    },
+  });
 }
 
 export function replace(i) {
-  ask({ title: `Replace ${i.app}/${i.index}`, action: 'Replace', danger: true, command: `ltc restart ${i.app}/${i.index}`,
-    body: html`<p>A new container replaces instance ${i.index}${i.cell ? ' on ' + i.cell : ''}. The old one stops when the new one is healthy. Anything it keeps in memory, or on disk outside a volume, is lost.</p>`,
-    run: async () => { await call('POST', app(i.app) + '/restart', { index: i.index }); return `${i.app}/${i.index} is being replaced.`; } });
+  ask({
+    title: `Replace ${i.app}/${i.index}`,
+    action: 'Replace',
+    danger: true,
+    command: `ltc restart ${i.app}/${i.index}`,
+    body: html`<p>
+      A new container replaces instance ${i.index}${i.cell ? ' on ' + i.cell : ''}. The old one stops when the new one
+      is healthy. Anything it keeps in memory, or on disk outside a volume, is lost.
+    </p>`,
+    run: async () => {
+      await call('POST', app(i.app) + '/restart', { index: i.index });
+      return `${i.app}/${i.index} is being replaced.`;
+    },
+  });
 }
 
 export function update(spec) {
-  ask({ title: `Update the image of ${spec.name}`, action: 'Update', form: { image: spec.image, strategy: 'rolling' },
-    command: (f) => `ltc update ${spec.name} --image ${f.image}${f.strategy === 'rolling' ? '' : ' --strategy ' + f.strategy}`,
-    body: (f, set) => html`<label class="field">Image<input required value=${f.image} autocapitalize="none" spellcheck=${false} onInput=${(e) => set('image', e.target.value)} /></label>
-      <label class="field">Strategy<select value=${f.strategy} onChange=${(e) => set('strategy', e.target.value)}><option value="rolling">Rolling: start new instances first</option><option value="recreate">Recreate: stop old instances first</option><option value="canary">Canary: update one, then wait for you</option></select></label>
-      <p>${f.strategy === 'recreate' ? 'All instances stop before the first new one starts. The app is down in between.' : f.strategy === 'canary' ? 'One instance gets the new image. The others follow when you promote it.' : steps(spec.instances, spec)} If the new version doesn't start, the old one comes back automatically.</p>`,
+  ask({
+    title: `Update the image of ${spec.name}`,
+    action: 'Update',
+    form: { image: spec.image, strategy: 'rolling' },
+    command: (f) =>
+      `ltc update ${spec.name} --image ${f.image}${f.strategy === 'rolling' ? '' : ' --strategy ' + f.strategy}`,
+    body: (f, set) =>
+      html`<label class="field">
+          Image
+          <input
+            required
+            value=${f.image}
+            autocapitalize="none"
+            spellcheck=${false}
+            onInput=${(e) => set('image', e.target.value)}
+          />
+        </label>
+        <label class="field">
+          Strategy
+          <select value=${f.strategy} onChange=${(e) => set('strategy', e.target.value)}>
+            <option value="rolling">Rolling: start new instances first</option>
+            <option value="recreate">Recreate: stop old instances first</option>
+            <option value="canary">Canary: update one, then wait for you</option>
+          </select>
+        </label>
+        <p>
+          ${
+            f.strategy === 'recreate'
+              ? 'All instances stop before the first new one starts. The app is down in between.'
+              : f.strategy === 'canary'
+                ? 'One instance gets the new image. The others follow when you promote it.'
+                : steps(spec.instances, spec)
+          }
+          If the new version doesn't start, the old one comes back automatically.
+        </p>`,
     run: async (f) => {
       const { app: now } = await call('GET', app(spec.name));
       await call('PUT', app(spec.name), { app: { ...now, image: f.image.trim() }, strategy: f.strategy });
       return `${spec.name} is updating to ${f.image.trim()}.`;
-    } });
+    },
+  });
 }
 
 export function stop(spec) {
-  ask({ title: `Stop ${spec.name}`, action: 'Stop', danger: true, command: `ltc stop ${spec.name}`,
-    body: html`<p>All ${count(spec.instances, 'instance')} stop, and ${spec.name} no longer answers. Its settings and revisions are kept; <b>Start</b> runs it again.</p>`,
-    run: async () => { await call('POST', app(spec.name) + '/stop'); return `${spec.name} is stopping.`; } });
+  ask({
+    title: `Stop ${spec.name}`,
+    action: 'Stop',
+    danger: true,
+    command: `ltc stop ${spec.name}`,
+    body: html`<p>
+      All ${count(spec.instances, 'instance')} stop, and ${spec.name} no longer answers. Its settings and revisions are
+      kept; <b>Start</b> runs it again.
+    </p>`,
+    run: async () => {
+      await call('POST', app(spec.name) + '/stop');
+      return `${spec.name} is stopping.`;
+    },
+  });
 }
 
-export async function start(spec) { await call('POST', app(spec.name) + '/start'); }
+export async function start(spec) {
+  await call('POST', app(spec.name) + '/start');
+}
 
 export function remove(spec) {
-  ask({ title: `Remove ${spec.name}`, action: 'Remove permanently', danger: true, form: { name: '', volumes: false }, command: (f) => `ltc remove ${spec.name}${f.volumes ? ' --volumes' : ''}`,
-    body: (f, set) => html`<p>All ${count(spec.instances, 'instance')} stop, and the app's settings, environment and revisions are deleted. This can't be undone.${named(spec) && !f.volumes && ' Its volumes are kept for an app with the same name.'}</p>
-      ${named(spec) && html`<label class="field inline"><input type="checkbox" checked=${f.volumes} onChange=${(e) => set('volumes', e.target.checked)} />Also delete its volumes and everything in them</label>`}
-      <label class="field">Type <b>${spec.name}</b> to confirm<input required pattern=${spec.name} autocapitalize="none" autocomplete="off" value=${f.name} onInput=${(e) => set('name', e.target.value)} /></label>`,
+  ask({
+    title: `Remove ${spec.name}`,
+    action: 'Remove permanently',
+    danger: true,
+    form: { name: '', volumes: false },
+    command: (f) => `ltc remove ${spec.name}${f.volumes ? ' --volumes' : ''}`,
+    body: (f, set) =>
+      html`<p>
+          All ${count(spec.instances, 'instance')} stop, and the app's settings, environment and revisions are deleted.
+          This can't be undone.${named(spec) && !f.volumes && ' Its volumes are kept for an app with the same name.'}
+        </p>
+        ${
+          named(spec) &&
+          html`<label class="field inline">
+            <input type="checkbox" checked=${f.volumes} onChange=${(e) => set('volumes', e.target.checked)} />
+            Also delete its volumes and everything in them
+          </label>`
+        }
+        <label class="field">
+          Type <b>${spec.name}</b> to confirm
+          <input
+            required
+            pattern=${spec.name}
+            autocapitalize="none"
+            autocomplete="off"
+            value=${f.name}
+            onInput=${(e) => set('name', e.target.value)}
+          />
+        </label>`,
     run: async (f) => {
       if (f.name !== spec.name) throw new Error(`Type ${spec.name} to confirm.`);
       await call('DELETE', app(spec.name) + (f.volumes ? '?volumes=true' : ''));
       go('/apps');
       return `${spec.name} was removed.`;
-    } });
+    },
+  });
 }
 
 export function rollback(spec, revision) {
-  ask({ title: `Go back to revision ${revision}`, action: 'Roll back', command: `ltc rollback ${spec.name} ${revision}`,
-    body: html`<p>${spec.name} goes back to revision ${revision}. ${steps(spec.instances, spec)} The number of instances and the routes don't change.</p>`,
-    run: async () => { await call('POST', app(spec.name) + '/rollback', { revision }); return `${spec.name} is rolling back to revision ${revision}.`; } });
+  ask({
+    title: `Go back to revision ${revision}`,
+    action: 'Roll back',
+    command: `ltc rollback ${spec.name} ${revision}`,
+    body: html`<p>
+      ${spec.name} goes back to revision ${revision}. ${steps(spec.instances, spec)} The number of instances and the
+      routes don't change.
+    </p>`,
+    run: async () => {
+      await call('POST', app(spec.name) + '/rollback', { revision });
+      return `${spec.name} is rolling back to revision ${revision}.`;
+    },
+  });
 }
 
 export function drain(cell, instances) {
-  ask({ title: `Drain ${cell}`, action: 'Drain', danger: true, command: `ltc cell drain ${cell}`,
-    body: html`<p>${count(instances, 'instance')} move to other cells, a few at a time; each old one stops after its replacement is healthy. ${cell} gets no new instances until you undrain it. Instances with a volume on this cell stay here.</p>`,
-    run: async () => { await call('PUT', '/cells/' + encodeURIComponent(cell) + '/drain', {}); return `${cell} is draining.`; } });
+  ask({
+    title: `Drain ${cell}`,
+    action: 'Drain',
+    danger: true,
+    command: `ltc cell drain ${cell}`,
+    body: html`<p>
+      ${count(instances, 'instance')} move to other cells, a few at a time; each old one stops after its replacement is
+      healthy. ${cell} gets no new instances until you undrain it. Instances with a volume on this cell stay here.
+    </p>`,
+    run: async () => {
+      await call('PUT', '/cells/' + encodeURIComponent(cell) + '/drain', {});
+      return `${cell} is draining.`;
+    },
+  });
 }
 export const undrain = (cell) => call('DELETE', '/cells/' + encodeURIComponent(cell) + '/drain');

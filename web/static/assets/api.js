@@ -1,27 +1,39 @@
 // The client of the brain's API. The browser adds the session cookie.
 
 export class Refused extends Error {
-  constructor(status, message) { super(message); this.status = status; }
+  constructor(status, message) {
+    super(message);
+    this.status = status;
+  }
 }
 
 async function refusal(resp) {
-  try { return new Refused(resp.status, (await resp.json()).error.message); }
-  catch { return new Refused(resp.status, `The brain returned ${resp.status} ${resp.statusText}.`); }
+  try {
+    return new Refused(resp.status, (await resp.json()).error.message);
+  } catch {
+    return new Refused(resp.status, `The brain returned ${resp.status} ${resp.statusText}.`);
+  }
 }
 
 // onLoggedOut is called when the session has ended.
 let onLoggedOut = () => {};
-export function whenLoggedOut(fn) { onLoggedOut = fn; }
+export function whenLoggedOut(fn) {
+  onLoggedOut = fn;
+}
 
 export async function call(method, path, body) {
   let resp;
   try {
     resp = await fetch('/api/v1' + path, {
-      method, credentials: 'same-origin', cache: 'no-store',
+      method,
+      credentials: 'same-origin',
+      cache: 'no-store',
       headers: { 'X-Lattice': '1', ...(body === undefined ? {} : { 'Content-Type': 'application/json' }) },
       body: body === undefined ? undefined : JSON.stringify(body),
     });
-  } catch { throw new Refused(0, 'Can\'t reach the brain. Is it running?'); }
+  } catch {
+    throw new Refused(0, "Can't reach the brain. Is it running?");
+  }
   if (!resp.ok) {
     const err = await refusal(resp);
     if (resp.status === 401 && path !== '/session') onLoggedOut();
@@ -58,11 +70,21 @@ export async function lines(path, signal, each) {
 export async function follow(path, signal, each, state) {
   for (let wait = 500; !signal.aborted; wait = Math.min(wait * 2, 8000)) {
     try {
-      await lines(path(), signal, (v) => { wait = 500; state('live'); each(v); });
+      await lines(path(), signal, (v) => {
+        wait = 500;
+        state('live');
+        each(v);
+      });
     } catch (err) {
       if (signal.aborted) return;
-      if (err.status === 401) { onLoggedOut(); return; }
-      if (err.status >= 400 && err.status < 500) { state(err.message); return; }
+      if (err.status === 401) {
+        onLoggedOut();
+        return;
+      }
+      if (err.status >= 400 && err.status < 500) {
+        state(err.message);
+        return;
+      }
     }
     if (signal.aborted) return;
     state('lost');

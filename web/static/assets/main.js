@@ -47,13 +47,20 @@ function Page({ path }) {
       return html`<${page} key=${page.name + (p.name ?? p.id ?? '')} ...${p} />`;
     }
   }
-  return html`<div class="card empty"><h1>Page not found</h1><p>Go to the <a href="/">cluster</a>.</p></div>`;
+  return html`<div class="card empty">
+    <h1>Page not found</h1>
+    <p>Go to the <a href="/">cluster</a>.</p>
+  </div>`;
 }
 
 function Side({ path }) {
-  const s = useStore(500), [open, setOpen] = useState(false);
+  const s = useStore(500),
+    [open, setOpen] = useState(false);
   useEffect(() => setOpen(false), [path]);
-  const entry = (to, name, n) => html`<a href=${to} aria-current=${(to === '/' ? path === '/' : path.startsWith(to)) ? 'page' : undefined}>${name}${n !== undefined && html` <span class="n">${n}</span>`}</a>`;
+  const entry = (to, name, n) =>
+    html`<a href=${to} aria-current=${(to === '/' ? path === '/' : path.startsWith(to)) ? 'page' : undefined}>
+      ${name}${n !== undefined && html` <span class="n">${n}</span>`}
+    </a>`;
   return html`<header class="side ${open ? 'open' : ''}">
     <a class="brand" href="/"><${Logo} />Lattice</a>
     <button class="menu" aria-expanded=${open} aria-controls="nav" onClick=${() => setOpen(!open)}>Menu</button>
@@ -62,15 +69,38 @@ function Side({ path }) {
       ${entry('/routes', 'Routes')}${entry('/cells', 'Cells', s.cells.size)}${entry('/images', 'Images')}${entry('/volumes', 'Volumes')}${entry('/events', 'Events')}
       ${entry('/projects', 'Projects')}${isAdmin() && entry('/people', 'Users')}
     </nav>
-    <div class="foot"><span class="live ${s.state === 'live' ? '' : 'off'}" role="status"><i></i>${s.state === 'live' ? 'Live' : s.state === 'lost' ? 'Connection lost, reconnecting' : 'Connecting'}</span>
-      <span>${session.name}${!isAdmin() && ` (${session.role}${session.projects ? ' of ' + session.projects.join(', ') : ''})`} · ${session.info?.domain}</span>
-      <${Theme} /><button class="quiet" onClick=${logout}>Log out</button></div></header>`;
+    <div class="foot">
+      <span class="live ${s.state === 'live' ? '' : 'off'}" role="status">
+        <i></i>
+        ${s.state === 'live' ? 'Live' : s.state === 'lost' ? 'Connection lost, reconnecting' : 'Connecting'}
+      </span>
+      <span>
+        ${session.name}${
+          !isAdmin() && ` (${session.role}${session.projects ? ' of ' + session.projects.join(', ') : ''})`
+        }
+        · ${session.info?.domain}
+      </span>
+      <${Theme} />
+      <button class="quiet" onClick=${logout}>Log out</button>
+    </div>
+  </header>`;
 }
 
 function Theme() {
   const [theme, set] = useState(localStorage.getItem('theme') ?? 'auto');
-  useEffect(() => { document.documentElement.dataset.theme = theme; localStorage.setItem('theme', theme); dispatchEvent(new Event('themechange')); }, [theme]);
-  return html`<label class="hint">Theme <select value=${theme} onChange=${(e) => set(e.target.value)}><option value="auto">System</option><option value="light">Light</option><option value="dark">Dark</option></select></label>`;
+  useEffect(() => {
+    document.documentElement.dataset.theme = theme;
+    localStorage.setItem('theme', theme);
+    dispatchEvent(new Event('themechange'));
+  }, [theme]);
+  return html`<label class="hint">
+    Theme
+    <select value=${theme} onChange=${(e) => set(e.target.value)}>
+      <option value="auto">System</option>
+      <option value="light">Light</option>
+      <option value="dark">Dark</option>
+    </select>
+  </label>`;
 }
 
 async function logout() {
@@ -79,14 +109,28 @@ async function logout() {
 }
 
 function Frame() {
-  const [path, set] = useState(location.pathname), main = useRef(), first = useRef(true);
-  useEffect(() => { const f = () => set(location.pathname); addEventListener('popstate', f); return () => removeEventListener('popstate', f); }, []);
+  const [path, set] = useState(location.pathname),
+    main = useRef(),
+    first = useRef(true);
   useEffect(() => {
-    if (first.current) { first.current = false; return; }
+    const f = () => set(location.pathname);
+    addEventListener('popstate', f);
+    return () => removeEventListener('popstate', f);
+  }, []);
+  useEffect(() => {
+    if (first.current) {
+      first.current = false;
+      return;
+    }
     scrollTo(0, 0);
     main.current.focus({ preventScroll: true });
   }, [path]);
-  return html`<a class="skip" href="#main">Skip to content</a><div class="frame"><${Side} path=${path} /><main id="main" tabindex="-1" ref=${main}><${Page} path=${path} /></main></div><${Toasts} /><${Dialogs} />`;
+  return html`<a class="skip" href="#main">Skip to content</a>
+    <div class="frame">
+      <${Side} path=${path} />
+      <main id="main" tabindex="-1" ref=${main}><${Page} path=${path} /></main>
+    </div>
+    <${Toasts} /><${Dialogs} />`;
 }
 
 // Links within the dashboard don't reload the page.
@@ -100,7 +144,10 @@ addEventListener('click', (e) => {
 function Root() {
   const [known, set] = useState(null); // null: not known yet; true: logged in; else the message of the login page, which may be empty
   useEffect(() => {
-    whenLoggedOut(() => { disconnect(); set('You have been logged out.'); });
+    whenLoggedOut(() => {
+      disconnect();
+      set('You have been logged out.');
+    });
     start(set);
   }, []);
   if (known === null) return html`<p class="boot">Connecting…</p>`;
@@ -114,7 +161,9 @@ async function start(set) {
   if (code) history.replaceState(null, '', location.pathname);
   try {
     await enter(code ? await call('POST', '/session', { code }) : await get('/session'), set);
-  } catch (err) { set(err.status === 401 && !code ? '' : err.message); }
+  } catch (err) {
+    set(err.status === 401 && !code ? '' : err.message);
+  }
 }
 
 async function enter(s, set) {

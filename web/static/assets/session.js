@@ -2,5 +2,8 @@
 export const session = { name: '', role: 'viewer', info: null };
 export const mayChange = () => session.role !== 'viewer'; // apps, tasks and volumes
 // fullName adds the user's project to the name of a new app, unless the user has access to the default one.
-export const fullName = (name) => name && !name.includes('.') && session.projects && !session.projects.includes('default') ? name + '.' + session.projects[0] : name;
+export const fullName = (name) =>
+  name && !name.includes('.') && session.projects && !session.projects.includes('default')
+    ? name + '.' + session.projects[0]
+    : name;
 export const isAdmin = () => session.role === 'admin'; // may change the cluster

@@ -26,23 +26,43 @@ export function changed() {
   store.version++;
   if (scheduled) return;
   scheduled = true;
-  const notify = () => { scheduled = false; for (const fn of [...listeners]) fn(); };
-  if (document.hidden) setTimeout(notify, 1000); else requestAnimationFrame(notify);
+  const notify = () => {
+    scheduled = false;
+    for (const fn of [...listeners]) fn();
+  };
+  if (document.hidden) setTimeout(notify, 1000);
+  else requestAnimationFrame(notify);
 }
 
-export function subscribe(fn) { listeners.add(fn); return () => listeners.delete(fn); }
+export function subscribe(fn) {
+  listeners.add(fn);
+  return () => listeners.delete(fn);
+}
 
 // useStore renders a component again when the store changes, at most once per pause in milliseconds.
 export function useStore(pause = 0) {
-  const [, set] = useState(0), version = store.version;
+  const [, set] = useState(0),
+    version = store.version;
   useEffect(() => {
-    let last = 0, timer = 0;
+    let last = 0,
+      timer = 0;
     if (version !== store.version) set((n) => n + 1); // it changed before we subscribed
     const off = subscribe(() => {
       const due = last + pause - performance.now();
-      if (due <= 0) { last = performance.now(); set((n) => n + 1); } else if (!timer) timer = setTimeout(() => { timer = 0; last = performance.now(); set((n) => n + 1); }, due);
+      if (due <= 0) {
+        last = performance.now();
+        set((n) => n + 1);
+      } else if (!timer)
+        timer = setTimeout(() => {
+          timer = 0;
+          last = performance.now();
+          set((n) => n + 1);
+        }, due);
     });
-    return () => { off(); clearTimeout(timer); };
+    return () => {
+      off();
+      clearTimeout(timer);
+    };
   }, []);
   return store;
 }
@@ -53,17 +73,26 @@ export function stateOf(i) {
   return i.state === 'RUNNING' ? (i.unready ? 'unready' : 'running') : i.state.toLowerCase();
 }
 
-const noCounts = () => ({ running: 0, unready: 0, claimed: 0, crashed: 0, unclaimed: 0, leaving: 0, completed: 0, failed: 0 });
+const noCounts = () => ({
+  running: 0,
+  unready: 0,
+  claimed: 0,
+  crashed: 0,
+  unclaimed: 0,
+  leaving: 0,
+  completed: 0,
+  failed: 0,
+});
 
 function appOf(name) {
   let a = store.apps.get(name);
-  if (!a) store.apps.set(name, a = { spec: null, ids: new Set(), n: noCounts() });
+  if (!a) store.apps.set(name, (a = { spec: null, ids: new Set(), n: noCounts() }));
   return a;
 }
 
 function cellOf(id) {
   let c = store.cells.get(id);
-  if (!c) store.cells.set(id, c = { spec: null, ids: new Set() });
+  if (!c) store.cells.set(id, (c = { spec: null, ids: new Set() }));
   return c;
 }
 
@@ -71,8 +100,14 @@ function drop(id) {
   const i = store.instances.get(id);
   if (!i) return;
   const a = store.apps.get(i.app);
-  if (a) { a.ids.delete(id); a.n[stateOf(i)]--; }
-  if (i.cell) { store.cells.get(i.cell)?.ids.delete(id); store.dirty.add(i.cell); }
+  if (a) {
+    a.ids.delete(id);
+    a.n[stateOf(i)]--;
+  }
+  if (i.cell) {
+    store.cells.get(i.cell)?.ids.delete(id);
+    store.dirty.add(i.cell);
+  }
   store.waiting.delete(id);
   store.instances.delete(id);
 }
@@ -83,7 +118,10 @@ function put(i) {
   const a = appOf(i.app);
   a.ids.add(i.id);
   a.n[stateOf(i)]++;
-  if (i.cell) { cellOf(i.cell).ids.add(i.id); store.dirty.add(i.cell); } else if (i.state === 'UNCLAIMED') store.waiting.add(i.id);
+  if (i.cell) {
+    cellOf(i.cell).ids.add(i.id);
+    store.dirty.add(i.cell);
+  } else if (i.state === 'UNCLAIMED') store.waiting.add(i.id);
 }
 
 function clear() {
@@ -95,12 +133,25 @@ function clear() {
 export function apply(s) {
   if (s.reset) clear();
   for (const a of s.apps ?? []) appOf(a.name).spec = a;
-  giveColours((s.apps ?? []).toSorted((a, b) => a.created_at < b.created_at ? -1 : 1).map((a) => a.name));
-  for (const c of s.cells ?? []) { cellOf(c.id).spec = c; store.dirty.add(c.id); }
-  for (const id of s.gone?.instances ?? []) { drop(id); store.usage.delete(id); }
+  giveColours((s.apps ?? []).toSorted((a, b) => (a.created_at < b.created_at ? -1 : 1)).map((a) => a.name));
+  for (const c of s.cells ?? []) {
+    cellOf(c.id).spec = c;
+    store.dirty.add(c.id);
+  }
+  for (const id of s.gone?.instances ?? []) {
+    drop(id);
+    store.usage.delete(id);
+  }
   for (const i of s.instances ?? []) put(i);
-  for (const name of s.gone?.apps ?? []) { takeColour(name); store.apps.delete(name); store.trend.apps.delete(name); }
-  for (const id of s.gone?.cells ?? []) { store.cells.delete(id); store.trend.cells.delete(id); }
+  for (const name of s.gone?.apps ?? []) {
+    takeColour(name);
+    store.apps.delete(name);
+    store.trend.apps.delete(name);
+  }
+  for (const id of s.gone?.cells ?? []) {
+    store.cells.delete(id);
+    store.trend.cells.delete(id);
+  }
   for (const id in s.usage ?? {}) store.usage.set(id, s.usage[id]);
   for (const name in s.trends ?? {}) store.trend.apps.set(name, s.trends[name]);
   if (s.points?.apps) takePoints(s.points);
@@ -114,7 +165,7 @@ function takePoints(p) {
   for (const kind of ['apps', 'cells']) {
     for (const name in p[kind]) {
       let list = store.trend[kind].get(name);
-      if (!list) store.trend[kind].set(name, list = []);
+      if (!list) store.trend[kind].set(name, (list = []));
       list.push(p[kind][name]);
       if (list.length > TREND) list.shift();
     }
@@ -126,14 +177,22 @@ let source = null;
 export function connect() {
   if (source) source.close();
   source = new EventSource('/api/v1/live');
-  source.onopen = () => { store.state = 'live'; changed(); };
+  source.onopen = () => {
+    store.state = 'live';
+    changed();
+  };
   source.onmessage = (e) => apply(JSON.parse(e.data));
   source.onerror = () => {
     store.state = 'lost';
     changed();
     if (source.readyState !== EventSource.CLOSED) return;
     const closed = source;
-    setTimeout(() => { if (source === closed) get('/info').then(connect, (err) => { if (err.status !== 401) connect(); }); }, 2000);
+    setTimeout(() => {
+      if (source === closed)
+        get('/info').then(connect, (err) => {
+          if (err.status !== 401) connect();
+        });
+    }, 2000);
   };
 }
 
@@ -146,6 +205,11 @@ export function disconnect() {
 // An app is called NAME.PROJECT, or only NAME in the project default, which comes first.
 export const projectOf = (name) => name.split('.')[1] ?? 'default';
 const sortKey = ({ spec: { name } }) => (name.includes('.') ? projectOf(name) : '') + ' ' + name;
-export const sortedApps = () => [...store.apps.values()].filter((a) => a.spec).sort((x, y) => sortKey(x) < sortKey(y) ? -1 : 1);
-export const sortedCells = () => [...store.cells.values()].filter((c) => c.spec).sort((x, y) => x.spec.id.localeCompare(y.spec.id, 'en', { numeric: true }));
-export const instancesOf = (a) => [...a.ids].map((id) => store.instances.get(id)).sort((x, y) => x.index - y.index || x.since - y.since);
+export const sortedApps = () =>
+  [...store.apps.values()].filter((a) => a.spec).sort((x, y) => (sortKey(x) < sortKey(y) ? -1 : 1));
+export const sortedCells = () =>
+  [...store.cells.values()]
+    .filter((c) => c.spec)
+    .sort((x, y) => x.spec.id.localeCompare(y.spec.id, 'en', { numeric: true }));
+export const instancesOf = (a) =>
+  [...a.ids].map((id) => store.instances.get(id)).sort((x, y) => x.index - y.index || x.since - y.since);

@@ -4,29 +4,169 @@ import { Empty, Head, ask, toast } from '../ui.js';
 import { moment } from '../format.js';
 
 const split = (text) => text.split(/[\s,]+/).filter(Boolean);
-const rightsFlags = (f) => `--role ${f.role}${f.role === 'admin' ? '' : split(f.projects).map((p) => ' --project ' + p).join('')}`;
+const rightsFlags = (f) =>
+  `--role ${f.role}${
+    f.role === 'admin'
+      ? ''
+      : split(f.projects)
+          .map((p) => ' --project ' + p)
+          .join('')
+  }`;
 const rightsOf = (f) => ({ role: f.role, projects: f.role === 'admin' ? [] : split(f.projects) });
 
 // Rights are the fields for what a user can do.
 function Rights({ f, s }) {
-  return html`<label class="field">Role<select value=${f.role} onChange=${(e) => s('role', e.target.value)}><option value="viewer">viewer: can see everything except secrets</option><option value="editor">editor: can change apps, tasks and volumes</option><option value="admin">admin: can do everything</option></select></label>
-    ${f.role !== 'admin' && html`<label class="field">Only in these projects <span class="hint">empty: all</span><input autocapitalize="none" autocomplete="off" spellcheck=${false} value=${f.projects} onInput=${(e) => s('projects', e.target.value)} /></label>`}`;
+  return html`<label class="field">
+      Role
+      <select value=${f.role} onChange=${(e) => s('role', e.target.value)}>
+        <option value="viewer">viewer: can see everything except secrets</option>
+        <option value="editor">editor: can change apps, tasks and volumes</option>
+        <option value="admin">admin: can do everything</option>
+      </select>
+    </label>
+    ${
+      f.role !== 'admin' &&
+      html`<label class="field">
+        Only in these projects <span class="hint">empty: all</span>
+        <input
+          autocapitalize="none"
+          autocomplete="off"
+          spellcheck=${false}
+          value=${f.projects}
+          onInput=${(e) => s('projects', e.target.value)}
+        />
+      </label>`
+    }`;
 }
 
 export function People() {
-  const [list, set] = useState(null), [token, setToken] = useState(null), load = () => get('/users').then(set, (e) => toast(e.message));
-  useEffect(() => { load(); }, []);
-  const add = () => ask({ title: 'Add a user', action: 'Add', form: { name: '', role: 'viewer', projects: '', password: '' }, command: (f) => `ltc user add ${f.name || 'NAME'} ${rightsFlags(f)}${f.password ? ' --password-stdin' : ''}`,
-    body: (f, s) => html`<label class="field">Name<input required autocapitalize="none" autocomplete="off" value=${f.name} onInput=${(e) => s('name', e.target.value)} /></label>
-      <${Rights} f=${f} s=${s} />
-      <label class="field">Password <span class="hint">optional; a token is shown once in any case</span><input type="password" minlength="10" autocomplete="new-password" value=${f.password} onInput=${(e) => s('password', e.target.value)} /></label>`,
-    run: async (f) => { setToken(await call('POST', '/users', { name: f.name, password: f.password, ...rightsOf(f) })); load(); } });
-  const drop = (u) => ask({ title: `Remove ${u.name}`, action: 'Remove', danger: true, command: `ltc user remove ${u.name}`, body: html`<p>${u.name} is logged out everywhere at once, and the token and password stop working.</p>`, run: async () => { await call('DELETE', '/users/' + u.name); load(); return `${u.name} was removed.`; } });
-  const change = (u) => ask({ title: `Rights of ${u.name}`, action: 'Change', form: { role: u.role, projects: (u.projects ?? []).join(' ') }, command: (f) => `ltc user update ${u.name} ${rightsFlags(f)}${f.role !== 'admin' && !split(f.projects).length ? " --project '*'" : ''}`,
-    body: (f, s) => html`<${Rights} f=${f} s=${s} /><p>What ${u.name} has open ends at once.</p>`, run: async (f) => { await call('PUT', '/users/' + u.name, { rights: rightsOf(f) }); load(); } });
-  const renew = (u) => ask({ title: `New token for ${u.name}`, action: 'Create', command: `ltc user token ${u.name}`, body: html`<p>The old token stops working at once, and ${u.name} is logged out everywhere.</p>`, run: async () => { setToken(await call('PUT', '/users/' + u.name, {})); load(); } });
-  return html`<${Head} title="Users" sub="People who can use this cluster, besides the holder of the admin token."><button class="primary" onClick=${add}>Add a user</button><//>
-    ${token && html`<div class="note info stack" style="margin-bottom: 16px"><span>The token of ${token.name}. Copy it now; it won't be shown again:</span><div class="cmd">${token.token}</div><div class="row"><button onClick=${() => navigator.clipboard.writeText(token.token).then(() => toast('Copied.'))}>Copy</button><button onClick=${() => setToken(null)}>Done</button></div></div>`}
-    ${!list ? html`<p class="muted">Loading…</p>` : !list.length ? html`<${Empty} title="No users yet"><p>Add a viewer, who can't change anything, or another admin.</p><//>` : html`<div class="card scroll"><table><thead><tr><th>Name</th><th>Role</th><th>Projects</th><th class="hide-s">Logs in with</th><th class="hide-s">Created</th><th><span class="sr">Actions</span></th></tr></thead><tbody>
-      ${list.map((u) => html`<tr key=${u.name}><td><b>${u.name}</b></td><td><span class="tag">${u.role}</span></td><td>${u.projects?.join(', ') ?? 'all'}</td><td class="hide-s">${u.password ? 'password, token' : 'token'}</td><td class="hide-s muted">${moment(u.created_at)}</td><td class="right nowrap"><button class="quiet" onClick=${() => change(u)}>Rights</button><button class="quiet" onClick=${() => renew(u)}>New token</button><button class="quiet danger" onClick=${() => drop(u)}>Remove</button></td></tr>`)}</tbody></table></div>`}`;
+  const [list, set] = useState(null),
+    [token, setToken] = useState(null),
+    load = () => get('/users').then(set, (e) => toast(e.message));
+  useEffect(() => {
+    load();
+  }, []);
+  const add = () =>
+    ask({
+      title: 'Add a user',
+      action: 'Add',
+      form: { name: '', role: 'viewer', projects: '', password: '' },
+      command: (f) => `ltc user add ${f.name || 'NAME'} ${rightsFlags(f)}${f.password ? ' --password-stdin' : ''}`,
+      body: (f, s) =>
+        html`<label class="field">
+            Name
+            <input
+              required
+              autocapitalize="none"
+              autocomplete="off"
+              value=${f.name}
+              onInput=${(e) => s('name', e.target.value)}
+            />
+          </label>
+          <${Rights} f=${f} s=${s} />
+          <label class="field">
+            Password <span class="hint">optional; a token is shown once in any case</span>
+            <input
+              type="password"
+              minlength="10"
+              autocomplete="new-password"
+              value=${f.password}
+              onInput=${(e) => s('password', e.target.value)}
+            />
+          </label>`,
+      run: async (f) => {
+        setToken(await call('POST', '/users', { name: f.name, password: f.password, ...rightsOf(f) }));
+        load();
+      },
+    });
+  const drop = (u) =>
+    ask({
+      title: `Remove ${u.name}`,
+      action: 'Remove',
+      danger: true,
+      command: `ltc user remove ${u.name}`,
+      body: html`<p>${u.name} is logged out everywhere at once, and the token and password stop working.</p>`,
+      run: async () => {
+        await call('DELETE', '/users/' + u.name);
+        load();
+        return `${u.name} was removed.`;
+      },
+    });
+  const change = (u) =>
+    ask({
+      title: `Rights of ${u.name}`,
+      action: 'Change',
+      form: { role: u.role, projects: (u.projects ?? []).join(' ') },
+      command: (f) =>
+        `ltc user update ${u.name} ${rightsFlags(f)}${f.role !== 'admin' && !split(f.projects).length ? " --project '*'" : ''}`,
+      body: (f, s) =>
+        html`<${Rights} f=${f} s=${s} />
+          <p>What ${u.name} has open ends at once.</p>`,
+      run: async (f) => {
+        await call('PUT', '/users/' + u.name, { rights: rightsOf(f) });
+        load();
+      },
+    });
+  const renew = (u) =>
+    ask({
+      title: `New token for ${u.name}`,
+      action: 'Create',
+      command: `ltc user token ${u.name}`,
+      body: html`<p>The old token stops working at once, and ${u.name} is logged out everywhere.</p>`,
+      run: async () => {
+        setToken(await call('PUT', '/users/' + u.name, {}));
+        load();
+      },
+    });
+  return html`<${Head} title="Users" sub="People who can use this cluster, besides the holder of the admin token.">
+      <button class="primary" onClick=${add}>Add a user</button>
+    <//>
+    ${
+      token &&
+      html`<div class="note info stack" style="margin-bottom: 16px">
+        <span>The token of ${token.name}. Copy it now; it won't be shown again:</span>
+        <div class="cmd">${token.token}</div>
+        <div class="row">
+          <button onClick=${() => navigator.clipboard.writeText(token.token).then(() => toast('Copied.'))}>Copy</button>
+          <button onClick=${() => setToken(null)}>Done</button>
+        </div>
+      </div>`
+    }
+    ${
+      !list
+        ? html`<p class="muted">Loading…</p>`
+        : !list.length
+          ? html`<${Empty} title="No users yet"><p>Add a viewer, who can't change anything, or another admin.</p><//>`
+          : html`<div class="card scroll">
+              <table>
+                <thead>
+                  <tr>
+                    <th>Name</th>
+                    <th>Role</th>
+                    <th>Projects</th>
+                    <th class="hide-s">Logs in with</th>
+                    <th class="hide-s">Created</th>
+                    <th><span class="sr">Actions</span></th>
+                  </tr>
+                </thead>
+                <tbody>
+                  ${list.map(
+                    (u) =>
+                      html`<tr key=${u.name}>
+                        <td><b>${u.name}</b></td>
+                        <td><span class="tag">${u.role}</span></td>
+                        <td>${u.projects?.join(', ') ?? 'all'}</td>
+                        <td class="hide-s">${u.password ? 'password, token' : 'token'}</td>
+                        <td class="hide-s muted">${moment(u.created_at)}</td>
+                        <td class="right nowrap">
+                          <button class="quiet" onClick=${() => change(u)}>Rights</button
+                          ><button class="quiet" onClick=${() => renew(u)}>New token</button
+                          ><button class="quiet danger" onClick=${() => drop(u)}>Remove</button>
+                        </td>
+                      </tr>`,
+                  )}
+                </tbody>
+              </table>
+            </div>`
+    }`;
 }

@@ -14,16 +14,19 @@ const resources = [
 const noLimit = -1;
 
 function Usage({ project, resource: { key, label, text } }) {
-  const used = project.usage?.[key] ?? 0, limit = project.quota?.[key];
+  const used = project.usage?.[key] ?? 0,
+    limit = project.quota?.[key];
   if (limit === undefined) return html`<td>${text(used)}</td>`;
-  return html`<td class="nowrap">${text(used)} of ${text(limit)}
-    ${used > limit && html` <span class="tag">over</span>`}
-    <${Bar} value=${limit ? used : 1} of=${limit || 1} label=${`${label} of ${project.name}`} /></td>`;
+  return html`<td class="nowrap">
+    ${text(used)} of ${text(limit)} ${used > limit && html` <span class="tag">over</span>`}
+    <${Bar} value=${limit ? used : 1} of=${limit || 1} label=${`${label} of ${project.name}`} />
+  </td>`;
 }
 
 // notes returns what the columns don't show.
 function notes({ quota, shared_quota: shared, usage }) {
-  const limits = resources.filter((r) => shared?.[r.key] !== undefined)
+  const limits = resources
+    .filter((r) => shared?.[r.key] !== undefined)
     .map((r) => `${r.flag} ${r.text(shared[r.key])}`);
   const unlimited = (quota?.memory_mb ?? shared?.memory_mb) !== undefined && usage?.unlimited;
   return [
@@ -34,16 +37,20 @@ function notes({ quota, shared_quota: shared, usage }) {
 
 function changeQuota(project, load) {
   const flags = (f) => resources.map((r) => ` --${r.flag} ${f[r.key] === '' ? 'none' : f[r.key]}`).join('');
-  const field = (f, set, r) => html`<label class="field">${r.label}
-    <span class="hint">${r.unit && r.unit + '; '}empty: no limit</span>
-    <input type="number" min="0" name=${r.key} value=${f[r.key]} onInput=${(e) => set(r.key, e.target.value)} />
-  </label>`;
+  const field = (f, set, r) =>
+    html`<label class="field">
+      ${r.label}
+      <span class="hint">${r.unit && r.unit + '; '}empty: no limit</span>
+      <input type="number" min="0" name=${r.key} value=${f[r.key]} onInput=${(e) => set(r.key, e.target.value)} />
+    </label>`;
   ask({
     title: `Quota of ${project.name}`,
     action: 'Set',
     form: Object.fromEntries(resources.map((r) => [r.key, project.quota?.[r.key] ?? ''])),
     command: (f) => `ltc projects quota ${shell(project.name)}${flags(f)}`,
-    body: (f, set) => html`${resources.map((r) => field(f, set, r))}<p>Lowering a quota stops nothing.</p>`,
+    body: (f, set) =>
+      html`${resources.map((r) => field(f, set, r))}
+        <p>Lowering a quota stops nothing.</p>`,
     run: async (f) => {
       const quota = Object.fromEntries(resources.map((r) => [r.key, f[r.key] === '' ? noLimit : Number(f[r.key])]));
       await call('PATCH', '/projects/' + encodeURIComponent(project.name), { quota });
@@ -53,7 +60,8 @@ function changeQuota(project, load) {
 }
 
 function changeDomains(project, load) {
-  const had = project.domains ?? [], wanted = (f) => f.domains.split(/[\s,]+/).filter(Boolean);
+  const had = project.domains ?? [],
+    wanted = (f) => f.domains.split(/[\s,]+/).filter(Boolean);
   const added = (f) => wanted(f).filter((d) => !had.includes(d));
   const removed = (f) => had.filter((d) => !wanted(f).includes(d));
   const line = (verb, list) => list.length && `ltc projects ${verb} ${[project.name, ...list].map(shell).join(' ')}`;
@@ -61,13 +69,25 @@ function changeDomains(project, load) {
     title: `Domains of ${project.name}`,
     action: 'Save',
     form: { domains: had.join(' ') },
-    command: (f) => [line('add-domain', added(f)), line('remove-domain', removed(f))].filter(Boolean).join(' && ')
-      || 'ltc projects',
-    body: (f, set) => html`<label class="field">Domains <span class="hint">separated by spaces</span>
-      <input name="domains" autocapitalize="none" autocomplete="off" spellcheck=${false} placeholder="example.com"
-        value=${f.domains} onInput=${(e) => set('domains', e.target.value)} /></label>
-      <p>The project's editors can add routes for these domains and all names below them.
-        Removing a domain removes no route.</p>`,
+    command: (f) =>
+      [line('add-domain', added(f)), line('remove-domain', removed(f))].filter(Boolean).join(' && ') || 'ltc projects',
+    body: (f, set) =>
+      html`<label class="field">
+          Domains <span class="hint">separated by spaces</span>
+          <input
+            name="domains"
+            autocapitalize="none"
+            autocomplete="off"
+            spellcheck=${false}
+            placeholder="example.com"
+            value=${f.domains}
+            onInput=${(e) => set('domains', e.target.value)}
+          />
+        </label>
+        <p>
+          The project's editors can add routes for these domains and all names below them. Removing a domain removes no
+          route.
+        </p>`,
     run: async (f) => {
       const change = { add_domains: added(f), remove_domains: removed(f) };
       await call('PATCH', '/projects/' + encodeURIComponent(project.name), change);
@@ -81,16 +101,27 @@ function Row({ project, load }) {
     <td><b>${project.name}</b>${notes(project).map((text) => html`<div class="muted">${text}</div>`)}</td>
     ${resources.map((r) => html`<${Usage} project=${project} resource=${r} />`)}
     <td>${project.domains?.join(', ') ?? '–'}</td>
-    ${isAdmin() && html`<td class="right"><button class="quiet" aria-label=${'Domains of ' + project.name}
-      onClick=${() => changeDomains(project, load)}>Domains</button>
-      <button class="quiet" aria-label=${'Quota of ' + project.name}
-      onClick=${() => changeQuota(project, load)}>Quota</button></td>`}
+    ${
+      isAdmin() &&
+      html`<td class="right">
+        <button class="quiet" aria-label=${'Domains of ' + project.name} onClick=${() => changeDomains(project, load)}>
+          Domains
+        </button>
+        <button class="quiet" aria-label=${'Quota of ' + project.name} onClick=${() => changeQuota(project, load)}>
+          Quota
+        </button>
+      </td>`
+    }
   </tr>`;
 }
 
 export function Projects() {
   const [{ list, error }, set] = useState({});
-  const load = () => get('/projects').then((list) => set({ list }), (e) => set((s) => ({ ...s, error: e.message })));
+  const load = () =>
+    get('/projects').then(
+      (list) => set({ list }),
+      (e) => set((s) => ({ ...s, error: e.message })),
+    );
   useEffect(() => {
     load();
     const timer = setInterval(load, 5000);
@@ -98,11 +129,25 @@ export function Projects() {
   }, []);
   return html`<${Head} title="Projects" sub="What each project uses, and what its quota allows." />
     ${error && html`<div class="note bad" role="alert" style="margin-bottom: 14px">${error}</div>`}
-    ${!list ? !error && html`<p class="muted">Loading…</p>`
-      : !list.length ? html`<${Empty} title="No projects yet"><p>A project exists as soon as it has an app.</p><//>`
-      : html`<div class="card scroll"><table>
-        <thead><tr><th>Project</th>${resources.map((r) => html`<th>${r.label}</th>`)}<th>Domains</th>
-          ${isAdmin() && html`<th><span class="sr">Actions</span></th>`}</tr></thead>
-        <tbody>${list.map((p) => html`<${Row} key=${p.name} project=${p} load=${load} />`)}</tbody>
-      </table></div>`}`;
+    ${
+      !list
+        ? !error && html`<p class="muted">Loading…</p>`
+        : !list.length
+          ? html`<${Empty} title="No projects yet"><p>A project exists as soon as it has an app.</p><//>`
+          : html`<div class="card scroll">
+              <table>
+                <thead>
+                  <tr>
+                    <th>Project</th>
+                    ${resources.map((r) => html`<th>${r.label}</th>`)}
+                    <th>Domains</th>
+                    ${isAdmin() && html`<th><span class="sr">Actions</span></th>`}
+                  </tr>
+                </thead>
+                <tbody>
+                  ${list.map((p) => html`<${Row} key=${p.name} project=${p} load=${load} />`)}
+                </tbody>
+              </table>
+            </div>`
+    }`;
 }

@@ -10,19 +10,32 @@ import { bytes, count, millis, rate } from '../format.js';
 function useRoutes() {
   const [all, set] = useState({});
   useEffect(() => {
-    let timer, over = false;
+    let timer,
+      over = false;
     const load = async () => {
       let next = 2000;
-      try { const list = await get('/routes'); next = Math.max(next, list.length); if (!over) set({ list }); } catch (e) { if (!over) set((old) => ({ ...old, error: e.message })); }
+      try {
+        const list = await get('/routes');
+        next = Math.max(next, list.length);
+        if (!over) set({ list });
+      } catch (e) {
+        if (!over) set((old) => ({ ...old, error: e.message }));
+      }
       if (!over) timer = setTimeout(load, next);
     };
     load();
-    return () => { over = true; clearTimeout(timer); };
+    return () => {
+      over = true;
+      clearTimeout(timer);
+    };
   }, []);
   return all;
 }
 
-const address = (r) => r.external ? `${r.protocol ?? 'tcp'} ${r.address?.replace(/.*:.*/, '[$&]') ?? ''}:${r.external}${r.host ? ' ' + r.host : ''}` : r.host + (r.path ?? '');
+const address = (r) =>
+  r.external
+    ? `${r.protocol ?? 'tcp'} ${r.address?.replace(/.*:.*/, '[$&]') ?? ''}:${r.external}${r.host ? ' ' + r.host : ''}`
+    : r.host + (r.path ?? '');
 
 // link returns the URL of a route; undefined for TCP and UDP routes, wildcards, and localhost:PORT, which is the router's machine.
 function link(r) {
@@ -36,28 +49,83 @@ function state(r) {
   const out = r.backends.filter((b) => b.ejected || b.ejected_by?.length).length;
   if (r.problem) return ['bad', 'no port', r.problem];
   if (!r.backends.length) return ['bad', 'no instance', 'no instance is healthy'];
-  if (out) return ['warn', `${out} of ${r.backends.length} ejected`, r.backends.filter((b) => b.ejected || b.ejected_by?.length).map((b) => `${b.app}/${b.index} at ${b.address}${b.ejected_by?.length ? ' by ' + b.ejected_by.join(', ') : ''}`).join('; ') + ': can\'t connect'];
+  if (out)
+    return [
+      'warn',
+      `${out} of ${r.backends.length} ejected`,
+      r.backends
+        .filter((b) => b.ejected || b.ejected_by?.length)
+        .map(
+          (b) => `${b.app}/${b.index} at ${b.address}${b.ejected_by?.length ? ' by ' + b.ejected_by.join(', ') : ''}`,
+        )
+        .join('; ') + ": can't connect",
+    ];
   return ['ok', count(r.backends.length, 'instance'), ''];
 }
 
 export function Routes() {
   useStore(500);
-  const { list, error } = useRoutes(), [text, setText] = useState('');
+  const { list, error } = useRoutes(),
+    [text, setText] = useState('');
   const shown = (list ?? []).filter((r) => (address(r) + ' ' + r.apps.join(' ')).includes(text.toLowerCase()));
   return html`<${Head} title="Routes" sub="Addresses of apps, with their traffic through all routers." />
-    <input class="search" type="search" style="margin-bottom: 14px" aria-label="Search routes" placeholder="Address or app" value=${text} onInput=${(e) => setText(e.target.value)} />
+    <input
+      class="search"
+      type="search"
+      style="margin-bottom: 14px"
+      aria-label="Search routes"
+      placeholder="Address or app"
+      value=${text}
+      onInput=${(e) => setText(e.target.value)}
+    />
     ${error && html`<div class="note bad" role="alert">${error}</div>`}
-    ${!list ? !error && html`<p class="muted">Loading…</p>` : !shown.length ? html`<${Empty} title=${list.length ? 'No matching routes' : 'No routes yet'}><//>`
-      : html`<div class="card" role="table" aria-label="Routes"><div role="rowgroup"><div class="vhead g-routes" role="row"><span role="columnheader">Address</span><span role="columnheader">App</span><span class="mid" role="columnheader">Backends</span><span class="mid" role="columnheader">Requests</span><span class="wide" role="columnheader">Latency (95th pct.)</span><span class="wide" role="columnheader">Open now</span></div></div>
-      <${Rows} rows=${shown} height=${48} class="g-routes" row=${(r, o) => html`<${Row} key=${address(r)} r=${r} o=${o} />`} /></div>`}`;
+    ${
+      !list
+        ? !error && html`<p class="muted">Loading…</p>`
+        : !shown.length
+          ? html`<${Empty} title=${list.length ? 'No matching routes' : 'No routes yet'}><//>`
+          : html`<div class="card" role="table" aria-label="Routes">
+              <div role="rowgroup">
+                <div class="vhead g-routes" role="row">
+                  <span role="columnheader">Address</span>
+                  <span role="columnheader">App</span>
+                  <span class="mid" role="columnheader">Backends</span>
+                  <span class="mid" role="columnheader">Requests</span>
+                  <span class="wide" role="columnheader">Latency (95th pct.)</span>
+                  <span class="wide" role="columnheader">Open now</span>
+                </div>
+              </div>
+              <${Rows}
+                rows=${shown}
+                height=${48}
+                class="g-routes"
+                row=${(r, o) => html`<${Row} key=${address(r)} r=${r} o=${o} />`}
+              />
+            </div>`
+    }`;
 }
 
 function Row({ r, o }) {
-  const name = r.apps[0], p = store.points.apps[name] ?? [0, 0, 0, 0, 0, 0], trend = store.trend.apps.get(name) ?? [];
-  const [kind, word, means] = state(r), url = link(r), tcp = r.connections;
+  const name = r.apps[0],
+    p = store.points.apps[name] ?? [0, 0, 0, 0, 0, 0],
+    trend = store.trend.apps.get(name) ?? [];
+  const [kind, word, means] = state(r),
+    url = link(r),
+    tcp = r.connections;
   const open = tcp ? tcp.open : r.backends.reduce((n, b) => n + b.in_flight, 0);
-  const total = tcp && `${tcp.total} connections, ${tcp.failed} failed, ${bytes(tcp.received)} in, ${bytes(tcp.sent)} out`;
-  return html`<div role="row" ...${o}><span role="cell" title=${(r.options ?? []).join(', ')}>${url ? html`<a href=${url} target="_blank" rel="noopener noreferrer">${address(r)}</a>` : address(r)}</span>
-    <span role="cell">${r.apps.map((a, i) => html`${i ? ', ' : ''}<a href=${'/apps/' + a}>${a}</a>`)}</span><span role="cell" class="mid"><span class="tag ${kind}" title=${means}>${word}</span></span>
-    <span role="cell" class="mid row"><${Spark} width=${64} values=${trend.map((x) => x[2])} label="Recent requests" /><span class="small">${rate(p[2])}${p[5] ? html` <span class="bad">${rate(p[5])} errors</span>` : ''}</span></span><span role="cell" class="wide">${p[2] ? millis(p[4]) : '–'}</span><span role="cell" class="wide" title=${total}>${open}</span></div>`;
+  const total =
+    tcp && `${tcp.total} connections, ${tcp.failed} failed, ${bytes(tcp.received)} in, ${bytes(tcp.sent)} out`;
+  return html`<div role="row" ...${o}>
+    <span role="cell" title=${(r.options ?? []).join(', ')}>
+      ${url ? html`<a href=${url} target="_blank" rel="noopener noreferrer">${address(r)}</a>` : address(r)}
+    </span>
+    <span role="cell"> ${r.apps.map((a, i) => html`${i ? ', ' : ''}<a href=${'/apps/' + a}>${a}</a>`)} </span>
+    <span role="cell" class="mid"><span class="tag ${kind}" title=${means}>${word}</span></span>
+    <span role="cell" class="mid row">
+      <${Spark} width=${64} values=${trend.map((x) => x[2])} label="Recent requests" />
+      <span class="small"> ${rate(p[2])}${p[5] ? html` <span class="bad">${rate(p[5])} errors</span>` : ''} </span>
+    </span>
+    <span role="cell" class="wide">${p[2] ? millis(p[4]) : '–'}</span>
+    <span role="cell" class="wide" title=${total}>${open}</span>
+  </div>`;
 }
