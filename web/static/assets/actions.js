@@ -43,12 +43,18 @@ function said(spec, n) {
   const d = n - spec.instances;
   if (!Number.isInteger(n) || n < 0) return 'Enter the number of instances.';
   if (spec.held)
-    return `The feature ${spec.held} is disabled, so nothing starts now. When it's enabled again, ${count(n, 'instance')} will run.`;
+    return (
+      `The feature ${spec.held} is disabled, so nothing starts now. ` +
+      `When it's enabled again, ${count(n, 'instance')} will run.`
+    );
   if (spec.stopped)
     return `${spec.name} is stopped, so nothing starts now. When you start it, ${count(n, 'instance')} will run.`;
   if (d > 0) return `${count(d, 'new instance')} will start, each with ${spec.memory_mb} MiB.`;
   if (d < 0)
-    return `${count(-d, 'instance')} will stop after finishing open requests. ${n === 0 ? 'The app will no longer answer.' : ''}`;
+    return (
+      `${count(-d, 'instance')} will stop after finishing open requests. ` +
+      (n === 0 ? 'The app will no longer answer.' : '')
+    );
   return 'Nothing changes.';
 }
 

@@ -116,7 +116,8 @@ function fieldsOf(text) {
   const isObject = (v) => v !== null && typeof v === 'object' && !Array.isArray(v);
   const pairs = (object, prefix) =>
     Object.entries(object).flatMap(([k, v]) => (isObject(v) ? pairs(v, prefix + k + '.') : [[prefix + k, v]]));
-  const asWritten = (_, v, context) => (typeof v === 'number' ? (context?.source ?? v) : v); // large numbers would be rounded
+  // Large numbers would be rounded.
+  const asWritten = (_, v, context) => (typeof v === 'number' ? (context?.source ?? v) : v);
   try {
     const v = JSON.parse(text, asWritten);
     return isObject(v) ? pairs(v, '') : [];
@@ -297,8 +298,9 @@ export function Log({ path, name }) {
             >
               <button class="t">
                 ${new Date(l.at).toDateString() === today ? clock(l.at) : moment(l.at)}
-                <span class="s">${l.source}/${l.index}</span></button
-              >${l.text}
+                <span class="s">${l.source}/${l.index}</span>
+              </button>
+              ${l.text}
             </div>`,
         )}
       </div>

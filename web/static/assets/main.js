@@ -65,9 +65,10 @@ function Side({ path }) {
     <a class="brand" href="/"><${Logo} />Lattice</a>
     <button class="menu" aria-expanded=${open} aria-controls="nav" onClick=${() => setOpen(!open)}>Menu</button>
     <nav id="nav" aria-label="Pages">
-      ${entry('/', 'Cluster')}${entry('/apps', 'Apps', s.apps.size)}${entry('/tasks', 'Tasks')}${entry('/schedules', 'Schedules')}
-      ${entry('/routes', 'Routes')}${entry('/cells', 'Cells', s.cells.size)}${entry('/images', 'Images')}${entry('/volumes', 'Volumes')}${entry('/events', 'Events')}
-      ${entry('/projects', 'Projects')}${isAdmin() && entry('/people', 'Users')}
+      ${entry('/', 'Cluster')} ${entry('/apps', 'Apps', s.apps.size)} ${entry('/tasks', 'Tasks')}
+      ${entry('/schedules', 'Schedules')} ${entry('/routes', 'Routes')} ${entry('/cells', 'Cells', s.cells.size)}
+      ${entry('/images', 'Images')} ${entry('/volumes', 'Volumes')} ${entry('/events', 'Events')}
+      ${entry('/projects', 'Projects')} ${isAdmin() && entry('/people', 'Users')}
     </nav>
     <div class="foot">
       <span class="live ${s.state === 'live' ? '' : 'off'}" role="status">
@@ -142,7 +143,8 @@ addEventListener('click', (e) => {
 });
 
 function Root() {
-  const [known, set] = useState(null); // null: not known yet; true: logged in; else the message of the login page, which may be empty
+  // null: not known yet; true: logged in; else the login page's message, which may be empty.
+  const [known, set] = useState(null);
   useEffect(() => {
     whenLoggedOut(() => {
       disconnect();

@@ -70,13 +70,13 @@ function Actions({ spec }) {
       () => toast(`${spec.name} is starting.`),
       (e) => toast(e.message),
     );
-  return html`<button onClick=${() => act.scale(spec)}>Scale</button
-    ><button onClick=${() => act.restart(spec)} disabled=${spec.stopped}>Restart</button
-    ><button onClick=${() => act.update(spec)}>Update image</button> ${
+  return html`<button onClick=${() => act.scale(spec)}>Scale</button>
+    <button onClick=${() => act.restart(spec)} disabled=${spec.stopped}>Restart</button>
+    <button onClick=${() => act.update(spec)}>Update image</button> ${
       spec.stopped
         ? html`<button class="primary" onClick=${start}>Start</button>`
         : html`<button onClick=${() => act.stop(spec)}>Stop</button>`
-    }<button class="danger" onClick=${() => act.remove(spec)}>Remove</button>`;
+    } <button class="danger" onClick=${() => act.remove(spec)}>Remove</button>`;
 }
 
 function Rollout({ spec }) {
@@ -101,8 +101,8 @@ function Rollout({ spec }) {
     ${
       r.state === 'PAUSED' &&
       mayChange() &&
-      html`<button class="primary" onClick=${promote}>Promote</button
-        ><button onClick=${() => act.rollback(spec, r.from)}>Roll back</button>`
+      html`<button class="primary" onClick=${promote}>Promote</button>
+        <button onClick=${() => act.rollback(spec, r.from)}>Roll back</button>`
     }
   </div>`;
 }

@@ -89,9 +89,8 @@ export function Apps() {
         : !all.length
           ? html`<${Empty} title="No apps yet">
               <p>
-                ${mayChange() ? html`<a href="/create">Create one</a>, or run: ` : 'Or on the command line: '}<code
-                  >ltc create hello lattice/hello</code
-                >
+                ${mayChange() ? html`<a href="/create">Create one</a>, or run:` : 'Or on the command line:'}
+                <code>ltc create hello lattice/hello</code>
               </p>
             <//>`
           : !shown.length

@@ -110,7 +110,10 @@ export function Cell({ id }) {
         series=${[{ name: 'CPU', values: h.points.map((p) => p[0]), fill: true }]}
       />
       <${Chart}
-        title=${`Memory of its instances (${bytes(spec.used.memory_mb * 1048576)} of ${mib(spec.capacity.memory_mb)} reserved)`}
+        title=${
+          'Memory of its instances ' +
+          `(${bytes(spec.used.memory_mb * 1048576)} of ${mib(spec.capacity.memory_mb)} reserved)`
+        }
         now=${bytes(last[1])}
         times=${h.times}
         format=${bytes}

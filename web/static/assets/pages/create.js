@@ -42,7 +42,8 @@ function portRoute(text) {
   const m = /^(?:(\d+\.[\d.]+|\[[^\]]+\]):)?(auto|\d+)(?::(\d+))?(?:\/(tcp|udp))?$/.exec(text.toLowerCase());
   if (!m)
     throw new Error(
-      `Invalid TCP or UDP route "${text}": use EXTERNAL, EXTERNAL:PORT or EXTERNAL:PORT/udp, where EXTERNAL is a port of the router or auto.`,
+      `Invalid TCP or UDP route "${text}": use EXTERNAL, EXTERNAL:PORT or EXTERNAL:PORT/udp, ` +
+        'where EXTERNAL is a port of the router or auto.',
     );
   return {
     external: m[2] === 'auto' ? 0 : +m[2],

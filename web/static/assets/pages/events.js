@@ -69,14 +69,12 @@ export function EventList({ query, search }) {
             ${list.slice(0, more).map(
               (e) =>
                 html`<li key=${e.seq}>
-                  <time datetime=${e.at} title=${moment(e.at)}>${clock(e.at)}</time
-                  ><span>
-                    <span class="tag ${bad.test(e.kind) ? 'bad' : good.test(e.kind) ? 'ok' : ''}"
-                      >${e.kind}</span
-                    > </span
-                  ><span>
+                  <time datetime=${e.at} title=${moment(e.at)}>${clock(e.at)}</time>
+                  <span><span class="tag ${tone(e.kind)}">${e.kind}</span></span>
+                  <span>
                     <${Subject} e=${e} />
-                    ${e.message}${e.count > 1 ? ` (${e.count} times)` : ''}${e.actor ? html` <span class="muted">by ${e.actor}</span>` : ''}
+                    ${e.message} ${e.count > 1 && `(${e.count} times)`}
+                    ${e.actor && html`<span class="muted">by ${e.actor}</span>`}
                   </span>
                 </li>`,
             )}
@@ -88,6 +86,8 @@ export function EventList({ query, search }) {
       : html`<p class="muted">${state === 'connecting' ? 'Loading…' : 'No events yet.'}</p>`
   }`;
 }
+
+const tone = (kind) => (bad.test(kind) ? 'bad' : good.test(kind) ? 'ok' : '');
 
 const Subject = ({ e }) =>
   e.app

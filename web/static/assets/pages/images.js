@@ -109,7 +109,8 @@ const toggle = (f, done) =>
       html`<p>
         ${
           f.enabled
-            ? 'Apps with images from other registries stop, and new ones are refused. Bundled, pushed and built images keep running.'
+            ? 'Apps with images from other registries stop, and new ones are refused. ' +
+              'Bundled, pushed and built images keep running.'
             : 'Apps that were stopped because of their image run again.'
         }
       </p>`,

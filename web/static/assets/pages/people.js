@@ -98,7 +98,8 @@ export function People() {
       action: 'Change',
       form: { role: u.role, projects: (u.projects ?? []).join(' ') },
       command: (f) =>
-        `ltc user update ${u.name} ${rightsFlags(f)}${f.role !== 'admin' && !split(f.projects).length ? " --project '*'" : ''}`,
+        `ltc user update ${u.name} ${rightsFlags(f)}` +
+        (f.role !== 'admin' && !split(f.projects).length ? " --project '*'" : ''),
       body: (f, s) =>
         html`<${Rights} f=${f} s=${s} />
           <p>What ${u.name} has open ends at once.</p>`,
@@ -159,9 +160,9 @@ export function People() {
                         <td class="hide-s">${u.password ? 'password, token' : 'token'}</td>
                         <td class="hide-s muted">${moment(u.created_at)}</td>
                         <td class="right nowrap">
-                          <button class="quiet" onClick=${() => change(u)}>Rights</button
-                          ><button class="quiet" onClick=${() => renew(u)}>New token</button
-                          ><button class="quiet danger" onClick=${() => drop(u)}>Remove</button>
+                          <button class="quiet" onClick=${() => change(u)}>Rights</button>
+                          <button class="quiet" onClick=${() => renew(u)}>New token</button>
+                          <button class="quiet danger" onClick=${() => drop(u)}>Remove</button>
                         </td>
                       </tr>`,
                   )}

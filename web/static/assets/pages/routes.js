@@ -37,7 +37,8 @@ const address = (r) =>
     ? `${r.protocol ?? 'tcp'} ${r.address?.replace(/.*:.*/, '[$&]') ?? ''}:${r.external}${r.host ? ' ' + r.host : ''}`
     : r.host + (r.path ?? '');
 
-// link returns the URL of a route; undefined for TCP and UDP routes, wildcards, and localhost:PORT, which is the router's machine.
+// link returns the URL of a route; undefined for TCP and UDP routes, wildcards, and localhost:PORT,
+// which is the router's machine.
 function link(r) {
   if (r.external || r.host.startsWith('*') || r.host.includes(':')) return undefined;
   const { protocol, port } = new URL(session.info.router_url);

@@ -33,7 +33,9 @@ const add = () =>
       concurrency: 'allow',
     },
     command: (f) =>
-      `ltc schedule ${f.name || 'NAME'} ${shell(f.cron)} ${f.image || 'IMAGE'} --time-zone ${f.zone}${f.concurrency === 'allow' ? '' : ' --concurrency ' + f.concurrency}${f.command ? ' -- ' + f.command : ''}`,
+      `ltc schedule ${f.name || 'NAME'} ${shell(f.cron)} ${f.image || 'IMAGE'} --time-zone ${f.zone}` +
+      (f.concurrency === 'allow' ? '' : ' --concurrency ' + f.concurrency) +
+      (f.command ? ' -- ' + f.command : ''),
     body: (f, set) =>
       html`<label class="field">
           Name

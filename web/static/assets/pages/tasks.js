@@ -61,7 +61,9 @@ const submit = () =>
     action: 'Run',
     form: { image: '', command: '', memory: 128 },
     command: (f) =>
-      `ltc run ${f.image || 'IMAGE'}${f.memory === 128 ? '' : ` -m ${f.memory}M`}${f.command ? ' -- ' + f.command : ''}`,
+      `ltc run ${f.image || 'IMAGE'}` +
+      (f.memory === 128 ? '' : ` -m ${f.memory}M`) +
+      (f.command ? ' -- ' + f.command : ''),
     body: (f, set) =>
       html`<p>A container that runs once. Its log and result are kept for a day.</p>
         <label class="field">
@@ -112,9 +114,9 @@ export function Tasks() {
     <${AsList}
       list=${list}
       state=${state}
-      empty=${html`<${Empty} title="No tasks"
-        ><p>On the command line: <code>ltc run IMAGE -- COMMAND</code></p><//
-      >`}
+      empty=${html`<${Empty} title="No tasks">
+        <p>On the command line: <code>ltc run IMAGE -- COMMAND</code></p>
+      <//>`}
     >
       <input
         class="search"

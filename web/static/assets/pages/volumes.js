@@ -40,9 +40,8 @@ const remove = (v, done) =>
     command: `ltc volumes remove ${v.id}`,
     body: (f, set) =>
       html`<p>
-          The volume and everything in it is deleted from
-          ${v.cell}${v.bytes ? ` (${bytes(v.bytes)})` : ''}.${v.away && ' The cell is down and deletes it when it comes back.'}
-          This can't be undone.
+          The volume and everything in it is deleted from ${v.cell}${v.bytes ? ` (${bytes(v.bytes)})` : ''}.
+          ${v.away && 'The cell is down and deletes it when it comes back.'} This can't be undone.
         </p>
         <label class="field">
           Type <b>${name(v)}</b> to confirm
@@ -120,7 +119,10 @@ export function Volumes() {
   const [{ list, error }, load] = useVolumes();
   return html`<${Head}
       title="Volumes"
-      sub="Data that survives containers, each on one cell. An instance has volumes of its own, or shares those of its project."
+      sub=${
+        'Data that survives containers, each on one cell. ' +
+        "An instance has its own volumes, or shares its project's."
+      }
     />
     ${error && html`<div class="note bad" role="alert" style="margin-bottom: 14px">${error}</div>`}
     ${
