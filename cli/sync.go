@@ -55,7 +55,7 @@ lattice-windows-amd64.exe.`,
 			st.Success(to, "%s is up to date.", to)
 			return nil
 		}
-		st.Success(to, "Installed the version of the brain as %s (%s).", to, cmdutil.SizeText(d.size))
+		st.Success(to, "Installed the version of the brain as %s (%s).", to, app.SizeText(d.size))
 		return nil
 	}
 	return cmd

@@ -74,7 +74,7 @@ func (a adoptCmd) discard(ctx context.Context, name string, yes bool) error {
 		}
 		if len(strays) > 0 {
 			strayTable(strays).Write(a.st.Err)
-			if !a.st.Confirm(fmt.Sprintf("Stop %s for good?", cmdutil.InstancesText(len(strays)))) {
+			if !a.st.Confirm(fmt.Sprintf("Stop %s for good?", app.InstancesText(len(strays)))) {
 				return errors.New("nothing was stopped")
 			}
 		}

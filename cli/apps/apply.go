@@ -404,7 +404,7 @@ func (a *applyCmd) createOrUpdate(ctx context.Context, s *applyStep) (err error)
 		a.results[s.App] = nil // it isn't waited for again
 		return a.runTask(ctx, s)
 	case actCreate:
-		a.st.Info("Creating %s: %s of %s", s.App, cmdutil.InstancesText(s.want.Instances), s.want.Image)
+		a.st.Info("Creating %s: %s of %s", s.App, app.InstancesText(s.want.Instances), s.want.Image)
 		if s.stored, err = a.brain.CreateApp(ctx, s.want); err == nil {
 			noteOwnVolumes(a.st, s.stored)
 		}
@@ -453,7 +453,7 @@ func (a *applyCmd) prune(ctx context.Context, steps []applyStep) error {
 	if len(names) == 0 {
 		return nil
 	}
-	if a.st.CanPrompt() && !a.force && !a.st.Confirm(fmt.Sprintf("Remove %s: %s?", cmdutil.CountText(len(names), "app"), strings.Join(names, ", "))) {
+	if a.st.CanPrompt() && !a.force && !a.st.Confirm(fmt.Sprintf("Remove %s: %s?", app.CountText(len(names), "app"), strings.Join(names, ", "))) {
 		return cmdutil.Fail(cmdutil.ExitCommand, errors.New("no apps were removed"))
 	}
 	r := removeCmd{Batch: cmdutil.Batch{St: a.st, Items: "apps", Done: "removed"}, brain: a.brain, force: true}

@@ -254,7 +254,7 @@ func (s applyStep) write(st *cmdutil.Streams) {
 		}
 		fmt.Fprintf(w, "%s would %s once, %s: %s\n", w.Paint(cmdutil.Bold, s.App), w.Paint(cmdutil.Green, "run"), when, s.want.Image)
 	case actCreate:
-		fmt.Fprintf(w, "%s would be %s: %s of %s\n", w.Paint(cmdutil.Bold, s.App), w.Paint(cmdutil.Green, "created"), cmdutil.InstancesText(s.want.Instances), s.want.Image)
+		fmt.Fprintf(w, "%s would be %s: %s of %s\n", w.Paint(cmdutil.Bold, s.App), w.Paint(cmdutil.Green, "created"), app.InstancesText(s.want.Instances), s.want.Image)
 	case actUpdate:
 		fmt.Fprintf(w, "%s would %s:\n", w.Paint(cmdutil.Bold, s.App), w.Paint(cmdutil.Yellow, "change"))
 		differencesTable(s.Changes).Write(w)

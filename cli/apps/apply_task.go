@@ -75,7 +75,7 @@ func (c *startedCondition) check(s app.Status, now time.Time) (done bool, err er
 		return true, nil
 	}
 	for _, in := range s.Instances {
-		if isDesired(in, s.App) && in.GUID == "" && in.Crashes == 0 && in.State != app.Completed {
+		if in.IsDesired(s.App) && in.GUID == "" && in.Crashes == 0 && in.State != app.Completed {
 			c.since = time.Time{}
 			return false, nil
 		}

@@ -29,7 +29,7 @@ func (c *composeCmd) logs() *cobra.Command {
 	cmd.Flags().StringVarP(&lines, "tail", "n", "all", "start with the last `N` lines of each service")
 	cmd.Flags().BoolVar(&noPrefix, "no-log-prefix", false, "don't print which service a line is from")
 	cmd.RunE = func(cmd *cobra.Command, only []string) error {
-		n := cmdutil.AllLines
+		n := client.AllLines
 		if lines != "all" {
 			var err error
 			if n, err = strconv.Atoi(lines); err != nil || n < 0 {
@@ -77,7 +77,7 @@ func (c *composeCmd) tail(ctx context.Context, b *client.Client, names []string,
 	var tails sync.WaitGroup
 	for i, name := range names {
 		one := func() {
-			t := cmdutil.LogTail{Logs: b.Logs, App: name, Lines: lines, Warn: c.st.Warn, Emit: show,
+			t := client.LogTail{Logs: b.Logs, App: name, Lines: lines, Warn: c.st.Warn, Emit: show,
 				Filter: app.LogFilter{Streams: []app.Stream{app.Stdout, app.Stderr}}}
 			read := t.Last
 			if follow {

@@ -47,7 +47,7 @@ func configFilesTable(files []app.ConfigFile) *cmdutil.Table {
 	var t cmdutil.Table
 	t.Header("Path", "Mode", "Owner", "Writable", "Content")
 	for _, f := range files {
-		t.Row(cmdutil.Styled(f.Path, cmdutil.Bold), cmdutil.OrText(f.Mode, "as copied"), cmdutil.OrText(f.User, "the app's user"), map[bool]string{true: "yes", false: "no"}[f.Writable], cmdutil.ShortDigest(f.Digest))
+		t.Row(cmdutil.Styled(f.Path, cmdutil.Bold), cmdutil.OrText(f.Mode, "as copied"), cmdutil.OrText(f.User, "the app's user"), map[bool]string{true: "yes", false: "no"}[f.Writable], app.ShortDigest(f.Digest))
 	}
 	return &t
 }

@@ -188,7 +188,7 @@ func (c createCmd) run(ctx context.Context, a app.App) error {
 	if err != nil {
 		return fmt.Errorf("create %s: %w", name, err)
 	}
-	c.st.Info("Creating %s: %s of %s, %s memory each", a.Name, cmdutil.InstancesText(a.Instances), a.Image, cmdutil.LimitText(a.MemoryMB))
+	c.st.Info("Creating %s: %s of %s, %s memory each", a.Name, app.InstancesText(a.Instances), a.Image, cmdutil.LimitText(a.MemoryMB))
 	showPorts(ctx, c.st, c.brain, a)
 	noteImageVolumes(c.st, a)
 	noteOwnVolumes(c.st, a)

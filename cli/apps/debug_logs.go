@@ -16,7 +16,7 @@ import (
 )
 
 func newDebugLogs(st *cmdutil.Streams) *cobra.Command {
-	t := cmdutil.LogTail{App: "lattice"}
+	t := client.LogTail{App: "lattice"}
 	var once, raw bool
 	var cell string
 	cmd := &cobra.Command{
@@ -35,7 +35,7 @@ Ctrl-C. The --log-level of each node decides how much it logs.`,
 	cmd.Flags().StringVar(&cell, "cell", "", "only show the node with this `ID`; a brain without a cell is called brain")
 	out := cmdutil.FormatFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		if t.Lines < cmdutil.AllLines {
+		if t.Lines < client.AllLines {
 			return cmdutil.UsageError(cmd, "--lines %d: must be 0 or more, or -1 for all", t.Lines)
 		}
 		c, err := cmdutil.Client()

@@ -76,11 +76,11 @@ func fileTexts(a app.App) map[string]string {
 	for _, f := range a.ConfigFiles {
 		path := f.Path
 		f.Path = ""
-		texts["Config file "+path] = "content " + cmdutil.ShortDigest(f.Digest) + f.String()
+		texts["Config file "+path] = "content " + app.ShortDigest(f.Digest) + f.String()
 	}
 	for _, v := range a.Volumes {
 		if v.Files != "" {
-			texts["Files of volume "+v.Source] = "content " + cmdutil.ShortDigest(v.Files)
+			texts["Files of volume "+v.Source] = "content " + app.ShortDigest(v.Files)
 		}
 	}
 	return texts
@@ -98,7 +98,7 @@ func specFields(a app.App) []difference {
 		{What: "Memory", To: cmdutil.LimitText(a.MemoryMB)},
 		{What: "Disk", To: cmdutil.LimitText(a.DiskMB)},
 		{What: "CPU weight", To: strconv.Itoa(a.CPUWeight)},
-		{What: "CPU reserved", To: cmdutil.CoresText(a.CPUMilli)},
+		{What: "CPU reserved", To: app.CoresText(a.CPUMilli)},
 		{What: "Rules", To: cmdutil.OrText(cmdutil.RulesText(a.PlacementRules), "any cell")},
 		{What: "Ports", To: cmdutil.OrText(numbersText(a.Ports), "the image's")},
 		{What: "Check", To: optionalCheckText(&a.Check)},
@@ -136,7 +136,7 @@ func specFields(a app.App) []difference {
 		{What: "Search domains", To: cmdutil.OrText(strings.Join(a.DNSSearch, ", "), "none")},
 		{What: "Added groups", To: cmdutil.OrText(strings.Join(a.GroupAdd, ", "), "none")},
 		{What: "Process limit", To: strconv.Itoa(cmp.Or(a.PIDsLimit, app.MaxPIDs))},
-		{What: "CPU limit", To: cmdutil.CoresText(a.CPULimit)},
+		{What: "CPU limit", To: app.CoresText(a.CPULimit)},
 		{What: "Network", To: strconv.FormatBool(!a.NoNetwork)},
 		{What: "Init process", To: initText(a.Init)},
 		{What: "Open input", To: strconv.FormatBool(a.StdinOpen)},

@@ -64,7 +64,7 @@ func writeDryRun(w *cmdutil.Screen, r app.DryRun) {
 		t.Row("", cmdutil.Styled("refuse", cmdutil.Red), instance(x.Index), x.Reason)
 	}
 	if r.Keep > 0 {
-		t.Row("", "keep", cmdutil.InstancesText(r.Keep))
+		t.Row("", "keep", app.InstancesText(r.Keep))
 	}
 	if len(t.Rows) == 0 && r.App.NetworkOf != "" && r.App.DesiredInstances() > 0 { // the other one may not exist yet
 		fmt.Fprintf(w, "%s would start on the cells of %s, whose network it uses.\n", r.App.Name, r.App.NetworkOwner())

@@ -46,7 +46,7 @@ func newList(st *cmdutil.Streams) *cobra.Command {
 			listTable(apps).Write(st.Out)
 		}
 		if strays, err := b.Strays(ctx); err == nil && len(strays) > 0 { // errors don't matter: the list is complete without this
-			st.Warn("found %s that the brain doesn't know: '%s list --strays' shows details", cmdutil.InstancesText(len(strays)), st.Program)
+			st.Warn("found %s that the brain doesn't know: '%s list --strays' shows details", app.InstancesText(len(strays)), st.Program)
 		}
 		return nil
 	})
@@ -93,19 +93,19 @@ const completed = "completed"
 // instancesField shows running/desired: green if all are ready, red if none runs or one is in a crash loop.
 // The text running follows the numbers, except in a crash loop.
 func instancesField(s app.Status, running string) cmdutil.Field {
-	up, want, now := runningCount(s), s.App.DesiredInstances(), time.Now()
+	up, want, now := s.RunningCount(), s.App.DesiredInstances(), time.Now()
 	switch {
 	case s.App.Stopped:
 		return cmdutil.Styled("stopped", cmdutil.Gray)
 	case s.App.DisabledBy != "":
 		return cmdutil.Styled("held back", cmdutil.Yellow)
 	}
-	if slices.ContainsFunc(s.Instances, func(in app.Instance) bool { return isDesired(in, s.App) && in.KeepsCrashing(now) }) {
+	if slices.ContainsFunc(s.Instances, func(in app.Instance) bool { return in.IsDesired(s.App) && in.KeepsCrashing(now) }) {
 		return cmdutil.Styled(fmt.Sprintf("%d/%d crashing", up, want), cmdutil.Red)
 	}
 	ready := s
 	ready.Instances = slices.DeleteFunc(slices.Clone(s.Instances), func(in app.Instance) bool { return in.State == app.Running && in.Unready })
-	if n := up - runningCount(ready); n > 0 {
+	if n := up - ready.RunningCount(); n > 0 {
 		return cmdutil.Styled(fmt.Sprintf("%d/%d%s, %d not ready", up, want, running, n), cmdutil.Yellow)
 	}
 	f := cmdutil.Styled(fmt.Sprintf("%d/%d%s", up, want, running), cmdutil.Yellow)
@@ -119,24 +119,6 @@ func instancesField(s app.Status, running string) cmdutil.Field {
 		f.Style = cmdutil.Red
 	}
 	return f
-}
-
-// runningCount returns how many of the desired instances run or have completed. An instance and its
-// replacement, which have the same index, count once.
-func runningCount(s app.Status) int {
-	up := map[int]bool{}
-	for _, in := range s.Instances {
-		if (in.State == app.Running || in.Succeeded()) && isDesired(in, s.App) {
-			up[in.Index] = true
-		}
-	}
-	return len(up)
-}
-
-// isDesired reports whether in is one of the instances that a asks for, and neither
-// stopping nor unknown to the brain.
-func isDesired(in app.Instance, a app.App) bool {
-	return !in.Stopping && !in.Draining && !in.Stray && in.Index < a.DesiredInstances()
 }
 
 // hideAllEnv returns apps without the values of their environment variables.

@@ -19,7 +19,7 @@ import (
 )
 
 func newLogs(st *cmdutil.Streams) *cobra.Command {
-	t := cmdutil.LogTail{Warn: st.Warn}
+	t := client.LogTail{Warn: st.Warn}
 	var once, follow bool
 	cmd := &cobra.Command{
 		Use:     "logs [APP|TASK]…",
@@ -43,7 +43,7 @@ ltc logs --project shop --where level=error`, "ltc", st.Program),
 	filter := logFilterFlags(cmd)
 	out := cmdutil.FormatFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, names []string) (err error) {
-		if t.Lines < cmdutil.AllLines {
+		if t.Lines < client.AllLines {
 			return cmdutil.UsageError(cmd, "--lines %d: must be 0 or more, or -1 for all", t.Lines)
 		}
 		if len(names) == 0 && st.CurrentProject() == "" {
@@ -53,7 +53,7 @@ ltc logs --project shop --where level=error`, "ltc", st.Program),
 			return cmdutil.UsageError(cmd, "%v", err)
 		}
 		if !t.Filter.Since.IsZero() && !cmd.Flags().Changed("lines") {
-			t.Lines = cmdutil.AllLines
+			t.Lines = client.AllLines
 		}
 		t.Emit = logPrinter(st, *out)
 		if len(names) != 1 && *out == cmdutil.AsTable {
@@ -79,7 +79,7 @@ ltc logs --project shop --where level=error`, "ltc", st.Program),
 }
 
 // selectLogs lets t read the logs of names, or of the project if there are none.
-func selectLogs(ctx context.Context, t *cmdutil.LogTail, b *client.Client, names []string, project string) error {
+func selectLogs(ctx context.Context, t *client.LogTail, b *client.Client, names []string, project string) error {
 	switch len(names) {
 	case 0:
 		t.App, t.Logs = project, b.LogsOfProject

@@ -98,7 +98,7 @@ func stateText(s *cmdutil.Screen, in app.Instance, revision bool) string {
 		text += fmt.Sprintf(" (%d)%s: %s", in.Crashes, place, s.Sanitize(in.Reason))
 	case in.State == app.Unclaimed && in.Reason != "":
 		text += ": " + s.Sanitize(in.Reason)
-	case cmdutil.WaitsForRoom(in), in.Unready && in.Reason != "", in.Cause == app.CauseClosedPort, listensElsewhere(in):
+	case in.WaitsForRoom(), in.Unready && in.Reason != "", in.Cause == app.CauseClosedPort, listensElsewhere(in):
 		text += fmt.Sprintf("%s: %s", place, s.Sanitize(in.Reason))
 	case in.Cell != "":
 		text += place
@@ -160,19 +160,19 @@ func summary(s app.Status, now time.Time) string {
 	counts := map[string]int{}
 	var waits []string
 	for _, in := range s.Instances {
-		switch state := cmdutil.StateField(in).Text; {
+		switch state := in.StateText(); {
 		case in.Stray:
-		case cmdutil.WaitsForRequests(in):
-			waits = append(waits, fmt.Sprintf("waiting for %s on %s, up to %s", in.OpenRequests, in.Name(), cmdutil.AgeText(in.DrainUntil.Sub(now))))
+		case in.WaitsForRequests():
+			waits = append(waits, fmt.Sprintf("waiting for %s on %s, up to %s", in.OpenRequests, in.Name(), app.AgeText(in.DrainUntil.Sub(now))))
 		case in.Draining && !in.Stopping:
 			counts["draining"]++
-		case !isDesired(in, s.App):
+		case !in.IsDesired(s.App):
 			counts["stopping"]++
 		case in.State != app.Running:
 			counts[strings.ToLower(state)]++
 		}
 	}
-	parts := []string{fmt.Sprintf("%s: %d of %d running", s.App.Name, runningCount(s), s.App.DesiredInstances())}
+	parts := []string{fmt.Sprintf("%s: %d of %d running", s.App.Name, s.RunningCount(), s.App.DesiredInstances())}
 	if r := s.App.Rollout; rollingOut(s.App) {
 		parts = append(parts, fmt.Sprintf("%d of %d on revision %d", runningRevision(s, r.To), s.App.DesiredInstances(), r.To))
 	}
@@ -182,11 +182,11 @@ func summary(s app.Status, now time.Time) string {
 		}
 	}
 	if pull, ok := pullProgress(s); ok {
-		parts = append(parts, cmdutil.PullText(pull))
+		parts = append(parts, pull.String())
 	}
 	const most = 2
 	if parts = append(parts, waits[:min(len(waits), most)]...); len(waits) > most {
-		parts = append(parts, fmt.Sprintf("and for %s more", cmdutil.InstancesText(len(waits)-most)))
+		parts = append(parts, fmt.Sprintf("and for %s more", app.InstancesText(len(waits)-most)))
 	}
 	return strings.Join(parts, ", ")
 }

@@ -66,9 +66,9 @@ func confirmPatterns(ctx context.Context, st *cmdutil.Streams, b *client.Client,
 		return found, err
 	}
 	if !st.CanPrompt() {
-		return nil, &cmdutil.Failure{Code: cmdutil.ExitSyntax, Err: fmt.Errorf("this would remove %s: %s", cmdutil.CountText(len(found), "app"), strings.Join(found, ", ")), Hint: "confirm it with --force"}
+		return nil, &cmdutil.Failure{Code: cmdutil.ExitSyntax, Err: fmt.Errorf("this would remove %s: %s", app.CountText(len(found), "app"), strings.Join(found, ", ")), Hint: "confirm it with --force"}
 	}
-	if !st.Confirm(fmt.Sprintf("Remove %s: %s?", cmdutil.CountText(len(found), "app"), strings.Join(found, ", "))) {
+	if !st.Confirm(fmt.Sprintf("Remove %s: %s?", app.CountText(len(found), "app"), strings.Join(found, ", "))) {
 		return nil, cmdutil.Fail(cmdutil.ExitCommand, errors.New("no apps were removed"))
 	}
 	return found, nil
@@ -109,20 +109,20 @@ func (r *removeCmd) run(ctx context.Context, names []string, w cmdutil.WaitFlags
 // until then.
 func (r *removeCmd) awaitGone(ctx context.Context, w cmdutil.WaitFlags, name string) error {
 	left := 0
-	err := cmdutil.RetryStream(ctx, func(ctx context.Context) error {
+	err := client.RetryStream(ctx, func(ctx context.Context) error {
 		return r.brain.WatchApp(ctx, name, func(s app.Status) error {
 			if left = len(s.Instances); left == 0 {
-				return cmdutil.ErrDone
+				return client.ErrDone
 			}
 			return nil
 		})
 	}, func(error) {})
 	switch {
-	case errors.Is(err, cmdutil.ErrDone), errors.Is(err, app.ErrNotFound):
+	case errors.Is(err, client.ErrDone), errors.Is(err, app.ErrNotFound):
 		r.St.Success(name, "%s removed.", name)
 		return nil
 	case errors.Is(err, context.DeadlineExceeded):
-		return cmdutil.Fail(cmdutil.ExitCommand, fmt.Errorf("remove %s: %s still stopping after %v; Lattice keeps stopping them", name, cmdutil.InstancesText(left), w.Timeout))
+		return cmdutil.Fail(cmdutil.ExitCommand, fmt.Errorf("remove %s: %s still stopping after %v; Lattice keeps stopping them", name, app.InstancesText(left), w.Timeout))
 	}
 	return fmt.Errorf("remove %s: %w", name, err)
 }

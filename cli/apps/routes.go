@@ -96,5 +96,5 @@ func connectionsText(c *app.PortRouteStats) string {
 	if c.Failed > 0 {
 		text += fmt.Sprintf(", %d failed", c.Failed)
 	}
-	return text + ", " + cmdutil.SizeText(int64(c.Received)) + " in, " + cmdutil.SizeText(int64(c.Sent)) + " out"
+	return text + ", " + app.SizeText(int64(c.Received)) + " in, " + app.SizeText(int64(c.Sent)) + " out"
 }

@@ -91,7 +91,7 @@ func readSecret(st *cmdutil.Streams) ([]byte, error) {
 	case len(content) == 0:
 		return nil, cmdutil.Fail(cmdutil.ExitSyntax, errors.New("standard input is empty"))
 	case len(content) > app.MaxSecretBytes:
-		return nil, cmdutil.Fail(cmdutil.ExitSyntax, fmt.Errorf("the secret has more than %s", cmdutil.SizeText(app.MaxSecretBytes)))
+		return nil, cmdutil.Fail(cmdutil.ExitSyntax, fmt.Errorf("the secret has more than %s", app.SizeText(app.MaxSecretBytes)))
 	}
 	return content, nil
 }

@@ -108,7 +108,7 @@ func (f *serviceFlags) applyTo(s *app.Service, cmd *cobra.Command, in io.Reader)
 	}
 	s.Credentials = nil
 	if json.Unmarshal(data, &s.Credentials) != nil { // its error would quote them
-		return cmdutil.Fail(cmdutil.ExitSyntax, fmt.Errorf(`the credentials must be a JSON object of at most %s, such as {"password": "…"}`, cmdutil.SizeText(app.MaxServiceBytes)))
+		return cmdutil.Fail(cmdutil.ExitSyntax, fmt.Errorf(`the credentials must be a JSON object of at most %s, such as {"password": "…"}`, app.SizeText(app.MaxServiceBytes)))
 	}
 	return nil
 }

@@ -65,7 +65,7 @@ func (v statusView) header(w *cmdutil.Screen, s app.Status, now time.Time) {
 	line("Disk", cmdutil.LimitText(a.DiskMB))
 	line("CPU weight", a.CPUWeight)
 	if a.CPUMilli > 0 {
-		line("CPU reserved", cmdutil.CoresText(a.CPUMilli))
+		line("CPU reserved", app.CoresText(a.CPUMilli))
 	}
 	if a.PlacementRules.HasAny() {
 		line("Rules", cmdutil.RulesText(a.PlacementRules))
@@ -148,7 +148,7 @@ func rolloutField(s app.Status, now time.Time) cmdutil.Field {
 	case app.RolloutRunning:
 		text += fmt.Sprintf(" (%s), %d of %d updated", strategyText(s.App), runningRevision(s, r.To), s.App.DesiredInstances())
 		if !r.StartedAt.IsZero() {
-			text += " in " + cmdutil.AgeText(now.Sub(r.StartedAt))
+			text += " in " + app.AgeText(now.Sub(r.StartedAt))
 		}
 		return cmdutil.Styled(text, cmdutil.Yellow)
 	case app.RolloutPaused:

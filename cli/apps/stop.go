@@ -74,7 +74,7 @@ func (c stopStartCmd) run(ctx context.Context, verb, name string, stop bool) err
 		w.condition = &stoppedCondition{}
 	} else {
 		w.before = app.Status{App: a} // no instances: the app was stopped
-		c.st.Info("Starting %s: %s", name, cmdutil.InstancesText(a.Instances))
+		c.st.Info("Starting %s: %s", name, app.InstancesText(a.Instances))
 	}
 	if c.wait.NoWait {
 		return printBegun(ctx, c.brain, name, c.printResult)
@@ -83,9 +83,9 @@ func (c stopStartCmd) run(ctx context.Context, verb, name string, stop bool) err
 	if err != nil {
 		return err
 	}
-	text := fmt.Sprintf("%s is stopped. '%s start %s' will start %s.", name, c.st.Program, name, cmdutil.InstancesText(s.App.Instances))
+	text := fmt.Sprintf("%s is stopped. '%s start %s' will start %s.", name, c.st.Program, name, app.InstancesText(s.App.Instances))
 	if !stop {
-		text = fmt.Sprintf("%s is started: %s.", name, cmdutil.InstancesText(s.App.Instances))
+		text = fmt.Sprintf("%s is started: %s.", name, app.InstancesText(s.App.Instances))
 	}
 	return c.printResult(s, text)
 }

@@ -228,7 +228,7 @@ func awaitRollout(ctx context.Context, st *cmdutil.Streams, b *client.Client, a 
 		t.Write(st.InfoOutput())
 		return err
 	}
-	text := fmt.Sprintf("%s now runs revision %d with %s.", a.Name, r.To, cmdutil.InstancesText(s.App.DesiredInstances()))
+	text := fmt.Sprintf("%s now runs revision %d with %s.", a.Name, r.To, app.InstancesText(s.App.DesiredInstances()))
 	if s.App.Stopped {
 		text = fmt.Sprintf("%s is now at revision %d, and stopped.", a.Name, r.To)
 	}

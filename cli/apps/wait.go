@@ -55,7 +55,7 @@ func (w *waiter) run(ctx context.Context) (app.Status, error) {
 	during, stop := context.WithTimeout(ctx, w.timeout)
 	statuses, lines, ended := make(chan app.Status), make(chan app.LogLine), make(chan error, 1)
 	warnings := make(chan string)
-	warn := func(format string, args ...any) { cmdutil.SendTo(during, warnings, fmt.Sprintf(format, args...)) }
+	warn := func(format string, args ...any) { client.SendTo(during, warnings, fmt.Sprintf(format, args...)) }
 	p := newProgress(w.st.InfoOutput(), w.st.Program)
 	p.newApp = !w.createdAt.IsZero()
 	if w.before.App.Name != "" {
@@ -103,10 +103,10 @@ func (w *waiter) run(ctx context.Context) (app.Status, error) {
 // watchStatus sends the app's status to to whenever it changes.
 func (w *waiter) watchStatus(ctx context.Context, to chan<- app.Status, warn func(string, ...any)) error {
 	told := false
-	return cmdutil.RetryStream(ctx, func(ctx context.Context) error {
+	return client.RetryStream(ctx, func(ctx context.Context) error {
 		return w.brain.WatchApp(ctx, w.app, func(s app.Status) error {
 			told = false
-			return cmdutil.SendTo(ctx, to, s)
+			return client.SendTo(ctx, to, s)
 		})
 	}, func(err error) {
 		if !told {
@@ -118,18 +118,18 @@ func (w *waiter) watchStatus(ctx context.Context, to chan<- app.Status, warn fun
 
 // tailLogs sends the app's log lines to to. Errors don't stop the waiting.
 func (w *waiter) tailLogs(ctx context.Context, to chan<- app.LogLine, warn func(string, ...any)) {
-	t := cmdutil.LogTail{
+	t := client.LogTail{
 		Logs: w.brain.Logs, App: w.app,
 		Emit: func(l app.LogLine) error {
 			if !fromApp(l) {
 				return nil // state changes are reported from the status
 			}
-			return cmdutil.SendTo(ctx, to, l)
+			return client.SendTo(ctx, to, l)
 		},
 		Warn: func(string, ...any) {}, // watchStatus warns
 	}
 	if !w.createdAt.IsZero() {
-		t.Lines, t.From, t.All = cmdutil.AllLines, w.createdAt, true
+		t.Lines, t.From, t.All = client.AllLines, w.createdAt, true
 	}
 	if err := t.Follow(ctx); ctx.Err() == nil {
 		warn("no log lines: %v", err)
@@ -173,7 +173,7 @@ func (w *waiter) lastLogLines(ctx context.Context, in app.Instance, only func(ap
 	ctx, stop := context.WithTimeout(ctx, 2*time.Second)
 	defer stop()
 	var words []string
-	t := cmdutil.LogTail{
+	t := client.LogTail{
 		Logs: w.brain.Logs, App: w.app, Filter: app.LogFilter{Indexes: []int{in.Index}}, Lines: searchedLogLines,
 		Emit: func(l app.LogLine) error {
 			if fromApp(l) && (only == nil || only(l)) {

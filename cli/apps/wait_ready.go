@@ -40,7 +40,7 @@ func (j *readyCondition) check(s app.Status, now time.Time) (done bool, err erro
 	for _, in := range s.Instances {
 		switch {
 		case in.Stray:
-		case !isDesired(in, s.App) || !isCurrent(in.Revision, s.App):
+		case !in.IsDesired(s.App) || !isCurrent(in.Revision, s.App):
 			leftOver = true
 		case in.Succeeded(), in.State == app.Running && !in.Unready && j.stable(in, s.App, now):
 			up[in.Index] = true
@@ -89,10 +89,10 @@ func (j *readyCondition) stable(in app.Instance, a app.App, now time.Time) bool 
 // is wrong, or because it keeps crashing.
 func crashError(s app.Status) error {
 	for _, in := range s.Instances {
-		if in.State == app.Completed && !in.Succeeded() && isDesired(in, s.App) && in.Revision == s.App.Revision {
+		if in.State == app.Completed && !in.Succeeded() && in.IsDesired(s.App) && in.Revision == s.App.Revision {
 			return cmdutil.Fail(cmdutil.ExitCommand, fmt.Errorf("%s failed: %s", in.Name(), in.Reason))
 		}
-		if !isDesired(in, s.App) || in.Crashes == 0 || in.State == app.Running || in.State == app.Completed {
+		if !in.IsDesired(s.App) || in.Crashes == 0 || in.State == app.Running || in.State == app.Completed {
 			continue // an instance that is restarting is judged by its last crash
 		}
 		who := in.Name()
@@ -118,14 +118,14 @@ func (j *readyCondition) placementError(s app.Status, now time.Time) error {
 	var reasons []string
 	n := 0
 	for _, in := range s.Instances {
-		if isDesired(in, s.App) && in.State == app.Unclaimed && in.Reason != "" && in.Cause != app.CauseTurn {
+		if in.IsDesired(s.App) && in.State == app.Unclaimed && in.Reason != "" && in.Cause != app.CauseTurn {
 			n++
 			if !slices.Contains(reasons, in.Reason) {
 				reasons = append(reasons, in.Reason)
 			}
 		}
 	}
-	if n == 0 || slices.ContainsFunc(s.Instances, cmdutil.WaitsForRequests) { // they will make room
+	if n == 0 || slices.ContainsFunc(s.Instances, app.Instance.WaitsForRequests) { // they will make room
 		j.refusedSince = time.Time{}
 		return nil
 	}
@@ -160,14 +160,14 @@ func placementHint(reasons []string) string {
 
 // timeoutError returns the error of an app that did not start in time.
 func (j *readyCondition) timeoutError(s app.Status, timeout time.Duration, now time.Time) *cmdutil.Failure {
-	text := fmt.Sprintf("%s is not ready after %v: %d of %d instances are running", s.App.Name, timeout, runningCount(s), s.App.DesiredInstances())
+	text := fmt.Sprintf("%s is not ready after %v: %d of %d instances are running", s.App.Name, timeout, s.RunningCount(), s.App.DesiredInstances())
 	return &cmdutil.Failure{Code: cmdutil.ExitCommand, Err: errors.New(text), Details: pendingInstances(s, now)}
 }
 
 // crashedInstance returns the first instance that crashed.
 func (j *readyCondition) crashedInstance(s app.Status) (app.Instance, func(app.LogLine) bool, bool) {
 	i := slices.IndexFunc(s.Instances, func(in app.Instance) bool {
-		return (in.Crashes > 0 || in.State == app.Completed && !in.Succeeded()) && isDesired(in, s.App)
+		return (in.Crashes > 0 || in.State == app.Completed && !in.Succeeded()) && in.IsDesired(s.App)
 	})
 	if i < 0 {
 		return app.Instance{}, nil, false
@@ -198,10 +198,10 @@ func pendingInstances(s app.Status, now time.Time) []string {
 	const most = 5
 	var lines []string
 	for _, in := range s.Instances {
-		if in.Stray || in.Succeeded() || in.State == app.Running && !in.Unready && isDesired(in, s.App) && isCurrent(in.Revision, s.App) {
+		if in.Stray || in.Succeeded() || in.State == app.Running && !in.Unready && in.IsDesired(s.App) && isCurrent(in.Revision, s.App) {
 			continue
 		}
-		line := in.Name() + " " + cmdutil.StateField(in).Text
+		line := in.Name() + " " + in.StateText()
 		if !in.Stopping && !isCurrent(in.Revision, s.App) {
 			line += fmt.Sprintf(" at revision %d", in.Revision)
 		}
@@ -209,9 +209,9 @@ func pendingInstances(s app.Status, now time.Time) []string {
 			line += " on " + in.Cell
 		}
 		if !in.Since.IsZero() {
-			line += " for " + cmdutil.AgeText(now.Sub(in.Since))
+			line += " for " + app.AgeText(now.Sub(in.Since))
 		}
-		if r := cmdutil.ReasonText(in, now); r != "" {
+		if r := in.ReasonText(now); r != "" {
 			line += ": " + r
 		}
 		lines = append(lines, line)

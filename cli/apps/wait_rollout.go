@@ -72,9 +72,9 @@ func (c *rolledOutCondition) recordContainers(s app.Status) {
 func (c *rolledOutCondition) rolloutError(s app.Status) *cmdutil.Failure {
 	r := s.App.Rollout
 	up, want := runningRevision(s, s.App.Revision), s.App.DesiredInstances()
-	c.rollbackState = fmt.Sprintf("revision %d is running again with %s", s.App.Revision, cmdutil.InstancesText(want))
+	c.rollbackState = fmt.Sprintf("revision %d is running again with %s", s.App.Revision, app.InstancesText(want))
 	if up < want {
-		c.rollbackState = fmt.Sprintf("revision %d is not fully back yet: %d of %s running", s.App.Revision, up, cmdutil.InstancesText(want))
+		c.rollbackState = fmt.Sprintf("revision %d is not fully back yet: %d of %s running", s.App.Revision, up, app.InstancesText(want))
 	}
 	return &cmdutil.Failure{Code: cmdutil.ExitCommand, Err: fmt.Errorf("revision %d of %s failed to start: %s", r.To, s.App.Name, r.Reason)}
 }
@@ -84,12 +84,12 @@ func (c *rolledOutCondition) rolloutError(s app.Status) *cmdutil.Failure {
 func (c *rolledOutCondition) stalled(s app.Status, now time.Time) error {
 	var reasons []string
 	for _, in := range s.Instances {
-		if (cmdutil.WaitsForRoom(in) || in.State == app.Unclaimed && in.Reason != "") && !slices.Contains(reasons, in.Reason) {
+		if (in.WaitsForRoom() || in.State == app.Unclaimed && in.Reason != "") && !slices.Contains(reasons, in.Reason) {
 			reasons = append(reasons, in.Reason)
 		}
 	}
 	moved := runningRevision(s, c.revision)
-	if len(reasons) == 0 || moved != c.updated || c.stalledSince.IsZero() || slices.ContainsFunc(s.Instances, cmdutil.WaitsForRequests) {
+	if len(reasons) == 0 || moved != c.updated || c.stalledSince.IsZero() || slices.ContainsFunc(s.Instances, app.Instance.WaitsForRequests) {
 		c.updated, c.stalledSince = moved, now
 	}
 	if now.Sub(c.stalledSince) < rolloutStallLimit {
@@ -97,7 +97,7 @@ func (c *rolledOutCondition) stalled(s app.Status, now time.Time) error {
 	}
 	return &cmdutil.Failure{
 		Code:    cmdutil.ExitPlacement,
-		Err:     fmt.Errorf("no room for revision %d of %s: %d of %s updated", c.revision, s.App.Name, moved, cmdutil.InstancesText(s.App.DesiredInstances())),
+		Err:     fmt.Errorf("no room for revision %d of %s: %d of %s updated", c.revision, s.App.Name, moved, app.InstancesText(s.App.DesiredInstances())),
 		Details: append(reasons, rolloutContinues),
 	}
 }
@@ -108,7 +108,7 @@ const rolloutContinues = "The rollout continues."
 // runningRevision returns how many of the desired instances run a revision.
 func runningRevision(s app.Status, revision uint64) int {
 	s.Instances = slices.DeleteFunc(slices.Clone(s.Instances), func(in app.Instance) bool { return in.Revision != revision })
-	return runningCount(s)
+	return s.RunningCount()
 }
 
 func (c *rolledOutCondition) timeoutError(s app.Status, timeout time.Duration, now time.Time) *cmdutil.Failure {
@@ -117,7 +117,7 @@ func (c *rolledOutCondition) timeoutError(s app.Status, timeout time.Duration, n
 	}
 	return &cmdutil.Failure{
 		Code:    cmdutil.ExitCommand,
-		Err:     fmt.Errorf("%s did not change to revision %d within %v: %d of %s updated", s.App.Name, c.revision, timeout, runningRevision(s, c.revision), cmdutil.InstancesText(s.App.DesiredInstances())),
+		Err:     fmt.Errorf("%s did not change to revision %d within %v: %d of %s updated", s.App.Name, c.revision, timeout, runningRevision(s, c.revision), app.InstancesText(s.App.DesiredInstances())),
 		Details: append(pendingInstances(s, now), rolloutContinues),
 	}
 }
@@ -167,7 +167,7 @@ type stoppedCondition struct{ readyCondition }
 func (h *stoppedCondition) timeoutError(s app.Status, timeout time.Duration, now time.Time) *cmdutil.Failure {
 	return &cmdutil.Failure{
 		Code:    cmdutil.ExitCommand,
-		Err:     fmt.Errorf("%s did not stop within %v: %s left", s.App.Name, timeout, cmdutil.InstancesText(len(s.Instances))),
+		Err:     fmt.Errorf("%s did not stop within %v: %s left", s.App.Name, timeout, app.InstancesText(len(s.Instances))),
 		Details: pendingInstances(s, now),
 	}
 }

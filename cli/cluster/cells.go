@@ -75,7 +75,7 @@ func cellAddress(c app.Cell) string {
 
 // usageText returns used/total of an amount in MiB.
 func usageText(used, all int) string {
-	return cmdutil.SizeText(int64(used)<<20) + "/" + cmdutil.SizeText(int64(all)<<20)
+	return app.SizeText(int64(used)<<20) + "/" + app.SizeText(int64(all)<<20)
 }
 
 func cellState(c app.Cell) cmdutil.Field {

@@ -116,7 +116,7 @@ func diagnoseCluster(ctx context.Context, program string, b *client.Client) ([]a
 	if f.Apps, err = b.Apps(ctx); err != nil {
 		return nil, err
 	}
-	err = b.Events(ctx, app.EventQuery{Kind: app.EventsLost, Limit: cmdutil.AllLines}, false, func(e app.Event) error {
+	err = b.Events(ctx, app.EventQuery{Kind: app.EventsLost, Limit: client.AllLines}, false, func(e app.Event) error {
 		f.Events = append(f.Events, e)
 		return nil
 	})

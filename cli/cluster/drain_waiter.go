@@ -66,8 +66,8 @@ func (d *drainWaiter) run(ctx context.Context) error {
 
 // watch sends the status of all apps to to whenever it changes.
 func (d *drainWaiter) watch(ctx context.Context, to chan<- []app.Status) error {
-	return cmdutil.RetryStream(ctx, func(ctx context.Context) error {
-		return d.brain.WatchApps(ctx, func(list []app.Status) error { return cmdutil.SendTo(ctx, to, list) })
+	return client.RetryStream(ctx, func(ctx context.Context) error {
+		return d.brain.WatchApps(ctx, func(list []app.Status) error { return client.SendTo(ctx, to, list) })
 	}, func(error) {})
 }
 
@@ -83,7 +83,7 @@ func onCell(apps []app.Status, cell string) (left, waits []app.Instance) {
 			if isHere(in) {
 				left = append(left, in)
 			}
-			if cmdutil.WaitsForRoom(in) {
+			if in.WaitsForRoom() {
 				waits = append(waits, in)
 			}
 		}
@@ -125,11 +125,11 @@ func (d *drainWaiter) summary() string {
 			counts["stopping"]++
 		case in.Draining:
 			counts["draining"]++
-		case cmdutil.WaitsForRoom(in):
+		case in.WaitsForRoom():
 			counts["waiting for room"]++
 		}
 	}
-	text := fmt.Sprintf("%s: %s left", d.cell, cmdutil.InstancesText(len(d.left)))
+	text := fmt.Sprintf("%s: %s left", d.cell, app.InstancesText(len(d.left)))
 	for _, what := range []string{"draining", "stopping", "waiting for room"} {
 		if counts[what] > 0 {
 			text += fmt.Sprintf(", %d %s", counts[what], what)
@@ -147,7 +147,7 @@ func (d *drainWaiter) checkDraining(ctx context.Context) error {
 	}
 	i := slices.IndexFunc(cells, func(c api.CellStatus) bool { return c.ID == d.cell })
 	if i >= 0 && !cells[i].Draining {
-		return cmdutil.Fail(cmdutil.ExitCommand, fmt.Errorf("draining %s was cancelled by 'undrain' with %s left", d.cell, cmdutil.InstancesText(len(d.left))))
+		return cmdutil.Fail(cmdutil.ExitCommand, fmt.Errorf("draining %s was cancelled by 'undrain' with %s left", d.cell, app.InstancesText(len(d.left))))
 	}
 	return nil
 }
@@ -165,7 +165,7 @@ func (d *drainWaiter) watchError(ctx context.Context, err error) error {
 	const most = 5
 	f := &cmdutil.Failure{
 		Code: cmdutil.ExitCommand,
-		Err:  fmt.Errorf("%s is not empty after %v: %s left", d.cell, d.timeout, cmdutil.InstancesText(len(d.left))),
+		Err:  fmt.Errorf("%s is not empty after %v: %s left", d.cell, d.timeout, app.InstancesText(len(d.left))),
 		Hint: fmt.Sprintf("'%[1]s cell undrain %[2]s' resumes scheduling on it", d.st.Program, d.cell),
 	}
 	if len(d.waiting) > 0 {
@@ -177,7 +177,7 @@ func (d *drainWaiter) watchError(ctx context.Context, err error) error {
 			f.Details = append(f.Details, "and more")
 			break
 		}
-		text := fmt.Sprintf("%s %s on %s: %s", in.Name(), cmdutil.StateField(in).Text, in.Cell, cmdutil.ReasonText(in, time.Now()))
+		text := fmt.Sprintf("%s %s on %s: %s", in.Name(), in.StateText(), in.Cell, in.ReasonText(time.Now()))
 		f.Details = append(f.Details, strings.TrimSuffix(text, ": "))
 	}
 	f.Details = append(f.Details, d.cell+" keeps draining.")

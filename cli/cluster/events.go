@@ -41,7 +41,7 @@ were placed and why, crashes, and cells that joined or left. The brain keeps the
 	cmd.Flags().BoolVarP(&follow, "follow", "f", false, "keep printing new events until Ctrl-C")
 	out := cmdutil.FormatFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if q.Limit < cmdutil.AllLines {
+		if q.Limit < client.AllLines {
 			return cmdutil.UsageError(cmd, "--lines %d: must be 0 or more, or -1 for all", q.Limit)
 		}
 		if len(args) > 0 {
@@ -115,9 +115,9 @@ func followEvents(ctx context.Context, st *cmdutil.Streams, q app.EventQuery,
 	events func(context.Context, app.EventQuery, bool, func(app.Event) error) error, show func(app.Event) error,
 ) error {
 	told := false
-	return cmdutil.RetryStream(ctx, func(ctx context.Context) error {
+	return client.RetryStream(ctx, func(ctx context.Context) error {
 		return events(ctx, q, true, func(e app.Event) error {
-			q.Since, q.Limit, told = e.Seq, cmdutil.AllLines, false
+			q.Since, q.Limit, told = e.Seq, client.AllLines, false
 			return show(e)
 		})
 	}, func(err error) {

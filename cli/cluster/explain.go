@@ -144,7 +144,7 @@ func (t *explainer) cell(ctx context.Context, name string) (explain.Explanation,
 func (t *explainer) fetch(ctx context.Context, logOf string, queries ...app.EventQuery) error {
 	t.facts.Events, t.facts.Logs = nil, nil
 	for _, q := range queries {
-		q.Limit = cmdutil.AllLines
+		q.Limit = client.AllLines
 		err := t.brain.Events(ctx, q, false, func(e app.Event) error {
 			if e.Kind != app.EventsLost {
 				t.facts.Events = append(t.facts.Events, e)

@@ -64,7 +64,7 @@ func featureTable(all []app.Feature) *cmdutil.Table {
 			state = cmdutil.Styled("disabled", cmdutil.Yellow)
 		}
 		if !f.ChangedAt.IsZero() {
-			changed = cmdutil.AgeText(time.Since(f.ChangedAt)) + " ago"
+			changed = app.AgeText(time.Since(f.ChangedAt)) + " ago"
 		}
 		t.Row(cmdutil.Styled(f.Name, cmdutil.Bold), state, changed, cmdutil.OrDash(f.ChangedBy), f.Description)
 	}

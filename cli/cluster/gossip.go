@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"lattice/api/client"
+	"lattice/app"
 	"lattice/cli/cmdutil"
 )
 
@@ -39,9 +40,9 @@ then the old key is dropped. A cell that is offline gets the new key when it ret
 			if err != nil {
 				return fmt.Errorf("rotate the gossip key: %w", err)
 			}
-			st.Info("Gossip key rotated on the brain and %s in %s.", cmdutil.CountText(len(r.Cells), "cell"), r.Took)
+			st.Info("Gossip key rotated on the brain and %s in %s.", app.CountText(len(r.Cells), "cell"), r.Took)
 			if len(r.Missing) > 0 {
-				st.Warn("%s did not respond and will get the key later: %s", cmdutil.CountText(len(r.Missing), "cell"), strings.Join(r.Missing, " "))
+				st.Warn("%s did not respond and will get the key later: %s", app.CountText(len(r.Missing), "cell"), strings.Join(r.Missing, " "))
 			}
 			return nil
 		}),

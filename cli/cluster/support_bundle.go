@@ -53,7 +53,7 @@ Logs of apps are not included.`,
 		}
 		fmt.Fprintln(st.Out, name)
 		if len(b.problems) > 0 {
-			st.Warn("%s could not be collected: see errors.txt in the bundle", cmdutil.CountText(len(b.problems), "item"))
+			st.Warn("%s could not be collected: see errors.txt in the bundle", app.CountText(len(b.problems), "item"))
 		}
 		st.Info("Review the files before you share them: tar -xzf %s", name)
 		return nil
@@ -141,7 +141,7 @@ func (b *supportBundle) events(ctx context.Context, brain *client.Client) {
 	var lines bytes.Buffer
 	enc := json.NewEncoder(&lines)
 	enc.SetEscapeHTML(false)
-	err := brain.Events(ctx, app.EventQuery{Limit: cmdutil.AllLines}, false, func(e app.Event) error { return enc.Encode(e) })
+	err := brain.Events(ctx, app.EventQuery{Limit: client.AllLines}, false, func(e app.Event) error { return enc.Encode(e) })
 	b.failed("events", err)
 	b.files["cluster/events.jsonl"] = lines.Bytes()
 }

@@ -59,7 +59,7 @@ With --every the brain makes a backup at those times, until --every off. Times a
 			if err != nil {
 				return fmt.Errorf("back up %s: %w", key, err)
 			}
-			st.Success(b.Name, "%s backed up: %s (%s)", key, b.Name, cmdutil.SizeText(b.ArchiveBytes))
+			st.Success(b.Name, "%s backed up: %s (%s)", key, b.Name, app.SizeText(b.ArchiveBytes))
 			return nil
 		})
 	}
@@ -188,7 +188,7 @@ func newVolumesBackups(st *cmdutil.Streams) *cobra.Command {
 					t.Row(cmdutil.Styled(b.Name, cmdutil.Bold), cmdutil.Styled(b.Problem, cmdutil.Red))
 					continue
 				}
-				t.Row(cmdutil.Styled(b.Name, cmdutil.Bold), b.Volume.String(), b.At.Local().Format(time.DateTime), cmdutil.SizeText(b.ArchiveBytes))
+				t.Row(cmdutil.Styled(b.Name, cmdutil.Bold), b.Volume.String(), b.At.Local().Format(time.DateTime), app.SizeText(b.ArchiveBytes))
 			}
 			return &t
 		},

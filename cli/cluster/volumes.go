@@ -42,7 +42,7 @@ func volumesTable(all []app.VolumeStatus) *cmdutil.Table {
 	for _, v := range all {
 		size, cell := "–", v.Cell
 		if v.Bytes > 0 {
-			size = cmdutil.SizeText(v.Bytes)
+			size = app.SizeText(v.Bytes)
 		}
 		if v.CellUnavailable {
 			cell += " (offline)"
@@ -158,9 +158,9 @@ func confirmDelete(st *cmdutil.Streams, chosen []app.VolumeStatus, force bool) e
 	}
 	var texts []string
 	for _, v := range chosen {
-		texts = append(texts, fmt.Sprintf("%s on %s (%s)", v.VolumeKey, v.Cell, cmdutil.SizeText(v.Bytes)))
+		texts = append(texts, fmt.Sprintf("%s on %s (%s)", v.VolumeKey, v.Cell, app.SizeText(v.Bytes)))
 	}
-	what := cmdutil.CountText(len(chosen), "volume") + " and all data in them: " + strings.Join(texts, ", ")
+	what := app.CountText(len(chosen), "volume") + " and all data in them: " + strings.Join(texts, ", ")
 	if len(chosen) == 1 {
 		what = "the volume " + texts[0] + " and all data in it"
 	}

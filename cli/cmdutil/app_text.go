@@ -52,12 +52,6 @@ func OrText(text, empty string) string {
 	return text
 }
 
-// ShortDigest returns the first 12 digits of a digest.
-func ShortDigest(digest string) string {
-	_, hex, _ := strings.Cut(digest, ":")
-	return hex[:min(12, len(hex))]
-}
-
 // Lines lists volumes, secrets and the like as they are typed.
 func Lines[T fmt.Stringer](all []T) []string {
 	lines := make([]string, len(all))

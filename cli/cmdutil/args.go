@@ -53,3 +53,6 @@ func ImageArgs(n int, what string) cobra.PositionalArgs {
 		return nil
 	}
 }
+
+// EveryInstance stands in for the index of an instance.
+const EveryInstance = -1

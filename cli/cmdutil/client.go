@@ -1,14 +1,7 @@
 package cmdutil
 
 import (
-	"context"
-	"errors"
-	"time"
-
-	"lattice/api"
 	"lattice/api/client"
-	"lattice/app"
-	"lattice/internal/backoff"
 )
 
 // Client returns a client for the current target. It doesn't connect yet.
@@ -23,57 +16,4 @@ func Client() (*client.Client, error) {
 // Dial returns a client for t. It doesn't connect yet.
 func Dial(t Target) (*client.Client, error) {
 	return client.New(client.Config{URL: t.URL, Token: t.Token, CA: t.CA})
-}
-
-// Pauses before a broken stream is opened again.
-const (
-	firstRetry   = 200 * time.Millisecond
-	longestRetry = 2 * time.Second
-)
-
-// RetryStream calls stream again whenever it breaks, until ctx ends or an error is
-// permanent. It calls lost with each error that it retries after.
-func RetryStream(ctx context.Context, stream func(context.Context) error, lost func(error)) error {
-	retry := backoff.Backoff{First: firstRetry, Longest: longestRetry}
-	for {
-		began := time.Now()
-		err := stream(ctx)
-		switch {
-		case ctx.Err() != nil:
-			return ctx.Err()
-		case permanent(err):
-			return err
-		case time.Since(began) > longestRetry:
-			retry.Reset()
-		}
-		if err != nil {
-			lost(err)
-		}
-		if !retry.Sleep(ctx) {
-			return ctx.Err()
-		}
-	}
-}
-
-// permanent reports whether retrying after err is pointless.
-func permanent(err error) bool {
-	for _, e := range []error{app.ErrNotFound, app.ErrInvalid, app.ErrUnauthorized, api.ErrUntrusted, ErrDone} {
-		if errors.Is(err, e) {
-			return true
-		}
-	}
-	return false
-}
-
-// ErrDone ends a watch whose condition is met.
-var ErrDone = errors.New("gone")
-
-// SendTo sends v to a channel unless ctx ends first.
-func SendTo[T any](ctx context.Context, to chan<- T, v T) error {
-	select {
-	case to <- v:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
 }

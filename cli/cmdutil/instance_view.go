@@ -21,7 +21,7 @@ func InstanceTable(instances []app.Instance, now time.Time) *Table {
 	t.Header(names...)
 	for _, in := range instances {
 		row := []any{in.Index, StateField(in), OrDash(in.Cell), OrDash(instanceAddress(in)), in.Crashes,
-			CPUText(in), MemoryText(in), DiskText(in), Uptime(in, now), ReasonText(in, now)}
+			CPUText(in), MemoryText(in), DiskText(in), Uptime(in, now), in.ReasonText(now)}
 		if mixed {
 			row = slices.Insert(row, 1, any(in.Revision))
 		}
@@ -55,7 +55,7 @@ func WriteInstance(w *Screen, in app.Instance, now time.Time) {
 	line("Listens on", listenersText(in))
 	line("Uptime", Uptime(in, now))
 	line("Crashes", strconv.Itoa(in.Crashes))
-	line("Reason", ReasonText(in, now))
+	line("Reason", in.ReasonText(now))
 	line("CPU", CPUText(in))
 	line("Memory", MemoryText(in))
 	line("Disk", DiskText(in))
@@ -63,57 +63,19 @@ func WriteInstance(w *Screen, in app.Instance, now time.Time) {
 	t.Write(w)
 }
 
+// StateField returns the state of in, in the colour that says how good it is.
 func StateField(in app.Instance) Field {
+	style := Red
 	switch {
 	case in.Stray:
-		return Field{"STRAY", Red}
-	case in.Stopping:
-		return Field{"STOPPING", Yellow}
-	case in.Draining:
-		return Field{"DRAINING", Yellow}
-	case in.State == app.Running && in.Unready:
-		return Field{"UNREADY", Yellow}
-	case in.State == app.Running:
-		return Field{string(in.State), Green}
-	case in.Succeeded():
-		return Field{string(in.State), Green}
-	case in.State == app.Completed:
-		return Field{"FAILED", Red}
-	case in.State == app.Claimed:
-		return Field{string(in.State), Yellow}
+	case in.Stopping, in.Draining, in.State == app.Running && in.Unready, in.State == app.Claimed:
+		style = Yellow
+	case in.State == app.Running, in.Succeeded():
+		style = Green
 	case in.State == app.Unclaimed && in.Reason == "":
-		return Field{string(in.State), Cyan}
+		style = Cyan
 	}
-	return Field{string(in.State), Red}
-}
-
-// ReasonText says what happened last, or what the instance is waiting for.
-func ReasonText(in app.Instance, now time.Time) string {
-	switch {
-	case in.Pull != nil:
-		return PullText(*in.Pull)
-	case WaitsForRequests(in):
-		return fmt.Sprintf("waiting for %s, up to %s", in.OpenRequests, AgeText(in.DrainUntil.Sub(now)))
-	case in.Reason == "":
-		return ""
-	case in.State == app.Crashed && in.RetryAt.After(now):
-		return in.Reason + ", restart in " + AgeText(in.RetryAt.Sub(now))
-	case WaitsForRoom(in), in.Unready, in.Cause == app.CauseClosedPort:
-		return in.Reason
-	case in.State == app.Running && in.KeepsCrashing(now):
-		return fmt.Sprintf("crashed %d times, last: %s", in.Crashes, in.Reason)
-	case in.State == app.Running, in.State == app.Claimed && in.Crashes > 0:
-		return "last crash: " + in.Reason
-	}
-	return in.Reason
-}
-
-// PullText describes the progress of an image pull.
-func PullText(p app.PullProgress) string {
-	if p.Total <= 0 {
-		return "pulling the image: " + SizeText(p.Done) + " so far"
-	}
-	return fmt.Sprintf("pulling the image: %s of %s (%d%%)", SizeText(p.Done), SizeText(p.Total), min(100, p.Done*100/p.Total))
+	return Field{in.StateText(), style}
 }
 
 // instanceAddress returns the address of the primary port in the private network.
@@ -160,31 +122,21 @@ func MemoryText(in app.Instance) string {
 	if in.State != app.Running || in.MemoryBytes == 0 { // not measured yet
 		return "-"
 	}
-	return SizeText(in.MemoryBytes)
+	return app.SizeText(in.MemoryBytes)
 }
 
 func DiskText(in app.Instance) string {
 	if in.State != app.Running || in.DiskBytes == 0 { // not measured yet
 		return "-"
 	}
-	return SizeText(in.DiskBytes)
+	return app.SizeText(in.DiskBytes)
 }
 
 func Uptime(in app.Instance, now time.Time) string {
 	if in.State != app.Running || in.Since.IsZero() {
 		return "-"
 	}
-	return AgeText(now.Sub(in.Since))
+	return app.AgeText(now.Sub(in.Since))
 }
 
 func OrDash(s string) string { return cmp.Or(s, "-") }
-
-// WaitsForRequests reports whether in is stopped when its open requests have ended.
-func WaitsForRequests(in app.Instance) bool {
-	return in.Draining && !in.Stopping && in.OpenRequests.Total() > 0
-}
-
-// WaitsForRoom reports whether in runs but has to move and fits nowhere else.
-func WaitsForRoom(in app.Instance) bool {
-	return in.State == app.Running && (slices.Contains([]app.Cause{app.CauseRoom, app.CauseVolume, app.CauseNetwork}, in.Cause))
-}

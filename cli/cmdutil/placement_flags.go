@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/spf13/pflag"
@@ -102,12 +101,4 @@ func labelTexts(labels map[string]string) []string {
 		texts = append(texts, k)
 	}
 	return texts
-}
-
-// CoresText formats thousandths of a core.
-func CoresText(milli int) string {
-	if milli == 0 {
-		return "none"
-	}
-	return strconv.FormatFloat(float64(milli)/1000, 'f', -1, 64) + " cores"
 }

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"time"
 	"unicode/utf8"
+
+	"lattice/app"
 )
 
 // A Field is one cell of a table.
@@ -71,42 +73,12 @@ func (t *Table) Write(s *Screen) {
 	}
 }
 
-// SizeText formats a size as 512B, 12.1M or 1.5G, in powers of 1024.
-func SizeText(bytes int64) string {
-	switch {
-	case bytes == 0:
-		return "0"
-	case bytes < 1<<10:
-		return fmt.Sprintf("%dB", bytes)
-	}
-	n, unit := float64(bytes)/(1<<10), 0
-	for n >= 1023.95 && unit < 4 {
-		n /= 1 << 10
-		unit++
-	}
-	return strings.TrimSuffix(fmt.Sprintf("%.1f", n), ".0") + "KMGTP"[unit:unit+1]
-}
-
 // LimitText formats a limit in MiB; 0 means no limit.
 func LimitText(mb int) string {
 	if mb == 0 {
 		return "no limit"
 	}
-	return SizeText(int64(mb) << 20)
-}
-
-// AgeText formats d in its two largest units, such as 3d4h or 12s.
-func AgeText(d time.Duration) string {
-	d = max(0, d.Round(time.Second))
-	switch {
-	case d >= 24*time.Hour:
-		return fmt.Sprintf("%dd%dh", d/(24*time.Hour), d%(24*time.Hour)/time.Hour)
-	case d >= time.Hour:
-		return fmt.Sprintf("%dh%dm", d/time.Hour, d%time.Hour/time.Minute)
-	case d >= time.Minute:
-		return fmt.Sprintf("%dm%ds", d/time.Minute, d%time.Minute/time.Second)
-	}
-	return fmt.Sprintf("%ds", d/time.Second)
+	return app.SizeText(int64(mb) << 20)
 }
 
 // ProgressBar returns a bar of width characters, filled to part/whole.
@@ -116,21 +88,6 @@ func ProgressBar(part, whole int64, width int) string {
 		filled = int(min(max(part, 0), whole) * int64(width) / whole)
 	}
 	return strings.Repeat("█", filled) + strings.Repeat("░", width-filled)
-}
-
-func InstancesText(n int) string {
-	if n == 1 {
-		return "1 instance"
-	}
-	return fmt.Sprintf("%d instances", n)
-}
-
-// CountText returns n with a noun in singular or plural.
-func CountText(n int, what string) string {
-	if n == 1 {
-		return "1 " + what
-	}
-	return fmt.Sprintf("%d %ss", n, what)
 }
 
 func LocalTime(t time.Time) string { return t.Local().Format("2006-01-02 15:04:05") }

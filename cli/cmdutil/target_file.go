@@ -215,7 +215,7 @@ func ReadSmallFile(path string) (string, error) {
 func ReadLimited(r io.Reader) (string, error) {
 	b, err := io.ReadAll(io.LimitReader(bufio.NewReader(r), maxSecretFile+1))
 	if err == nil && len(b) > maxSecretFile {
-		err = fmt.Errorf("is larger than %s", SizeText(maxSecretFile))
+		err = fmt.Errorf("is larger than %s", app.SizeText(maxSecretFile))
 	}
 	return string(b), err
 }

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"lattice/app"
 )
 
 func TestSanitize(t *testing.T) {
@@ -52,9 +54,9 @@ func TestTableAligns(t *testing.T) {
 
 func TestTexts(t *testing.T) {
 	for got, want := range map[string]string{
-		SizeText(0): "0", SizeText(1023): "1023B", SizeText(1024): "1K", SizeText(1536 << 10): "1.5M", SizeText(1<<20 - 1): "1M", SizeText(1 << 62): "4096P",
+		app.SizeText(0): "0", app.SizeText(1023): "1023B", app.SizeText(1024): "1K", app.SizeText(1536 << 10): "1.5M", app.SizeText(1<<20 - 1): "1M", app.SizeText(1 << 62): "4096P",
 		LimitText(0): "no limit", LimitText(128): "128M",
-		AgeText(-time.Second): "0s", AgeText(59*time.Second + 600*time.Millisecond): "1m0s", AgeText(3*time.Hour + 5*time.Minute): "3h5m", AgeText(50 * time.Hour): "2d2h",
+		app.AgeText(-time.Second): "0s", app.AgeText(59*time.Second + 600*time.Millisecond): "1m0s", app.AgeText(3*time.Hour + 5*time.Minute): "3h5m", app.AgeText(50 * time.Hour): "2d2h",
 		ProgressBar(0, 0, 4): "░░░░", ProgressBar(1, 2, 4): "██░░", ProgressBar(9, 2, 4): "████", ProgressBar(-1, 2, 2): "░░",
 	} {
 		if got != want {

@@ -167,9 +167,9 @@ func (u *Uploads) confirm(missing []upload, total int64) error {
 	}
 	var names []string
 	for _, f := range missing {
-		names = append(names, fmt.Sprintf("%s (%s)", f.name, SizeText(f.Bytes)))
+		names = append(names, fmt.Sprintf("%s (%s)", f.name, app.SizeText(f.Bytes)))
 	}
-	what := fmt.Sprintf("%s of files for %s", SizeText(total), strings.Join(names, ", "))
+	what := fmt.Sprintf("%s of files for %s", app.SizeText(total), strings.Join(names, ", "))
 	if !u.St.CanPrompt() {
 		return &Failure{Code: ExitSyntax, Err: fmt.Errorf("%s would be uploaded", what), Hint: "allow that with --force"}
 	}

@@ -58,7 +58,7 @@ func builderTable(all []builder) *cmdutil.Table {
 		if b.Here {
 			here = "yes"
 		}
-		t.Row(cmdutil.Styled(b.Image, cmdutil.Bold), here, cmdutil.CountText(b.Built, "image"), cmdutil.OrDash(b.About))
+		t.Row(cmdutil.Styled(b.Image, cmdutil.Bold), here, app.CountText(b.Built, "image"), cmdutil.OrDash(b.About))
 	}
 	return &t
 }

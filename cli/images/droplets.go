@@ -104,7 +104,7 @@ func dropletTable(all []app.StoredImage) *cmdutil.Table {
 		}
 		for _, tag := range i.Tags {
 			name := strings.TrimSuffix(strings.TrimPrefix(i.Name, app.ClusterImagePrefix)+":"+tag, ":latest")
-			t.Row(cmdutil.Styled(name, cmdutil.Bold), at, cmdutil.SizeText(i.Bytes))
+			t.Row(cmdutil.Styled(name, cmdutil.Bold), at, app.SizeText(i.Bytes))
 		}
 	}
 	return &t

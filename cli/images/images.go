@@ -48,9 +48,9 @@ func imagesTable(all []app.StoredImage) *cmdutil.Table {
 			from = "built of " + i.BuildInfo.Source
 		}
 		if !i.UsedAt.IsZero() {
-			used = cmdutil.AgeText(time.Since(i.UsedAt)) + " ago"
+			used = app.AgeText(time.Since(i.UsedAt)) + " ago"
 		}
-		t.Row(cmdutil.Styled(i.Name, cmdutil.Bold), cmdutil.OrDash(strings.Join(i.Tags, ",")), cmdutil.ShortDigest(i.Digest), cmdutil.SizeText(i.Bytes), from, cmdutil.OrDash(someText(i.Cells)), used, cmdutil.OrDash(strings.Join(i.UsedBy, ",")))
+		t.Row(cmdutil.Styled(i.Name, cmdutil.Bold), cmdutil.OrDash(strings.Join(i.Tags, ",")), app.ShortDigest(i.Digest), app.SizeText(i.Bytes), from, cmdutil.OrDash(someText(i.Cells)), used, cmdutil.OrDash(strings.Join(i.UsedBy, ",")))
 	}
 	return &t
 }
@@ -111,9 +111,9 @@ and sooner when the disk is fuller than --image-disk (85 %).`,
 		if r.DryRun {
 			verb = "Would delete"
 		}
-		fmt.Fprintf(st.Out, "%s %s, up to %s, on the brain.\n", verb, cmdutil.CountText(len(p.Images), "image"), cmdutil.SizeText(p.Bytes))
+		fmt.Fprintf(st.Out, "%s %s, up to %s, on the brain.\n", verb, app.CountText(len(p.Images), "image"), app.SizeText(p.Bytes))
 		if n := len(p.Cells); n > 0 && !r.DryRun {
-			fmt.Fprintf(st.Out, "%s %s unused images in the background.\n", cmdutil.CountText(n, "cell"), map[bool]string{true: "deletes", false: "delete"}[n == 1])
+			fmt.Fprintf(st.Out, "%s %s unused images in the background.\n", app.CountText(n, "cell"), map[bool]string{true: "deletes", false: "delete"}[n == 1])
 		}
 		return nil
 	})
@@ -143,14 +143,14 @@ func removeImage(c *client.Client, ctx context.Context, ref string) error {
 	r := api.PruneRequest{IncludePushed: true}
 	for _, i := range all {
 		tagged := slices.ContainsFunc(i.Tags, func(tag string) bool { return ref == i.Name+":"+tag })
-		if !tagged && !slices.Contains([]string{i.Name, i.Name + "@" + i.Digest, i.Name + "@" + cmdutil.ShortDigest(i.Digest)}, ref) {
+		if !tagged && !slices.Contains([]string{i.Name, i.Name + "@" + i.Digest, i.Name + "@" + app.ShortDigest(i.Digest)}, ref) {
 			continue
 		}
 		switch {
 		case len(i.UsedBy) > 0:
 			return &cmdutil.Failure{Code: cmdutil.ExitCommand, Err: fmt.Errorf("%s runs %s, or can roll back to it", strings.Join(i.UsedBy, ", "), imageName(i)), Hint: "remove the app first"}
 		case tagged && len(i.Tags) > 1:
-			return &cmdutil.Failure{Code: cmdutil.ExitCommand, Err: fmt.Errorf("%s has several tags: %s", ref, strings.Join(i.Tags, ", ")), Hint: "to delete it with all of them, write " + i.Name + "@" + cmdutil.ShortDigest(i.Digest)}
+			return &cmdutil.Failure{Code: cmdutil.ExitCommand, Err: fmt.Errorf("%s has several tags: %s", ref, strings.Join(i.Tags, ", ")), Hint: "to delete it with all of them, write " + i.Name + "@" + app.ShortDigest(i.Digest)}
 		}
 		if r.Image = i.Name; ref != i.Name {
 			r.Digest = i.Digest

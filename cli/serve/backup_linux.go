@@ -160,7 +160,7 @@ backup show up in '` + st.Program + ` list --strays'; '` + st.Program + ` adopt'
 		if err != nil {
 			return err
 		}
-		st.Success(done.Host, "Restored the brain of %s from %s with %s.", done.Host, cmdutil.LocalTime(done.CreatedAt), cmdutil.CountText(done.Apps, "app"))
+		st.Success(done.Host, "Restored the brain of %s from %s with %s.", done.Host, cmdutil.LocalTime(done.CreatedAt), app.CountText(done.Apps, "app"))
 		if done.PreviousDir != "" {
 			st.Info("The previous brain is in %s.", done.PreviousDir)
 		}

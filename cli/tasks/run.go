@@ -114,7 +114,7 @@ func (r *TaskFollower) Wait(ctx context.Context) (app.Task, error) {
 	tailed := make(chan struct{})
 	go func() {
 		defer close(tailed)
-		t := cmdutil.LogTail{Logs: r.Brain.Logs, App: r.Name, Lines: cmdutil.AllLines, Emit: r.printLine, Warn: r.St.Warn}
+		t := client.LogTail{Logs: r.Brain.Logs, App: r.Name, Lines: client.AllLines, Emit: r.printLine, Warn: r.St.Warn}
 		_ = t.Follow(lines) // watch reports errors
 	}()
 	t, err := r.watch(ctx)
@@ -131,7 +131,7 @@ var errEnded = errors.New("ended")
 // watch returns the finished task, and prints what it is waiting for until then.
 func (r *TaskFollower) watch(ctx context.Context) (t app.Task, err error) {
 	told := ""
-	err = cmdutil.RetryStream(ctx, func(ctx context.Context) error {
+	err = client.RetryStream(ctx, func(ctx context.Context) error {
 		err := r.Brain.WatchTask(ctx, r.Name, func(now app.Task) error {
 			if t = now; t.State == app.Completed {
 				return errEnded
@@ -143,11 +143,11 @@ func (r *TaskFollower) watch(ctx context.Context) (t app.Task, err error) {
 			return nil
 		})
 		if errors.Is(err, errEnded) {
-			return cmdutil.ErrDone
+			return client.ErrDone
 		}
 		return err
 	}, func(err error) { r.St.Warn("connection lost, retrying: %v", err) })
-	if errors.Is(err, cmdutil.ErrDone) {
+	if errors.Is(err, client.ErrDone) {
 		return t, nil
 	}
 	return t, err

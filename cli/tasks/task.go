@@ -87,7 +87,7 @@ func writeTask(w *cmdutil.Screen, t app.Task, now time.Time) {
 	line("Created", t.CreatedAt.Local().Format(time.DateTime))
 	if !t.StartedAt.IsZero() {
 		line("Started", t.StartedAt.Local().Format(time.DateTime))
-		line("Took", cmdutil.AgeText(taskDuration(t, now)))
+		line("Took", app.AgeText(taskDuration(t, now)))
 	}
 	if t.State == app.Completed {
 		line("Kept until", t.ExpiresAt().Local().Format(time.DateTime))
@@ -130,7 +130,7 @@ func attemptTable(t app.Task, now time.Time) *cmdutil.Table {
 		}
 		took := "-"
 		if !a.StartedAt.IsZero() {
-			took = cmdutil.AgeText(end.Sub(a.StartedAt))
+			took = app.AgeText(end.Sub(a.StartedAt))
 		}
 		tb.Row(i+1, a.Cell, a.At.Local().Format(time.DateTime), took, exitText(a.ExitCode), cmdutil.OrDash(a.Reason))
 	}

@@ -85,15 +85,15 @@ func newTaskCommand(st *cmdutil.Streams, done string, cmd *cobra.Command, do fun
 
 // AwaitTaskStopped waits until the container of a cancelled task is gone.
 func AwaitTaskStopped(ctx context.Context, b *client.Client, name string) error {
-	err := cmdutil.RetryStream(ctx, func(ctx context.Context) error {
+	err := client.RetryStream(ctx, func(ctx context.Context) error {
 		return b.WatchTask(ctx, name, func(t app.Task) error {
 			if t.Instance == nil {
-				return cmdutil.ErrDone
+				return client.ErrDone
 			}
 			return nil
 		})
 	}, func(error) {})
-	if errors.Is(err, cmdutil.ErrDone) || errors.Is(err, app.ErrNotFound) {
+	if errors.Is(err, client.ErrDone) || errors.Is(err, app.ErrNotFound) {
 		return nil
 	}
 	return err

@@ -42,9 +42,9 @@ func taskTable(tasks []app.Task) *cmdutil.Table {
 	for _, t := range tasks {
 		took := "-"
 		if !t.StartedAt.IsZero() {
-			took = cmdutil.AgeText(taskDuration(t, now))
+			took = app.AgeText(taskDuration(t, now))
 		}
-		tb.Row(cmdutil.Styled(t.Name, cmdutil.Bold), taskState(t), exitText(t.ExitCode), cmdutil.OrDash(t.Cell()), t.App.Image, cmdutil.AgeText(now.Sub(t.CreatedAt)), took, cmdutil.OrDash(t.Reason))
+		tb.Row(cmdutil.Styled(t.Name, cmdutil.Bold), taskState(t), exitText(t.ExitCode), cmdutil.OrDash(t.Cell()), t.App.Image, app.AgeText(now.Sub(t.CreatedAt)), took, cmdutil.OrDash(t.Reason))
 	}
 	return &tb
 }

@@ -136,19 +136,12 @@ func (b *baseView) title(name string, w model) string {
 			}
 		}
 	}
-	text := fmt.Sprintf("%s, %s, %d of %d instances running", count(len(w.cells), "cell"), count(len(w.apps), "app"), running, wanted)
+	text := fmt.Sprintf("%s, %s, %d of %d instances running", app.CountText(len(w.cells), "cell"), app.CountText(len(w.apps), "app"), running, wanted)
 	line := b.bold.Render(name) + "  " + text
 	if b.connErr != nil {
 		line = b.bold.Render(name) + "  " + b.warn.Render(truncate("connection lost, data is outdated: "+b.connErr.Error(), b.width-len(name)-2))
 	}
 	return line
-}
-
-func count(n int, what string) string {
-	if n == 1 {
-		return "1 " + what
-	}
-	return fmt.Sprintf("%d %ss", n, what)
 }
 
 // page combines title, the visible part of body, foot, and a line with available keys.

@@ -1,4 +1,4 @@
-package cmdutil
+package client
 
 import (
 	"context"
@@ -8,10 +8,8 @@ import (
 	"lattice/app"
 )
 
-const (
-	AllLines      = -1 // requests all stored lines
-	EveryInstance = -1
-)
+// AllLines requests all stored lines.
+const AllLines = -1
 
 // A LogTail streams the logs of an app. It reconnects when the connection breaks, and
 // emits each line once.
