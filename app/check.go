@@ -2,6 +2,7 @@ package app
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"time"
 )
@@ -127,4 +128,47 @@ func (h Healthcheck) Check(shell []string) Check {
 	setDefault(&c.Interval, dockerCheckTime)
 	setDefault(&c.Timeout, dockerCheckTime)
 	return c
+}
+
+// String describes c in words.
+func (c Check) String() string {
+	port := "the primary port"
+	if c.Port != 0 {
+		port = fmt.Sprintf("port %d", c.Port)
+	}
+	var text string
+	switch c.Type {
+	case CheckNone:
+		return "none"
+	case CheckHTTP:
+		text = fmt.Sprintf("GET %s at %s", c.Path, port)
+		if c.HTTPS {
+			text += " by HTTPS"
+		}
+		if c.Host != "" {
+			text += " for " + c.Host
+		}
+	case CheckCommand:
+		text = fmt.Sprintf("command %q", c.Command)
+		if len(c.Exec) > 0 {
+			text = fmt.Sprintf("program %q", CommandText(c.Exec))
+		}
+	case CheckImage:
+		text = "the image's"
+	default:
+		text = "connect to " + port
+	}
+	if c.Timeout != 0 {
+		text += ", timeout " + c.Timeout.String()
+	}
+	if c.Interval != 0 {
+		text += ", every " + c.Interval.String()
+	}
+	if c.Failures != 0 {
+		text += fmt.Sprintf(", fails after %d in a row", c.Failures)
+	}
+	if c.StatusCodes != "" {
+		text += ", accepts " + c.StatusCodes
+	}
+	return text
 }

@@ -3,6 +3,7 @@ package app
 import (
 	"maps"
 	"slices"
+	"strings"
 )
 
 // MaxPlacementRules is the maximum length of each list in PlacementRules.
@@ -146,4 +147,33 @@ func (p *problems) placementRules(a App) {
 			p.add("can't avoid %s: it isn't a valid app name", quote(other))
 		}
 	}
+}
+
+// String describes the rules, or returns "" if there are none.
+func (r PlacementRules) String() string {
+	var parts []string
+	add := func(what string, words []string) {
+		if len(words) > 0 {
+			parts = append(parts, what+" "+strings.Join(words, ", "))
+		}
+	}
+	add("requires", labelTexts(r.Require))
+	add("prefers", labelTexts(r.Prefer))
+	add("zones", r.Zones)
+	add("avoids", r.Avoid)
+	if r.OnePerCell {
+		parts = append(parts, "one per cell")
+	}
+	return strings.Join(parts, "; ")
+}
+
+func labelTexts(labels map[string]string) []string {
+	texts := make([]string, 0, len(labels))
+	for _, k := range slices.Sorted(maps.Keys(labels)) {
+		if v := labels[k]; v != AnyLabelValue {
+			k += "=" + v
+		}
+		texts = append(texts, k)
+	}
+	return texts
 }

@@ -410,7 +410,7 @@ func (a *applyCmd) createOrUpdate(ctx context.Context, s *applyStep) (err error)
 		}
 	case actUpdate:
 		a.st.Info("Updating %s:", s.App)
-		differencesTable(s.Changes).Write(a.st.InfoOutput())
+		changesTable(s.Changes).Write(a.st.InfoOutput())
 		if s.newSecret {
 			err = a.followSecret(ctx, s)
 		}

@@ -27,7 +27,7 @@ const (
 type applyStep struct {
 	App     string       `json:"app"`
 	Action  action       `json:"action"`
-	Changes []difference `json:"changes,omitempty"` // of actUpdate
+	Changes []app.Change `json:"changes,omitempty"` // of actUpdate
 
 	want      app.App // the desired spec, with the revision it was compared with
 	dependsOn []manifest.Dependency
@@ -194,7 +194,8 @@ func planApp(spec manifest.Spec, live map[string]app.App, set string, env map[st
 			want.Instances = have.Instances
 		}
 		s.Action = actNone
-		if s.Changes = diffApps(have, want); len(s.Changes) > 0 {
+		have.AppliedFrom = cmp.Or(have.AppliedFrom, want.AppliedFrom) // an app without one gets it with its next change
+		if s.Changes = app.Diff(have, want.Inherit(have)); len(s.Changes) > 0 {
 			s.Action = actUpdate
 		}
 	}
@@ -257,7 +258,7 @@ func (s applyStep) write(st *cmdutil.Streams) {
 		fmt.Fprintf(w, "%s would be %s: %s of %s\n", w.Paint(cmdutil.Bold, s.App), w.Paint(cmdutil.Green, "created"), app.InstancesText(s.want.Instances), s.want.Image)
 	case actUpdate:
 		fmt.Fprintf(w, "%s would %s:\n", w.Paint(cmdutil.Bold, s.App), w.Paint(cmdutil.Yellow, "change"))
-		differencesTable(s.Changes).Write(w)
+		changesTable(s.Changes).Write(w)
 	case actRemove:
 		fmt.Fprintf(w, "%s would be %s\n", w.Paint(cmdutil.Bold, s.App), w.Paint(cmdutil.Red, "removed"))
 	default:

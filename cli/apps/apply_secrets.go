@@ -37,7 +37,7 @@ func (a *applyCmd) planSecrets(ctx context.Context, d manifests, steps []applySt
 				name, _ := app.SplitName(s.Name)
 				step.secretOnly = step.secretOnly || step.Action == actNone
 				step.Action, step.newSecret = actUpdate, true
-				step.Changes = append(step.Changes, difference{"Secret " + name, app.HiddenValue, "another value"})
+				step.Changes = append(step.Changes, app.SecretChange(name))
 			}
 		}
 	}

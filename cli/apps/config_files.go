@@ -2,6 +2,7 @@ package apps
 
 import (
 	"archive/tar"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -47,7 +48,7 @@ func configFilesTable(files []app.ConfigFile) *cmdutil.Table {
 	var t cmdutil.Table
 	t.Header("Path", "Mode", "Owner", "Writable", "Content")
 	for _, f := range files {
-		t.Row(cmdutil.Styled(f.Path, cmdutil.Bold), cmdutil.OrText(f.Mode, "as copied"), cmdutil.OrText(f.User, "the app's user"), map[bool]string{true: "yes", false: "no"}[f.Writable], app.ShortDigest(f.Digest))
+		t.Row(cmdutil.Styled(f.Path, cmdutil.Bold), cmp.Or(f.Mode, "as copied"), cmp.Or(f.User, "the app's user"), map[bool]string{true: "yes", false: "no"}[f.Writable], app.ShortDigest(f.Digest))
 	}
 	return &t
 }

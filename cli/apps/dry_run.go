@@ -16,13 +16,13 @@ func dryRunFlag(cmd *cobra.Command) *bool {
 
 // A dryRun is the output of --dry-run.
 type dryRun struct {
-	Changes []difference `json:"changes,omitempty"` // of an existing app
+	Changes []app.Change `json:"changes,omitempty"` // of an existing app
 	app.DryRun
 }
 
 // printDryRun prints the effect of a change. Like the change itself, it fails if there
 // is no room for some instances.
-func printDryRun(st *cmdutil.Streams, as cmdutil.Format, r app.DryRun, changes ...difference) error {
+func printDryRun(st *cmdutil.Streams, as cmdutil.Format, r app.DryRun, changes ...app.Change) error {
 	r.App = app.HideSecrets(r.App)
 	if as != cmdutil.AsTable {
 		if err := as.Encode(st.Out, dryRun{changes, r}); err != nil {

@@ -1,6 +1,7 @@
 package apps
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -83,5 +84,9 @@ func egressText(e *app.Egress) string {
 	if e == nil {
 		return "any"
 	}
-	return cmdutil.OrText(strings.Join(cmdutil.Lines(e.Allow), " "), "none")
+	var rules []string
+	for _, r := range e.Allow {
+		rules = append(rules, r.String())
+	}
+	return cmp.Or(strings.Join(rules, " "), "none")
 }

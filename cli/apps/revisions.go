@@ -44,26 +44,18 @@ make a new revision. 'rollback' returns to an earlier one.`,
 type pastRevision struct {
 	app.Revision
 	State   string       `json:"state"` // current, rolling out, canary or failed; empty: an old revision
-	Changes []difference `json:"changes"`
+	Changes []app.Change `json:"changes"`
 }
 
 // history compares each revision with the previous one. revisions has the newest first.
 // It hides the values of environment variables.
 func history(revisions []app.Revision, now app.App) []pastRevision {
 	list := make([]pastRevision, len(revisions)) // never null in JSON
-	for i, r := range revisions {
-		p := pastRevision{Revision: r, State: revisionState(r.App.Revision, now), Changes: []difference{}}
-		if i+1 < len(revisions) {
-			p.Changes = append(p.Changes, diffApps(specOnly(revisions[i+1].App), specOnly(r.App))...)
-		}
-		p.App = app.HideSecrets(r.App)
-		list[i] = p
+	for i, changes := range app.RevisionChanges(revisions) {
+		list[i] = pastRevision{app.HideSecrets(revisions[i]), revisionState(revisions[i].App.Revision, now), changes}
 	}
 	return list
 }
-
-// specOnly returns a without the settings that don't make a new revision.
-func specOnly(a app.App) app.App { return app.App{Spec: a.Spec}.WithDefaults() }
 
 // revisionState describes the role of revision n of the app now.
 func revisionState(n uint64, now app.App) string {
@@ -95,7 +87,7 @@ func historyTable(list []pastRevision) *cmdutil.Table {
 		if p.State == "" {
 			state.Style = cmdutil.Plain
 		}
-		t.Row(p.App.Revision, state, p.At.Local().Format(time.DateTime), cmdutil.OrDash(p.Cause), p.App.Image, differencesText(p.Changes))
+		t.Row(p.App.Revision, state, p.At.Local().Format(time.DateTime), cmdutil.OrDash(p.Cause), p.App.Image, changesText(p.Changes))
 	}
 	return &t
 }

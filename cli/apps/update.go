@@ -118,7 +118,7 @@ func (u *updateCmd) run(cmd *cobra.Command, name string, command []string) error
 	if err := files.Pack(&after, "."); err != nil {
 		return err
 	}
-	list := diffApps(before.App.WithDefaults(), after)
+	list := app.Diff(before.App.WithDefaults(), after.Inherit(before.App))
 	switch {
 	case len(list) == 0 && !u.pull && !u.login.Given():
 		return u.printChanges(before, list)
@@ -126,7 +126,7 @@ func (u *updateCmd) run(cmd *cobra.Command, name string, command []string) error
 		return u.printDryRun(ctx, before, after, list)
 	}
 	u.st.Info("Updating %s:", name)
-	differencesTable(list).Write(u.st.InfoOutput())
+	changesTable(list).Write(u.st.InfoOutput())
 	warnOfUnknownApps(ctx, u.st, u.brain, after)
 	as, err := u.login.WithLogin(ctx, u.st)
 	if err != nil {
@@ -149,7 +149,7 @@ func (u *updateCmd) run(cmd *cobra.Command, name string, command []string) error
 }
 
 // dryRun prints what would change and where instances would run.
-func (u *updateCmd) printDryRun(ctx context.Context, before app.Status, after app.App, list []difference) error {
+func (u *updateCmd) printDryRun(ctx context.Context, before app.Status, after app.App, list []app.Change) error {
 	r, err := u.brain.DryRunUpdate(ctx, after, u.options())
 	if err != nil {
 		return fmt.Errorf("update %s: %w", after.Name, err)
@@ -163,16 +163,16 @@ func (u *updateCmd) printDryRun(ctx context.Context, before app.Status, after ap
 }
 
 // printChanges prints what would change.
-func (u *updateCmd) printChanges(s app.Status, list []difference) error {
+func (u *updateCmd) printChanges(s app.Status, list []app.Change) error {
 	if *u.out != cmdutil.AsTable {
-		return u.out.Encode(u.st.Out, append([]difference{}, list...))
+		return u.out.Encode(u.st.Out, append([]app.Change{}, list...))
 	}
 	if len(list) == 0 {
 		u.st.Success(s.App.Name, "Nothing to change: %s is up to date.", s.App.Name)
 		return nil
 	}
 	fmt.Fprintf(u.st.Out, "%s would change:\n", s.App.Name)
-	differencesTable(list).Write(u.st.Out)
+	changesTable(list).Write(u.st.Out)
 	return nil
 }
 

@@ -94,17 +94,12 @@ func (f *updateFlags) apply(given func(flag string) bool, s app.Status, domain s
 		return app.App{}, err
 	}
 	a := s.App.WithDefaults() // a copy
-	for name, put := range appSetters(&a, asked) {
-		if given(name) {
-			put()
+	for _, field := range app.Fields() {
+		if field.Flag != "" && given(field.Flag) && field.Flag != "config-file" { // see changeFiles
+			field.Value(&a).Set(field.Value(&asked))
 		}
 	}
-	for name, put := range cmdutil.RuleSetters(&a, asked) {
-		if given(name) {
-			put()
-		}
-	}
-	for name, put := range cmdutil.ContainerSetters(&a, asked) {
+	for name, put := range otherSetters(&a, asked) {
 		if given(name) {
 			put()
 		}
@@ -138,10 +133,9 @@ func (f *updateFlags) apply(given func(flag string) bool, s app.Status, domain s
 	return a.WithDefaults(), err
 }
 
-// appSetters returns, by flag, functions that copy the flag's setting from asked to a. The
+// otherSetters returns functions that copy a setting from asked to a, for the flags that aren't in app.Fields. The
 // environment and health checks are handled separately.
-func appSetters(a *app.App, asked app.App) map[string]func() {
-	user := func() { a.User = asked.User }
+func otherSetters(a *app.App, asked app.App) map[string]func() {
 	routes := func() {
 		for i, r := range asked.Routes { // keep the options of existing routes
 			if at := slices.IndexFunc(a.Routes, func(was app.Route) bool { return was.Host == r.Host && was.Path == r.Path }); at >= 0 {
@@ -151,45 +145,23 @@ func appSetters(a *app.App, asked app.App) map[string]func() {
 		a.Routes, a.NoRoutes = asked.Routes, asked.NoRoutes
 	}
 	return map[string]func(){
-		"instances":     func() { a.Instances = asked.Instances },
-		"memory-mb":     func() { a.MemoryMB = asked.MemoryMB },
-		"disk-mb":       func() { a.DiskMB = asked.DiskMB },
-		"cpu-weight":    func() { a.CPUWeight = asked.CPUWeight },
-		"working-dir":   func() { a.Dir = asked.Dir },
-		"user":          user,
-		"run-as-root":   user,
-		"ports":         func() { a.Ports = asked.Ports },
-		"start-timeout": func() { a.StartTimeout = asked.StartTimeout },
-		"stop-grace":    func() { a.StopGrace = asked.StopGrace },
-		"drain-timeout": func() { a.DrainTimeout = asked.DrainTimeout },
+		"run-as-root":   func() { a.User = asked.User },
 		"http-route":    routes,
 		"no-routes":     routes,
 		"tcp-route":     func() { replacePortRoutes(a, app.TCP, asked) },
 		"no-tcp-routes": func() { replacePortRoutes(a, app.TCP, app.App{}) },
 		"udp-route":     func() { replacePortRoutes(a, app.UDP, asked) },
 		"no-udp-routes": func() { replacePortRoutes(a, app.UDP, app.App{}) },
-		"volume":        func() { a.Volumes = asked.Volumes },
 		"no-volumes":    func() { a.Volumes = nil },
-		"network":       func() { a.Networks = asked.Networks },
-		"ip":            func() { a.Addresses = asked.Addresses },
-		"secret":        func() { a.Secrets = asked.Secrets },
 		"no-secrets":    func() { a.Secrets = nil },
-		"privileged":    func() { a.Privileged = asked.Privileged },
-		"device":        func() { a.Devices = asked.Devices },
-		"host-network":  func() { a.HostNetwork = asked.HostNetwork },
-		"network-of":    func() { a.NetworkOf = asked.NetworkOf },
 	}
 }
 
 // replacePortRoutes replaces the routes of a protocol by those of asked.
 func replacePortRoutes(a *app.App, protocol app.Transport, asked app.App) {
-	others := slices.DeleteFunc(a.PortRoutes, func(r app.PortRoute) bool { return r.Protocol == protocol })
-	for _, r := range asked.PortRoutes {
-		if r.Protocol == protocol {
-			others = append(others, r)
-		}
+	if routes := asked.WithDefaults().PortRoutesOf(protocol); !slices.Equal(routes, a.PortRoutesOf(protocol)) { // else their order stays
+		a.PortRoutes = append(slices.DeleteFunc(a.PortRoutes, func(r app.PortRoute) bool { return r.Protocol == protocol }), routes...)
 	}
-	a.PortRoutes = others
 }
 
 func (f *updateFlags) changeEnv(a *app.App, set map[string]string) error {
@@ -203,7 +175,7 @@ func (f *updateFlags) changeEnv(a *app.App, set map[string]string) error {
 		}
 		if _, ok := a.Env[name]; !ok {
 			return fmt.Errorf("--unset-env %s: %s has no such variable; it has %s", name, a.Name,
-				cmdutil.OrText(strings.Join(slices.Sorted(maps.Keys(a.Env)), ", "), "none"))
+				cmp.Or(strings.Join(slices.Sorted(maps.Keys(a.Env)), ", "), "none"))
 		}
 		delete(a.Env, name)
 	}
@@ -244,7 +216,7 @@ func (f *updateFlags) changeRoutes(a *app.App, set cmdutil.RouteSet) error {
 		n := len(a.Routes)
 		a.Routes = slices.DeleteFunc(a.Routes, func(have app.Route) bool { return set.Same(have, r) && (r.Port == 0 || r.Port == have.Port) })
 		if len(a.Routes) == n {
-			return fmt.Errorf("--remove-route %s: %s has no such route; it has %s", text, a.Name, cmdutil.RoutesText(app.App{Routing: app.Routing{Routes: a.Routes, NoRoutes: n == 0}}))
+			return fmt.Errorf("--remove-route %s: %s has no such route; it has %s", text, a.Name, app.App{Routing: app.Routing{Routes: a.Routes, NoRoutes: n == 0}}.RoutesText())
 		}
 	}
 	for _, text := range f.addRoutes {

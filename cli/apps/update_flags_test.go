@@ -93,7 +93,7 @@ func TestEveryFlagOfCreateChangesAnApp(t *testing.T) {
 		before := fullApp()
 		after, err := apply(t, before, "--"+fl.Name+"="+sample[0])
 		var changed []string
-		for _, d := range diffApps(before, after) {
+		for _, d := range app.Diff(before, after) {
 			changed = append(changed, d.What)
 		}
 		if got := strings.Join(changed, ", "); err != nil || got != sample[1] {
@@ -164,7 +164,7 @@ func TestUpdateFlags(t *testing.T) {
 			}
 			continue
 		}
-		if text := differencesText(diffApps(tt.of, got)); err != nil || text != tt.want {
+		if text := changesText(app.Diff(tt.of, got)); err != nil || text != tt.want {
 			t.Errorf("%s: got %q, %v, want %q", tt.args, text, err, tt.want)
 		}
 	}
@@ -178,7 +178,7 @@ func withImageCheck(a app.App) app.App {
 func TestNewSecretIsADifference(t *testing.T) {
 	before, after := fullApp(), fullApp()
 	after.SecretVersions = map[string]string{"key": "v2"}
-	if got := differencesText(diffApps(before, after)); got != "Secret key: (hidden) → another value" {
+	if got := changesText(app.Diff(before, after)); got != "Secret key: (hidden) → another value" {
 		t.Errorf("got %q", got)
 	}
 }
@@ -186,7 +186,7 @@ func TestNewSecretIsADifference(t *testing.T) {
 func TestNewPasswordIsADifference(t *testing.T) {
 	before, after := fullApp(), fullApp()
 	before.Access.BasicAuth, after.Access.BasicAuth = []string{"ann:old"}, []string{"ann:new"}
-	if got := differencesText(diffApps(before, after)); got != "Access: password for ann → password for ann (passwords changed)" {
+	if got := changesText(app.Diff(before, after)); got != "Access: password for ann → password for ann (passwords changed)" {
 		t.Errorf("got %q", got)
 	}
 }
@@ -204,8 +204,8 @@ func TestDifferencesCoverAllFields(t *testing.T) {
 			reflect.ValueOf(&a).Elem().FieldByIndex(f.Index).SetBool(true)
 		}
 		a.Access.RedirectHTTPS = f.Name == "Access"
-		if len(diffApps(fullApp(), a)) != 1 {
-			t.Errorf("%s: got %v, want one difference", f.Name, diffApps(fullApp(), a))
+		if len(app.Diff(fullApp(), a)) != 1 {
+			t.Errorf("%s: got %v, want one difference", f.Name, app.Diff(fullApp(), a))
 		}
 	}
 	for i := range reflect.TypeFor[app.Check]().NumField() {
@@ -214,9 +214,9 @@ func TestDifferencesCoverAllFields(t *testing.T) {
 		if name == "Command" || name == "Exec" {
 			c = app.Check{Type: app.CheckCommand, Command: "a", Exec: []string{"b"}}
 		}
-		before := optionalCheckText(&c)
+		before := c.String()
 		reflect.ValueOf(&c).Elem().Field(i).SetZero()
-		if name != "Command" && before == optionalCheckText(&c) {
+		if name != "Command" && before == c.String() {
 			t.Errorf("Check.%s: makes no difference in %q", name, before)
 		}
 	}

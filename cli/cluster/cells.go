@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -44,7 +45,7 @@ func cellsTable(cells []api.CellStatus, bars bool) *cmdutil.Table {
 			memory = cmdutil.ProgressBar(int64(c.Used.MemoryMB), int64(c.Capacity.MemoryMB), 10) + " " + memory
 		}
 		if allows {
-			last = []any{cmdutil.OrText(hostAccessText(c.Cell), "nothing of the host")}
+			last = []any{cmp.Or(hostAccessText(c.Cell), "nothing of the host")}
 		}
 		t.Row(append([]any{cmdutil.Styled(c.ID, cmdutil.Bold), c.Zone, cellState(c.Cell), memory, usageText(c.Used.DiskMB, c.Capacity.DiskMB),
 			fmt.Sprintf("%d/%d", c.Used.Containers, c.Capacity.Containers),

@@ -6,10 +6,8 @@ import (
 	"fmt"
 	"maps"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -18,88 +16,52 @@ import (
 	"lattice/apply/compose"
 )
 
-// AppFlags are the flags that describe an app, before they are validated.
+// AppFlags are the flags that describe an app, before they are validated. Most come from app.Fields. Those for the
+// environment, health checks and routes don't correspond to one field each, and are written out here.
 type AppFlags struct {
-	Dir, User    string
-	Env          []string
-	EnvFile      string
-	CPUWeight    int
-	Memory, Disk megabytes
-	ports        portList
+	values app.App              // of the table's flags that have one value
+	lists  map[string]*[]string // of those that may be repeated, by flag
+
+	env     []string
+	envFile string
 
 	Monitor, Startup, Readiness checkFlags
 	NoMonitor, NoReadiness      bool
 	Statuses                    string
 
-	routes       []string
-	RouteOptions []string
-	noRoutes     bool
+	routes, tcpRoutes, udpRoutes []string
+	RouteOptions                 []string
 
-	Instances int
-	PlacementFlags
-
-	startTimeout time.Duration
-	StopGrace    time.Duration
-	drainTimeout time.Duration
-
-	Root       bool
-	privileged bool
-	volumes    []string
-	secrets    []string
-	files      []string
-	devices    []string
-	hostNet    bool
-	networkOf  string
-	tcpRoutes  []string
-	udpRoutes  []string
-	networks   []string
-	addresses  []string
-	container  containerFlags
+	Root bool
 }
 
 // Register adds the flags to cmd.
 func (f *AppFlags) Register(cmd *cobra.Command) {
-	f.Memory = app.DefaultMemoryMB
 	fl := cmd.Flags()
-	fl.IntVarP(&f.Instances, "instances", "i", 1, "run `N` instances")
-	fl.VarP(&f.Memory, "memory-mb", "m", "memory limit per instance, in MiB or like 512M or 1G; 0 means no limit")
-	fl.VarP(&f.Disk, "disk-mb", "d", "disk limit per instance, in MiB or like 512M or 1G; 0 means no limit")
-	fl.IntVarP(&f.CPUWeight, "cpu-weight", "c", app.DefaultCPUWeight, "relative `WEIGHT` for CPU time, 1 to 100")
-	fl.StringArrayVarP(&f.Env, "env", "e", nil, "set the variable `NAME=VALUE`; NAME alone copies it from your environment; may be repeated")
-	fl.StringVar(&f.EnvFile, "env-file", "", "read variables from `FILE`, as env_file in Compose does")
-	fl.StringVarP(&f.Dir, "working-dir", "w", "", "working `DIR` in the container [the image's]")
-	fl.StringVarP(&f.User, "user", "u", "", "run as `USER` [the image's]")
-	fl.VarP(&f.ports, "ports", "p", "TCP `PORTS` the app listens on, primary port first [the image's, else 8080]")
-
-	f.PlacementFlags.Register(fl)
+	f.RegisterFields(fl)
 	f.registerChecks(fl)
-	fl.DurationVar(&f.startTimeout, "start-timeout", app.DefaultStartTimeout, "give an instance `DURATION` to become healthy")
-	fl.DurationVar(&f.StopGrace, "stop-grace", app.DefaultStopGrace, "kill an instance `DURATION` after the stop signal")
-	fl.DurationVar(&f.drainTimeout, "drain-timeout", 0, "let an instance that leaves finish its open requests for up to `DURATION` [5m; 30s if only WebSockets, event streams and TCP connections are open; 10s if the next one needs its volume]")
-
 	fl.StringArrayVarP(&f.routes, "http-route", "R", nil, "route `HOST[/PATH][:PORT]` to the app instead of APP.DOMAIN; may be repeated")
 	fl.StringArrayVar(&f.RouteOptions, "route-option", nil, routeOptionHelp+strings.Join(app.RouteOptionKeys(), ", "))
 	fl.StringArrayVarP(&f.tcpRoutes, "tcp-route", "T", nil, "forward TCP port `[ADDRESS:]EXTERNAL[:PORT]` of the router to the app; auto picks a free one; append ,sni=NAME ,proxy-protocol or ,idle-timeout=TIME for options; may be repeated")
 	fl.StringArrayVar(&f.udpRoutes, "udp-route", nil, "forward UDP port `[ADDRESS:]EXTERNAL[:PORT]` of the router to the app; append ,idle-timeout=TIME to change when a client is forgotten; may be repeated")
-	fl.StringSliceVar(&f.networks, "network", nil, "join the shared `NETWORK`, in which apps of all projects reach each other by name; may be repeated")
-	fl.StringSliceVar(&f.addresses, "ip", nil, "let other apps of the project reach the app at `ADDRESS`, too, which you choose; may be repeated")
-	fl.BoolVar(&f.noRoutes, "no-routes", false, "don't route HTTP requests to the app")
-
+	fl.BoolVar(&f.values.NoRoutes, "no-routes", false, "don't route HTTP requests to the app")
 	fl.BoolVarP(&f.Root, "run-as-root", "r", false, "")
 	fl.Lookup("run-as-root").Hidden = true
-	f.RegisterHostAccess(fl)
-	f.container.register(fl)
 }
 
-// RegisterHostAccess adds the flags for volumes, secrets and config files, and for what containers use of their cell.
-func (f *AppFlags) RegisterHostAccess(fl *pflag.FlagSet) {
-	fl.StringArrayVarP(&f.volumes, "volume", "v", nil, "mount a persistent volume: `NAME:PATH[:ro]`, NAME:PATH:shared for one of the whole project, ./FOLDER:PATH for one that starts with its files, nfs://HOST/PATH:PATH[:ro], or a path of cells with --allow-path; may be repeated")
-	fl.StringArrayVar(&f.secrets, "secret", nil, "put a secret of the project into the file `NAME[:PATH]` [/run/secrets/NAME]; may be repeated")
-	fl.StringArrayVar(&f.files, "config-file", nil, "copy a file or folder of this machine into each container: `FILE:PATH[:MODE]`; may be repeated")
-	fl.StringArrayVar(&f.devices, "device", nil, "use a `DEVICE` of the cell: gpu=N or gpu=all, a path such as /dev/ttyUSB0, or a CDI name; may be repeated")
-	fl.BoolVar(&f.hostNet, "host-network", false, "run in the cell's own network; needs cells with --allow-host-network")
-	fl.StringVar(&f.networkOf, "network-of", "", "use the network of another `APP` of the project, such as a VPN client, and run on its cell")
-	fl.BoolVar(&f.privileged, "privileged", false, "run without a user namespace and with all capabilities; needs cells with --allow-privileged")
+// RegisterFields adds the flags for the environment, and those of app.Fields with the given names, or all without names.
+func (f *AppFlags) RegisterFields(fl *pflag.FlagSet, only ...string) {
+	fl.StringArrayVarP(&f.env, "env", "e", nil, "set the variable `NAME=VALUE`; NAME alone copies it from your environment; may be repeated")
+	fl.StringVar(&f.envFile, "env-file", "", "read variables from `FILE`, as env_file in Compose does")
+	f.values.Instances, f.lists = 1, map[string]*[]string{}
+	defaults := app.App{Spec: app.Spec{MemoryMB: app.DefaultMemoryMB}, Scale: app.Scale{Instances: 1}}.WithDefaults()
+	defaults.Restart = "always"
+	for _, field := range app.Fields() {
+		if field.Flag != "" && (len(only) == 0 || slices.Contains(only, field.Flag)) {
+			field.Value(&f.values).Set(field.Value(&defaults))
+			f.registerField(fl, field)
+		}
+	}
 }
 
 // registerChecks adds the flags for health checks.
@@ -152,15 +114,14 @@ func (f *AppFlags) Build(name, image string, command []string) (app.App, error) 
 
 // Spec is build without route options and health checks.
 func (f *AppFlags) Spec(name, image string, command []string) (app.App, error) {
-	a := app.App{
-		Name: name,
-		Spec: app.Spec{
-			Image: image, Command: command, Dir: f.Dir, User: f.User, MemoryMB: int(f.Memory), DiskMB: int(f.Disk), CPUWeight: f.CPUWeight,
-			Ports: f.ports, Privileged: f.privileged, HostNetwork: f.hostNet, NetworkOf: f.networkOf, StartTimeout: app.Duration(f.startTimeout),
-			ContainerOptions: app.ContainerOptions{Devices: nonEmpty(f.devices)},
-		},
-		Scale:   app.Scale{Instances: f.Instances, StopGrace: app.Duration(f.StopGrace), DrainTimeout: app.Duration(f.drainTimeout)},
-		Routing: app.Routing{NoRoutes: f.noRoutes, Networks: f.networks, Addresses: nonEmpty(f.addresses)},
+	a := f.values
+	a.Name, a.Image, a.Command = name, image, command
+	for _, field := range app.Fields() {
+		if texts := f.lists[field.Flag]; texts != nil {
+			if err := parseList(field, &a, *texts); err != nil {
+				return app.App{}, err
+			}
+		}
 	}
 	if f.Root {
 		a.User = "root"
@@ -183,35 +144,6 @@ func (f *AppFlags) Spec(name, image string, command []string) (app.App, error) {
 		}
 		a.PortRoutes = append(a.PortRoutes, r)
 	}
-	for _, text := range f.volumes {
-		v, err := app.ParseVolume(text)
-		if err != nil {
-			return app.App{}, err
-		}
-		if strings.HasPrefix(v.Source, ".") {
-			if info, err := os.Stat(v.Source); err != nil || !info.IsDir() {
-				return app.App{}, app.Invalid("there is no folder %s for the volume at %s: create it, or use NAME:/PATH for an empty volume", v.Source, v.Path)
-			}
-			if v.Folder, err = filepath.Abs(v.Source); err != nil {
-				return app.App{}, err
-			}
-			v.Source = compose.FolderVolumeName(filepath.Dir(v.Folder), v.Folder)
-		}
-		a.Volumes = append(a.Volumes, v)
-	}
-	for _, text := range f.secrets {
-		a.Secrets = append(a.Secrets, app.ParseSecretFile(text))
-	}
-	for _, text := range f.files {
-		file, err := app.ParseConfigFile(text)
-		if err != nil {
-			return app.App{}, err
-		}
-		a.ConfigFiles = append(a.ConfigFiles, file)
-	}
-	if err := cmp.Or(f.apply(&a), f.container.apply(&a)); err != nil {
-		return app.App{}, err
-	}
 	var err error
 	a.Env, err = f.variables()
 	return a, err
@@ -221,15 +153,15 @@ func (f *AppFlags) Spec(name, image string, command []string) (app.App, error) {
 // --env take precedence.
 func (f *AppFlags) variables() (map[string]string, error) {
 	env := map[string]string{}
-	if f.EnvFile != "" {
+	if f.envFile != "" {
 		var err error
-		if env, err = compose.ReadEnvFile(f.EnvFile, os.LookupEnv); errors.Is(err, app.ErrInvalid) {
+		if env, err = compose.ReadEnvFile(f.envFile, os.LookupEnv); errors.Is(err, app.ErrInvalid) {
 			return nil, err
 		} else if err != nil {
 			return nil, Fail(ExitFile, fmt.Errorf("read the environment: %w", err))
 		}
 	}
-	given, err := ParseEnv(f.Env, os.LookupEnv)
+	given, err := ParseEnv(f.env, os.LookupEnv)
 	if err != nil {
 		return nil, fmt.Errorf("--env: %w", err)
 	}

@@ -1,6 +1,7 @@
 package cmdutil
 
 import (
+	"errors"
 	"fmt"
 	"math"
 	"strconv"
@@ -9,14 +10,14 @@ import (
 	"lattice/app"
 )
 
-// megabytes is a flag in MiB that also accepts 512M and 1G.
-type megabytes int
+// Megabytes is a flag in MiB that also accepts 512M and 1G.
+type Megabytes int
 
-func (m *megabytes) String() string { return strconv.Itoa(int(*m)) }
-func (m *megabytes) Type() string   { return "MB" }
+func (m *Megabytes) String() string { return strconv.Itoa(int(*m)) }
+func (m *Megabytes) Type() string   { return "MB" }
 
 // Set implements pflag.Value.
-func (m *megabytes) Set(s string) error {
+func (m *Megabytes) Set(s string) error {
 	const most = 1 << 30 // MiB, that is 1 PiB
 	number := strings.ToUpper(strings.TrimSpace(s))
 	number = strings.TrimSuffix(strings.TrimSuffix(number, "B"), "I")
@@ -33,15 +34,31 @@ func (m *megabytes) Set(s string) error {
 	if err != nil || !(mb >= 0 && mb <= most) || mb != math.Trunc(mb) {
 		return fmt.Errorf("must be a whole number of MiB, or like 512M or 1G")
 	}
-	*m = megabytes(mb)
+	*m = Megabytes(mb)
 	return nil
 }
 
 // ParseMegabytes parses a size in MiB, as the flags for memory and disk take it.
 func ParseMegabytes(s string) (int, error) {
-	var m megabytes
+	var m Megabytes
 	err := m.Set(s)
 	return int(m), err
+}
+
+// millicores is a flag in cores that is stored in thousandths.
+type millicores int
+
+func (m *millicores) String() string { return fmt.Sprint(float64(*m) / 1000) }
+func (m *millicores) Type() string   { return "float64" }
+
+// Set implements pflag.Value.
+func (m *millicores) Set(s string) error {
+	v, err := strconv.ParseFloat(s, 64)
+	if err != nil || !(v >= 0 && v <= 1e6) {
+		return errors.New("must be a number of cores such as 0.5, and must not be negative")
+	}
+	*m = millicores(v*1000 + 0.5)
+	return nil
 }
 
 // optionalBool is a boolean flag that remembers whether it was set.

@@ -12,7 +12,7 @@ func TestMegabytes(t *testing.T) {
 		"1G": 1024, "1g": 1024, "1GB": 1024, "2GiB": 2048, "0.5G": 512, "1.5G": 1536, " 64 ": 64,
 		"": -1, "-1": -1, "1.3": -1, "0.3G": -1, "x": -1, "G": -1, "1T": -1, "NaN": -1, "inf": -1, "1e99": -1, "9999999999G": -1, "0x10": -1,
 	} {
-		got := megabytes(-1)
+		got := Megabytes(-1)
 		if err := got.Set(in); (err != nil) != (want < 0) || int(got) != want {
 			t.Errorf("%q: got %d, %v, want %d", in, got, err, want)
 		}
@@ -57,7 +57,7 @@ func FuzzMegabytes(f *testing.F) {
 	f.Add("1.5G")
 	f.Add("512MiB")
 	f.Fuzz(func(t *testing.T, text string) {
-		var m megabytes
+		var m Megabytes
 		if err := m.Set(text); err == nil && m < 0 {
 			t.Errorf("%q became %d", text, m)
 		}

@@ -42,7 +42,7 @@ func SetRouteOptions(a *app.App, texts []string, usual func() []app.Route, same 
 			}
 		}
 		if !found {
-			return fmt.Errorf("--route-option %s: %s has no such route; it has %s", shownOption(text), a.Name, RoutesText(*a))
+			return fmt.Errorf("--route-option %s: %s has no such route; it has %s", shownOption(text), a.Name, a.RoutesText())
 		}
 	}
 	return nil

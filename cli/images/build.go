@@ -25,7 +25,9 @@ import (
 
 // buildFlags are the flags that describe a build, before they are validated.
 type buildFlags struct {
-	app     cmdutil.AppFlags // memory, disk and share of the CPU
+	memory, disk cmdutil.Megabytes
+	cpuWeight    int
+
 	file    string
 	args    []string
 	env     []string
@@ -38,7 +40,7 @@ type buildFlags struct {
 }
 
 func (f *buildFlags) register(cmd *cobra.Command) {
-	f.app.Memory, f.app.Disk = app.DefaultBuildMemoryMB, app.DefaultBuildDiskMB
+	f.memory, f.disk = app.DefaultBuildMemoryMB, app.DefaultBuildDiskMB
 	fl := cmd.Flags()
 	fl.StringVarP(&f.file, "file", "f", "", "`PATH` of the Dockerfile inside DIR [Dockerfile]")
 	fl.StringArrayVar(&f.args, "build-arg", nil, "set the build argument `NAME=VALUE`; NAME alone copies it from your environment; may be repeated")
@@ -48,9 +50,9 @@ func (f *buildFlags) register(cmd *cobra.Command) {
 	fl.StringArrayVarP(&f.env, "env", "e", nil, "set the variable `NAME=VALUE` for buildpacks; NAME alone copies it from your environment; may be repeated")
 	fl.StringArrayVar(&f.secrets, "secret", nil, "let RUN --mount=type=secret,id=ID use a secret of the project: `NAME[:ID]`; may be repeated")
 	fl.BoolVar(&f.noCache, "no-cache", false, "ignore the build cache")
-	fl.VarP(&f.app.Memory, "memory-mb", "m", "memory limit of the build, in MiB or like 512M or 2G")
-	fl.VarP(&f.app.Disk, "disk-mb", "d", "disk limit of the build, in MiB or like 512M or 10G")
-	fl.IntVarP(&f.app.CPUWeight, "cpu-weight", "c", app.DefaultCPUWeight, "relative `WEIGHT` for CPU time, 1 to 100")
+	fl.VarP(&f.memory, "memory-mb", "m", "memory limit of the build, in MiB or like 512M or 2G")
+	fl.VarP(&f.disk, "disk-mb", "d", "disk limit of the build, in MiB or like 512M or 10G")
+	fl.IntVarP(&f.cpuWeight, "cpu-weight", "c", app.DefaultCPUWeight, "relative `WEIGHT` for CPU time, 1 to 100")
 	fl.DurationVar(&f.timeout, "timeout", app.DefaultBuildTimeout, "cancel the build after `DURATION`")
 }
 
@@ -76,7 +78,7 @@ func (f *buildFlags) request(cmd *cobra.Command, name, dir, forApp string) (app.
 			Dockerfile: filepath.ToSlash(f.file), Target: f.target, Args: args, NoCache: f.noCache,
 			Builder: f.builder, Buildpacks: f.packs,
 		},
-		Project: buildProject(forApp), MemoryMB: int(f.app.Memory), DiskMB: int(f.app.Disk), CPUWeight: f.app.CPUWeight, Timeout: app.Duration(f.timeout),
+		Project: buildProject(forApp), MemoryMB: int(f.memory), DiskMB: int(f.disk), CPUWeight: f.cpuWeight, Timeout: app.Duration(f.timeout),
 	}
 	for _, text := range f.secrets {
 		name, id, _ := strings.Cut(text, ":")

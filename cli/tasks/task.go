@@ -70,7 +70,7 @@ func writeTask(w *cmdutil.Screen, t app.Task, now time.Time) {
 	line("Memory", cmdutil.LimitText(t.App.MemoryMB))
 	line("Disk", cmdutil.LimitText(t.App.DiskMB))
 	if t.App.PlacementRules.HasAny() {
-		line("Rules", cmdutil.RulesText(t.App.PlacementRules))
+		line("Rules", t.App.PlacementRules.String())
 	}
 	if t.Timeout > 0 {
 		line("Timeout", t.Timeout)

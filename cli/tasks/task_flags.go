@@ -2,6 +2,7 @@ package tasks
 
 import (
 	"context"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -25,22 +26,16 @@ type taskFlags struct {
 
 // register adds the flags to cmd.
 func (f *taskFlags) register(cmd *cobra.Command) {
-	f.app.Memory = app.DefaultMemoryMB
-	f.app.Instances = 1
 	fl := cmd.Flags()
-	fl.VarP(&f.app.Memory, "memory-mb", "m", "memory limit, in MiB or like 512M or 1G; 0 means no limit")
-	fl.VarP(&f.app.Disk, "disk-mb", "d", "disk limit, in MiB or like 512M or 1G; 0 means no limit")
-	fl.IntVarP(&f.app.CPUWeight, "cpu-weight", "c", app.DefaultCPUWeight, "relative `WEIGHT` for CPU time, 1 to 100")
-	fl.StringArrayVarP(&f.app.Env, "env", "e", nil, "set the variable `NAME=VALUE`; NAME alone copies it from your environment; may be repeated")
-	fl.StringVar(&f.app.EnvFile, "env-file", "", "read variables from `FILE`, as env_file in Compose does")
-	fl.StringVarP(&f.app.Dir, "working-dir", "w", "", "working `DIR` in the container [the image's]")
-	fl.StringVarP(&f.app.User, "user", "u", "", "run as `USER` [the image's]")
-	f.app.PlacementFlags.Register(fl)
-	f.app.RegisterHostAccess(fl)
+	f.app.RegisterFields(fl, strings.Fields(`memory-mb disk-mb cpu-weight working-dir user cpus require prefer zone avoid one-per-cell
+		global volume secret config-file device host-network network-of privileged stop-grace`)...)
 	for _, name := range []string{"one-per-cell", "global"} {
 		fl.Lookup(name).Hidden = true // a task has one instance
 	}
-	fl.DurationVar(&f.app.StopGrace, "stop-grace", app.DefaultStopGrace, "kill the task `DURATION` after the stop signal")
+	for _, name := range []string{"memory-mb", "disk-mb"} {
+		fl.Lookup(name).Usage = strings.Replace(fl.Lookup(name).Usage, " per instance", "", 1)
+	}
+	fl.Lookup("stop-grace").Usage = "kill the task `DURATION` after the stop signal"
 	fl.DurationVar(&f.timeout, "timeout", 0, "fail the task after `DURATION` [never]")
 	fl.IntVar(&f.retries, "retries", 0, "retry up to `N` times if it fails")
 	fl.StringVar(&f.result, "result-file", "", "save the content of `FILE` in the container, up to 20 KiB, as the result")

@@ -1,0 +1,157 @@
+package app
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"reflect"
+	"slices"
+	"strings"
+)
+
+// A Change is one setting in which two apps differ. Its texts never contain secrets.
+type Change struct {
+	What   string `json:"what"` // the label of a Field, or of a part of it, such as "Env HOME"
+	From   string `json:"from"`
+	To     string `json:"to"`
+	Effect Effect `json:"effect"`
+}
+
+// An Effect is what a Change does to running instances.
+type Effect string
+
+// Effects of changes.
+const (
+	NewContainers Effect = "new containers" // the field is part of Spec, so the change makes a new revision
+	InPlace       Effect = "in place"
+)
+
+// anotherValue is the text of a secret that has changed.
+const anotherValue = "another value"
+
+// SecretChange returns the Change of an app whose secret, named without the project, gets new content.
+func SecretChange(name string) Change {
+	return Change{secretLabel(name), HiddenValue, anotherValue, NewContainers}
+}
+
+// Diff returns the settings in which two apps differ, in the order of Fields. It compares values, not their texts, so it
+// is empty exactly if the apps are equal outside of AppStatus. Nil and empty lists and maps are equal.
+//
+// To find out what an update would change, pass both apps WithDefaults, and the new one through Inherit.
+func Diff(from, to App) []Change {
+	var all []Change
+	for _, f := range Fields() {
+		if f.Label == "" || equalValues(f.values(&from), f.values(&to)) {
+			continue
+		}
+		found := f.diffParts(from, to, f.derived && len(all) > 0)
+		if len(found) == 0 && (!f.derived || len(all) == 0) {
+			found = []Change{f.change(f.Label, f.format(HideSecrets(from)), f.format(HideSecrets(to)))}
+		}
+		all = append(all, found...)
+	}
+	return all
+}
+
+// RevisionChanges returns how each of an app's revisions, newest first, differs from the one before it. No list is nil.
+func RevisionChanges(revisions []Revision) [][]Change {
+	all := make([][]Change, len(revisions))
+	for i, r := range revisions {
+		if all[i] = []Change{}; i+1 < len(revisions) {
+			all[i] = append(all[i], Diff(App{Spec: revisions[i+1].App.Spec}.WithDefaults(), App{Spec: r.App.Spec}.WithDefaults())...)
+		}
+	}
+	return all
+}
+
+// Inherit returns a with the values that the brain sets itself, as they will be if a replaces now without pulling its
+// image again.
+func (a App) Inherit(now App) App {
+	a.SecretVersions = now.SecretVersions
+	if a.Image == now.Image {
+		a.Digest, a.ImageVolumes, a.ImageCheck = now.Digest, now.ImageVolumes, now.ImageCheck
+	}
+	if a.Global && now.Global {
+		a.Instances = now.Instances
+	}
+	return a
+}
+
+// Value returns the field in a. It can be set.
+func (f Field) Value(a *App) reflect.Value {
+	v := reflect.ValueOf(a).Elem()
+	for name := range strings.SplitSeq(f.Name, ".") {
+		v = v.FieldByName(name)
+	}
+	return v
+}
+
+// values returns all fields of a that the row stands for, with nil for empty lists and maps.
+func (f Field) values(a *App) (all []any) {
+	for _, name := range append([]string{f.Name}, f.also...) {
+		v := Field{Name: name}.Value(a)
+		if (v.Kind() == reflect.Slice || v.Kind() == reflect.Map) && v.Len() == 0 {
+			v = reflect.Zero(v.Type())
+		}
+		all = append(all, v.Interface())
+	}
+	return all
+}
+
+// equalValues reports whether the brain would store the same for a and b, as Spec.Equal does.
+func equalValues(a, b any) bool {
+	if reflect.DeepEqual(a, b) {
+		return true // the usual case, and much faster
+	}
+	x, errX := json.Marshal(a)
+	y, errY := json.Marshal(b)
+	return errX == nil && errY == nil && bytes.Equal(x, y)
+}
+
+// A part is a piece of a field that has its own label in a diff, such as one variable.
+type part struct {
+	label string
+	value any // what is compared
+	text  string
+}
+
+// diffParts returns the parts of f that differ. With onlyCommon, it leaves out those that one of the apps lacks.
+func (f Field) diffParts(from, to App, onlyCommon bool) (all []Change) {
+	if f.parts == nil {
+		return nil
+	}
+	var sides [2]map[string]part
+	var labels []string
+	for i, a := range []App{from, to} {
+		sides[i] = map[string]part{}
+		shown := f.parts(HideSecrets(a))
+		for k, p := range f.parts(a) {
+			sides[i][p.label], labels = part{p.label, p.value, shown[k].text}, append(labels, p.label)
+		}
+	}
+	slices.Sort(labels)
+	for _, label := range slices.Compact(labels) {
+		was, had := sides[0][label]
+		is, has := sides[1][label]
+		if had && has && !equalValues(was.value, is.value) || had != has && !onlyCommon {
+			all = append(all, f.change(label, cmp.Or(was.text, "none"), cmp.Or(is.text, "none")))
+		}
+	}
+	return all
+}
+
+// change returns a Change of f, whose texts differ even if the values look alike.
+func (f Field) change(label, from, to string) Change {
+	c := Change{What: label, From: from, To: to, Effect: InPlace}
+	if _, inSpec := reflect.TypeFor[Spec]().FieldByName(f.Name); inSpec {
+		c.Effect = NewContainers
+	}
+	switch {
+	case from != to:
+	case to == HiddenValue:
+		c.To = anotherValue
+	default:
+		c.To += " (" + cmp.Or(f.unshown, "details") + " changed)"
+	}
+	return c
+}

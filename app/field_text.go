@@ -1,0 +1,279 @@
+package app
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// A Setting is a field of an app as people read it.
+type Setting struct {
+	Label string   `json:"label"`
+	Lines []string `json:"lines"` // at least one
+}
+
+// Settings returns the app's main settings, and all others that don't have their default value, in the order of Fields.
+// They contain no secrets. The environment isn't among them.
+func (s Status) Settings() (all []Setting) {
+	add := func(label string, lines []string) {
+		if len(lines) > 0 {
+			all = append(all, Setting{label, lines})
+		}
+	}
+	s.App = HideSecrets(s.App.WithDefaults())
+	defaults := App{}.WithDefaults()
+	for _, f := range Fields() {
+		switch {
+		case f.Label == "":
+		case f.Name == "PortRoutes":
+			add("TCP routes", portAddressLines(s, TCP))
+			add("UDP routes", portAddressLines(s, UDP))
+		case f.Name == "Routes":
+			add(f.Label, liveRoutes(s))
+			add("Options", optionLines(s.App.Routes))
+		case f.live != nil:
+			add(f.Label, f.live(s))
+		case !f.always && equalValues(f.values(&s.App), f.values(&defaults)):
+		case f.Value(&s.App).Kind() == reflect.Bool:
+			add(f.Label, []string{strings.TrimSuffix("yes: "+f.note, ": ")})
+		case isStructList(f.Value(&s.App)):
+			add(f.Label, items(f.Value(&s.App)))
+		default:
+			add(f.Label, []string{f.format(s.App)})
+		}
+	}
+	return all
+}
+
+// format returns the value of f in one line. The secrets of a must be hidden already.
+func (f Field) format(a App) string {
+	v, text := f.Value(&a), ""
+	switch {
+	case f.text != nil:
+		text = f.text(a)
+	case v.IsZero() && (f.Zero != "" || v.Kind() == reflect.Pointer):
+	case f.Unit == MiB:
+		text = exactSizeText(v.Int())
+	case f.Unit == Millicores:
+		text = CoresText(int(v.Int()))
+	case isStructList(v) || f.Name == "Tmpfs": // their items may contain commas
+		text = strings.Join(items(v), "; ")
+	case v.Kind() == reflect.Slice || v.Kind() == reflect.Map:
+		text = strings.Join(items(v), ", ")
+	default:
+		text = fmt.Sprint(reflect.Indirect(v).Interface())
+	}
+	return cmp.Or(text, f.Zero, "none")
+}
+
+func isStructList(v reflect.Value) bool {
+	return v.Kind() == reflect.Slice && v.Type().Elem().Kind() == reflect.Struct
+}
+
+// items returns the elements of a slice, or the entries of a map as KEY=VALUE, sorted.
+func items(v reflect.Value) (all []string) {
+	for key, item := range v.Seq2() {
+		text := fmt.Sprint(item.Interface())
+		if v.Kind() == reflect.Map {
+			text = key.String() + "=" + text
+		}
+		all = append(all, text)
+	}
+	if v.Kind() == reflect.Map {
+		slices.Sort(all)
+	}
+	return all
+}
+
+// exactSizeText formats MiB without rounding, as 1.5G or 2000M.
+func exactSizeText(mb int64) string {
+	if mb >= 1<<10 && mb < 1<<20 && mb%512 == 0 {
+		return SizeText(mb << 20)
+	}
+	return fmt.Sprint(mb, "M")
+}
+
+func instancesText(a App) string {
+	if a.Global {
+		return "one on each cell"
+	}
+	return strconv.Itoa(a.Instances)
+}
+
+func envParts(a App) (all []part) {
+	for _, name := range slices.Sorted(maps.Keys(a.Env)) {
+		all = append(all, part{"Env " + name, a.Env[name], a.Env[name]})
+	}
+	return all
+}
+
+func secretParts(a App) (all []part) {
+	for _, name := range slices.Sorted(maps.Keys(a.SecretVersions)) {
+		all = append(all, part{secretLabel(name), a.SecretVersions[name], HiddenValue})
+	}
+	return all
+}
+
+func secretLabel(name string) string {
+	if service, ok := SecretService(name); ok {
+		return "Service " + service
+	}
+	return "Secret " + name
+}
+
+func configFileParts(a App) (all []part) {
+	for _, f := range a.ConfigFiles {
+		all = append(all, part{"Config file " + f.Path, f, "content " + ShortDigest(f.Digest) + strings.TrimPrefix(f.String(), f.Path)})
+	}
+	return all
+}
+
+// volumeParts separates the mounts from the files that the volumes start with.
+func volumeParts(a App) (all []part) {
+	var mounts []Volume
+	for _, v := range a.Volumes {
+		if v.Files != "" {
+			all = append(all, part{"Files of volume " + v.Source, v.Files, "content " + ShortDigest(v.Files)})
+		}
+		v.Files = ""
+		mounts = append(mounts, v)
+	}
+	return append(all, listPart("Volumes", mounts))
+}
+
+func portRouteParts(a App) []part {
+	return []part{listPart("TCP routes", a.PortRoutesOf(TCP)), listPart("UDP routes", a.PortRoutesOf(UDP))}
+}
+
+func listPart(label string, list any) part {
+	return part{label, list, strings.Join(items(reflect.ValueOf(list)), "; ")}
+}
+
+// PortRoutesOf returns a copy of the PortRoutes with that protocol, or nil.
+func (r Routing) PortRoutesOf(protocol Transport) (all []PortRoute) {
+	for _, route := range r.PortRoutes {
+		if route.Protocol == protocol {
+			all = append(all, route)
+		}
+	}
+	return all
+}
+
+func hidden(Status) []string { return nil }
+
+func liveNetwork(s Status) []string {
+	if s.App.NoNetwork {
+		return []string{"none"}
+	}
+	return nil
+}
+
+func liveVolumes(s Status) []string {
+	return items(reflect.ValueOf(slices.Concat(s.App.Volumes, s.App.ImplicitVolumes())))
+}
+
+// liveRoutes lists the URLs, each with its port if that isn't the primary one.
+func liveRoutes(s Status) []string {
+	if len(s.URLs) == 0 {
+		return []string{"none"}
+	}
+	lines := slices.Clone(s.URLs)
+	if len(s.App.Routes) == len(s.URLs) {
+		for i, r := range s.App.Routes {
+			if r.Port != 0 {
+				lines[i] += fmt.Sprintf(" => %d", r.Port)
+			}
+		}
+	}
+	return lines
+}
+
+// portAddressLines lists the addresses of a protocol's routes, each with its port, options and problem.
+func portAddressLines(s Status, protocol Transport) (lines []string) {
+	for i, r := range s.PortAddresses {
+		if r.Protocol != protocol {
+			continue
+		}
+		line := r.Address
+		if r.Port != 0 {
+			line += fmt.Sprintf(" => %d", r.Port)
+		}
+		if routes := s.App.PortRoutes; len(routes) == len(s.PortAddresses) && len(routes[i].Options()) > 0 {
+			line += " (" + strings.Join(routes[i].Options(), ", ") + ")"
+		}
+		if r.Problem != "" {
+			line += ": not open: " + r.Problem
+		}
+		lines = append(lines, line)
+	}
+	return lines
+}
+
+// livePorts lists the app's ports. If it uses its image's, a running instance knows them.
+func livePorts(s Status) []string {
+	ports := s.App.Ports
+	if i := slices.IndexFunc(s.Instances, func(in Instance) bool { return len(in.Ports) > 0 }); i >= 0 && len(ports) == 0 {
+		for _, p := range s.Instances[i].Ports {
+			ports = append(ports, p.Container)
+		}
+	}
+	return []string{cmp.Or(strings.Join(items(reflect.ValueOf(ports)), ", "), "the image's")}
+}
+
+// liveReadiness describes what decides whether a healthy instance gets requests.
+func liveReadiness(s Status) []string {
+	switch a, c := s.App, s.App.ReadinessCheck(); {
+	case a.Readiness == nil && c == nil:
+		return nil
+	case c == nil && a.ImageCheck != nil:
+		return []string{"none; the HEALTHCHECK of the image is turned off"}
+	case c == nil:
+		return []string{"none"}
+	case a.Readiness == nil || a.Readiness.Type == CheckImage:
+		return []string{"the image's HEALTHCHECK: " + c.String()}
+	default:
+		return []string{c.String()}
+	}
+}
+
+// optionLines lists the options of all routes that have any.
+func optionLines(routes []Route) []string {
+	var lines []string
+	for _, r := range routes {
+		if options := r.Options.KeyValues(); len(options) > 0 {
+			lines = append(lines, r.Host+r.Path+": "+strings.Join(options, ", "))
+		}
+	}
+	return lines
+}
+
+// RoutesText lists the HTTP routes as they are typed, with the secrets of their options redacted.
+func (a App) RoutesText() string {
+	switch {
+	case a.NoRoutes:
+		return "none"
+	case len(a.Routes) == 0:
+		return "the default"
+	}
+	texts := make([]string, len(a.Routes))
+	for i, r := range a.Routes {
+		texts[i] = routeText(r)
+	}
+	return strings.Join(texts, ", ")
+}
+
+// routeText returns r as it is typed.
+func routeText(r Route) string {
+	text := r.Host + r.Path
+	if r.Port != 0 {
+		text += fmt.Sprintf(":%d", r.Port)
+	}
+	if options := r.Options.KeyValues(); len(options) > 0 {
+		text += " (" + strings.Join(options, ", ") + ")"
+	}
+	return text
+}

@@ -1,0 +1,149 @@
+package app
+
+import "fmt"
+
+// A Field is a row in the table of an app's settings, from which flags, diffs, 'ltc status' and the dashboard are made.
+type Field struct {
+	Name string // of the field of App, such as MemoryMB or PlacementRules.Zones
+	Unit Unit
+
+	Label string // in diffs and lists of settings; empty: the row of the enclosing field shows it
+	Zero  string // how the zero value is shown; empty: "none", "0" or "false"
+
+	Flag  string // of create and update, without dashes; empty: there is none, or it's written by hand
+	Short string // the flag's one-letter form
+	Help  string // the flag's help; a word in backquotes names its value
+
+	always  bool                  // Settings shows it even if it has the default value
+	also    []string              // further fields of App that the row stands for
+	text    func(App) string      // nil: formatted by its type and Unit
+	parts   func(App) []part      // splits it into values with their own labels; nil: it is one value
+	live    func(Status) []string // replaces the text in Settings; without lines, it's left out
+	note    string                // follows "yes" in Settings
+	unshown string                // what has changed if the value has, but its text hasn't; empty: "details"
+	derived bool                  // the brain adds and removes parts because of other fields
+}
+
+// A Unit says how the value of a field is typed and shown, where its type doesn't.
+type Unit int
+
+// Units of fields.
+const (
+	MiB        Unit = iota + 1 // an int, also written as 512M or 1G
+	Millicores                 // an int, written as cores
+	CommaList                  // a []string, of which a flag takes several with commas between them
+	Labels                     // a map, in which a key without a value stands for AnyLabelValue
+	Hosts                      // a map, written as NAME:IP or NAME=IP
+)
+
+// Fields returns the table of an app's settings, in the order in which they are shown. It covers every field of App
+// outside of AppStatus; a test sees to that.
+func Fields() []Field {
+	const many = "; may be repeated"
+	return []Field{
+		{Name: "Name", Label: "Name", live: hidden},
+		{Name: "Image", Label: "Image", always: true, also: []string{"Digest", "ImageVolumes", "ImageCheck"}, unshown: "content"},
+		{Name: "Command", Label: "Command", Zero: "the image's", text: func(a App) string { return CommandText(a.Command) }},
+		{Name: "Args", Label: "Arguments", text: func(a App) string { return CommandText(a.Args) }},
+		{Name: "Dir", Label: "Working dir", Zero: "the image's", Flag: "working-dir", Short: "w",
+			Help: "working `DIR` in the container [the image's]"},
+		{Name: "User", Label: "User", Zero: "the image's", Flag: "user", Short: "u", Help: "run as `USER` [the image's]"},
+		{Name: "Instances", Label: "Instances", always: true, also: []string{"Global"}, text: instancesText, unshown: "number",
+			Flag: "instances", Short: "i", Help: "run `N` instances"},
+		{Name: "Global", Flag: "global", Help: "run one instance on each cell, also on those that join later"},
+		{Name: "MemoryMB", Unit: MiB, Label: "Memory", Zero: "no limit", always: true, Flag: "memory-mb", Short: "m",
+			Help: "memory limit per instance, in MiB or like 512M or 1G; 0 means no limit"},
+		{Name: "DiskMB", Unit: MiB, Label: "Disk", Zero: "no limit", always: true, Flag: "disk-mb", Short: "d",
+			Help: "disk limit per instance, in MiB or like 512M or 1G; 0 means no limit"},
+		{Name: "CPUWeight", Label: "CPU weight", always: true, Flag: "cpu-weight", Short: "c", Help: "relative `WEIGHT` for CPU time, 1 to 100"},
+		{Name: "CPUMilli", Unit: Millicores, Label: "CPU reserved", Flag: "cpus",
+			Help: "reserve `CORES` for each instance, such as 0.5; 0 reserves none"},
+
+		{Name: "PlacementRules", Label: "Rules", Zero: "any cell"},
+		{Name: "PlacementRules.Require", Unit: Labels, Flag: "require",
+			Help: "only run on cells with the label `KEY=VALUE`, or KEY with any value" + many},
+		{Name: "PlacementRules.Prefer", Unit: Labels, Flag: "prefer", Help: "prefer cells with the label `KEY=VALUE`" + many},
+		{Name: "PlacementRules.Zones", Flag: "zone", Help: "only run in `ZONE`" + many + " to allow several"},
+		{Name: "PlacementRules.Avoid", Flag: "avoid", Help: "never run on the same cell as `APP`" + many},
+		{Name: "PlacementRules.OnePerCell", Flag: "one-per-cell", Help: "never run two instances on the same cell"},
+
+		{Name: "Ports", Label: "Ports", Zero: "the image's", live: livePorts, Flag: "ports", Short: "p",
+			Help: "TCP `PORTS` the app listens on, primary port first [the image's, else 8080]"},
+		{Name: "Check", Label: "Check", always: true},
+		{Name: "Startup", Label: "Startup check"},
+		{Name: "Readiness", Label: "Readiness check", Zero: "the image's", live: liveReadiness},
+
+		{Name: "Routes", Label: "Routes", also: []string{"NoRoutes"}, text: App.RoutesText, unshown: "secrets"},
+		{Name: "Access", Label: "Access", unshown: "passwords"},
+		{Name: "PortRoutes", Label: "TCP and UDP routes", parts: portRouteParts},
+		{Name: "Aliases", Label: "Aliases"},
+		{Name: "Addresses", Unit: CommaList, Label: "Addresses", Flag: "ip",
+			Help: "let other apps of the project reach the app at `ADDRESS`, too, which you choose" + many},
+		{Name: "Clients", Label: "Clients"},
+		{Name: "Networks", Unit: CommaList, Label: "Networks", Zero: "its project's", Flag: "network",
+			Help: "join the shared `NETWORK`, in which apps of all projects reach each other by name" + many},
+		{Name: "Isolated", Label: "Isolated", note: "it only reaches apps in its networks"},
+		{Name: "NoEgress", Label: "No egress", note: "it reaches nothing outside of the private network"},
+
+		{Name: "Volumes", Label: "Volumes", parts: volumeParts, live: liveVolumes, Flag: "volume", Short: "v",
+			Help: "mount a persistent volume: `NAME:PATH[:ro]`, NAME:PATH:shared for one of the whole project, ./FOLDER:PATH for one " +
+				"that starts with its files, nfs://HOST/PATH:PATH[:ro], or a path of cells with --allow-path" + many},
+		{Name: "Secrets", Label: "Secrets", Flag: "secret",
+			Help: "put a secret of the project into the file `NAME[:PATH]` [/run/secrets/NAME]" + many},
+		{Name: "Services", Label: "Services"},
+		{Name: "ConfigFiles", Label: "Config files", parts: configFileParts, Flag: "config-file",
+			Help: "copy a file or folder of this machine into each container: `FILE:PATH[:MODE]`" + many},
+
+		{Name: "Privileged", Label: "Privileged", note: "it has full access to its cell", Flag: "privileged",
+			Help: "run without a user namespace and with all capabilities; needs cells with --allow-privileged"},
+		{Name: "HostNetwork", Label: "Host network", Flag: "host-network",
+			Help: "run in the cell's own network; needs cells with --allow-host-network"},
+		{Name: "NetworkOf", Label: "Network of", Zero: "its own", Flag: "network-of",
+			Help: "use the network of another `APP` of the project, such as a VPN client, and run on its cell"},
+		{Name: "Devices", Label: "Devices", Flag: "device",
+			Help: "use a `DEVICE` of the cell: gpu=N or gpu=all, a path such as /dev/ttyUSB0, or a CDI name" + many},
+
+		{Name: "ExtraHosts", Unit: Hosts, Label: "Extra hosts", Flag: "add-host",
+			Help: "add `NAME:IP` to /etc/hosts; the IP host-gateway is the cell" + many},
+		{Name: "StopSignal", Label: "Stop signal", Zero: "the image's", Flag: "stop-signal",
+			Help: "`SIGNAL` that asks the app to end [the image's, else SIGTERM]"},
+		{Name: "ShmMB", Unit: MiB, Label: "Shared memory", Zero: "up to the memory limit", Flag: "shm-size",
+			Help: "size of /dev/shm, in MiB or like 512M [the memory limit, towards which it counts]"},
+		{Name: "Tmpfs", Label: "Tmpfs", Flag: "tmpfs", Help: "mount an empty folder in memory at `PATH[:OPTIONS]`" + many},
+		{Name: "Ulimits", Label: "Ulimits", Flag: "ulimit",
+			Help: fmt.Sprintf("set the limit `NAME=SOFT[:HARD]`%s [nofile=%d:%d]", many, DefaultOpenFiles, DefaultMaxOpenFiles)},
+		{Name: "ReadOnly", Label: "Read-only", Flag: "read-only", Help: "make everything read-only except volumes and --tmpfs"},
+		{Name: "Sysctls", Label: "Sysctls", Flag: "sysctl", Help: "set the kernel parameter `NAME=VALUE` of the container" + many},
+		{Name: "CapAdd", Label: "Added capabilities", Flag: "cap-add", Help: "add the `CAPABILITY`" + many},
+		{Name: "CapDrop", Label: "Dropped capabilities", Flag: "cap-drop", Help: "take away the `CAPABILITY`, or ALL" + many},
+		{Name: "AppArmor", Label: "AppArmor profile", Zero: "Lattice's own", Flag: "apparmor",
+			Help: "run with the AppArmor `PROFILE` of the cell, or unconfined [Lattice's own]"},
+		{Name: "Hostname", Label: "Hostname", Zero: "APP-INDEX", Flag: "hostname", Help: "host `NAME` inside the container [APP-INDEX]"},
+		{Name: "DNS", Label: "DNS servers", Zero: "the cell's", Flag: "dns",
+			Help: "ask the DNS server at `IP` for names outside of the cluster [the cell's]" + many},
+		{Name: "DNSSearch", Label: "Search domains", Flag: "dns-search", Help: "also look up short names in `DOMAIN`" + many},
+		{Name: "GroupAdd", Label: "Added groups", Flag: "group-add", Help: "add the user to `GROUP`" + many},
+		{Name: "PIDsLimit", Label: "Process limit", Zero: fmt.Sprint(MaxPIDs), Flag: "pids-limit",
+			Help: fmt.Sprintf("allow `N` processes and threads [%d]", MaxPIDs)},
+		{Name: "CPULimit", Unit: Millicores, Label: "CPU limit", Flag: "cpu-limit",
+			Help: "give an instance at most the time of `N` cores, like 0.5 [no limit]"},
+		{Name: "NoNetwork", Label: "Network", text: func(a App) string { return fmt.Sprint(!a.NoNetwork) }, live: liveNetwork,
+			Flag: "no-network", Help: "let the app reach nothing but itself"},
+		{Name: "Init", Label: "Init process", Zero: "unless the image has one", Flag: "init",
+			Help: "start a small process before the app, which passes signals on and collects orphans [unless the image has one]"},
+		{Name: "StdinOpen", Label: "Open input", Flag: "stdin-open", Help: "keep the app's standard input open"},
+		{Name: "TTY", Label: "Terminal", Flag: "tty", Help: "give the app a terminal"},
+
+		{Name: "Restart", Label: "Restart", Zero: "always", Flag: "restart",
+			Help: "start an instance again whose process has ended: `WHEN` is always, on-failure, on-failure:N for at most N times in a row, or no"},
+		{Name: "StartTimeout", Label: "Start timeout", Flag: "start-timeout", Help: "give an instance `DURATION` to become healthy"},
+		{Name: "StopGrace", Label: "Stop grace", Flag: "stop-grace", Help: "kill an instance `DURATION` after the stop signal"},
+		{Name: "DrainTimeout", Label: "Drain timeout", Zero: "by what is open", Flag: "drain-timeout",
+			Help: "let an instance that leaves finish its open requests for up to `DURATION` [5m; 30s if only WebSockets, event streams " +
+				"and TCP connections are open; 10s if the next one needs its volume]"},
+		{Name: "ApplySet", Label: "Set"},
+		{Name: "AppliedFrom", Label: "Applied from"},
+		{Name: "Env", Label: "Env", parts: envParts, live: hidden}, // callers list it themselves, because they may reveal the values
+		{Name: "SecretVersions", Label: "Secret versions", parts: secretParts, live: hidden, derived: true},
+	}
+}

@@ -1,0 +1,136 @@
+package cmdutil
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/pflag"
+
+	"lattice/app"
+	"lattice/apply/compose"
+)
+
+// registerField adds the flag of a field, whose current value is the default.
+func (f *AppFlags) registerField(fl *pflag.FlagSet, field app.Field) {
+	name, short, help := field.Flag, field.Short, field.Help
+	switch p := field.Value(&f.values).Addr().Interface().(type) {
+	case *string:
+		fl.StringVarP(p, name, short, *p, help)
+	case *app.RestartPolicy:
+		fl.StringVarP((*string)(p), name, short, string(*p), help)
+	case *bool:
+		fl.BoolVarP(p, name, short, *p, help)
+	case **bool:
+		fl.VarPF(optionalBool{p}, name, short, help).NoOptDefVal = "true"
+	case *app.Duration:
+		fl.DurationVarP((*time.Duration)(p), name, short, time.Duration(*p), help)
+	case *[]int:
+		fl.VarP((*portList)(p), name, short, help)
+	case *int:
+		switch field.Unit {
+		case app.MiB:
+			fl.VarP((*Megabytes)(p), name, short, help)
+		case app.Millicores:
+			fl.VarP((*millicores)(p), name, short, help)
+		default:
+			fl.IntVarP(p, name, short, *p, help)
+		}
+	default:
+		if field.Unit == app.CommaList {
+			f.lists[name] = fl.StringSliceP(name, short, nil, help)
+		} else {
+			f.lists[name] = fl.StringArrayP(name, short, nil, help)
+		}
+	}
+}
+
+// parseList sets a field of a from the values of a repeated flag. Empty values are skipped, so that update can clear it.
+func parseList(field app.Field, a *app.App, texts []string) (err error) {
+	texts = slices.DeleteFunc(slices.Clone(texts), func(s string) bool { return s == "" })
+	switch p := field.Value(a).Addr().Interface().(type) {
+	case *[]string:
+		*p = texts
+	case *[]app.Volume:
+		*p, err = parseEach(texts, parseVolume)
+	case *[]app.ConfigFile:
+		*p, err = parseEach(texts, app.ParseConfigFile)
+	case *[]app.SecretFile:
+		*p, err = parseEach(texts, func(text string) (app.SecretFile, error) { return app.ParseSecretFile(text), nil })
+	case *map[string]string:
+		*p, err = parsePairs(field, texts, func(text string) (string, error) { return text, nil })
+	case *map[string]app.Ulimit:
+		*p, err = parsePairs(field, texts, parseUlimit)
+	default:
+		panic(fmt.Sprintf("--%s: no parser for %T", field.Flag, p))
+	}
+	return err
+}
+
+func parseEach[T any](texts []string, parse func(string) (T, error)) (all []T, err error) {
+	for _, text := range texts {
+		item, err := parse(text)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, item)
+	}
+	return all, nil
+}
+
+// parsePairs parses NAME=VALUE, or what the field's unit allows instead.
+func parsePairs[T any](field app.Field, pairs []string, parse func(string) (T, error)) (all map[string]T, err error) {
+	separators, form := "=", "NAME=VALUE"
+	switch field.Unit {
+	case app.Hosts:
+		separators, form = ":=", "NAME:VALUE"
+	case app.Labels:
+		form = "KEY=VALUE or KEY"
+	}
+	all = map[string]T{}
+	for _, pair := range pairs {
+		if field.Unit == app.Labels && !strings.Contains(pair, "=") {
+			pair += "=" + app.AnyLabelValue
+		}
+		i := strings.IndexAny(pair, separators)
+		if i <= 0 {
+			return nil, fmt.Errorf("--%s %s: write %s", field.Flag, pair, form)
+		}
+		if all[pair[:i]], err = parse(pair[i+1:]); err != nil {
+			return nil, fmt.Errorf("--%s %s: %w", field.Flag, pair, err)
+		}
+	}
+	return all, nil
+}
+
+func parseUlimit(text string) (app.Ulimit, error) {
+	soft, hard, two := strings.Cut(text, ":")
+	if !two {
+		hard = soft
+	}
+	s, err1 := strconv.ParseInt(soft, 10, 64)
+	h, err2 := strconv.ParseInt(hard, 10, 64)
+	if err1 != nil || err2 != nil {
+		return app.Ulimit{}, errors.New("write NAME=SOFT or NAME=SOFT:HARD")
+	}
+	return app.Ulimit{Soft: s, Hard: h}, nil
+}
+
+// parseVolume is app.ParseVolume, but also accepts a local directory whose files the volume starts with.
+func parseVolume(text string) (app.Volume, error) {
+	v, err := app.ParseVolume(text)
+	if err != nil || !strings.HasPrefix(v.Source, ".") {
+		return v, err
+	}
+	if info, err := os.Stat(v.Source); err != nil || !info.IsDir() {
+		return v, app.Invalid("there is no folder %s for the volume at %s: create it, or use NAME:/PATH for an empty volume", v.Source, v.Path)
+	}
+	v.Folder, err = filepath.Abs(v.Source)
+	v.Source = compose.FolderVolumeName(filepath.Dir(v.Folder), v.Folder)
+	return v, err
+}
