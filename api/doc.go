@@ -25,7 +25,8 @@
 //	PUT    /api/v1/apps/NAME/instances  {"instances":N} → app.App
 //	PUT    /api/v1/apps/NAME/clients/CLIENT  → app.App; lets the app CLIENT of another project connect to it
 //	DELETE /api/v1/apps/NAME/clients/CLIENT  → app.App; undoes that
-//	GET    /api/v1/apps/NAME/revisions  []app.Revision, newest first
+//	GET    /api/v1/apps/NAME/settings   []app.Setting
+//	GET    /api/v1/apps/NAME/revisions  []app.ComparedRevision, newest first
 //	POST   /api/v1/apps/NAME/rollback   {"revision":N} → app.App; 0: the one before the current
 //	POST   /api/v1/apps/NAME/restart    {"index":N} → app.App; without index: all instances
 //	POST   /api/v1/apps/NAME/stop       → app.App; instances are still stopping when it responds

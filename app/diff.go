@@ -53,12 +53,19 @@ func Diff(from, to App) []Change {
 	return all
 }
 
-// RevisionChanges returns how each of an app's revisions, newest first, differs from the one before it. No list is nil.
-func RevisionChanges(revisions []Revision) [][]Change {
-	all := make([][]Change, len(revisions))
+// A ComparedRevision is a revision with its changes from the one before it.
+type ComparedRevision struct {
+	Revision
+	Changes []Change `json:"changes"` // never nil; empty for the oldest
+}
+
+// CompareRevisions compares each of an app's revisions, newest first, with the one before it. The result isn't nil.
+func CompareRevisions(revisions []Revision) []ComparedRevision {
+	all := make([]ComparedRevision, len(revisions))
 	for i, r := range revisions {
-		if all[i] = []Change{}; i+1 < len(revisions) {
-			all[i] = append(all[i], Diff(App{Spec: revisions[i+1].App.Spec}.WithDefaults(), App{Spec: r.App.Spec}.WithDefaults())...)
+		if all[i] = (ComparedRevision{r, []Change{}}); i+1 < len(revisions) {
+			from, to := App{Spec: revisions[i+1].App.Spec}, App{Spec: r.App.Spec}
+			all[i].Changes = append(all[i].Changes, Diff(from.WithDefaults(), to.WithDefaults())...)
 		}
 	}
 	return all

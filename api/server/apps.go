@@ -250,7 +250,15 @@ func readUpdate(c *gin.Context) (api.UpdateRequest, error) {
 
 func (s *server) listRevisions(c *gin.Context) {
 	list, err := s.cfg.Apps.Revisions(c.Param("name"))
-	s.respond(c, http.StatusOK, nonNil(list), err)
+	if mustRedact(c) {
+		list = app.Redact(list) // first, because changes show digests, and which secrets differ
+	}
+	s.respond(c, http.StatusOK, app.CompareRevisions(list), err)
+}
+
+func (s *server) showSettings(c *gin.Context) {
+	st, err := s.cfg.Apps.Status(c.Param("name"))
+	s.respond(c, http.StatusOK, st.Settings(), err)
 }
 
 func (s *server) rollbackApp(c *gin.Context) {

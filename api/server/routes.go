@@ -58,6 +58,7 @@ func (s *server) routes() []route {
 		{http.MethodPut, v1 + "/apps/:name/instances", RoleEditor, ofName, s.scaleApp},
 		{http.MethodPut, v1 + "/apps/:name/clients/:client", RoleEditor, ofName, s.connectApp},
 		{http.MethodDelete, v1 + "/apps/:name/clients/:client", RoleEditor, ofName, s.disconnectApp},
+		{http.MethodGet, v1 + "/apps/:name/settings", RoleViewer, ofName, s.showSettings},
 		{http.MethodGet, v1 + "/apps/:name/revisions", RoleViewer, ofName, s.listRevisions},
 		{http.MethodPost, v1 + "/apps/:name/rollback", RoleEditor, ofName, s.rollbackApp},
 		{http.MethodPost, v1 + "/apps/:name/restart", RoleEditor, ofName, s.restartApp},

@@ -51,8 +51,8 @@ type pastRevision struct {
 // It hides the values of environment variables.
 func history(revisions []app.Revision, now app.App) []pastRevision {
 	list := make([]pastRevision, len(revisions)) // never null in JSON
-	for i, changes := range app.RevisionChanges(revisions) {
-		list[i] = pastRevision{app.HideSecrets(revisions[i]), revisionState(revisions[i].App.Revision, now), changes}
+	for i, r := range app.CompareRevisions(revisions) {
+		list[i] = pastRevision{app.HideSecrets(r.Revision), revisionState(r.App.Revision, now), r.Changes}
 	}
 	return list
 }

@@ -29,6 +29,7 @@ admin editor viewer shop-editor shop-viewer:
 	GET /info
 	GET /apps
 	GET /apps/:name
+	GET /apps/:name/settings
 	GET /apps/:name/revisions
 	GET /apps/:name/logs
 	GET /routes

@@ -97,11 +97,12 @@ func (b *browser) rollBack(brain *host) {
 	brain.ltc("update", "hello", "-e", "LEVEL=a-secret-value", "-m", "96M")
 	b.open("/apps/hello/revisions")
 	b.see("Revision 2")
-	b.see("memory_mb: 96")
+	b.see("+ Memory: 96M")
 	if text := eval[string](b, "document.body.innerText"); strings.Contains(text, "a-secret-value") {
 		b.t.Error("a value of the environment is shown with the revisions")
 	}
 	b.click("Settings")
+	b.see("connect to the primary port") // worded by the brain
 	b.see("••••••")
 	b.click("Reveal values")
 	b.see("a-secret-value")

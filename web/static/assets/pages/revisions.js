@@ -4,31 +4,6 @@ import { mayChange } from '../session.js';
 import { moment } from '../format.js';
 import { rollback } from '../actions.js';
 
-// flat returns each setting with its path. Values of environment variables are never
-// shown, only that they differ.
-function flat(v, path = '', out = {}) {
-  for (const k in v) {
-    if (['revision', 'created_at', 'rollout', 'stopped', 'held', 'instances'].includes(k) && !path) continue;
-    const at = path ? path + '.' + k : k;
-    if (v[k] && typeof v[k] === 'object') flat(v[k], at, out);
-    else out[at] = v[k];
-  }
-  return out;
-}
-
-function diff(now, before) {
-  const a = flat(before),
-    b = flat(now),
-    lines = [],
-    shown = (k, v) => (k.startsWith('env.') ? '••••••' : JSON.stringify(v));
-  for (const k of new Set([...Object.keys(a), ...Object.keys(b)])) {
-    if (a[k] === b[k]) continue;
-    if (k in a) lines.push(['del', `− ${k}: ${shown(k, a[k])}`]);
-    if (k in b) lines.push(['add', `+ ${k}: ${shown(k, b[k])}`]);
-  }
-  return lines;
-}
-
 export function Revisions({ spec }) {
   const [list, set] = useState(null),
     [error, setError] = useState('');
@@ -41,7 +16,10 @@ export function Revisions({ spec }) {
     ${list.map((r, i) => {
       const n = r.app.revision,
         before = list[i + 1],
-        lines = before ? diff(r.app, before.app) : [];
+        lines = r.changes.flatMap((c) => [
+          ['del', `− ${c.what}: ${c.from}`],
+          ['add', `+ ${c.what}: ${c.to}`],
+        ]);
       return html`<article class="rev" key=${n}>
         <div class="row">
           <h3>Revision ${n}</h3>

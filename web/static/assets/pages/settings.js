@@ -1,30 +1,31 @@
-import { html, useState } from '../lib.js';
+import { html, useEffect, useState } from '../lib.js';
 import { app, get } from '../api.js';
 import { mayChange } from '../session.js';
-import { mib, moment } from '../format.js';
+import { moment } from '../format.js';
 import { toast } from '../ui.js';
 
-const target = (c) =>
-  `${c.https ? 'https://' : ''}${c.host ?? ''}${c.https || c.host ? ':' : ''}${c.port || 'primary port'}`;
-const check = (c) =>
-  !c
-    ? '–'
-    : c.type === 'none'
-      ? 'none: healthy while the process is running'
-      : c.type === 'command'
-        ? `command: ${c.exec?.join(' ') ?? c.command}`
-        : c.type === 'http'
-          ? `GET ${target(c)}:${c.path}`
-          : `${c.port ? 'port ' + c.port : 'the primary port'} accepts connections`;
-const readiness = ({ readiness: own, image_check: image }) =>
-  !own || own.type === 'image'
-    ? image && `HEALTHCHECK of the image: ${check(image)}`
-    : own.type === 'none'
-      ? `none${image ? ': the HEALTHCHECK of the image is turned off' : ''}`
-      : check(own);
+// line shows one line of a setting, with a link if it begins with a route's URL.
+function line(label, text) {
+  const [url] = text.split(' ');
+  if (label !== 'Routes' || !/^https?:\/\//.test(url)) return html`<div>${text}</div>`;
+  return html`<div><a href=${url} target="_blank" rel="noopener noreferrer">${url}</a>${text.slice(url.length)}</div>`;
+}
 
+// The brain says which settings there are, and formats them.
 export function Settings({ spec }) {
   const [values, set] = useState(null);
+  const [settings, setSettings] = useState(null);
+  const [error, setError] = useState('');
+  useEffect(() => {
+    let current = true;
+    get(app(spec.name) + '/settings').then(
+      (list) => current && (setSettings(list), setError('')),
+      (e) => current && setError(e.message),
+    );
+    return () => (current = false);
+  }, [JSON.stringify(spec)]);
+  if (error) return html`<div class="note bad" role="alert">${error}</div>`;
+  if (!settings) return html`<p class="muted">Loading…</p>`;
   const reveal = () =>
     values
       ? set(null)
@@ -33,50 +34,16 @@ export function Settings({ spec }) {
           (e) => toast(e.message),
         );
   const rows = [
-    ['Image', html`<code>${spec.image}</code>`],
-    ['Command', spec.command ? html`<code>${spec.command.join(' ')}</code>` : "the image's"],
-    ['Instances', spec.instances],
-    ['Memory', mib(spec.memory_mb)],
-    ['Disk', mib(spec.disk_mb)],
-    ['CPU weight', spec.cpu_weight],
-    ['Ports', spec.ports?.join(', ') ?? "the image's"],
-    ['Check', check(spec.check)],
-    ['Startup check', spec.startup && check(spec.startup)],
-    ['Readiness check', readiness(spec) || undefined],
-    ['Start timeout', spec.start_timeout],
-    ['Stop grace', spec.stop_grace],
-    ['Drain timeout', spec.drain_timeout],
-    [
-      'Volumes',
-      spec.volumes?.map((v) => html`<div><code>${v.source}:${v.path}${v.read_only ? ':ro' : ''}</code></div>`),
-    ],
-    ['Services', spec.services?.map((s) => html`<div><code>${s.service}</code>${s.name ? ` as ${s.name}` : ''}</div>`)],
-    ['Secrets', spec.secrets?.map((s) => html`<div><code>${s.path}</code></div>`)],
-    ['Privileged', spec.privileged && 'yes: it has root access to its cell'],
-    ['Networks', spec.networks?.join(', ')],
-    ['Isolated', spec.isolated && 'yes: it only reaches apps in its networks'],
-    ['Password', spec.access?.basic_auth && 'on all routes'],
-    ['HTTPS only', spec.access?.redirect_https && 'yes'],
-    ['Egress', spec.no_egress && 'none'],
-    ['Clients', spec.clients?.join(', ')],
-    ['AppArmor profile', spec.apparmor],
-    [
-      'Routes',
-      spec.no_routes
-        ? 'none'
-        : spec.urls.map((u) => html`<div><a href=${u} target="_blank" rel="noopener noreferrer">${u}</a></div>`),
-    ],
+    ...settings.map(({ label, lines }) => [label, lines.map((text) => line(label, text))]),
     ['Revision', spec.revision],
     ['Created', moment(spec.created_at)],
   ];
   return html`<dl class="card kv">
-      ${rows
-        .filter(([, v]) => v !== undefined && v !== false)
-        .map(
-          ([k, v]) =>
-            html`<dt>${k}</dt>
-              <dd>${v}</dd>`,
-        )}
+      ${rows.map(
+        ([k, v]) =>
+          html`<dt>${k}</dt>
+            <dd>${v}</dd>`,
+      )}
     </dl>
     <div class="section">
       <h2>Environment</h2>
