@@ -113,7 +113,9 @@ func (s *Scheduler) instances(name string) []app.Instance {
 			in.Draining, in.OpenRequests, in.DrainUntil = true, d.open, d.until
 		}
 		if r := s.unplaceable[instanceKey{p.App, p.Index}]; r.Reason != "" && in.State == app.Running {
-			in.Reason, in.Cause = "waits for room to move to: "+r.Reason, r.Cause
+			if in.Reason, in.Cause = r.Reason, r.Cause; r.Cause != app.CauseTurn {
+				in.Reason = "waits for room to move to: " + r.Reason
+			}
 		}
 		all = append(all, in)
 	}

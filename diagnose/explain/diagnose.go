@@ -28,6 +28,9 @@ func (t appContext) diagnose() (well bool, verdict string, next []Suggestion) {
 	case severity(in, t.Now) >= 2:
 		verdict, next = t.diagnoseInstance()
 		return false, verdict, next
+	case in.Cause == app.CauseTurn:
+		return false, fmt.Sprintf("all instances are running, and the replacement of instance %d %s", in.Index, in.Reason),
+			[]Suggestion{{t.command("status %s", a.Name), "shows the progress"}}
 	case in.Reason != "" && in.Crashes == 0:
 		return false, fmt.Sprintf("all instances are running, but instance %d can't move: %s", in.Index, in.Reason), t.suggestRoom()
 	case r != nil && r.State == app.RolloutPaused:

@@ -89,9 +89,12 @@ func TestSummaries(t *testing.T) {
 			nil, false, "web/0 is running, with a closed port:", "ltc update web --add-route w/x:80 uses"},
 		"its cell is dead": {web(app.Instance{State: app.Claimed, Cell: "c1"}), []app.Cell{dead}, false, "c1, is not responding", "ltc explain c1"},
 		"crashed before":   {web(app.Instance{State: app.Running, Crashes: 2, Reason: "exited with code 3"}), nil, true, "crashed 2 times before", "ltc logs web"},
-		"can't move":       {web(app.Instance{State: app.Running, Reason: "waits for room to move to: needs"}), nil, false, "can't move", "adds a cell"},
-		"a canary":         {with(web(up), func(a *app.App) { a.Rollout = &app.Rollout{State: app.RolloutPaused} }), nil, true, "a canary", "--promote"},
-		"failed rollout":   {with(web(up), func(a *app.App) { a.Rollout = &app.Rollout{To: 2, State: app.RolloutFailed, Reason: "it crashed"} }), nil, false, "the update to revision 2 failed: it crashed", "ltc revisions web"},
+		"replacement waits": {
+			web(app.Instance{State: app.Running, Cause: app.CauseTurn, Reason: "waits for its turn"}), nil, false, "replacement", "progress",
+		},
+		"can't move":     {web(app.Instance{State: app.Running, Reason: "waits for room to move to: needs"}), nil, false, "can't move", "adds a cell"},
+		"a canary":       {with(web(up), func(a *app.App) { a.Rollout = &app.Rollout{State: app.RolloutPaused} }), nil, true, "a canary", "--promote"},
+		"failed rollout": {with(web(up), func(a *app.App) { a.Rollout = &app.Rollout{To: 2, State: app.RolloutFailed, Reason: "it crashed"} }), nil, false, "the update to revision 2 failed: it crashed", "ltc revisions web"},
 	} {
 		s := explain.App(facts(tt.cells...), tt.status, explain.AnyInstance)
 		var next []string
