@@ -49,6 +49,7 @@ func (s *Server) addReceptorRoutes() {
 		s.receptor.HandleFunc(to.pattern, func(w http.ResponseWriter, r *http.Request) {
 			_, token, _ := r.BasicAuth()
 			c := s.newCall(w, r)
+			defer c.release()
 			if body, err := c.handle(to, cmp.Or(token, accessToken(r))); err != nil {
 				status, name := receptorError(r, err)
 				writeJSON(w, status, object{"name": name, "message": err.Error()})

@@ -27,6 +27,7 @@ const (
 	maxPartHeader  = 64 << 10 // bytes before the content of a field in an upload
 	largeBody      = 32 << 10 // bytes; a body of unknown length is large, too
 	maxLargeBodies = 16       // that a user sends at the same time, including uploads
+	maxReads       = 4        // GET requests of a user at the same time, each of which can take many megabytes; more wait
 	bodyTimeout    = time.Minute
 	uploadTimeout  = time.Hour
 )
@@ -58,6 +59,7 @@ type Key interface {
 // New returns the server of both APIs. It fails if the records can't be read.
 func New(cfg Config) (*Server, error) {
 	s := &Server{cfg: cfg, turns: ratelimit.Slots[string]{PerKey: 1}, largeBodies: ratelimit.Slots[string]{PerKey: maxLargeBodies}}
+	s.reads.PerKey = maxReads
 	if err := s.load(); err != nil {
 		return nil, err
 	}
@@ -87,7 +89,7 @@ type Server struct {
 
 	// By user. A request takes its user's turn before it waits for changing, so that others never wait
 	// for more than one request of each user.
-	turns, largeBodies ratelimit.Slots[string]
+	turns, largeBodies, reads ratelimit.Slots[string]
 }
 
 // ServeHTTP answers requests for Cloud Foundry's API, and passes on all others.
@@ -124,7 +126,7 @@ type call struct {
 	body      []byte // nil for uploads
 	query     url.Values
 	asked     map[string]bool // parameters of query that the handler has looked at
-	endTurn   func()          // not nil while it holds Server.changing
+	endTurn   func()          // not nil while it holds Server.changing, or a slot of Server.reads
 	turnBegan time.Time
 
 	who     api.LoginSession // the user who makes the request
@@ -135,7 +137,7 @@ func (s *Server) newCall(w http.ResponseWriter, r *http.Request) *call {
 	return &call{Server: s, r: r, w: w, query: r.URL.Query(), asked: map[string]bool{}}
 }
 
-// handle checks the rights of the user with the token, and calls the handler.
+// handle checks the rights of the user with the token, and calls the handler. Call release after the response.
 func (c *call) handle(to route, token string) (any, error) {
 	limit, timeout := int64(maxPublicBody), bodyTimeout
 	if to.access != public {
@@ -148,6 +150,12 @@ func (c *call) handle(to route, token string) (any, error) {
 		limit, timeout = c.cfg.MaxUpload, uploadTimeout
 	}
 	if c.r.Method == http.MethodGet || c.r.Method == http.MethodHead {
+		if to.access != public && c.who.Role != "admin" {
+			var err error
+			if c.endTurn, err = c.reads.Acquire(c.r.Context(), c.who.Name); err != nil {
+				return nil, err
+			}
+		}
 		return to.handle(c)
 	}
 	if n := c.r.ContentLength; (n < 0 || n > largeBody) && to.access != public && c.who.Role != "admin" {
@@ -169,11 +177,12 @@ func (c *call) handle(to route, token string) (any, error) {
 	}
 	_ = conn.SetReadDeadline(time.Time{})
 	if to.access != public {
-		if c.endTurn, err = c.turns.Acquire(c.r.Context(), c.who.Name); err != nil {
+		release, err := c.turns.Acquire(c.r.Context(), c.who.Name)
+		if err != nil {
 			return nil, err
 		}
 		c.changing.Lock()
-		c.turnBegan = time.Now()
+		c.turnBegan, c.endTurn = time.Now(), func() { c.changing.Unlock(); release() }
 		defer c.release()
 	}
 	return to.handle(c)
@@ -193,10 +202,9 @@ func (c *call) acquireLargeBody(kind access) (release func(), err error) {
 	return release, nil
 }
 
-// release lets other changes go on. Handlers call it before they wait for a registry or a container.
+// release lets other requests go on. Handlers call it before they wait for a registry or a container.
 func (c *call) release() {
 	if c.endTurn != nil {
-		c.changing.Unlock()
 		c.endTurn()
 		c.endTurn = nil
 	}
@@ -245,6 +253,7 @@ func (c *call) setJob() {
 
 func (s *Server) serve(w http.ResponseWriter, r *http.Request, to route) {
 	c := s.newCall(w, r)
+	defer c.release()
 	body, err := c.handle(to, accessToken(r))
 	if err != nil {
 		s.respondError(w, r, err)
@@ -262,6 +271,7 @@ func (c *call) respond(status int, body any) {
 	case nil:
 		c.w.WriteHeader(status)
 	case stream:
+		c.release()
 		c.w.Header().Set("Content-Type", body.kind)
 		c.w.Header().Set("X-Content-Type-Options", "nosniff")
 		c.w.WriteHeader(status)

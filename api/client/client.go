@@ -20,6 +20,7 @@ import (
 
 	"lattice/api"
 	"lattice/app"
+	"lattice/internal/ratelimit"
 )
 
 // maxResponse is the maximum size of a response, or of one line of a stream,
@@ -71,6 +72,8 @@ type Client struct {
 	timeout           time.Duration
 	streamIdleTimeout time.Duration
 
+	opening ratelimit.Slots[string] // for streams, because the brain closes connections if hundreds arrive at once
+
 	reported atomic.Value // app.CellReport.Checksum of the last report
 }
 
@@ -85,6 +88,7 @@ func New(cfg Config) (*Client, error) {
 		return nil, err
 	}
 	c := &Client{base: base, token: cfg.Token, timeout: cfg.Timeout, streamIdleTimeout: cfg.StreamIdleTimeout}
+	c.opening.PerKey = 32
 	if c.timeout == 0 {
 		c.timeout = 30 * time.Second
 	}

@@ -45,8 +45,13 @@ func (c *Client) streamWithHeader(ctx context.Context, method, path string, body
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	slow := time.AfterFunc(c.timeout, func() { cancel(c.timeoutError()) })
-	resp, err := c.do(ctx, method, path, "application/json", body)
+	release, err := c.opening.Acquire(ctx, "")
 	if err != nil {
+		slow.Stop()
+		return c.networkError(ctx, err)
+	}
+	resp, err := c.do(ctx, method, path, "application/json", body)
+	if release(); err != nil {
 		slow.Stop()
 		return err
 	}

@@ -40,6 +40,7 @@ func (s *server) downloadCLI(c *gin.Context) {
 		return
 	}
 	defer p.File.Close()
+	readTurnOf(c).end()
 	if err := http.NewResponseController(c.Writer).SetWriteDeadline(time.Now().Add(downloadTimeout)); err != nil {
 		s.respondError(c, fmt.Errorf("set write deadline: %w", err))
 		return

@@ -29,6 +29,9 @@ type Events interface {
 	Follow(ctx context.Context, q app.EventQuery, fn func([]app.Event) error) error
 }
 
+// smallBacklog is how many past events a follower can be sent without a readTurn.
+const smallBacklog = 500
+
 // showEvents streams events, one per line, or as server-sent events for
 // browsers, which automatically resume after the last event they received.
 func (s *server) showEvents(c *gin.Context) {
@@ -44,10 +47,27 @@ func (s *server) showEvents(c *gin.Context) {
 	}
 	past, live := s.cfg.Events.Tail, s.cfg.Events.Follow
 	run := func(ctx context.Context, out *stream) error {
-		if follow {
-			return live(ctx, q, func(es []app.Event) error { return send(out, es...) })
+		turn := readTurnOf(c)
+		if err := turn.take(ctx); err != nil {
+			return err
 		}
-		return send(out, past(q)...)
+		if !follow {
+			return send(out, past(q)...)
+		}
+		backlog := 0
+		if turn != nil {
+			backlog = len(past(q))
+		}
+		sent := func(n int) {
+			if backlog -= n; backlog <= smallBacklog {
+				turn.end()
+			}
+		}
+		sent(0)
+		return live(ctx, q, func(es []app.Event) error {
+			defer sent(len(es))
+			return send(out, es...)
+		})
 	}
 	if !wantsSSE(c.GetHeader("Accept")) {
 		s.stream(c, run)

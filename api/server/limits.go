@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/http"
 	"strings"
+	"time"
 
 	"github.com/gin-gonic/gin"
 
@@ -16,6 +17,7 @@ import (
 const (
 	maxRequests    = 512 // including streams and sessions
 	maxLargeBodies = 8
+	maxReads       = 4 // responses that are being made or sent, see readTurn; more wait
 	maxLogSearches = 8 // more wait for their turn
 	maxCopies      = 4 // backups, restores and moves of volumes; more wait
 
@@ -32,13 +34,14 @@ func NewConnLimiter(cells func() int) *ratelimit.ConnLimiter {
 
 // userLimits has the slots of each user, by name.
 type userLimits struct {
-	requests, largeBodies, logSearches, copies, dryRuns ratelimit.Slots[string]
+	requests, largeBodies, reads, logSearches, copies, dryRuns ratelimit.Slots[string]
 }
 
 func newUserLimits() *userLimits {
 	return &userLimits{
 		requests:    ratelimit.Slots[string]{PerKey: maxRequests},
 		largeBodies: ratelimit.Slots[string]{PerKey: maxLargeBodies},
+		reads:       ratelimit.Slots[string]{PerKey: maxReads},
 		logSearches: ratelimit.Slots[string]{PerKey: maxLogSearches},
 		copies:      ratelimit.Slots[string]{PerKey: maxCopies},
 		dryRuns:     ratelimit.Slots[string]{PerKey: 1}, // each can keep a core busy for seconds
@@ -72,7 +75,49 @@ func (s *server) limit(c *gin.Context) {
 		}
 		defer release()
 	}
+	if c.Request.Method == http.MethodGet && c.Request.TLS != nil { // without TLS it's from package cloudfoundry, which has its own turns
+		turn := &readTurn{slots: &s.limits.reads, user: who.Name}
+		if turn.take(c.Request.Context()) != nil {
+			c.Abort() // the client has gone
+			return
+		}
+		defer turn.end()
+		c.Set(readTurnKey, turn)
+		_ = http.NewResponseController(c.Writer).SetWriteDeadline(time.Now().Add(streamStallTimeout)) // streams set their own
+	}
 	c.Next()
+}
+
+// A readTurn lets a GET request hold a response in memory, which can have many megabytes and stays until the
+// client has read it. Requests that stay open end their turn, and take another one for each large value that they send.
+// Only the handler's goroutine may use it. The nil readTurn never waits.
+type readTurn struct {
+	slots   *ratelimit.Slots[string]
+	user    string
+	release func() // nil: it isn't the request's turn
+}
+
+const readTurnKey = "turn"
+
+func readTurnOf(c *gin.Context) *readTurn {
+	t, _ := c.Value(readTurnKey).(*readTurn)
+	return t
+}
+
+// take waits for a turn. The error is that of ctx.
+func (t *readTurn) take(ctx context.Context) (err error) {
+	if t != nil && t.release == nil {
+		t.release, err = t.slots.Acquire(ctx, t.user)
+	}
+	return err
+}
+
+// end ends the turn, if the request has one.
+func (t *readTurn) end() {
+	if t != nil && t.release != nil {
+		t.release()
+		t.release = nil
+	}
 }
 
 // waitForSlot takes one of a user's slots as soon as one is free. The error is that of ctx.

@@ -36,7 +36,10 @@ func (s *server) live(c *gin.Context) {
 	defer feed.removeReader()
 	s.streamAs(c, "text/event-stream", writeLine, func(ctx context.Context, out *stream) error {
 		var seq uint64
-		for {
+		for turn := readTurnOf(c); ; {
+			if err := turn.take(ctx); err != nil {
+				return err
+			}
 			events, next, changed := feed.eventsSince(seq, time.Now())
 			seq = next
 			for _, e := range events {
@@ -44,6 +47,7 @@ func (s *server) live(c *gin.Context) {
 					return err
 				}
 			}
+			turn.end()
 			if err := waitForLiveChange(ctx, changed); err != nil {
 				return err
 			}

@@ -79,6 +79,7 @@ func (s *server) serveSession(c *gin.Context, place app.Instance, err error) {
 		s.respondError(c, err)
 		return
 	}
+	readTurnOf(c).end()
 	in, release := s.sessionContext(c)
 	defer release()
 	client, err := wsconn.Accept(c.Writer, c.Request, 0)

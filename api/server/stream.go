@@ -74,6 +74,7 @@ func (s *server) stream(c *gin.Context, run streamFunc) {
 // streamAs is stream with another media type, whose values are encoded by
 // write and separated by empty lines.
 func (s *server) streamAs(c *gin.Context, kind string, write func(*bytes.Buffer, any) error, run streamFunc) {
+	readTurnOf(c).end()
 	c.Header("Content-Type", kind)
 	c.Header("X-Accel-Buffering", "no") // otherwise nginx buffers lines
 	c.Writer.WriteHeaderNow()
@@ -270,25 +271,35 @@ func (s *server) watch(c *gin.Context, respond func(*gin.Context, streamFunc), s
 		s.respondError(c, err)
 		return
 	}
+	turn := readTurnOf(c)
+	if turn != nil {
+		v = nil // not kept while waiting for the next turn
+	}
 	throttle := backoff.Throttle{Interval: src.interval, Longest: maxWatchInterval}
 	respond(c, func(ctx context.Context, out *stream) error {
 		defer src.release()
-		for began := time.Now(); ; {
+		for {
+			if err := turn.take(ctx); err != nil {
+				return err
+			}
+			began := time.Now()
+			if v == nil {
+				changed = src.changed()
+				if v, err = src.get(); err != nil {
+					return err
+				}
+			}
 			if err := out.sendIfNew(v); err != nil {
 				return err
 			}
 			v = nil // not kept while waiting
-			if !throttle.Sleep(ctx, began) {
+			if turn.end(); !throttle.Sleep(ctx, began) {
 				return ctx.Err()
 			}
 			select {
 			case <-ctx.Done():
 				return ctx.Err()
 			case <-changed:
-			}
-			began, changed = time.Now(), src.changed()
-			if v, err = src.get(); err != nil {
-				return err
 			}
 		}
 	})

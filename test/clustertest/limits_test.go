@@ -2,6 +2,7 @@ package clustertest_test
 
 import (
 	"bufio"
+	"context"
 	"crypto/tls"
 	"encoding/json"
 	"errors"
@@ -100,6 +101,60 @@ func TestOpenRequestsAreLimitedForEachUser(t *testing.T) {
 		}
 		if own, others := send(greedy), send(other); own != tt.refusedWith || others != tt.accepted {
 			t.Errorf("%s: got %d beyond the limit and %d for another user, want %d and %d", tt.request, own, others, tt.refusedWith, tt.accepted)
+		}
+	}
+}
+
+func TestUnreadResponsesAreLimitedForEachUser(t *testing.T) {
+	c := clustertest.New(t)
+	for i := range 40 { // more than fits into the buffers of a connection
+		a := app.App{Name: fmt.Sprint("app", i, ".shop"), Spec: app.Spec{Image: clustertest.Image, Env: map[string]string{}}}
+		for j := range 10 {
+			a.Env[fmt.Sprint("K", j)] = strings.Repeat("x", 25_000)
+		}
+		if _, err := c.CreateApp(t.Context(), a); err != nil {
+			t.Fatal(err)
+		}
+	}
+	ann, other := addUser(t, c, "editor", "shop"), addUser(t, c, "editor", "bank")
+	for _, request := range []string{"GET /api/v1/apps", "GET /api/v1/apps?watch=true"} {
+		var unread []net.Conn
+		for i := range 4 {
+			unread = append(unread, beginRequest(t, c, request, ann.token, 0))
+			if _, err := io.CopyN(io.Discard, unread[i], 1000); err != nil {
+				t.Fatal(err)
+			}
+		}
+		short, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
+		if _, err := ann.Projects(short); err == nil {
+			t.Errorf("%s: a fifth request didn't wait", request)
+		}
+		cancel()
+		if _, err := other.Projects(t.Context()); err != nil {
+			t.Errorf("%s: another user: %v", request, err)
+		}
+		for _, conn := range unread {
+			conn.Close()
+		}
+	}
+}
+
+// As with 'ltc compose logs -f' in a large project.
+func TestManyStreamsAtOnce(t *testing.T) {
+	c := clustertest.New(t)
+	ann := addUser(t, c, "editor", "shop")
+	for _, path := range []string{"events?follow=true", "live", "logs?follow=true", "apps?watch=true"} {
+		for range 5 { // none of these keeps its turn
+			firstStatus(t, beginRequest(t, c, "GET /api/v1/"+path, ann.token, 0))
+		}
+	}
+	results := make(chan error, 800)
+	for range 400 {
+		go func() { results <- ann.WatchApps(t.Context(), func([]app.Status) error { results <- nil; return nil }) }()
+	}
+	for range 400 {
+		if err := <-results; err != nil {
+			t.Fatal(err)
 		}
 	}
 }
