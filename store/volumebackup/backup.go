@@ -71,8 +71,7 @@ func (s *Store) Save(ctx context.Context, b app.VolumeBackup, archive io.Reader)
 	r := &summedReader{r: archive, sum: sha256.New()}
 	switch err := s.files.put(ctx, b.Name+archiveSuffix, r); {
 	case errors.Is(err, diskspace.ErrFull):
-		return b, diskFullError{fmt.Errorf("can't back up %s: %w: delete backups that you no longer need ('ltc volumes backups' lists them)",
-			b.Volume, r.err)}
+		return b, diskFullError{fmt.Errorf("%w: delete backups that you no longer need ('ltc volumes backups' lists them)", r.err)}
 	case err != nil:
 		return b, fmt.Errorf("write the backup %s to %s: %w", b.Name, s.where, err)
 	}
