@@ -137,7 +137,7 @@ AXE       := $(CACHE)/axe-4.14.1
 PRETTIER  := $(CACHE)/prettier-3.10.3
 MACHINE   := $(CACHE)/machine-bookworm-1
 COLLECTOR := $(CACHE)/collector-0.146.0
-OLDER     := $(CACHE)/base/d570e5d/bin/lattice
+OLDER     := $(CACHE)/base/fea1320/bin/lattice
 
 $(LIFECYCLE):
 	@echo "building the buildpacks lifecycle"

@@ -13,9 +13,9 @@ import (
 	"lattice/app"
 )
 
-// baseBinary is an older build, unless $LATTICE_E2E_BASE names another; `make
+// baseBinary is version 0.1.0, unless $LATTICE_E2E_BASE names another; `make
 // test-deps` builds it from git's history.
-const baseBinary = "../../build/base/d570e5d/bin/lattice"
+const baseBinary = "../../build/base/fea1320/bin/lattice"
 
 // TestUpgradeFromAnOlderBuild installs a revision that people run, uses it, and
 // installs the binary under test over it: data, containers, logins and cells
@@ -96,8 +96,8 @@ func TestUpgradeFromAnOlderBuild(t *testing.T) {
 	brain.sh("lattice uninstall --delete-data")
 }
 
-// TestUpgradeKeepsImageVolumes: what an app has written to a volume of its image while an older version ran
-// it, which lost that with the container, is there after the first restart.
+// TestUpgradeKeepsImageVolumes: what an app has written to a volume of its image under version 0.1.0 is still there
+// after the upgrade and a restart, and its TCP route still works.
 func TestUpgradeKeepsImageVolumes(t *testing.T) {
 	t.Parallel()
 	base, err := filepath.Abs(cmp.Or(os.Getenv("LATTICE_E2E_BASE"), baseBinary))
