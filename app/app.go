@@ -57,7 +57,7 @@ type Spec struct {
 	Digest string `json:"digest,omitempty"`
 
 	// ImageVolumes are the clean paths that the image with that digest declares as
-	// volumes; nil: not known yet. The brain sets them.
+	// volumes. The brain sets them.
 	ImageVolumes []string `json:"image_volumes,omitzero"`
 
 	Command   []string          `json:"command,omitempty"`            // replaces the image's ENTRYPOINT and CMD; empty: use the image's
@@ -92,7 +92,7 @@ type Spec struct {
 	Readiness *Check `json:"readiness,omitempty"`
 
 	// ImageCheck is the HEALTHCHECK of the image with that digest. The brain sets it when an app
-	// gets an image; nil: there is none, or the app is older than this field.
+	// gets an image; nil: there is none.
 	ImageCheck *Check `json:"image_check,omitempty"`
 
 	Volumes     []Volume     `json:"volumes,omitempty"`

@@ -82,7 +82,7 @@ type CellDesiredState struct {
 	StoreID       string       `json:"store"`  // ID of the brain's store; the cell only stops instances assigned by the same store
 	Domain        string       `json:"domain"` // of the cluster, for VCAP_APPLICATION
 	Assignments   []Assignment `json:"assigned"`
-	Tasks         []Assignment `json:"tasks,omitempty"`   // task attempts; separate, so that cells too old to know tasks don't run them as apps
+	Tasks         []Assignment `json:"tasks,omitempty"`   // task attempts
 	DiscardStrays []string     `json:"discard,omitempty"` // IDs of strays that a user wants to stop
 
 	DeleteVolumes []string `json:"drop_volumes,omitempty"` // IDs of volumes to delete

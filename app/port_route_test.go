@@ -93,19 +93,16 @@ func TestPortRoutesInvalid(t *testing.T) {
 	}
 }
 
-// TestPortRouteJSON checks that stores, clients and routers of earlier versions understand a plain TCP
-// route, and that such routers don't hear of others, which they would open to everybody.
+// TestPortRouteJSON reads routes as version 0.1.0 saves them on a cell and in the store.
 func TestPortRouteJSON(t *testing.T) {
-	plain := app.PortRoute{ExternalPort: 5433, Port: 5432}
-	others := []app.PortRoute{{ExternalPort: 53, Port: 53, Protocol: app.UDP}, {ExternalPort: 5434, Address: netip.MustParseAddr("127.0.0.1")}}
-	s := app.Status{App: app.App{Routing: app.Routing{PortRoutes: append([]app.PortRoute{plain}, others...)}}}
-	for what, v := range map[string]any{"app": app.App{Routing: app.Routing{PortRoutes: []app.PortRoute{plain}}}, "route table": s.RouteConfig()} {
-		data, err := json.Marshal(v)
-		if err != nil || !strings.Contains(string(data), `"tcp_routes":[{"external":5433,"port":5432}]`) {
-			t.Errorf("%s: got %s, %v", what, data, err)
-		}
+	const plain = `"tcp_routes":[{"external":5433,"port":5432}]`
+	want := []app.PortRoute{{ExternalPort: 5433, Port: 5432}, {ExternalPort: 53, Port: 53, Protocol: app.UDP}}
+	var r app.RouteConfig
+	err := json.Unmarshal([]byte(`{`+plain+`,"port_routes":[{"external":53,"port":53,"protocol":"udp"}]}`), &r)
+	if got := r.Status().RouteConfig().Status().App.PortRoutes; err != nil || !slices.Equal(got, want) {
+		t.Errorf("a router gets %v, %v, want %v", got, err, want)
 	}
-	if got := s.RouteConfig().Status().App.PortRoutes; !slices.Equal(got, s.App.PortRoutes) {
-		t.Errorf("a router gets %v, want %v", got, s.App.PortRoutes)
+	if data, err := json.Marshal(app.App{Routing: app.Routing{PortRoutes: want[:1]}}); err != nil || !strings.Contains(string(data), plain) {
+		t.Errorf("an app is saved as %s, %v", data, err)
 	}
 }

@@ -39,10 +39,8 @@ type RouteConfig struct {
 	Awaited   bool       `json:"awaited,omitempty"` // Status.Awaited
 	Stopped   bool       `json:"stopped,omitempty"`
 
-	// Routers of earlier versions only know TCPRoutes, and would open each at all
-	// addresses. So those for UDP or a single address are in PortRoutes.
-	TCPRoutes  []PortRoute `json:"tcp_routes,omitempty"`
 	PortRoutes []PortRoute `json:"port_routes,omitempty"`
+	TCPRoutes  []PortRoute `json:"tcp_routes,omitempty"` // only read: 0.1.0 sends and saves plain TCP routes here
 
 	Access AccessRules `json:"access,omitzero"`
 
@@ -54,14 +52,7 @@ type RouteConfig struct {
 func (s Status) RouteConfig() RouteConfig {
 	r := RouteConfig{Name: s.App.Name, Ports: s.App.Ports, Routes: s.App.Routes, NoRoutes: s.App.NoRoutes, HostLabel: s.App.HostLabel, RouterPorts: s.App.RouterPorts, Address: s.App.Address, Aliases: s.App.Aliases, Addresses: s.App.Addresses, Clients: s.App.Clients, Networks: s.App.Networks, Awaited: s.Awaited, Stopped: s.App.Stopped}
 	r.Isolated, r.NoEgress, r.Access = s.App.Isolated, s.App.NoEgress, s.App.Access
-	r.ProjectHosts = s.App.ProjectHosts
-	for _, p := range s.App.PortRoutes {
-		if p.Protocol == TCP && !p.Address.IsValid() {
-			r.TCPRoutes = append(r.TCPRoutes, p)
-		} else {
-			r.PortRoutes = append(r.PortRoutes, p)
-		}
-	}
+	r.ProjectHosts, r.PortRoutes = s.App.ProjectHosts, s.App.PortRoutes
 	for _, in := range s.Instances {
 		if in.Cell == "" {
 			continue
@@ -129,9 +120,6 @@ type RouterReport struct {
 
 	// Draining has the open requests of instances that get no new ones, by container GUID.
 	Draining map[string]OpenRequests `json:"draining,omitempty"`
-
-	// DrainingRequests has their number, which is all that earlier versions know.
-	DrainingRequests map[string]int `json:"leaving,omitempty"`
 
 	Stats *RouterStats `json:"counts,omitempty"` // nil: unchanged
 

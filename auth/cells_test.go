@@ -5,7 +5,6 @@ import (
 	"context"
 	"crypto/rand"
 	"crypto/rsa"
-	"crypto/sha256"
 	"crypto/x509"
 	"encoding/base64"
 	"encoding/hex"
@@ -355,20 +354,6 @@ func TestKeyringRotatesInThreeSteps(t *testing.T) {
 		if err := c.Advance(c.Keyring().Revision); err != nil {
 			t.Fatal(err)
 		}
-	}
-}
-
-func TestOldFileFormatIsRead(t *testing.T) {
-	dir := t.TempDir()
-	admin := strings.Repeat("A", 32)
-	key := sha256.Sum256(nil)
-	old := fmt.Sprintf(`{"admin":%q,"join":"x","gossip_key":%q}`, admin, base64.StdEncoding.EncodeToString(key[:]))
-	if err := os.WriteFile(filepath.Join(dir, "secrets.json"), []byte(old), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	s := openSecrets(t, dir)
-	if string(s.Admin()) != admin || !bytes.Equal(s.Keyring().Keys[0], key[:]) || !s.Keyring().Settled() {
-		t.Error("its secrets are lost")
 	}
 }
 

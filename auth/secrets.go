@@ -59,8 +59,6 @@ type state struct {
 	Gossip Keyring               `json:"gossip"`
 	Tokens []JoinToken           `json:"tokens"`
 	Cells  map[string]enrollment `json:"cells"` // by ID
-
-	OldKey []byte `json:"gossip_key,omitempty"` // the single key of older versions; converted to Gossip
 }
 
 // OpenSecrets returns the secrets stored in dir as secrets.json, and creates
@@ -109,9 +107,6 @@ func parseState(path string, b []byte) (st state, damaged, err error) {
 	}
 	for _, cell := range file.Cells.Damaged {
 		damaged = errors.Join(damaged, fmt.Errorf("%s: the entry of cell %s can't be read: it has to join again with a new token", path, cell))
-	}
-	if len(st.Gossip.Keys) == 0 && st.OldKey != nil {
-		st.Gossip, st.OldKey = Keyring{Revision: 1, Keys: [][]byte{st.OldKey}}, nil
 	}
 	if err != nil || !validSecret(st.Admin) || !st.Gossip.valid() {
 		return state{}, nil, app.Invalid("%s is damaged; restore it from a backup, or delete it and create new tokens for all cells and clients", path)

@@ -120,7 +120,7 @@ func (b *Broker) Open(ctx, in context.Context, o app.SessionSpec) (*Session, err
 	case <-ctx.Done():
 		err = context.Cause(ctx)
 	case <-late.C:
-		err = fmt.Errorf("the cell %s, which runs %s, did not connect within %v; it may be overloaded or run an older version: %w", o.Target.Cell, o.Target.Name(), connectTimeout, app.ErrUnavailable)
+		err = fmt.Errorf("the cell %s, which runs %s, did not connect within %v; it may be overloaded: %w", o.Target.Cell, o.Target.Name(), connectTimeout, app.ErrUnavailable)
 	}
 	if err != nil && b.abandon(s, err) {
 		return nil, err

@@ -24,7 +24,7 @@ type ImageConfig struct {
 }
 
 // ImageConfig returns the configuration of an image with a digest that Resolve has returned. ctx, owner and as are
-// as there. Without an owner, the image is fetched as for a cell.
+// as there.
 func (r *Registry) ImageConfig(ctx context.Context, image, dgst, owner string, as app.PullCredentials) (ImageConfig, error) {
 	x, err := parseRef(image)
 	if err != nil {
@@ -162,6 +162,6 @@ func (r *Registry) readBlob(ctx context.Context, x ref, dgst digest.Digest, as p
 	}
 	r.gcLock.RLock()
 	defer r.gcLock.RUnlock()
-	_, err = blobs.Put(ctx, "application/octet-stream", data)
-	return data, err
+	_, _ = blobs.Put(ctx, "application/octet-stream", data) // on a full disk, it is downloaded again when needed
+	return data, nil
 }

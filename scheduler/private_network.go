@@ -11,23 +11,17 @@ import (
 	"lattice/internal/changes"
 )
 
-// assignAddresses saves the range of a new private network, and gives an address to apps
-// that were stored before there was one.
-func (s *Scheduler) assignAddresses() error {
+// saveRange saves the range of a new private network.
+func (s *Scheduler) saveRange() error {
 	s.writeMu.Lock()
 	defer s.writeMu.Unlock()
-	var c app.StoreChange
 	s.mu.Lock()
-	if n := s.network; n.Range.IsValid() && len(n.Cells) == 0 {
-		c.PutNetwork = &n
-	}
-	for _, a := range s.apps {
-		if !a.Address.IsValid() && s.network.Range.IsValid() {
-			c.PutApps = append(c.PutApps, a)
-		}
-	}
+	n := s.network
 	s.mu.Unlock()
-	return s.commit(c)
+	if !n.Range.IsValid() || len(n.Cells) > 0 {
+		return nil
+	}
+	return s.commit(app.StoreChange{PutNetwork: &n})
 }
 
 // addAddresses gives an address to those of apps that have none. The caller holds s.writeMu.

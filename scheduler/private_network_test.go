@@ -10,14 +10,9 @@ import (
 	"lattice/store/storetest"
 )
 
-// Apps of an older store get an address at the start, cells a subnet when they join, and
-// both keep them.
+// Apps get an address when they are created, cells a subnet when they join, and both keep them.
 func TestPrivateNetwork(t *testing.T) {
 	st := storetest.Open(t)
-	old := webApp(1)
-	if err := st.Commit(app.StoreChange{PutApps: []app.App{old}, PutRevisions: []app.Revision{{App: old}}}); err != nil {
-		t.Fatal(err)
-	}
 	members := newFakeMembers(aliveCell("a", 1000))
 	s := startWith(t, scheduler.Config{Store: st, Members: members.get, NetworkRange: netip.MustParsePrefix("10.192.0.0/11")})
 	subnet := func(cell string) netip.Prefix {
@@ -28,6 +23,9 @@ func TestPrivateNetwork(t *testing.T) {
 		return w.Network.Subnet
 	}
 	until(t, s, "the cell has a subnet", func() bool { return subnet("a").IsValid() })
+	if _, err := s.Create(t.Context(), webApp(1)); err != nil {
+		t.Fatal(err)
+	}
 	web, err := s.Status("web")
 	if err != nil || !web.App.Address.IsValid() {
 		t.Fatalf("the address of web is %v: %v", web.App.Address, err)

@@ -16,7 +16,7 @@ import (
 func (s *Scheduler) admit(c app.StoreChange) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return cmp.Or(s.records.check(c), s.checkImagesKnown(c), s.checkQuotas(c), s.checkInstanceLimit(c))
+	return cmp.Or(s.records.check(c), s.checkQuotas(c), s.checkInstanceLimit(c))
 }
 
 // checkQuotas returns an app.ErrQuota if c needs more than a quota allows. The caller holds s.mu.
@@ -79,17 +79,6 @@ func (s *Scheduler) headroom(tasks []placement.Task, attempts map[string]bool) [
 		}
 	}
 	return app.Headrooms(limited, asked.Usage(), held)
-}
-
-// checkImagesKnown refuses a new image under a volume quota while it's unknown which volumes the image
-// declares. They couldn't be refused later, because instances would have data in them. The caller holds s.mu.
-func (s *Scheduler) checkImagesKnown(c app.StoreChange) error {
-	for _, a := range c.PutApps {
-		if s.projectOf(a.Name).Quota.Volumes != nil && a.Digest != "" && a.ImageVolumes == nil && a.Digest != s.apps[a.Name].Digest {
-			return conflictError{"the registry didn't say which volumes " + a.Image + " declares, and the project has a volume quota: try again"}
-		}
-	}
-	return nil
 }
 
 // projectOf returns the settings for an app, task or schedule. The caller holds s.mu.

@@ -331,9 +331,6 @@ func TestVolumeQuota(t *testing.T) {
 		s.ok(nil, s.Remove(ctx, "db", false))
 		image := sized("image", 2, 16)
 		image.Digest = "sha256:1"
-		if _, err := s.Create(ctx, image); !errors.Is(err, app.ErrConflict) {
-			s.t.Errorf("an image whose volumes are unknown: got %v", err)
-		}
 		image.ImageVolumes = []string{"/data"}
 		s.refused(s.Create(ctx, image))
 		foreign := sized("web.other", 1, 16)

@@ -198,7 +198,7 @@ func New(cfg Config) (*Scheduler, error) {
 func (s *Scheduler) Run(ctx context.Context) error {
 	tick := time.NewTicker(maxPlanInterval)
 	defer tick.Stop()
-	if err := s.assignAddresses(); err != nil {
+	if err := s.saveRange(); err != nil {
 		return err
 	}
 	throttle := backoff.Throttle{Longest: time.Second}

@@ -219,8 +219,7 @@ func TestVolumesBecomeShared(t *testing.T) {
 	}
 }
 
-// The volumes that an image declares are those of its apps. Instances that an earlier version has
-// started get them where they run.
+// The volumes that an image declares are those of its apps.
 func TestImageVolumes(t *testing.T) {
 	g := newFakeMembers(aliveCell("a", 1024), aliveCell("b", 1024))
 	st, err := store.Open(filepath.Join(t.TempDir(), "brain.db"))
@@ -232,20 +231,14 @@ func TestImageVolumes(t *testing.T) {
 	defer end()
 	ctx := t.Context()
 	web := webApp(1)
-	web.Digest = "sha256:1"
+	web.Digest, web.ImageVolumes = "sha256:1", []string{"/data"}
 	web, err = s.Create(ctx, web)
 	if err != nil {
 		t.Fatal(err)
 	}
 	until(t, s, "it is placed", func() bool { return placedOn(s, "web") != "" })
 	home := placedOn(s, "web")
-	if all := s.WithoutImageVolumes(); len(all) != 1 || all[0].Name != "web" || len(s.Volumes()) != 0 {
-		t.Fatalf("got %+v without volumes, and volumes %+v", all, s.Volumes())
-	}
-	if err := s.SetImageConfig("sha256:1", []string{"/data"}, nil); err != nil {
-		t.Fatal(err)
-	}
-	if v := s.Volumes(); len(s.WithoutImageVolumes()) != 0 || len(v) != 1 || v[0].VolumeKey.String() != "web/path_data/0" || v[0].Cell != home || v[0].State != app.VolumeInUse {
+	if v := s.Volumes(); len(v) != 1 || v[0].VolumeKey.String() != "web/path_data/0" || v[0].Cell != home || v[0].State != app.VolumeInUse {
 		t.Errorf("got %+v, want one on %s", v, home)
 	}
 	w, err := s.DesiredState(home)
@@ -259,7 +252,7 @@ func TestImageVolumes(t *testing.T) {
 		return strings.Contains(x.Instances[0].Reason, "volume web/path_data/0 is on cell "+home+", which is gone")
 	})
 
-	web.Volumes = []app.Volume{{Source: app.NoVolume, Path: "/data"}}
+	web.Volumes, web.ImageVolumes = []app.Volume{{Source: app.NoVolume, Path: "/data"}}, nil
 	if web, err = s.Update(ctx, web, app.RolloutOptions{}); err != nil || len(web.ImageVolumes) != 1 {
 		t.Fatalf("got %+v %v", web, err)
 	}

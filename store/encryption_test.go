@@ -29,6 +29,7 @@ func writePlainStore(t *testing.T, path string) {
 	}
 	for _, record := range [][3]string{
 		{"meta", "schema", "1"}, {"meta", "id", "old-id"}, {"apps", "web", string(a)}, {"revisions", "web/00000000000000000001", string(r)},
+		{"meta", "network", `{"range":"10.210.0.0/16"}`},
 		{"records", "app/1", "marker-record"}, {"apps", "gone", strings.Repeat("marker-gone", 10_000)},
 	} {
 		err = errors.Join(err, db.Update(func(tx *bbolt.Tx) error {
@@ -42,6 +43,26 @@ func writePlainStore(t *testing.T, path string) {
 	err = errors.Join(err, db.Update(func(tx *bbolt.Tx) error { return tx.Bucket([]byte("apps")).Delete([]byte("gone")) }), db.Close())
 	if err != nil {
 		t.Fatal(err)
+	}
+}
+
+func TestStoreFromBeforeTheFirstVersionIsRefused(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "brain.db")
+	writePlainStore(t, path)
+	db, err := bbolt.Open(path, 0o600, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	err = db.Update(func(tx *bbolt.Tx) error { return tx.Bucket([]byte("meta")).Delete([]byte("network")) })
+	if err := errors.Join(err, db.Close()); err != nil {
+		t.Fatal(err)
+	}
+	before, _ := os.ReadFile(path)
+	if _, err := store.Open(path); err == nil || !strings.Contains(err.Error(), "start version 0.1.0 once") {
+		t.Errorf("got %v, want advice to upgrade to 0.1.0 first", err)
+	}
+	if after, _ := os.ReadFile(path); !bytes.Equal(before, after) {
+		t.Error("the store was changed")
 	}
 }
 

@@ -62,7 +62,7 @@ type Store struct {
 }
 
 // Open opens the file at path, and creates it and its key if necessary. It encrypts a store of
-// version 0.1.0. It fails if another process has the file open, if a newer version wrote it, or if
+// version 0.1.0. It fails if another process has the file open, if a newer or even older version wrote it, or if
 // its key is missing.
 func Open(path string) (*Store, error) {
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
@@ -96,6 +96,9 @@ func (s *Store) prepare() (err error) {
 	schema := s.meta(keySchema)
 	if schema != "" && schema != Schema && schema != plainSchema {
 		return fmt.Errorf("it has schema %s, but this version of lattice uses %s: start the version that wrote it", schema, Schema)
+	}
+	if schema == plainSchema && s.meta(keyNetwork) == "" {
+		return errors.New("a build before 0.1.0 wrote it: start version 0.1.0 once, and upgrade then")
 	}
 	if s.key, err = openKey(s.db.Path(), s.meta(keyCheck)); err != nil {
 		return err

@@ -27,7 +27,7 @@ func (c *Client) SendReport(ctx context.Context, r app.CellReport) error {
 	path, short := cellPath(r.Cell)+"/report", usageReport(r)
 	r.Checksum = short.Checksum
 	if c.reported.Swap(r.Checksum) == r.Checksum && len(short.Usage) > 0 {
-		// A brain that has restarted, or is older, needs the whole report.
+		// A brain that has restarted needs the whole report.
 		if err := c.callJSON(ctx, http.MethodPatch, path, short, nil); err == nil || errors.Is(err, app.ErrUnavailable) {
 			return err
 		}

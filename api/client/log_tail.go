@@ -47,7 +47,7 @@ func (t *LogTail) Follow(ctx context.Context) error {
 			}
 			return t.accept(l)
 		})
-		if q.Position == 0 && len(t.seen) > 0 { // an older brain, which can't resume
+		if q.Position == 0 && len(t.seen) > 0 { // the brain had no lines at first, so there is no position to resume at
 			q.Lines, t.All = AllLines, true
 		}
 		return err

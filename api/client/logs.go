@@ -36,7 +36,6 @@ func (c *Client) DebugLogs(ctx context.Context, opt api.LogOptions, fn func(app.
 
 func (c *Client) logs(ctx context.Context, path string, of url.Values, opt api.LogOptions, fn func(app.LogLine) error) error {
 	q := api.LogFilterValues(opt.LogFilter)
-	filtered := len(q) > 0
 	maps.Copy(q, of)
 	q.Set("lines", strconv.Itoa(opt.Lines))
 	if opt.Follow {
@@ -46,11 +45,7 @@ func (c *Client) logs(ctx context.Context, path string, of url.Values, opt api.L
 		q.Set("position", strconv.FormatUint(opt.Position, 10))
 	}
 	err := c.streamWithHeader(ctx, http.MethodGet, path+"?"+q.Encode(), nil, func(h http.Header) error {
-		position, err := strconv.ParseUint(h.Get(api.LogPositionHeader), 10, 64)
-		if err != nil && filtered {
-			return app.Invalid("the brain is too old to search logs: upgrade it")
-		}
-		if err == nil && opt.OnPosition != nil {
+		if position, err := strconv.ParseUint(h.Get(api.LogPositionHeader), 10, 64); err == nil && opt.OnPosition != nil {
 			opt.OnPosition(position)
 		}
 		return nil

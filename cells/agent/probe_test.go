@@ -153,7 +153,7 @@ func TestRoutedRequest(t *testing.T) {
 		{"as told", http1, app.Check{Host: "c.x"}, []app.Route{{Host: "a.x"}}, "lab.test", "HTTP/1.1 c.x https"},
 		{"HTTP/2", h2c, app.Check{}, []app.Route{{Host: "a.x", Options: asH2C}}, "lab.test", "HTTP/2.0 a.x https"},
 		{"TLS", https, app.Check{HTTPS: true}, []app.Route{{Host: "a.x"}}, "lab.test", "HTTP/1.1 a.x https"},
-		{"started by an earlier version", http1, app.Check{}, []app.Route{{Host: "a.x"}}, "", fmt.Sprintf("HTTP/1.1 %s:%d ", http1.IP, http1.Ports[0].Container)},
+		{"started while the domain was unknown", http1, app.Check{}, []app.Route{{Host: "a.x"}}, "", fmt.Sprintf("HTTP/1.1 %s:%d ", http1.IP, http1.Ports[0].Container)},
 	} {
 		tt.check.Type, tt.check.Timeout = app.CheckHTTP, app.Duration(10*time.Second)
 		a := app.App{Name: "web.shop", Routing: app.Routing{Routes: tt.routes}}

@@ -23,7 +23,7 @@ type record struct {
 	Assignment   app.Assignment    `json:"assignment"`
 	GUID         string            `json:"guid,omitempty"` // of the container; empty: there is none
 	Lease        cells.Lease       `json:"lease,omitzero"`
-	Domain       string            `json:"domain,omitempty"` // of the cluster when the container started; empty: an earlier version has started it
+	Domain       string            `json:"domain,omitempty"` // of the cluster when the container started; empty: the cell didn't know it
 	StopSignal   string            `json:"stop_signal,omitempty"`
 	HealthyAt    time.Time         `json:"healthy_at,omitzero"` // since when the container has been healthy
 	Unready      bool              `json:"unready,omitempty"`   // healthy, but not ready

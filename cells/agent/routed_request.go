@@ -16,7 +16,7 @@ import (
 // A routedRequest makes HTTP checks look like requests that the router has received by HTTPS and sent
 // on. Apps refuse others: because of the host, or with a redirect.
 type routedRequest struct {
-	host string // empty: a plain request to the instance's address, as containers of earlier versions know it
+	host string // empty: a plain request to the instance's address
 	h2c  bool   // HTTP/2 without TLS
 }
 

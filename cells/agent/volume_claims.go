@@ -212,7 +212,7 @@ func (in *instance) openVolume(ctx context.Context, v app.Volume) (dir string, e
 	key := v.Key(as.App.Name, as.Index)
 	i := slices.IndexFunc(as.Volumes, func(o app.AssignedVolume) bool { return o.Name == v.Source })
 	if i < 0 || !app.IsVolumeID(as.Volumes[i].ID) || !key.IsValid() {
-		return "", fmt.Errorf("the brain doesn't say which folder belongs to volume %s: it runs an older version, upgrade it", key)
+		return "", fmt.Errorf("the brain has assigned no directory to volume %s", key)
 	}
 	err = in.agent.volumeClaims.acquire(ctx, claimFor(as, as.Volumes[i]), as.ID, func() {
 		in.updateStatus(func(v *app.Instance) {
@@ -230,7 +230,7 @@ func (in *instance) openVolume(ctx context.Context, v app.Volume) (dir string, e
 }
 
 // keepImageVolumes saves what a container wrote to volumes of its image, if it
-// started before they were assigned.
+// started before they were assigned. Version 0.1.0 assigned them late if the registry was down.
 func (in *instance) keepImageVolumes(ctx context.Context) error {
 	as := in.assignment()
 	for _, v := range as.App.NamedVolumes() {

@@ -11,13 +11,12 @@ import (
 	"strings"
 	"time"
 
-	"github.com/containerd/containerd/v2/core/mount"
 	"golang.org/x/sys/unix"
 )
 
 // killOrphanShims ends the shims of this installation that have no task: the
 // spare of an earlier process that died, and those whose first task it was starting.
-// It also removes the sockets and mounts that killed shims left behind.
+// It also removes the sockets that killed shims left behind.
 func (r *Runtime) killOrphanShims() error {
 	if r.server == nil {
 		return nil // an external containerd takes care of its own shims
@@ -47,7 +46,7 @@ func (r *Runtime) killOrphanShims() error {
 			errs = append(errs, os.RemoveAll(path))
 		}
 	}
-	return errors.Join(append(errs, r.unmountOrphanMounts())...)
+	return errors.Join(errs...)
 }
 
 // runningShims returns the IDs of this installation's shims by PID.
@@ -60,7 +59,7 @@ func (r *Runtime) runningShims() map[int]string {
 			continue // it has ended
 		}
 		args := strings.Split(strings.TrimSuffix(string(b), "\x00"), "\x00")
-		if !isShim(args[0]) || flagValue(args, "-address") != r.server.address || flagValue(args, "-namespace") != namespace {
+		if filepath.Base(args[0]) != shimName || flagValue(args, "-address") != r.server.address || flagValue(args, "-namespace") != namespace {
 			continue
 		}
 		if pid, err := strconv.Atoi(filepath.Base(filepath.Dir(f))); err == nil {
@@ -68,12 +67,6 @@ func (r *Runtime) runningShims() map[int]string {
 		}
 	}
 	return found
-}
-
-// isShim reports whether a program is the shim of this version or of an earlier one.
-func isShim(path string) bool {
-	name := filepath.Base(path)
-	return name == shimName || name == "containerd-shim-runc-v2"
 }
 
 // flagValue returns the value of a flag, or "".
@@ -93,40 +86,4 @@ func (r *Runtime) killOrphanShim(pid int, id string) error {
 		time.Sleep(5 * time.Millisecond)
 	}
 	return nil
-}
-
-// unmountOrphanMounts removes temporary id-mapped mounts of this installation's
-// snapshots, which a killed shim of an earlier version left in the folder for temporary files.
-func (r *Runtime) unmountOrphanMounts() error {
-	var errs []error
-	points, _ := filepath.Glob(filepath.Join(os.TempDir(), "ovl-idmapped*")) // the pattern is valid
-	for _, p := range points {
-		info, err := mount.Lookup(p)
-		if err != nil || info.Mountpoint != p || !r.isOwnSnapshot(p, info.Root) {
-			continue
-		}
-		if err := mount.UnmountAll(p, unix.MNT_DETACH); err != nil {
-			errs = append(errs, fmt.Errorf("remove mount %s: %w", p, err))
-			continue
-		}
-		errs = append(errs, os.Remove(p))
-	}
-	return errors.Join(errs...)
-}
-
-// isOwnSnapshot reports whether the folder mounted at p belongs to this
-// installation's snapshots. root is the mounted folder's path within its file
-// system.
-func (r *Runtime) isOwnSnapshot(p, root string) bool {
-	mounted, err := os.Stat(p)
-	if err != nil {
-		return false
-	}
-	snapshots := r.layersDir()
-	for _, ours := range []string{snapshots, filepath.Join(snapshots, filepath.Base(root))} {
-		if s, err := os.Stat(ours); err == nil && os.SameFile(s, mounted) {
-			return true
-		}
-	}
-	return false
 }

@@ -35,7 +35,7 @@ func twoProjects() control.Config {
 				{App: "db.wiki", Address: ip("10.210.200.7")},
 			},
 		},
-		Containers: map[netip.Addr]string{ip("10.210.1.2"): "default", ip("10.210.1.3"): "shop", ip("10.210.1.4"): "", ip("10.210.1.6"): "web.default", ip("10.210.1.7"): "notes.wiki"},
+		Containers: map[netip.Addr]string{ip("10.210.1.2"): "task.default", ip("10.210.1.3"): "task.shop", ip("10.210.1.4"): "", ip("10.210.1.6"): "web.default", ip("10.210.1.7"): "notes.wiki"},
 		Domains:    []string{"apps.test"}, Hosts: []string{"*.wild.example.org", "shop.example.org"}, Router: ip("192.0.2.80"),
 		ProjectHosts: map[string][]string{"shop": {"*.shop.example.org", "api.example.org"}},
 	}

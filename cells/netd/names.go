@@ -73,10 +73,7 @@ type asker struct {
 
 // containerAsker returns the asker for a value of control.Config.Containers.
 func (n names) containerAsker(client string) asker {
-	name, project, ok := strings.Cut(client, ".")
-	if !ok { // an earlier version only saved the project
-		return asker{project: client}
-	}
+	name, project, _ := strings.Cut(client, ".")
 	a := asker{client: client, project: project}
 	if apps := n[scope{project: project}][name]; len(apps) > 0 && isNamed(apps[0], name) {
 		a.networks = apps[0].Networks

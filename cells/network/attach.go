@@ -75,11 +75,7 @@ func (n *Network) Release(_ context.Context, guid string) error {
 
 // detach undoes the changes that Attach made in the kernel.
 func (n *Network) detach(h *allocation) error {
-	errs := []error{n.unpublishPorts(h)}
-	for _, name := range n.linkNames(h.lease.IP) {
-		errs = append(errs, n.deleteVeth(&netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: name}}))
-	}
-	return errors.Join(errs...)
+	return errors.Join(n.unpublishPorts(h), n.deleteVeth(&netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: n.linkName(h.lease.IP)}}))
 }
 
 // connect creates a veth pair between the host and the network namespace of

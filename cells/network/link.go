@@ -40,17 +40,6 @@ func (n *Network) linkName(ip netip.Addr) string {
 	return n.prefix + string([]byte{digits[i/base/base], digits[i/base%base], digits[i%base]})
 }
 
-// linkNames returns the names that the host end of the container's veth pair
-// may have.
-func (n *Network) linkNames(ip netip.Addr) []string {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if n.hasBridge {
-		return []string{n.linkName(ip), n.bridgedName(ip)}
-	}
-	return []string{n.linkName(ip)}
-}
-
 // macFor returns the hardware address for the interface with the given IP
 // address. Because it is derived from the address, neighbor caches stay correct
 // when the address is reused.
@@ -251,7 +240,7 @@ func (n *Network) deleteVeths(ctx context.Context, ls []netlink.Link) error {
 }
 
 // ownLinks returns the interfaces of this installation by name: the host ends of
-// all veth pairs, and the bridge of earlier versions.
+// all veth pairs.
 func (n *Network) ownLinks() (map[string]netlink.Link, error) {
 	ls, err := retryDump(n.links.LinkList)
 	if err != nil {
@@ -259,7 +248,7 @@ func (n *Network) ownLinks() (map[string]netlink.Link, error) {
 	}
 	ours := map[string]netlink.Link{}
 	for _, l := range ls {
-		if name := l.Attrs().Name; strings.HasPrefix(name, n.prefix) || strings.HasPrefix(name, n.bridgedPrefix()) {
+		if name := l.Attrs().Name; strings.HasPrefix(name, n.prefix) {
 			ours[name] = l
 		}
 	}
@@ -304,11 +293,11 @@ func (n *Network) repairLinks(ctx context.Context) (lost []cells.Lease, err erro
 	if err != nil {
 		return nil, err
 	}
-	errs := []error{n.deleteStrayLinks(ctx, maps.Clone(links)), n.repairBridge(links)}
+	if links[n.prefix] != nil {
+		return nil, fmt.Errorf("containers of a build before 0.1.0 are on the bridge %s: run 0.1.0, restart their apps, and upgrade then", n.prefix)
+	}
+	errs := []error{n.deleteStrayLinks(ctx, links)}
 	for _, lease := range n.attachedLeases() {
-		if links[n.bridgedName(lease.IP)] != nil {
-			continue
-		}
 		if _, ok := routes[lease.IP]; ok {
 			continue
 		}
@@ -340,14 +329,12 @@ func (n *Network) reconnect(lease cells.Lease) error {
 // deleteStrayLinks deletes those of the links that are veth pairs without a
 // lease.
 func (n *Network) deleteStrayLinks(ctx context.Context, links map[string]netlink.Link) error {
-	delete(links, n.prefix)
 	// The allocations are read after the links, so a link without an allocation
 	// is really unused. It is deleted by index, which a new veth pair can't
 	// have.
 	n.mu.Lock()
 	for _, h := range n.allocations {
 		delete(links, n.linkName(h.lease.IP))
-		delete(links, n.bridgedName(h.lease.IP))
 	}
 	n.mu.Unlock()
 	for name := range links {

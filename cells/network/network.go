@@ -60,9 +60,8 @@ type Network struct {
 
 	mu             sync.Mutex // guards the fields below; never held during slow calls
 	subnet         netip.Prefix
-	mtu            int  // of new links; 0: hostMTU
-	hostMTU        int  // of the default route
-	hasBridge      bool // there were containers on the bridge of earlier versions
+	mtu            int // of new links; 0: hostMTU
+	hostMTU        int // of the default route
 	ips            *numberPool
 	ports          *numberPool
 	allocations    map[string]*allocation // by GUID

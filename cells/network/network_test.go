@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"net/netip"
 	"os"
 	"path/filepath"
 	"strings"
@@ -280,60 +279,17 @@ func TestSubnetAvoidsWhatTheHostUses(t *testing.T) {
 	})
 }
 
-// newBridgedContainer attaches a container as earlier versions did.
-func newBridgedContainer(t testing.TB, name, ip string, number, hostPort int) testContainer {
-	t.Helper()
-	c := newNode(t, name, unix.CLONE_NEWUSER)
-	const bridge = "lat-" + testName
-	if _, err := netlink.LinkByName(bridge); err != nil {
-		run(t, "ip link add "+bridge+" address 02:6c:ac:1e:00:01 type bridge && ip addr add 172.30.0.1/16 dev "+bridge+" && ip link set "+bridge+" up")
-	}
-	veth := fmt.Sprintf("lv%s%05x", testName, number)
-	run(t, fmt.Sprintf("ip link add %s type veth peer name eth0 netns %d && ip link set %s master %s up && ip link set %s type bridge_slave hairpin on", veth, c.pid, veth, bridge, veth))
-	c.ip("addr add " + ip + "/16 dev eth0")
-	c.ip("link set eth0 up")
-	c.ip("link set lo up")
-	c.ip("route add default via 172.30.0.1")
-	c.listen(":8080")
-	return testContainer{c, cells.Lease{GUID: name, IP: netip.MustParseAddr(ip), Ports: []app.PortMapping{{Container: 8080, Host: hostPort}}}}
-}
-
-func TestContainersOfEarlierVersionsStayOnTheBridge(t *testing.T) {
+func TestTheBridgeOfAnOldBuildIsRefused(t *testing.T) {
 	onHost(t, func(t *testing.T) {
-		outside := newOutside(t)
-		dir := t.TempDir()
-		check(t, os.WriteFile(filepath.Join(dir, stateFile), []byte(`{"subnet":"172.30.0.0/16","ip_forward_before":"0"}`), 0o600))
-		old, older := newBridgedContainer(t, "old", "172.30.0.2", 0, 61000), newBridgedContainer(t, "older", "172.30.0.9", 7, 61001)
-		n := newNetwork(t, Config{Dir: dir}, old.lease, older.lease)
-		a := newContainer(t, n, "a", 0)
-		check(t, n.Repair(t.Context()))
-		const gw = "172.30.0.1"
-		if a.lease.IP.String() != "172.30.0.3" {
-			t.Errorf("new container has address %v", a.lease.IP)
+		const bridge = "lat-" + testName
+		run(t, "ip link add "+bridge+" type bridge")
+		n, err := Open(Config{Name: testName, Dir: t.TempDir()})
+		check(t, err)
+		defer n.Close()
+		if err := n.Restore(t.Context(), nil); err == nil || !strings.Contains(err.Error(), "run 0.1.0") {
+			t.Errorf("got %v, want advice to upgrade to 0.1.0 first", err)
 		}
-		for _, c := range []testContainer{old, older} {
-			hostReaches(t, c.direct(), c.name, gw)
-			hostReaches(t, c.at("127.0.0.1"), c.name, gw)
-			outside.reaches(c.at(hostIP), c.name, outsideIP)
-			c.reaches(outsideIP+":80", "outside", hostIP)
-			c.reaches(c.at(hostIP), c.name, gw)
-			c.reaches(a.direct(), "a", c.lease.IP.String())
-			c.reaches(a.at(hostIP), "a", c.lease.IP.String())
-			a.reaches(c.direct(), c.name, a.lease.IP.String())
-			a.reaches(c.at(hostIP), c.name, gw)
-		}
-		old.reaches(older.direct(), "older", "172.30.0.2")
-
-		check(t, n.Release(t.Context(), "old"))
-		check(t, n.Repair(t.Context()))
-		older.reaches(outsideIP+":80", "outside", hostIP)
-		check(t, n.Release(t.Context(), "older"))
-		check(t, n.Repair(t.Context()))
-		if left := run(t, "ip -o link"); strings.Contains(left, "lat-"+testName+":") || strings.Contains(left, "lv"+testName) {
-			t.Errorf("after the last old container was released, there is still\n%s", left)
-		}
-		a.reaches(outsideIP+":80", "outside", hostIP)
-		a.reaches(a.at(gw), "a", gw)
+		run(t, "ip link show "+bridge)
 	})
 }
 

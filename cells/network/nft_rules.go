@@ -35,7 +35,6 @@ type ruleChain struct {
 //	}
 //	chain postrouting {
 //		type nat hook postrouting priority srcnat; policy accept;
-//		ip saddr . ip saddr @containers oifname BRIDGE ct status dnat masquerade
 //		ip saddr . ip daddr @containers snat to CELL
 //		ip saddr . ip saddr @containers oifname != LINKS masquerade
 //	}
@@ -47,15 +46,14 @@ type ruleChain struct {
 // The set of containers holds each address twice, so a packet's source and
 // destination can be looked up together: they are in it if a container connects
 // to itself, which needs another source address for the response to take the
-// same route back. The rule for the bridge only exists if there were containers
-// on it. The drop rule in the last chain prevents other hosts from connecting to
-// containers except through host ports.
+// same route back. The drop rule in the last chain prevents other hosts from
+// connecting to containers except through host ports.
 //
 // With a private network, the last two rules only apply to addresses outside of
 // it, and there are also the sourcePortRules and the privateChains.
 func (n *Network) chains() []ruleChain {
 	n.mu.Lock()
-	cell, hasBridge, private := cellIP(n.subnet), n.hasBridge, n.private.Range
+	cell, private := cellIP(n.subnet), n.private.Range
 	n.mu.Unlock()
 	var (
 		local     = fibLocal()
@@ -64,9 +62,7 @@ func (n *Network) chains() []ruleChain {
 		itself    = n.inContainers(sourceOffset, destinationOffset)
 		in        = func(op expr.CmpOp) []expr.Any { return ifname(expr.MetaKeyIIFNAME, op, n.prefix) }
 		out       = func(op expr.CmpOp) []expr.Any { return ifname(expr.MetaKeyOIFNAME, op, n.prefix) }
-		onBridge  = ifname(expr.MetaKeyOIFNAME, expr.CmpOpEq, n.prefix+"\x00")
 		masq      = []expr.Any{&expr.Masq{}}
-		dnatted   = ctBits(expr.CtKeySTATUS, ctStatusDNAT, expr.CmpOpNeq)
 		straight  = ctBits(expr.CtKeySTATUS, ctStatusDNAT, expr.CmpOpEq)
 		fresh     = ctBits(expr.CtKeySTATE, expr.CtStateBitNEW, expr.CmpOpNeq)
 		drop      = []expr.Any{&expr.Verdict{Kind: expr.VerdictDrop}}
@@ -78,9 +74,6 @@ func (n *Network) chains() []ruleChain {
 	postrouting := [][]expr.Any{concatExprs(itself, snat(cell)), concatExprs(container, out(expr.CmpOpNeq), toOutside, masq)}
 	if private.IsValid() {
 		postrouting = slices.Insert(postrouting, 1, n.sourcePortRules(private)...)
-	}
-	if hasBridge {
-		postrouting = slices.Insert(postrouting, 0, concatExprs(container, onBridge, dnatted, masq))
 	}
 	chains := []ruleChain{
 		{n.chain("spoofed", nftables.ChainTypeFilter, nftables.ChainHookPrerouting, nftables.ChainPriorityRaw),

@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"context"
-	"errors"
 	"fmt"
 
 	"github.com/spf13/cobra"
@@ -31,9 +30,6 @@ for hosts under that domain, and not for the API.`,
 		info, err := c.Info(ctx)
 		if err != nil {
 			return fmt.Errorf("get the CA: %w", err)
-		}
-		if info.AppsCA == "" {
-			return errors.New("the brain has no CA for apps: it is older than this client")
 		}
 		if *out != cmdutil.AsTable {
 			return out.Encode(st.Out, struct {

@@ -124,7 +124,7 @@ func (f ClusterInput) checkCellHosts() []app.Finding {
 			continue
 		}
 		if v == nil {
-			fs = append(fs, unknown("host of "+c.ID, "has not reported its state: either not since the brain started, or its version is too old"))
+			fs = append(fs, unknown("host of "+c.ID, "has not reported its state since the brain started"))
 			continue
 		}
 		found := []app.Finding{

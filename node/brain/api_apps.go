@@ -49,7 +49,10 @@ func (s appsAPI) Create(ctx context.Context, a app.App) (app.App, error) {
 	if err != nil {
 		return a, err
 	}
-	if a, err = s.Scheduler.Create(ctx, s.b.withImageConfig(ctx, a)); err != nil {
+	if a, err = s.b.withImageConfig(ctx, a); err == nil {
+		a, err = s.Scheduler.Create(ctx, a)
+	}
+	if err != nil {
 		undo()
 		return a, err
 	}
@@ -74,12 +77,16 @@ func (s appsAPI) Update(ctx context.Context, a app.App, o app.RolloutOptions, pu
 		}
 		if same && !pull {
 			a.Digest = now.App.Digest
+		} else {
+			a, err = s.b.withImageConfig(ctx, a)
 		}
-		a = s.b.withImageConfig(ctx, a)
-	} else if err := s.b.useFiles(ctx, a); err != nil {
-		return a, err
+	} else {
+		err = s.b.useFiles(ctx, a)
 	}
-	if a, err = s.Scheduler.Update(ctx, a, o); err != nil {
+	if err == nil {
+		a, err = s.Scheduler.Update(ctx, a, o)
+	}
+	if err != nil {
 		undo()
 	}
 	return a, err

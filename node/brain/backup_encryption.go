@@ -12,8 +12,7 @@ import (
 	"lattice/app"
 )
 
-// encryptedHeader is how an encrypted backup begins. Older versions of lattice didn't encrypt
-// backups.
+// encryptedHeader is how an encrypted backup begins.
 var encryptedHeader = []byte("age-encryption.org/")
 
 // EncryptBackup returns a writer that encrypts a backup with a passphrase and writes it to w, in
@@ -30,12 +29,11 @@ func EncryptBackup(w io.Writer, passphrase string) (io.WriteCloser, error) {
 	return encrypted, nil
 }
 
-// DecryptBackup returns the content of a backup for Restore. It calls passphrase only if the
-// backup is encrypted.
+// DecryptBackup returns the content of a backup for Restore. It calls passphrase only if r is one.
 func DecryptBackup(r io.Reader, passphrase func() (string, error)) (io.Reader, error) {
 	b := bufio.NewReader(r)
 	if start, _ := b.Peek(len(encryptedHeader)); !bytes.Equal(start, encryptedHeader) {
-		return b, nil // Restore reports what is wrong with it
+		return nil, app.Invalid("this is not an encrypted backup: if a build before 0.1.0 wrote it, restore it with 0.1.0 and upgrade then")
 	}
 	text, err := passphrase()
 	if err != nil {

@@ -47,7 +47,7 @@ func TestEncryptedBackup(t *testing.T) {
 	if r := restore(saved[:len(saved)-1], "correct horse"); r.err == nil {
 		t.Error("restored an incomplete backup")
 	}
-	if r := restore(plain, ""); r.err != nil || r.apps != 1 || r.asked {
-		t.Errorf("a backup of an older version: %+v", r)
+	if r := restore(plain, ""); r.err == nil || !strings.Contains(r.err.Error(), "restore it with 0.1.0") || r.asked {
+		t.Errorf("a backup that isn't encrypted: %+v", r)
 	}
 }

@@ -16,7 +16,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -76,8 +75,6 @@ type brain struct {
 
 	registries *registry.Upstreams
 	registry   *registry.Registry
-
-	unreadImages sync.Map // digests of images that apps got while their configuration couldn't be read
 
 	simulated    SimulatedCells   // for benchmarks; nil: none
 	cellsChanged notify.Broadcast // sent when cells join, leave or are revoked
@@ -301,7 +298,6 @@ func (b *brain) addParts(g *run.Group, members *cluster.Cluster) {
 	g.Add("routes", b.syncRoutes)
 	g.Add("history", b.history.Run)
 	g.Add("registry", b.registry.Run)
-	g.Add("image configurations", b.findImageConfigs)
 	g.Add("volume backups", b.backUpVolumes)
 	g.Add("logins", b.pruneLogins)
 	g.Add("api", b.serveAPI)

@@ -294,3 +294,13 @@ func (b *brain) pruneLogins(ctx context.Context) error {
 		}
 	}
 }
+
+// withImageConfig adds the volumes and the HEALTHCHECK that a's image declares.
+func (b *brain) withImageConfig(ctx context.Context, a app.App) (app.App, error) {
+	if a.Digest == "" {
+		return a, nil
+	}
+	c, err := b.registry.ImageConfig(ctx, a.Image, a.Digest, ownerApp+a.Name, app.PullCredentialsFromContext(ctx))
+	a.ImageVolumes, a.ImageCheck = c.Volumes, c.Check
+	return a, err
+}

@@ -133,12 +133,6 @@ func (r *routerTracker) applyReport(report app.RouterReport) {
 		x.pending = x.pending[1:]
 	}
 	x.draining = report.Draining
-	if report.Draining == nil { // an earlier version, which doesn't tell their kind
-		x.draining = map[string]app.OpenRequests{}
-		for instance, n := range report.DrainingRequests {
-			x.draining[instance] = app.OpenRequests{Connections: n}
-		}
-	}
 	if report.Stats != nil {
 		x.counts = *report.Stats
 	}

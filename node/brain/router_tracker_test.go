@@ -31,8 +31,6 @@ func TestRouterTracker(t *testing.T) {
 	open("one that has the table of before", true)
 	r.applyReport(app.RouterReport{Cell: "c1", Version: after, Draining: map[string]app.OpenRequests{"g1": {Uploads: 1}}})
 	open("one that has a request open", true)
-	r.applyReport(app.RouterReport{Cell: "c1", Version: after, DrainingRequests: map[string]int{"g1": 1}})
-	open("the same by an earlier version", true)
 	r.applyReport(app.RouterReport{Cell: "c1", Version: after, Draining: map[string]app.OpenRequests{"g2": {Uploads: 1}}})
 	open("all have confirmed", false)
 

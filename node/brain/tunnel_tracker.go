@@ -12,7 +12,7 @@ import (
 
 // hostPortHold is how long host ports stay as they are while it's unclear
 // whether they are needed: a router that has just appeared may take that long to
-// report which cells it reaches (older versions never do), and what a router has
+// report which cells it reaches, and what a router has
 // just needed may be needed again.
 const hostPortHold = 10 * time.Second
 

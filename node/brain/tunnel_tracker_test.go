@@ -32,7 +32,7 @@ func TestNeedsHostPorts(t *testing.T) {
 	tr.setRouters([]string{"gate"}, at(100))
 	check("a new router", "a", 101, "open?")
 	tr.applyReport(app.RouterReport{Cell: "gate"})
-	check("a router of an older version", "a", 120, "open")
+	check("a router that never reports", "a", 120, "open")
 	reports("gate", "local")
 	check("a router reaches another cell only", "a", 121, "open")
 	check("the other cell", "local", 121, "closed")

@@ -314,7 +314,7 @@ func (rs *routerSync) tunnelKey() string {
 }
 
 // knownPorts returns the control ports that no node reports: the tunnel's, which isn't in its process,
-// and the API's, in case the brain has an earlier version.
+// and the API's, in case the brain still runs 0.1.0.
 func (p *privateNetwork) knownPorts(routes *routerSync) []uint16 {
 	brain, _ := routes.client.RegistryEndpoint()
 	if port, err := strconv.ParseUint(brain.Port(), 10, 16); err == nil {

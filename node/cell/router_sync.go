@@ -327,12 +327,9 @@ func (rs *routerSync) report(full bool) app.RouterReport {
 	if rs.ingress == nil {
 		return r
 	}
-	r.Draining, r.DrainingRequests = rs.ingress.Router.Draining(), map[string]int{} // after the version, so that it includes everything removed by it
+	r.Draining = rs.ingress.Router.Draining() // after the version, so that it includes everything removed by it
 	for instance, open := range rs.ingress.L4.Draining() {
 		r.Draining[instance] = r.Draining[instance].Add(open)
-	}
-	for instance, open := range r.Draining {
-		r.DrainingRequests[instance] = open.Total()
 	}
 	if full {
 		counts := router.WithoutIdle(rs.ingress.Counts())
