@@ -100,7 +100,7 @@ var importers = map[string]string{
 	"github.com/netresearch/go-cron":        "scheduler",
 	"github.com/charmbracelet/":             "cli/tui",
 	"github.com/chromedp/":                  "test/e2e",
-	"filippo.io/age":                        "node/brain",
+	"filippo.io/age":                        "node/backup",
 	"github.com/coder/websocket":            "api/client api/wsconn",
 	"github.com/tg123/go-htpasswd":          "router",
 	"github.com/miekg/dns":                  "cells/netd",

@@ -63,6 +63,7 @@ func trustedPaths() map[string]string {
 
 		"keeps files under names of its own, in directories that no container has": `
 			internal/atomicfile internal/keyfile internal/salvage auth store/volumebackup node/brain node/cell
+			node/backup node/routesync api/downloads logs/drain/set.go
 			store cluster events logs registry exec/sshd/keys.go cloudfoundry/packages.go:receiveBits
 			cells/logship cells/shim cells/volume_files.go cells/agent/record_store.go cells/agent/secrets.go
 			cells/containerd/blobs.go cells/containerd/bundled.go cells/containerd/unbundled.go cells/containerd/containerd.go

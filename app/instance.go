@@ -1,7 +1,6 @@
 package app
 
 import (
-	"net/netip"
 	"strconv"
 	"time"
 )
@@ -61,59 +60,6 @@ type Placement struct {
 
 	// Ended is the instance as it was last reported, once it is Completed. It then needs no cell.
 	Ended *Instance `json:"ended,omitempty"`
-}
-
-// An Assignment is a Placement as the cell receives it, with the complete
-// App.
-type Assignment struct {
-	ID    string `json:"id"` // Placement.ID
-	Index int    `json:"index"`
-	App   App    `json:"app"`
-
-	Task *TaskAssignment `json:"task,omitempty"` // set if this is an attempt of the task named App.Name
-
-	Volumes []AssignedVolume `json:"volumes,omitempty"` // the named volumes of App.Volumes
-}
-
-// CellDesiredState is everything that a cell should run. The cell reconciles
-// its containers with it. It is always complete, so losing or repeating one
-// does no harm.
-type CellDesiredState struct {
-	StoreID       string       `json:"store"`  // ID of the brain's store; the cell only stops instances assigned by the same store
-	Domain        string       `json:"domain"` // of the cluster, for VCAP_APPLICATION
-	Assignments   []Assignment `json:"assigned"`
-	Tasks         []Assignment `json:"tasks,omitempty"`   // task attempts
-	DiscardStrays []string     `json:"discard,omitempty"` // IDs of strays that a user wants to stop
-
-	DeleteVolumes []string `json:"drop_volumes,omitempty"` // IDs of volumes to delete
-
-	PruneImages *ImagePrune `json:"prune,omitempty"` // the latest request; nil: none recently
-
-	Network *CellNetwork `json:"network,omitempty"` // nil: the cell is in no private network
-
-	ReportInterval Duration `json:"report_interval,omitempty"` // while only usage changes; 0: MinReportInterval
-}
-
-// A CellNetwork is a cell's part of the private network.
-type CellNetwork struct {
-	Range  netip.Prefix `json:"range"`  // of the cluster
-	Subnet netip.Prefix `json:"subnet"` // for the containers of the cell
-
-	NoHostPorts bool `json:"no_host_ports,omitempty"` // see NetworkCell
-
-	Domains []string `json:"domains,omitempty"` // see ClusterNetwork
-
-	Egress map[string]Egress `json:"egress,omitempty"` // by project; others may connect to everything outside
-
-	Nodes   Node             `json:"nodes,omitzero"`   // all of the cluster, merged: closed to containers
-	Sources ContainerSources `json:"sources,omitzero"` // for the cell's router
-}
-
-// ImagePrune tells cells to delete unused images. Cells act on each request
-// once.
-type ImagePrune struct {
-	At        time.Time `json:"at"`
-	UnusedFor Duration  `json:"unused"` // only images unused for at least this long
 }
 
 // An Instance is the state of one running copy of an app, as its cell
@@ -204,28 +150,6 @@ type PortMapping struct {
 	Host      int `json:"host"` // 0: closed, because all routers use the private network
 }
 
-// A CellReport is everything that runs on a cell. Like CellDesiredState it
-// is always complete, so the latest one replaces all others.
-type CellReport struct {
-	Cell       string       `json:"cell"`
-	Instances  []Instance   `json:"instances"`
-	Strays     []Assignment `json:"strays,omitempty"` // assignments of its strays, so that the brain can adopt them
-	Images     []string     `json:"images,omitempty"` // names of some images that don't need to be pulled
-	HostStatus *HostStatus  `json:"vitals,omitempty"` // nil: the cell's version doesn't report it
-
-	Volumes []ReportedVolume `json:"volumes"` // on the cell's disk; null: unknown
-
-	HostResources HostResources `json:"host,omitzero"`
-
-	Tunnel Tunnel `json:"tunnel,omitzero"`
-	Node   Node   `json:"node,omitzero"`
-
-	// Checksum identifies Instances apart from their usage. While it stays the same, a cell may send
-	// Usage instead of Instances, in the same order. The API's client sets both.
-	Checksum string    `json:"checksum,omitempty"`
-	Usage    UsageList `json:"usage,omitempty"`
-}
-
 // CellState is the brain's view of a cell's health.
 type CellState string
 
@@ -279,39 +203,6 @@ type Status struct {
 	URLs []string `json:"urls"` // public URLs of the app, such as http://web.lattice.localhost:8080
 
 	PortAddresses []PortAddress `json:"tcp,omitempty"` // public addresses of its PortRoutes
-}
-
-// A StoreChange is a set of writes that the store applies atomically.
-type StoreChange struct {
-	PutApps          []App
-	DeleteApps       []string // names; their revisions are deleted, too
-	PutPlacements    []Placement
-	DeletePlacements []string // IDs
-	PutRevisions     []Revision
-	DeleteRevisions  []RevisionKey
-	PutDrains        []CellDrain
-	DeleteDrains     []string // cells
-	PutTasks         []Task
-	DeleteTasks      []string // names
-	PutSchedules     []Schedule
-	DeleteSchedules  []string // names
-	PutVolumes       []StoredVolume
-	DeleteVolumes    []string // IDs
-	PutFeatures      []Feature
-	PutProjects      []Project
-	PutSecrets       []StoredSecret
-	DeleteSecrets    []string // StoredSecret.Key
-	PutLogDrains     []StoredLogDrain
-	DeleteLogDrains  []string        // names
-	PutNetwork       *ClusterNetwork // nil: unchanged
-}
-
-// Empty reports whether c changes nothing.
-func (c StoreChange) Empty() bool {
-	return len(c.PutApps)+len(c.DeleteApps)+len(c.PutPlacements)+len(c.DeletePlacements)+
-		len(c.PutRevisions)+len(c.DeleteRevisions)+len(c.PutDrains)+len(c.DeleteDrains)+
-		len(c.PutTasks)+len(c.DeleteTasks)+len(c.PutSchedules)+len(c.DeleteSchedules)+len(c.PutVolumes)+len(c.DeleteVolumes)+len(c.PutFeatures)+len(c.PutProjects)+len(c.PutSecrets)+len(c.DeleteSecrets)+
-		len(c.PutLogDrains)+len(c.DeleteLogDrains) == 0 && c.PutNetwork == nil
 }
 
 // KnownPorts returns the ports of the app, the primary one first. Those of its image are only known

@@ -93,26 +93,6 @@ type CellDrain struct {
 // same time.
 const DefaultDrainInFlight = 4
 
-// StoreState is the complete content of the store.
-type StoreState struct {
-	Apps       []App
-	Placements []Placement
-	Revisions  []Revision
-	Drains     []CellDrain
-	Tasks      []Task
-	Schedules  []Schedule
-	Volumes    []StoredVolume
-	Features   []Feature // only those that were changed
-	Projects   []Project // only those that were changed
-	Secrets    []StoredSecret
-	LogDrains  []StoredLogDrain
-	Network    ClusterNetwork
-
-	// Damaged are records that can't be read, perhaps because another version wrote them. They are in
-	// none of the lists, but stay in the store.
-	Damaged []DamagedRecord
-}
-
 // A DamagedRecord is a record of the store that can't be read.
 type DamagedRecord struct {
 	Kind, Key string // such as apps and web

@@ -12,7 +12,7 @@ import (
 
 	"lattice/app"
 	"lattice/cli/cmdutil"
-	"lattice/node/brain"
+	"lattice/node/backup"
 	"lattice/node/config"
 	"lattice/node/install"
 )
@@ -106,9 +106,9 @@ that somewhere else: you can't restore the backup without it. The format is that
 		if err != nil {
 			return cmdutil.Fail(cmdutil.ExitFile, err)
 		}
-		encrypted, err := brain.EncryptBackup(out, passphrase)
+		encrypted, err := backup.Encrypt(out, passphrase)
 		if err == nil {
-			_, err = brain.Backup(cmd.Context(), cfg.Brain, cmdutil.CurrentVersion(), !noImages, encrypted)
+			_, err = backup.Write(cmd.Context(), cfg.Brain, cmdutil.CurrentVersion(), !noImages, encrypted)
 			err = errors.Join(err, encrypted.Close())
 		}
 		if err = errors.Join(err, out.Sync(), out.Close()); err != nil {
@@ -147,13 +147,13 @@ backup show up in '` + st.Program + ` list --strays'; '` + st.Program + ` adopt'
 			return cmdutil.Fail(cmdutil.ExitFile, err)
 		}
 		defer in.Close()
-		content, err := brain.DecryptBackup(in, func() (string, error) {
+		content, err := backup.Decrypt(in, func() (string, error) {
 			return readPassphrase(st, passphraseFile, func() (string, error) { return st.PromptPassword("Passphrase: ") })
 		})
 		if err != nil {
 			return fmt.Errorf("read %s: %w", args[0], err)
 		}
-		done, err := brain.Restore(cfg.Brain.Common, content, force)
+		done, err := backup.Restore(cfg.Brain.Common, content, force)
 		if errors.Is(err, app.ErrExists) {
 			return &cmdutil.Failure{Code: cmdutil.ExitFile, Err: err, Hint: "--force moves it out of the way and restores the backup"}
 		}

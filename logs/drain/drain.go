@@ -2,7 +2,7 @@
 // JSON. Lines wait in the log itself until a receiver has taken them, so that a drain only has to remember its
 // position there.
 //
-// Begin with Drain.
+// Begin with Drain. A Set runs all drains of a cluster.
 package drain
 
 import (

@@ -6,9 +6,11 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"strconv"
 
 	"lattice/auth"
 	"lattice/node/config"
+	"lattice/node/run"
 )
 
 // Access returns what a client needs to connect to the brain of this machine,
@@ -37,4 +39,34 @@ func Access(c config.BrainConfig) (Ready, error) {
 		API: "https://" + net.JoinHostPort(host, port), CA: string(ca.PEM()), Token: string(secrets.Admin()),
 		Domain: c.Domain, Address: joinAddress(c.Advertise, port), DataDir: c.DataDir,
 	}, nil
+}
+
+// apiAddress returns an address at which this host reaches the API.
+func (b *brain) apiAddress() string { return localAddress(b.apiLn.Addr()) }
+
+// localAddress returns an address at which this host reaches a listener.
+func localAddress(addr net.Addr) string {
+	host, port, _ := net.SplitHostPort(addr.String())
+	if ip := net.ParseIP(host); ip == nil || ip.IsUnspecified() {
+		host = "127.0.0.1"
+	}
+	return net.JoinHostPort(host, port)
+}
+
+func (b *brain) readyInfo() Ready {
+	return Ready{
+		Roles: "brain", API: "https://" + b.apiAddress(), CA: string(b.ca.PEM()),
+		Token:  string(b.secrets.Admin()),
+		Domain: b.cfg.Domain, RouterURL: b.ingress.HTTPURL(b.cfg.Domain), Note: b.ingress.Note,
+		Address: joinAddress(b.cfg.Advertise, strconv.Itoa(run.Port(b.apiLn))), DataDir: b.cfg.DataDir,
+		CloudFoundry: b.cfg.CloudFoundry,
+	}
+}
+
+// joinAddress returns the address for --join, without the API's default port.
+func joinAddress(host, port string) string {
+	if port == "7443" {
+		return host
+	}
+	return net.JoinHostPort(host, port)
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"lattice/app"
+	"lattice/node/images"
 	"lattice/router"
 	"lattice/scheduler"
 )
@@ -45,11 +46,11 @@ func (s appsAPI) Create(ctx context.Context, a app.App) (app.App, error) {
 	if err := s.b.checkNFSServers(ctx, a.Name, nil, a.Volumes); err != nil {
 		return a, err
 	}
-	a, undo, err := s.b.pinImage(ctx, ownerApp+a.Name, a)
+	a, undo, err := s.b.images.Pin(ctx, images.OwnerApp+a.Name, a)
 	if err != nil {
 		return a, err
 	}
-	if a, err = s.b.withImageConfig(ctx, a); err == nil {
+	if a, err = s.b.images.WithConfig(ctx, a); err == nil {
 		a, err = s.Scheduler.Create(ctx, a)
 	}
 	if err != nil {
@@ -72,16 +73,16 @@ func (s appsAPI) Update(ctx context.Context, a app.App, o app.RolloutOptions, pu
 	}
 	undo, same := func() {}, a.Image == now.App.Image
 	if pull || !same || app.PullCredentialsFromContext(ctx).Username != "" {
-		if a, undo, err = s.b.pinImage(ctx, ownerApp+a.Name, a); err != nil {
+		if a, undo, err = s.b.images.Pin(ctx, images.OwnerApp+a.Name, a); err != nil {
 			return a, err
 		}
 		if same && !pull {
 			a.Digest = now.App.Digest
 		} else {
-			a, err = s.b.withImageConfig(ctx, a)
+			a, err = s.b.images.WithConfig(ctx, a)
 		}
 	} else {
-		err = s.b.useFiles(ctx, a)
+		err = s.b.images.UseFiles(ctx, a)
 	}
 	if err == nil {
 		a, err = s.Scheduler.Update(ctx, a, o)
@@ -96,7 +97,7 @@ func (s appsAPI) Update(ctx context.Context, a app.App, o app.RolloutOptions, pu
 func (s appsAPI) Remove(ctx context.Context, name string, volumes bool) error {
 	err := s.Scheduler.Remove(ctx, name, volumes)
 	if err == nil {
-		s.b.deleteLogins(ownerApp + name)
+		s.b.images.DeleteLogins(images.OwnerApp + name)
 	}
 	return err
 }
@@ -114,7 +115,7 @@ func (s tasksAPI) CreateTask(ctx context.Context, t app.Task) (app.Task, error) 
 	if err := s.b.checkNFSServers(ctx, t.Name, nil, t.App.Volumes); err != nil {
 		return t, err
 	}
-	spec, undo, err := s.b.pinImage(ctx, ownerTask+t.Name, t.App)
+	spec, undo, err := s.b.images.Pin(ctx, images.OwnerTask+t.Name, t.App)
 	if err != nil {
 		return t, err
 	}
@@ -134,7 +135,7 @@ func (s tasksAPI) CreateSchedule(ctx context.Context, x app.Schedule) (app.Sched
 	if err := s.b.checkNFSServers(ctx, x.Name, nil, x.Task.App.Volumes); err != nil {
 		return x, err
 	}
-	spec, undo, err := s.b.pinImage(ctx, ownerSchedule+x.Name, x.Task.App)
+	spec, undo, err := s.b.images.Pin(ctx, images.OwnerSchedule+x.Name, x.Task.App)
 	if err != nil {
 		return x, err
 	}
@@ -149,7 +150,7 @@ func (s tasksAPI) CreateSchedule(ctx context.Context, x app.Schedule) (app.Sched
 func (s tasksAPI) RemoveSchedule(ctx context.Context, name string) error {
 	err := s.Scheduler.RemoveSchedule(ctx, name)
 	if err == nil {
-		s.b.deleteLogins(ownerSchedule + name)
+		s.b.images.DeleteLogins(images.OwnerSchedule + name)
 	}
 	return err
 }

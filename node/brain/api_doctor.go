@@ -36,25 +36,7 @@ func (p doctorAPI) Diagnose(ctx context.Context) []app.Finding {
 		fs = append(fs, b.checkTunnel())
 	}
 	fs = append(fs, b.checkLogs())
-	return append(fs, b.checkLogDrains()...)
-}
-
-// checkLogDrains reports whether lines arrive at the receivers of log drains. It doesn't name any, because everybody
-// can read it.
-func (b *brain) checkLogDrains() []app.Finding {
-	all, waiting := b.drains.LogDrains(), 0
-	for _, d := range all {
-		if d.Problem != "" {
-			waiting++
-		}
-	}
-	switch {
-	case len(all) == 0:
-		return nil
-	case waiting == 0:
-		return []app.Finding{{Check: "log drains", State: app.FindingOK, Message: fmt.Sprintf("%d forward logs", len(all))}}
-	}
-	return []app.Finding{{Check: "log drains", State: app.FindingWarning, Message: fmt.Sprintf("%d of %d can't send logs to their receivers", waiting, len(all)), Fix: "'ltc log-drains' says why"}}
+	return append(fs, b.drains.Findings()...)
 }
 
 // checkRouter requests an app that doesn't exist from the router. Any response

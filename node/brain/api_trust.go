@@ -2,34 +2,15 @@ package brain
 
 import (
 	"context"
-	"crypto/x509"
 	"encoding/hex"
 	"fmt"
 	"time"
 
 	"lattice/api"
-	"lattice/api/server"
 	"lattice/app"
 	"lattice/auth"
 	"lattice/scheduler"
 )
-
-// authAPI implements api.Auth.
-type authAPI struct{ secrets *auth.Secrets }
-
-func (a authAPI) Role(token string) (server.Role, error) {
-	switch role, err := a.secrets.Role(token); {
-	case err != nil:
-		return "", err
-	case role == auth.RoleAdmin:
-		return server.RoleAdmin, nil
-	}
-	return server.RoleJoin, nil
-}
-
-func (a authAPI) Cell(cert *x509.Certificate) (string, context.Context, error) {
-	return a.secrets.Cell(cert)
-}
 
 // cellsAPI implements api.Cells. It adds a check for revoked cells to the
 // scheduler's.
@@ -41,7 +22,7 @@ type cellsAPI struct {
 // Cells adds what the routers report about the private network.
 func (a cellsAPI) Cells() []app.Cell {
 	cells := a.Scheduler.Cells()
-	a.b.tunnels.addUnreachable(cells, a.b.sched.NetworkPeers())
+	a.b.tunnels.AddUnreachable(cells, a.b.sched.NetworkPeers())
 	return cells
 }
 
@@ -120,11 +101,15 @@ func (b *brain) gossipLabel() string {
 	return hex.EncodeToString(hash[:8])
 }
 
-func (t trustAPI) ConfirmKeyring(cell string, revision uint64) { t.b.keyAcks.record(cell, revision) }
+func (t trustAPI) ConfirmKeyring(cell string, revision uint64) { t.b.keys.Confirm(cell, revision) }
+
+func (t trustAPI) RotateGossipKey(ctx context.Context) (api.GossipKeyRotation, error) {
+	return t.b.keys.RotateGossipKey(ctx)
+}
 
 func (t trustAPI) Changed() <-chan struct{} { return t.b.secrets.Changed() }
 
-// Revoke also starts a rotation of the gossip key, which rotateKeys continues.
+// RevokeCell also starts a rotation of the gossip key, which the KeyRotator continues.
 func (t trustAPI) RevokeCell(cell string) (api.CellRevocation, error) {
 	if t.b.ingress.IsLocal(cell) {
 		return api.CellRevocation{}, app.Invalid("%s is the cell in the brain's own process and can't be revoked: to run the brain without a cell, use 'lattice brain' instead of 'lattice up'", cell)

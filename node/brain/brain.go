@@ -7,40 +7,50 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"maps"
 	"net"
 	"net/http"
 	"net/netip"
 	"os"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
 	"time"
 
 	"lattice/api"
+	"lattice/api/downloads"
 	"lattice/api/server"
 	"lattice/app"
 	"lattice/auth"
+	"lattice/auth/access"
+	"lattice/cells/logship"
+	"lattice/cells/netd/control"
 	"lattice/cells/network"
 	"lattice/cloudfoundry"
 	"lattice/cluster"
+	"lattice/diagnose/doctor"
 	"lattice/events"
 	"lattice/exec"
-	"lattice/internal/changes"
+	"lattice/internal/diskspace"
 	"lattice/internal/notify"
 	"lattice/internal/tlsbuffer"
 	"lattice/logs"
+	"lattice/logs/drain"
 	"lattice/node/cell"
 	"lattice/node/config"
+	"lattice/node/history"
+	"lattice/node/images"
 	"lattice/node/ingress"
+	"lattice/node/ports"
+	"lattice/node/routesync"
 	"lattice/node/run"
 	"lattice/node/systemd"
+	"lattice/node/volumecopy"
 	"lattice/registry"
-	"lattice/router"
+	"lattice/router/tracker"
 	"lattice/scheduler"
 	"lattice/scheduler/placement"
+	"lattice/scheduler/webhook"
 	"lattice/store"
 	"lattice/store/volumebackup"
 	"lattice/web"
@@ -52,39 +62,39 @@ type brain struct {
 
 	cfg       config.BrainConfig
 	localCell string // ID of the cell in this process; empty: none
+	node      string // this node's name in gossip and in the private network
 	version   string
 	log       *slog.Logger
 
-	ca      *auth.CA
-	appsCA  *auth.AppsCA
-	secrets *auth.Secrets
-	users   *auth.Users
-	store   *store.Store
-	sched   *scheduler.Scheduler
-	logs    *logs.Store
-	access  *cell.LogQueue // lines of this router's access log that aren't in logs yet
-	drains  *logDrains
-	journal *events.Journal
-	routers *routerTracker // on cells
-	tunnels *tunnelTracker
-	members *cluster.Cluster
+	ca        *auth.CA
+	appsCA    *auth.AppsCA
+	secrets   *auth.Secrets
+	directory access.Directory
+	store     *store.Store
+	sched     *scheduler.Scheduler
+	logs      *logs.Store
+	accessLog *logship.Queue // lines of this router's access log that aren't in logs yet
+	drains    *drain.Set
+	journal   *events.Journal
+	routers   *tracker.Routers // on cells
+	tunnels   *tracker.Tunnels
+	members   *cluster.Cluster
 
-	netd          cell.Netd // nil: there is a cell in this process, which has the tunnel
-	tunnelKeys    *cell.TunnelKeys
+	netd          routesync.Netd // nil: there is a cell in this process, which has the tunnel
+	tunnelKeys    *control.Keys
 	tunnelProblem atomic.Pointer[string] // why there is no tunnel; nil or empty: there is one
 
-	registries *registry.Upstreams
-	registry   *registry.Registry
+	images *images.Images
 
 	simulated    SimulatedCells   // for benchmarks; nil: none
 	cellsChanged notify.Broadcast // sent when cells join, leave or are revoked
-	keyAcks      keyAckTable
+	keys         *auth.KeyRotator
 
 	broker  *exec.Broker
-	volumes volumesAPI
+	volumes volumecopy.Copier
 	ssh     *sshPort // never nil once open
 
-	history *history
+	history *history.History
 
 	cloudFoundry atomic.Pointer[cloudfoundry.Server] // nil: off, or not started yet
 
@@ -93,6 +103,13 @@ type brain struct {
 
 	leftOut []string // see leaveOut; doesn't change once the brain runs
 }
+
+// Names in the brain's directory that backups treat specially. ARCHITECTURE.md lists all.
+const (
+	StoreFile = "brain.db"
+	ImagesDir = "images"
+	LogsDir   = "logs"
+)
 
 const (
 	// restartGrace is how long the instances of a cell are not replaced after
@@ -113,7 +130,7 @@ func openBrain(cfg config.BrainConfig, localCell, version string, log *slog.Logg
 			return nil, err
 		}
 	}
-	b := &brain{ingress: ingress.New(cfg.Router, localCell, log), tunnels: newTunnelTracker(node, time.Now()), cfg: cfg, version: version, log: log}
+	b := &brain{ingress: ingress.New(cfg.Router, localCell, log), node: node, tunnels: tracker.NewTunnels(node, time.Now()), cfg: cfg, version: version, log: log}
 	b.localCell = localCell
 	defer func() {
 		if err != nil {
@@ -130,11 +147,13 @@ func openBrain(cfg config.BrainConfig, localCell, version string, log *slog.Logg
 	if b.secrets, err = auth.OpenSecrets(dir); err != nil {
 		return nil, err
 	}
-	if b.users, err = auth.OpenUsers(dir); err != nil {
+	users, err := auth.OpenUsers(dir)
+	if err != nil {
 		return nil, err
 	}
-	b.leaveOut(errors.Join(b.secrets.Damaged(), b.users.Damaged()))
-	stored, err := b.openStore(filepath.Join(dir, "brain.db"))
+	b.directory = access.New(b.secrets, users, b.ca)
+	b.leaveOut(errors.Join(b.secrets.Damaged(), users.Damaged()))
+	stored, err := b.openStore(filepath.Join(dir, StoreFile))
 	if err != nil {
 		return nil, err
 	}
@@ -142,10 +161,10 @@ func openBrain(cfg config.BrainConfig, localCell, version string, log *slog.Logg
 		return nil, err
 	}
 	keep := logs.Retention{Age: cfg.LogRetention, AppBytes: int64(cfg.LogAppMB) << 20, TotalBytes: int64(cfg.LogTotalMB) << 20}
-	if b.logs, err = logs.Open(filepath.Join(dir, logsDir), keep, log.With("part", "logs")); err != nil {
+	if b.logs, err = logs.Open(filepath.Join(dir, LogsDir), keep, log.With("part", "logs")); err != nil {
 		return nil, err
 	}
-	b.access = cell.NewLogQueue()
+	b.accessLog = logship.NewQueue()
 	if b.sockets, err = systemd.Inherit(); err != nil {
 		return nil, err
 	}
@@ -168,12 +187,12 @@ func openBrain(cfg config.BrainConfig, localCell, version string, log *slog.Logg
 	b.sched, err = scheduler.New(scheduler.Config{
 		Store: b.store, Members: b.cells, Domain: cfg.Domain, ReservedHost: b.receptorHost(), RestartGrace: restartGrace, Log: log.With("part", "scheduler"),
 		RebalanceNewCells: cfg.Rebalance,
-		EditedProjects:    b.editedProjects,
+		EditedProjects:    b.directory.EditedProjects,
 		DefaultEgress:     b.defaultEgress,
 		Placement:         placement.Options{Pack: cfg.Pack, MaxStarts: cfg.MaxStarts, MaxStartsPerCell: cfg.MaxStartsPerCell},
 		OpenRequests:      b.openRequests,
 		FirstTCPPort:      cfg.Router.FirstTCPPort, LastTCPPort: cfg.Router.LastTCPPort, ReservedPorts: b.reservedPorts, RouterPorts: b.routerPorts, PortsInUse: b.portsInUse,
-		NetworkRange: networkRange, NeedsHostPorts: func(cell string) (needs, certain bool) { return b.tunnels.needsHostPorts(cell, time.Now()) },
+		NetworkRange: networkRange, NeedsHostPorts: func(cell string) (needs, certain bool) { return b.tunnels.NeedsHostPorts(cell, time.Now()) },
 		EmitEvent:   b.journal.Emit,
 		TaskDeleted: func(task string) { b.logs.Forget(task) },
 	})
@@ -187,20 +206,21 @@ func openBrain(cfg config.BrainConfig, localCell, version string, log *slog.Logg
 	if err != nil {
 		return nil, err
 	}
-	b.volumes = volumesAPI{b.sched, backups, b.broker}
-	if err = b.openRegistry(); err != nil {
+	b.volumes = volumecopy.New(b.sched, backups, b.broker)
+	if err = b.openRegistry(dir); err != nil {
 		return nil, err
 	}
-	if b.drains, err = b.openLogDrains(dir); err != nil {
+	b.drains, err = drain.OpenSet(filepath.Join(dir, "log-drains.json"), b.sched, b.logs, b.store.Key(), b.senderDialer, log.With("part", "log drains"))
+	if err != nil {
 		return nil, err
 	}
 	b.ingress.OwnHost, b.ingress.OwnHandler = b.receptorHost(), b.serveReceptor
 	b.ingress.OnUnreachable = b.emitUnreachable
-	if err = b.ingress.Open(dir, b.appsCA.Certificate, b.access); err != nil {
+	if err = b.ingress.Open(dir, b.appsCA.Certificate, b.accessLog); err != nil {
 		return nil, err
 	}
-	b.routers = newRouterTracker()
-	b.history = newHistory(b.sched.Usage, b.totalsByRouter)
+	b.routers = tracker.NewRouters()
+	b.history = history.New(b.sched.Usage, b.totalsByRouter)
 	return b, nil
 }
 
@@ -221,6 +241,25 @@ func (b *brain) openStore(path string) (st app.StoreState, err error) {
 		err = b.store.RenewID()
 	}
 	return st, err
+}
+
+// openRegistry opens the brain's image registry and its credentials for other registries.
+func (b *brain) openRegistry(dir string) error {
+	upstreams, damaged, err := registry.OpenUpstreams(dir)
+	if err != nil {
+		return err
+	}
+	b.leaveOut(damaged)
+	b.images, err = images.Open(registry.Config{
+		Dir: filepath.Join(dir, ImagesDir), Upstreams: upstreams, Log: b.log.With("part", "registry"),
+		Authenticate: func(r *http.Request) (registry.Caller, error) { return b.directory.RegistryCaller(r, b.sched.Task) },
+		CheckDestination: func(project, protocol string, to netip.AddrPort) error {
+			return b.checkDestination(b.sched.Project(project), protocol, to)
+		},
+		MaxAge: b.cfg.ImageAge, DiskFull: doctor.DiskFull(b.cfg.DataDir, b.cfg.ImageDisk),
+		HasRoom: func() bool { return diskspace.Check(dir, 0) == nil },
+	}, b.sched, cell.BundledImages())
+	return err
 }
 
 // networkRange returns the range of the private network: that of the store, or a
@@ -264,7 +303,7 @@ func (b *brain) openGossip(local *config.CellConfig) (*cluster.Cluster, error) {
 	meta.API = net.JoinHostPort(b.cfg.Advertise, strconv.Itoa(run.Port(b.apiLn)))
 	var err error
 	b.members, err = cluster.New(cluster.Config{
-		Name: b.tunnels.local, Bind: b.cfg.Gossip, ProbeInterval: b.cfg.ProbeInterval, Advertise: b.cfg.Advertise, PeersFile: filepath.Join(b.cfg.DataDir, "peers.json"),
+		Name: b.node, Bind: b.cfg.Gossip, ProbeInterval: b.cfg.ProbeInterval, Advertise: b.cfg.Advertise, PeersFile: filepath.Join(b.cfg.DataDir, "peers.json"),
 		Keys: b.secrets.Keyring().PrimaryFirst(), Label: b.gossipLabel(), Meta: meta, Log: b.log.With("part", "gossip"),
 	})
 	return b.members, err
@@ -286,20 +325,21 @@ func (b *brain) addParts(g *run.Group, members *cluster.Cluster) {
 	g.Add("problems", b.reportProblems)
 	g.Add("gossip", members.Run)
 	g.Add("presence", b.watchMembership)
-	g.Add("gossip keys", b.rotateKeys)
+	b.keys = &auth.KeyRotator{Secrets: b.secrets, SetKeys: members.SetKeys, Cells: b.cells, Local: b.localCell, Log: b.log}
+	g.Add("gossip keys", b.keys.Run)
 	g.Add("ports", func(ctx context.Context) error {
-		return cell.WatchNode(ctx, b.ingress, b.log, func(n app.Node) { b.sched.SetLocalNode(b.localCell, n) })
+		return ports.Watch(ctx, b.ingress, b.log, func(n app.Node) { b.sched.SetLocalNode(b.localCell, n) })
 	})
 	g.Add("scheduler", b.sched.Run)
-	g.Add("callbacks", newWebhookSender(b.sched, b.senderDialer, b.log.With("part", "callbacks")).Run)
+	g.Add("callbacks", webhook.NewSender(b.sched, b.senderDialer, b.log.With("part", "callbacks")).Run)
 	g.Add("logs", b.logs.Run)
-	g.Add("log of the router", func(ctx context.Context) error { return b.access.Ship(ctx, logSink{b.logs}) })
+	g.Add("log of the router", func(ctx context.Context) error { return b.accessLog.Ship(ctx, logSink{b.logs}) })
 	g.Add("log drains", b.drains.Run)
 	g.Add("routes", b.syncRoutes)
 	g.Add("history", b.history.Run)
-	g.Add("registry", b.registry.Run)
-	g.Add("volume backups", b.backUpVolumes)
-	g.Add("logins", b.pruneLogins)
+	g.Add("registry", b.images.Registry.Run)
+	g.Add("volume backups", func(ctx context.Context) error { return b.volumes.MakePlannedBackups(ctx, b.log, b.journal.Emit) })
+	g.Add("logins", b.images.PruneLogins)
 	g.Add("api", b.serveAPI)
 	g.Add("sessions", b.broker.Run)
 	if b.ssh.ln != nil {
@@ -309,78 +349,17 @@ func (b *brain) addParts(g *run.Group, members *cluster.Cluster) {
 	b.ingress.AddParts(g, b.countsByRouter)
 }
 
-// syncRoutes updates the router's table whenever an app or instance changes.
-func (b *brain) syncRoutes(ctx context.Context) error {
-	routes := b.ingress.NewTable(b.cfg.Domain)
-	settled := false
-	feed := b.sched.Subscribe(changes.Key{Kind: changes.Routes}, changes.Key{Kind: changes.Peer}, changes.Key{Kind: changes.Cell}) // cells for allReported
-	defer feed.Close()
-	var reached map[string]netip.Prefix
-	began, late := time.Now(), time.After(missingCellTimeout)
-	for {
-		heard := !settled && b.allReported(time.Since(began)) // must be checked before reading the feed
-		names, changed := feed.Next()
-		apps, gone := b.sched.StatusesOf(names[changes.Routes])
-		if !settled || len(names[changes.Peer]) > 0 {
-			b.ingress.Router.SetContainerSources(b.sched.ContainerSources(b.localCell))
-		}
-		if now := b.tunnels.localTunnels(b.sched.NetworkPeers()); !maps.Equal(now, reached) {
-			reached, apps = now, b.sched.Statuses()
-		}
-		for i := range apps {
-			router.PreferTunnels(&apps[i], reached)
-			routes.Set(&apps[i])
-			b.ingress.L4.Set(&apps[i])
-		}
-		for _, name := range gone {
-			routes.Remove(name)
-			b.ingress.L4.Remove(name)
-		}
-		b.ingress.Router.Swap(routes.Table())
-		if reached != nil && b.tunnels.setReached(ownRouter, slices.Collect(maps.Keys(reached))) {
-			b.sched.UpdateNetwork()
-		}
-		if heard {
-			settled = true
-			b.ingress.SetTableReady()
-		}
-		if len(names) > 0 {
-			continue // a cell may have reported after allReported
-		}
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-changed:
-		case <-b.tunnels.changed:
-		case <-late:
-		}
-	}
-}
-
-// allReported reports whether all cells have reported their instances. Some
-// time after the start, it ignores cells that are not alive.
-func (b *brain) allReported(after time.Duration) bool {
-	unheard := b.sched.CellsWithoutReport()
-	if len(unheard) == 0 || after < missingCellTimeout {
-		return len(unheard) == 0
-	}
-	cells, _ := b.cells()
-	return !slices.ContainsFunc(cells, func(c app.Cell) bool {
-		return c.State == app.CellAlive && slices.Contains(unheard, c.ID)
-	})
-}
-
 // serveAPI serves the API, the registry and the dashboard.
 func (b *brain) serveAPI(ctx context.Context) error {
 	streams, endStreams := context.WithCancel(context.Background())
 	defer endStreams()
 	log := b.log.With("part", "api")
 	handler := server.New(server.Config{
-		Apps: appsAPI{b.sched, b}, Cells: cellsAPI{b.sched, b}, Tasks: tasksAPI{b.sched, b}, Volumes: b.sched, VolumeCopies: b.volumes, Projects: b.sched, Secrets: secretsAPI{b.sched, b.store.Key()}, Images: imagesAPI{b}, Builds: buildsAPI{b}, Registry: b.registry, Logs: b.logs, LogDrains: b.drains, Enrollment: trustAPI{b}, Auth: authAPI{b.secrets}, Store: b.store, CLIDownloads: newCLIDownloads(filepath.Join(b.cfg.DataDir, "clients")),
+		Apps: appsAPI{b.sched, b}, Cells: cellsAPI{b.sched, b}, Tasks: tasksAPI{b.sched, b}, Volumes: b.sched, VolumeCopies: b.volumes, Projects: b.sched, Secrets: secretsAPI{b.sched, b.store.Key()}, Images: b.images, Builds: buildsAPI{b}, Registry: b.images.Registry, Logs: b.logs, LogDrains: b.drains, Enrollment: trustAPI{b}, Auth: b.directory, Store: b.store, CLIDownloads: downloads.New(filepath.Join(b.cfg.DataDir, "clients")),
 		Info:         api.Info{Version: b.version, Domain: b.cfg.Domain, RouterURL: b.ingress.HTTPURL(b.cfg.Domain), HTTPSURL: b.ingress.HTTPSURL(b.cfg.Domain), AppsCA: string(b.appsCA.PEM()), Cluster: b.store.ID(), SSH: b.ssh.info(), ReservedPorts: b.reservedPorts(), RouterPorts: b.routerPorts()},
-		ExecSessions: execAPI{b.broker, b}, SSHKeys: sshKeysAPI{b.ssh.keys},
+		ExecSessions: execAPI{b.broker, b}, SSHKeys: access.SSHKeys{Keys: b.ssh.keys},
 		Events: b.journal, Routes: routesAPI{b}, CellRouters: routersAPI{b}, Doctor: doctorAPI{b}, Log: log, Done: streams,
-		Users: usersAPI{b.users, b.ca}, MetricsHistory: b.history, Web: web.Handler(),
+		Users: b.directory, MetricsHistory: b.history, Web: web.Handler(),
 	})
 	if b.cfg.CloudFoundry || b.cfg.Receptor {
 		cf, err := cloudfoundry.New(cloudfoundry.Config{
@@ -414,7 +393,7 @@ func (b *brain) serveAPI(ctx context.Context) error {
 }
 
 // issueLocalCert enrolls the cell in this process, which needs no token.
-func (b *brain) issueLocalCert(id string) (*cell.Credentials, error) {
+func (b *brain) issueLocalCert(id string) (*auth.Credentials, error) {
 	csr, key, err := auth.NewRequest(id)
 	if err != nil {
 		return nil, err
@@ -424,7 +403,7 @@ func (b *brain) issueLocalCert(id string) (*cell.Credentials, error) {
 		return nil, err
 	}
 	hash := b.ca.Hash()
-	return cell.NewCredentials(cell.CredentialsFile{
+	return auth.NewCredentials(auth.CredentialsFile{
 		URL: "https://" + b.apiAddress(), CAHash: hex.EncodeToString(hash[:]), Cell: id,
 		Certificate: string(cert), Key: string(key), Membership: api.Membership{CA: string(b.ca.PEM())},
 	})
@@ -446,36 +425,6 @@ func (b *brain) waitForCell(ctx context.Context, id string) bool {
 		case <-changed:
 		}
 	}
-}
-
-// apiAddress returns an address at which this host reaches the API.
-func (b *brain) apiAddress() string { return localAddress(b.apiLn.Addr()) }
-
-// localAddress returns an address at which this host reaches a listener.
-func localAddress(addr net.Addr) string {
-	host, port, _ := net.SplitHostPort(addr.String())
-	if ip := net.ParseIP(host); ip == nil || ip.IsUnspecified() {
-		host = "127.0.0.1"
-	}
-	return net.JoinHostPort(host, port)
-}
-
-func (b *brain) readyInfo() Ready {
-	return Ready{
-		Roles: "brain", API: "https://" + b.apiAddress(), CA: string(b.ca.PEM()),
-		Token:  string(b.secrets.Admin()),
-		Domain: b.cfg.Domain, RouterURL: b.ingress.HTTPURL(b.cfg.Domain), Note: b.ingress.Note,
-		Address: joinAddress(b.cfg.Advertise, strconv.Itoa(run.Port(b.apiLn))), DataDir: b.cfg.DataDir,
-		CloudFoundry: b.cfg.CloudFoundry,
-	}
-}
-
-// joinAddress returns the address for --join, without the API's default port.
-func joinAddress(host, port string) string {
-	if port == "7443" {
-		return host
-	}
-	return net.JoinHostPort(host, port)
 }
 
 // serverNames and serverIPs are the names and addresses in the API's

@@ -51,7 +51,7 @@ func (b *brain) portsInUse() []app.PortInUse {
 		return ports
 	}
 	all = on("the brain's machine", all)
-	for cell, stats := range b.routers.counts() {
+	for cell, stats := range b.routers.Counts() {
 		all = append(all, on("cell "+cell, stats.PortsInUse)...)
 	}
 	return all
@@ -71,24 +71,12 @@ func (b *brain) portAddresses(a app.App) []app.PortAddress {
 		if r.Address.IsValid() {
 			host = r.Address.String()
 		}
-		if problem == app.NoSuchAddress && b.isOpenOnCell(a.Name, r) {
+		if problem == app.NoSuchAddress && b.routers.IsOpen(a.Name, r) {
 			problem = ""
 		}
 		all = append(all, app.PortAddress{Address: net.JoinHostPort(host, strconv.Itoa(r.ExternalPort)), Protocol: r.Protocol, SNI: r.SNI, Port: r.Port, Problem: problem})
 	}
 	return all
-}
-
-// isOpenOnCell reports whether the router of a cell has opened the port of a route.
-func (b *brain) isOpenOnCell(name string, r app.PortRoute) bool {
-	for _, stats := range b.routers.counts() {
-		for _, c := range stats.PortRoutes {
-			if c.App == name && c.ExternalPort == r.ExternalPort && c.Protocol == r.Protocol && c.Address == r.Address && c.Problem == "" {
-				return true
-			}
-		}
-	}
-	return false
 }
 
 // machineName returns how users call the brain's machine, without the domain: localhost if only

@@ -1,6 +1,6 @@
 // Package brain runs a brain: it connects the scheduler, the store, the router
 // and the other parts with each other, and implements the interfaces of the API
-// with them.
+// with them. Features belong in other packages.
 //
 // Begin with Run and then brain.addParts in brain.go. The files named api_*.go
 // implement the API's interfaces.
@@ -12,9 +12,11 @@ import (
 	"path/filepath"
 
 	"lattice/app"
+	"lattice/cells/netd/control"
 	"lattice/logs/debuglog"
 	"lattice/node/cell"
 	"lattice/node/config"
+	"lattice/node/routesync"
 	"lattice/node/run"
 	"lattice/node/systemd"
 )
@@ -37,7 +39,7 @@ type Ready struct {
 
 // Run runs a brain until ctx is done. It calls ready when the API is up. netd
 // connects its router with the private network.
-func Run(ctx context.Context, cfg config.BrainConfig, netd cell.Netd, version string, log *slog.Logger, ready func(Ready)) error {
+func Run(ctx context.Context, cfg config.BrainConfig, netd routesync.Netd, version string, log *slog.Logger, ready func(Ready)) error {
 	return runAlone(ctx, nil, netd, cfg, version, log, ready)
 }
 
@@ -53,7 +55,7 @@ func RunSimulation(ctx context.Context, cells SimulatedCells, cfg config.BrainCo
 	return runAlone(ctx, cells, nil, cfg, version, log, ready)
 }
 
-func runAlone(ctx context.Context, cells SimulatedCells, netd cell.Netd, cfg config.BrainConfig, version string, log *slog.Logger, ready func(Ready)) error {
+func runAlone(ctx context.Context, cells SimulatedCells, netd routesync.Netd, cfg config.BrainConfig, version string, log *slog.Logger, ready func(Ready)) error {
 	release, err := run.LockDir(cfg.DataDir)
 	if err != nil {
 		return err
@@ -74,7 +76,7 @@ func runAlone(ctx context.Context, cells SimulatedCells, netd cell.Netd, cfg con
 	g.Add("memory", run.TrimMemory)
 	b.addParts(g, members)
 	if netd != nil {
-		b.tunnelKeys = cell.NewTunnelKeys(filepath.Join(cfg.DataDir, "brain", "tunnel-key"))
+		b.tunnelKeys = control.NewKeys(filepath.Join(cfg.DataDir, "brain", "tunnel-key"))
 		g.Add("keys of the tunnel", func(ctx context.Context) error { return b.tunnelKeys.Run(ctx, log) })
 		g.Add("tunnel", b.followTunnel)
 	}

@@ -10,7 +10,6 @@ import (
 	"lattice/api"
 	"lattice/api/server"
 	"lattice/app"
-	"lattice/auth"
 	"lattice/exec"
 	"lattice/exec/sshd"
 	"lattice/internal/atomicfile"
@@ -41,7 +40,8 @@ func (e execAPI) FindTask(name string) (app.Instance, error) {
 }
 
 func (e execAPI) Open(ctx, in context.Context, o app.SessionSpec) (app.SessionConn, error) {
-	if cf := e.b.cloudFoundry.Load(); cf != nil && o.Target.Task == nil && !e.b.isAdmin(o.Actor) {
+	who, _ := e.b.directory.Caller(o.Actor)
+	if cf := e.b.cloudFoundry.Load(); cf != nil && o.Target.Task == nil && who.Role != server.RoleAdmin {
 		if err := cf.CheckSession(o.Target.App); err != nil {
 			return nil, err
 		}
@@ -51,11 +51,6 @@ func (e execAPI) Open(ctx, in context.Context, o app.SessionSpec) (app.SessionCo
 		return nil, err // s would be a non-nil interface with a nil pointer
 	}
 	return s, nil
-}
-
-func (b *brain) isAdmin(user string) bool {
-	who, ok := usersAPI{b.users, b.ca}.UserByName(user)
-	return user == adminName || ok && who.Role == server.RoleAdmin
 }
 
 // An sshPort is the listener and the keys of the SSH server.
@@ -106,19 +101,16 @@ func (p *sshPort) info() *api.SSH {
 
 func (b *brain) serveSSH(ctx context.Context) error {
 	return sshd.New(sshd.Config{
-		HostKey: b.ssh.hostKey, Keys: b.ssh.keys, UserByToken: b.sshUserByToken, UserByName: b.sshUserByName,
+		HostKey: b.ssh.hostKey, Keys: b.ssh.keys, UserByToken: b.sshUserByToken, UserByName: b.directory.SSHUserByName,
 		FindTarget: b.sshTarget, Open: execAPI{b.broker, b}.Open, Log: b.log.With("part", "ssh"),
 	}).Serve(ctx, b.ssh.ln)
 }
 
 // sshTarget is sshd.Config.FindTarget.
 func (b *brain) sshTarget(user, name string, index int) (app.Instance, error) {
-	who := server.Caller{Name: adminName, Role: server.RoleAdmin}
-	if user != adminName {
-		var ok bool
-		if who, ok = (usersAPI{b.users, b.ca}).UserByName(user); !ok {
-			return app.Instance{}, app.Unauthorized("the user %s was removed", user)
-		}
+	who, ok := b.directory.Caller(user)
+	if !ok {
+		return app.Instance{}, app.Unauthorized("the user %s was removed", user)
 	}
 	if cf := b.cloudFoundry.Load(); cf != nil {
 		var err error
@@ -142,75 +134,12 @@ func (b *brain) sshTarget(user, name string, index int) (app.Instance, error) {
 	return target, err
 }
 
-// adminName is the user name of the admin token.
-const adminName = "admin"
-
-// sshUserByToken authenticates a user by token. Viewers are refused.
+// sshUserByToken also accepts the one-time codes of cf ssh.
 func (b *brain) sshUserByToken(token string) (sshd.User, error) {
-	if role, err := b.secrets.Role(token); err == nil && role == auth.RoleAdmin {
-		return b.sshUserByName(adminName)
-	}
 	if cf := b.cloudFoundry.Load(); cf != nil {
 		if name, ok := cf.UserBySSHCode(token); ok {
-			return b.sshUserByName(name)
+			return b.directory.SSHUserByName(name)
 		}
 	}
-	user, err := b.users.ByToken(token)
-	if err != nil {
-		return sshd.User{}, err
-	}
-	g, err := b.sshUserByName(user.Name)
-	g.CheckAccess = func() error { return b.checkSSHAccess(user.Name, user) }
-	return g, err
-}
-
-// sshUserByName returns the owner of an SSH key. Viewers are refused. Keys
-// added with the admin token belong to adminName.
-func (b *brain) sshUserByName(name string) (sshd.User, error) {
-	if name == adminName {
-		return sshd.User{Name: name, CheckAccess: func() error { return nil }}, nil
-	}
-	user, _ := b.users.Find(name)
-	g := sshd.User{Name: name, CheckAccess: func() error { return b.checkSSHAccess(name, user) }}
-	return g, g.CheckAccess()
-}
-
-// checkSSHAccess returns an error if the user, who logged in as seen, is a
-// viewer, was removed since, or got other rights or credentials.
-func (b *brain) checkSSHAccess(name string, seen auth.User) error {
-	user, ok := b.users.Find(name)
-	switch {
-	case !ok:
-		return app.Unauthorized("the user %s was removed", name)
-	case user.Role != auth.RoleAdmin && user.Role != auth.RoleEditor:
-		return app.Unauthorized("%s has read-only access and can't open sessions: ask an admin", name)
-	case !user.Changed.Equal(seen.Changed):
-		return app.Unauthorized("the token, password or rights of %s have changed: log in again", name)
-	}
-	return nil
-}
-
-// sshKeysAPI implements api.SSHKeys.
-type sshKeysAPI struct{ keys *sshd.AuthorizedKeys }
-
-func (k sshKeysAPI) SSHKeys() []api.SSHKey {
-	var all []api.SSHKey
-	for _, key := range k.keys.List() {
-		all = append(all, sshKey(key))
-	}
-	return all
-}
-
-func (k sshKeysAPI) AddSSHKey(r api.SSHKeyRequest) (api.SSHKey, error) {
-	key, err := k.keys.Add(r.Name, r.User, r.Key)
-	if err != nil {
-		return api.SSHKey{}, err
-	}
-	return sshKey(key), nil
-}
-
-func (k sshKeysAPI) RemoveSSHKey(name, user string) error { return k.keys.Remove(name, user) }
-
-func sshKey(k sshd.Key) api.SSHKey {
-	return api.SSHKey{Name: k.Name, Fingerprint: k.Fingerprint(), Type: k.Type(), User: k.User, CreatedAt: k.Created}
+	return b.directory.SSHUserByToken(token)
 }

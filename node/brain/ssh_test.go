@@ -8,16 +8,17 @@ import (
 
 	"lattice/app"
 	"lattice/auth"
+	"lattice/auth/access"
 	"lattice/scheduler"
 	"lattice/store/storetest"
 )
 
 func TestSSHTargetsOfLimitedUsers(t *testing.T) {
-	b := &brain{}
-	var err error
-	if b.users, err = auth.OpenUsers(t.TempDir()); err != nil {
+	users, err := auth.OpenUsers(t.TempDir())
+	if err != nil {
 		t.Fatal(err)
 	}
+	b := &brain{directory: access.New(nil, users, nil)}
 	noCells := func() ([]app.Cell, <-chan struct{}) { return nil, nil }
 	if b.sched, err = scheduler.New(scheduler.Config{Store: storetest.Open(t), Members: noCells, RestartGrace: time.Minute, Log: slog.New(slog.DiscardHandler)}); err != nil {
 		t.Fatal(err)
@@ -31,10 +32,10 @@ func TestSSHTargetsOfLimitedUsers(t *testing.T) {
 	if _, err := b.sched.CreateTask(t.Context(), build); err != nil {
 		t.Fatal(err)
 	}
-	if _, _, err := b.users.Add("ann", auth.RoleEditor, []string{"shop"}, ""); err != nil {
+	if _, _, err := users.Add("ann", auth.RoleEditor, []string{"shop"}, ""); err != nil {
 		t.Fatal(err)
 	}
-	ann, err := b.sshUserByName("ann")
+	ann, err := b.directory.SSHUserByName("ann")
 	if err != nil || ann.CheckAccess() != nil {
 		t.Fatalf("an editor can't log in: %v", err)
 	}
@@ -47,15 +48,15 @@ func TestSSHTargetsOfLimitedUsers(t *testing.T) {
 		{"ann", "nothing.zebra", app.ErrNotFound},
 		{"ann", "web", app.ErrNotFound},
 		{"bob", "web.shop", app.ErrUnauthorized},
-		{adminName, "web.zebra", app.ErrConflict},
+		{access.AdminName, "web.zebra", app.ErrConflict},
 		{"ann", build.Name, app.ErrForbidden},
-		{adminName, build.Name, app.ErrConflict},
+		{access.AdminName, build.Name, app.ErrConflict},
 	} {
 		if _, err := b.sshTarget(tt.user, tt.target, app.NoIndex); !errors.Is(err, tt.want) {
 			t.Errorf("%s to %s: got %v", tt.user, tt.target, err)
 		}
 	}
-	if _, err := b.users.SetRights("ann", auth.RoleEditor, []string{"zebra"}); err != nil {
+	if _, err := users.SetRights("ann", auth.RoleEditor, []string{"zebra"}); err != nil {
 		t.Fatal(err)
 	}
 	if err := ann.CheckAccess(); !errors.Is(err, app.ErrUnauthorized) {

@@ -22,7 +22,7 @@ func (b *brain) followTunnel(ctx context.Context) error {
 	log := b.log.With("part", "private network")
 	feed := b.sched.Subscribe(changes.Key{Kind: changes.Peer})
 	defer feed.Close()
-	tick := time.NewTicker(cell.TunnelInterval)
+	tick := time.NewTicker(control.StatusInterval)
 	defer tick.Stop()
 	var applied control.Config
 	for {
@@ -38,7 +38,7 @@ func (b *brain) followTunnel(ctx context.Context) error {
 		if before := b.tunnelProblem.Swap(&problem); problem != "" && (before == nil || *before != problem) {
 			log.Warn("the router can't use the private network, so cells keep ports open for it", "err", err)
 		}
-		if b.tunnels.setReached(b.tunnels.local, status.Tunnel.Connected(time.Now())) {
+		if b.tunnels.SetReached(b.node, status.Tunnel.Connected(time.Now())) {
 			b.sched.UpdateNetwork()
 		}
 		select {
@@ -64,8 +64,8 @@ func (b *brain) updateTunnel(ctx context.Context, applied *control.Config) (stat
 	if err != nil {
 		return status, err
 	}
-	b.sched.JoinNetwork(b.tunnels.local, app.Tunnel{Endpoint: netip.AddrPortFrom(ip, app.TunnelPort), PublicKey: key})
-	n := b.sched.NodeNetwork(b.tunnels.local)
+	b.sched.JoinNetwork(b.node, app.Tunnel{Endpoint: netip.AddrPortFrom(ip, app.TunnelPort), PublicKey: key})
+	n := b.sched.NodeNetwork(b.node)
 	if n == nil {
 		return status, nil // not yet
 	}
@@ -75,7 +75,7 @@ func (b *brain) updateTunnel(ctx context.Context, applied *control.Config) (stat
 	}
 	known := ""
 	for _, p := range b.sched.NetworkPeers() {
-		if p.Cell == b.tunnels.local {
+		if p.Cell == b.node {
 			known = p.PublicKey
 			continue
 		}
@@ -100,8 +100,8 @@ func (b *brain) checkTunnel() app.Finding {
 		f.Message = "its router needs ports of the cells, because there is no tunnel: " + *problem
 		return f
 	}
-	all := append(b.sched.Cells(), app.Cell{ID: b.tunnels.local, State: app.CellAlive})
-	b.tunnels.addUnreachable(all, b.sched.NetworkPeers())
+	all := append(b.sched.Cells(), app.Cell{ID: b.node, State: app.CellAlive})
+	b.tunnels.AddUnreachable(all, b.sched.NetworkPeers())
 	if missing := all[len(all)-1].Unreachable; len(missing) > 0 {
 		f.Message = fmt.Sprintf("no connection to %s: the router needs ports of these cells", strings.Join(missing, ", "))
 		f.Fix = fmt.Sprintf("open UDP port %d between the brain and these machines in all firewalls", app.TunnelPort)

@@ -9,6 +9,7 @@ import (
 
 	"lattice/api/client"
 	"lattice/app"
+	"lattice/auth"
 	"lattice/cells/agent"
 	"lattice/cells/exec"
 	"lattice/cells/layerpeer"
@@ -18,7 +19,9 @@ import (
 	"lattice/diagnose/doctor"
 	"lattice/internal/keyfile"
 	"lattice/node/config"
+	"lattice/node/routesync"
 	"lattice/node/run"
+	"lattice/node/systemd"
 )
 
 // A Cell is a cell in this process. Its parts are added to a run.Group, which can
@@ -33,16 +36,16 @@ type Cell struct {
 	layerClient *layerpeer.Client
 
 	openHost    OpenHost
-	credentials *Credentials
-	net         Network // nil until Open
-	netd        Netd    // nil: the host has none
+	credentials *auth.Credentials
+	net         Network        // nil until Open
+	netd        routesync.Netd // nil: the host has none
 	devices     hostDevices
 	volumes     *volumes.Volumes
 	runtime     Runtime // nil until Open
 	client      *client.Client
 	agent       *agent.Agent
 	events      *logship.EventLog
-	routes      *routerSync
+	routes      *routesync.Sync
 
 	appArmorProblem func() error // see Host
 }
@@ -75,8 +78,8 @@ func (c *Cell) Open(ctx context.Context) error {
 
 // Close releases all resources. Containers keep running.
 func (c *Cell) Close() {
-	if c.routes != nil && c.routes.ingress != nil {
-		c.routes.ingress.Close()
+	if c.routes != nil && c.routes.Ingress != nil {
+		c.routes.Ingress.Close()
 	}
 	if c.events != nil {
 		if err := c.events.Close(); err != nil {
@@ -100,10 +103,10 @@ func (c *Cell) Close() {
 
 // Connect creates the client for the brain, and the agent. members is the cluster
 // that the cell has joined.
-func (c *Cell) Connect(s *Credentials, members *cluster.Cluster) (err error) {
+func (c *Cell) Connect(s *auth.Credentials, members *cluster.Cluster) (err error) {
 	c.credentials, c.members = s, members
-	j := s.get()
-	if c.client, err = client.New(client.Config{URL: j.URL, CAHash: j.CAHash, Certificate: s.certificate}); err != nil {
+	j := s.Get()
+	if c.client, err = client.New(client.Config{URL: j.URL, CAHash: j.CAHash, Certificate: s.Certificate}); err != nil {
 		return err
 	}
 	_, way := c.client.RegistryEndpoint()
@@ -116,7 +119,7 @@ func (c *Cell) Connect(s *Credentials, members *cluster.Cluster) (err error) {
 			return err
 		}
 	}
-	c.routes.client, c.routes.network.members, c.routes.network.logEvent = c.client, members, c.events.Event
+	c.routes.Connect(c.client, members, c.events.Event)
 	key, err := keyfile.Open(c.dir("secrets.key"))
 	if err != nil {
 		return err
@@ -125,9 +128,18 @@ func (c *Cell) Connect(s *Credentials, members *cluster.Cluster) (err error) {
 		ID: c.cfg.ID, Host: c.cfg.Advertise, Dir: c.dir("instances"), Runtime: c.runtime, Network: c.net, Volumes: c.volumes,
 		SecretDir: c.dir("secrets"), SecretKey: key,
 		Brain: c.client, LogEvent: c.events.Event, LastLogSeq: c.lastLogSeq, HostStatus: c.hostStatus, HostResources: c.hostResources,
-		Images: c.runtime, ImageAge: c.cfg.ImageAge, DiskFull: doctor.DiskFull(c.cfg.DataDir, c.cfg.ImageDisk), OnChange: c.routes.instancesChanged.Notify, PrivateNetwork: c.routes.network, Log: c.log.With("part", "agent"),
+		Images: c.runtime, ImageAge: c.cfg.ImageAge, DiskFull: doctor.DiskFull(c.cfg.DataDir, c.cfg.ImageDisk), OnChange: c.routes.InstancesChanged.Notify, PrivateNetwork: c.routes.Network, Log: c.log.With("part", "agent"),
 	})
 	return nil
+}
+
+// openRoutes loads the cached routes, and opens the ports of the cell's router if it has one.
+func (c *Cell) openRoutes(sockets *systemd.Sockets, domain string) (err error) {
+	c.routes, err = routesync.Open(routesync.Config{
+		CellConfig: c.cfg, Domain: domain, Dir: c.dir("router"), KeyFile: filepath.Join(c.dir("network"), "tunnel-key"),
+		TunnelName: TunnelName(c.cfg.Common), Network: c.net, Netd: c.netd, Log: c.log,
+	}, sockets)
+	return err
 }
 
 // networkRepairInterval is the time between two checks of the host's network.
@@ -140,7 +152,7 @@ func (c *Cell) AddParts(g *run.Group) {
 	if c.layersLn != nil {
 		g.Add("layers", c.serveLayers)
 	}
-	c.routes.addParts(g, c.agent.Instances)
+	c.routes.AddParts(g, c.agent.Instances, brainLogs{c.client, c.cfg.ID})
 	g.Add("agent", c.agent.Run)
 	g.Add("sessions", exec.New(exec.Config{
 		Cell: c.cfg.ID, Brain: c.client, Runtime: c.runtime, Network: c.net, Volumes: c.agent, Log: c.log.With("part", "sessions"),

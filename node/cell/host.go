@@ -16,13 +16,14 @@ import (
 	"lattice/cells/netd/control"
 	"lattice/cells/network"
 	"lattice/node/config"
+	"lattice/node/routesync"
 )
 
 // A Host runs the containers of a cell and connects them.
 type Host struct {
 	Runtime Runtime
 	Network Network
-	Netd    Netd // nil: containers get the host's name servers, and no tunnel
+	Netd    routesync.Netd // nil: containers get the host's name servers, and no tunnel
 
 	// Devices returns the names of the host's devices that apps can ask for, and problems with
 	// them. nil: there are none.
@@ -30,13 +31,6 @@ type Host struct {
 
 	// AppArmorProblem returns why containers get no profile although the host has AppArmor. It may be nil.
 	AppArmorProblem func() error
-}
-
-// Netd is the name server of a cell's containers, and the tunnel to other cells.
-type Netd interface {
-	Run(ctx context.Context) error // keeps it running until ctx is done; then it runs on by itself
-	Apply(ctx context.Context, c control.Config) (control.Status, error)
-	Status(ctx context.Context) (control.Status, error)
 }
 
 // A Runtime runs containers, and commands in them. It stores images and serves
@@ -54,17 +48,10 @@ type Runtime interface {
 type Network interface {
 	cells.Network
 	exec.Network
-	SetPrivateNetwork(ctx context.Context, n cells.PrivateNetwork) error
-	SetMTU(mtu int)                   // of new containers' links
-	ForwardBlocked() bool             // a firewall drops what comes from other hosts for containers
-	NamesBlocked() bool               // containers must ask the host's name servers, because a firewall blocks ours
+	routesync.Network
 	Repair(ctx context.Context) error // restores what other programs changed
 	Warning() string                  // about a problem on the host that Repair can't fix, or ""
-	// RefusedConnections returns those that PrivateNetwork.Egress refused since the last call.
-	RefusedConnections() ([]cells.RefusedConnection, error)
-	// LimitConnections refuses new connections of projects that have limit open ones, and returns those that are new among them.
-	LimitConnections() (reached []string, limit int, err error)
-	Close() error // containers stay connected
+	Close() error                     // containers stay connected
 }
 
 // OpenHost opens a Host and takes over its running containers. registry returns

@@ -18,8 +18,8 @@ func (c *Cell) hostStatus() app.HostStatus {
 	if w := c.net.Warning(); w != "" {
 		v.Warnings = append(v.Warnings, "another firewall blocks traffic: "+w)
 	}
-	if c.routes != nil && c.routes.ingress != nil {
-		v.Warnings = append(v.Warnings, c.routes.ingress.Problems()...)
+	if c.routes != nil && c.routes.Ingress != nil {
+		v.Warnings = append(v.Warnings, c.routes.Ingress.Problems()...)
 	}
 	_, problems := c.devices.get()
 	v.Warnings = append(v.Warnings, problems...)
@@ -31,7 +31,7 @@ func (c *Cell) hostStatus() app.HostStatus {
 	if c.layersLn != nil {
 		v.LayersPort = run.Port(c.layersLn)
 	}
-	if cert := c.credentials.certificate(); cert != nil && cert.Leaf != nil {
+	if cert := c.credentials.Certificate(); cert != nil && cert.Leaf != nil {
 		v.CertificateExpiresAt = cert.Leaf.NotAfter
 	}
 	return v

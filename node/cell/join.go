@@ -24,8 +24,8 @@ const joinTimeout = 5 * time.Second
 
 // join joins the cluster: with the certificate from an earlier run, or else
 // with the join token.
-func (c *Cell) join(ctx context.Context) (*Credentials, error) {
-	s, err := openCredentials(c.dir("join.json"))
+func (c *Cell) join(ctx context.Context) (*auth.Credentials, error) {
+	s, err := auth.OpenCredentials(c.dir("join.json"))
 	if err != nil {
 		return nil, err
 	}
@@ -36,7 +36,7 @@ func (c *Cell) join(ctx context.Context) (*Credentials, error) {
 		}
 		ca = hex.EncodeToString(token.CA[:])
 	}
-	why := s.unusableReason(c.cfg.ID, ca)
+	why := s.UnusableReason(c.cfg.ID, ca)
 	if why == "" {
 		err := c.rejoin(ctx, s)
 		if !errors.Is(err, app.ErrUnauthorized) || ca == "" {
@@ -48,17 +48,17 @@ func (c *Cell) join(ctx context.Context) (*Credentials, error) {
 	if ca == "" {
 		return nil, app.Unauthorized("%s: start it with --join and --token-file, with a token from `lattice token` on the brain", why)
 	}
-	return s, c.joinWithToken(ctx, s, CredentialsFile{URL: "https://" + c.cfg.Join, CAHash: ca, Cell: c.cfg.ID}, token.Secret)
+	return s, c.joinWithToken(ctx, s, auth.CredentialsFile{URL: "https://" + c.cfg.Join, CAHash: ca, Cell: c.cfg.ID}, token.Secret)
 }
 
 // rejoin gets the current membership from the brain. If the brain can't be
 // reached, the stored one is used.
-func (c *Cell) rejoin(ctx context.Context, s *Credentials) error {
-	j := s.get()
+func (c *Cell) rejoin(ctx context.Context, s *auth.Credentials) error {
+	j := s.Get()
 	if c.cfg.Join != "" {
 		j.URL = "https://" + c.cfg.Join
 	}
-	client, err := client.New(client.Config{URL: j.URL, CAHash: j.CAHash, Certificate: s.certificate, Timeout: joinTimeout})
+	client, err := client.New(client.Config{URL: j.URL, CAHash: j.CAHash, Certificate: s.Certificate, Timeout: joinTimeout})
 	if err != nil {
 		return err
 	}
@@ -70,7 +70,7 @@ func (c *Cell) rejoin(ctx context.Context, s *Credentials) error {
 	})
 	switch {
 	case errors.Is(err, enough):
-		return s.update(func(now *CredentialsFile) { *now = j })
+		return s.Update(func(now *auth.CredentialsFile) { *now = j })
 	case errors.Is(err, app.ErrUnavailable):
 		c.log.Warn("the brain can't be reached, using its last known state", "err", err)
 		return nil
@@ -80,7 +80,7 @@ func (c *Cell) rejoin(ctx context.Context, s *Credentials) error {
 
 // joinWithToken joins with a join token. It retries while the brain can't be
 // reached.
-func (c *Cell) joinWithToken(ctx context.Context, s *Credentials, j CredentialsFile, token auth.Secret) error {
+func (c *Cell) joinWithToken(ctx context.Context, s *auth.Credentials, j auth.CredentialsFile, token auth.Secret) error {
 	client, err := client.New(client.Config{URL: j.URL, Token: string(token), CAHash: j.CAHash, Timeout: joinTimeout})
 	if err != nil {
 		return err
@@ -95,7 +95,7 @@ func (c *Cell) joinWithToken(ctx context.Context, s *Credentials, j CredentialsF
 		switch {
 		case err == nil:
 			j.Certificate, j.Key, j.Membership = reply.Certificate, string(key), reply.Membership
-			return s.update(func(now *CredentialsFile) { *now = j })
+			return s.Update(func(now *auth.CredentialsFile) { *now = j })
 		case !errors.Is(err, app.ErrUnavailable):
 			return fmt.Errorf("join the cluster: %w", err)
 		}
@@ -107,7 +107,7 @@ func (c *Cell) joinWithToken(ctx context.Context, s *Credentials, j CredentialsF
 }
 
 // openGossip opens the cluster membership of a cell that has joined.
-func (c *Cell) openGossip(j CredentialsFile) (*cluster.Cluster, error) {
+func (c *Cell) openGossip(j auth.CredentialsFile) (*cluster.Cluster, error) {
 	members, err := cluster.New(cluster.Config{
 		Name: c.cfg.ID, Bind: c.cfg.Gossip, ProbeInterval: c.cfg.ProbeInterval, Advertise: c.cfg.Advertise, PeersFile: filepath.Join(c.cfg.DataDir, "peers.json"),
 		Keys: j.Keyring.Keys, Label: j.Cluster, Meta: Meta(c.cfg, c.version), Log: c.log.With("part", "gossip"),
@@ -136,15 +136,15 @@ func Meta(c config.CellConfig, version string) cluster.Meta {
 // Joined reports whether this node is a cell that has joined a cluster and is
 // still allowed there. If the brain can't be reached, it is assumed to be.
 func Joined(ctx context.Context, c config.Common) (bool, error) {
-	s, err := openCredentials(filepath.Join(c.DataDir, "cell", "join.json"))
+	s, err := auth.OpenCredentials(filepath.Join(c.DataDir, "cell", "join.json"))
 	if err != nil {
 		return false, err
 	}
-	j := s.get()
+	j := s.Get()
 	if j.URL == "" {
 		return false, nil
 	}
-	client, err := client.New(client.Config{URL: j.URL, CAHash: j.CAHash, Certificate: s.certificate, Timeout: joinTimeout})
+	client, err := client.New(client.Config{URL: j.URL, CAHash: j.CAHash, Certificate: s.Certificate, Timeout: joinTimeout})
 	if err != nil {
 		return false, err
 	}

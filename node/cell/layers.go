@@ -29,7 +29,7 @@ func (c *Cell) registryClient() (*url.URL, http.RoundTripper) {
 // peerTLS returns what this cell needs to authenticate other cells.
 func (c *Cell) peerTLS() layerpeer.PeerTLS {
 	return layerpeer.PeerTLS{
-		CA: func() string { return c.credentials.get().CA }, Certificate: c.credentials.certificate, CellID: auth.CellOf,
+		CA: func() string { return c.credentials.Get().CA }, Certificate: c.credentials.Certificate, CellID: auth.CellOf,
 		IsMember: func(id string) bool {
 			return slices.ContainsFunc(c.members.Members(), func(m cluster.Member) bool { return m.Meta.Cell == id })
 		},

@@ -25,7 +25,7 @@ const (
 // lifetime, until ctx is done.
 func (c *Cell) renewCertificate(ctx context.Context) error {
 	for {
-		cert := c.credentials.certificate().Leaf
+		cert := c.credentials.Certificate().Leaf
 		left := time.Until(auth.RenewAt(cert))
 		if left > 0 {
 			if !backoff.Sleep(ctx, min(left, renewCheckInterval)) {
@@ -38,7 +38,7 @@ func (c *Cell) renewCertificate(ctx context.Context) error {
 		case ctx.Err() != nil:
 			return nil
 		case err == nil:
-			c.log.Info("certificate renewed", "until", c.credentials.certificate().Leaf.NotAfter)
+			c.log.Info("certificate renewed", "until", c.credentials.Certificate().Leaf.NotAfter)
 		case time.Now().After(cert.NotAfter):
 			c.log.Error("this cell's certificate has expired: restart it with a new join token", "err", err)
 		default:
@@ -63,7 +63,7 @@ func (c *Cell) requestCertificate(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return c.credentials.update(func(j *CredentialsFile) { j.Certificate, j.Key = string(cert), string(key) })
+	return c.credentials.Update(func(j *auth.CredentialsFile) { j.Certificate, j.Key = string(cert), string(key) })
 }
 
 // followMembership applies changes of the membership, such as new gossip keys,
@@ -97,7 +97,7 @@ func (c *Cell) applyMembership(ctx context.Context, members *cluster.Cluster, m 
 	if err := members.SetKeys(m.Keyring.Keys); err != nil {
 		return err
 	}
-	if err := c.credentials.update(func(j *CredentialsFile) { j.Membership = m }); err != nil {
+	if err := c.credentials.Update(func(j *auth.CredentialsFile) { j.Membership = m }); err != nil {
 		return err
 	}
 	return c.client.ConfirmKeyring(ctx, c.cfg.ID, m.Keyring.Revision)

@@ -9,8 +9,10 @@ import (
 	"context"
 	"log/slog"
 
+	"lattice/app"
 	"lattice/logs/debuglog"
 	"lattice/node/config"
+	"lattice/node/ports"
 	"lattice/node/run"
 	"lattice/node/systemd"
 )
@@ -47,13 +49,13 @@ func Run(ctx context.Context, cfg config.CellConfig, host OpenHost, version stri
 	if err != nil {
 		return err
 	}
-	if err := c.openRoutes(sockets, credentials.get().Domain); err != nil {
+	if err := c.openRoutes(sockets, credentials.Get().Domain); err != nil {
 		return err
 	}
 	if err := sockets.CloseUnused(); err != nil {
 		return err
 	}
-	members, err := c.openGossip(credentials.get())
+	members, err := c.openGossip(credentials.Get())
 	if err != nil {
 		return err
 	}
@@ -68,9 +70,9 @@ func Run(ctx context.Context, cfg config.CellConfig, host OpenHost, version stri
 	c.AddParts(g)
 	g.Add("debug log", func(ctx context.Context) error { return debug.Run(ctx, brainLogs{c.client, cfg.ID}) })
 	g.Add("start", func(ctx context.Context) error {
-		r := Ready{ID: cfg.ID, Router: c.routes.ingress != nil, DataDir: cfg.DataDir, Service: systemd.IsService()}
+		r := Ready{ID: cfg.ID, Router: c.routes.Ingress != nil, DataDir: cfg.DataDir, Service: systemd.IsService()}
 		if r.Router {
-			r.Note = c.routes.ingress.Note
+			r.Note = c.routes.Ingress.Note
 		}
 		ready(r)
 		if err := systemd.Ready(); err != nil {
@@ -80,4 +82,12 @@ func Run(ctx context.Context, cfg config.CellConfig, host OpenHost, version stri
 		return nil
 	})
 	return g.Run(c.EvacuateOnStop(ctx), run.StopTimeout)
+}
+
+// watchNode tells the firewall and the brain about the ports of a cell that has no brain in its process.
+func (c *Cell) watchNode(ctx context.Context) error {
+	return ports.Watch(ctx, c.routes.Ingress, c.log, func(n app.Node) {
+		c.routes.Network.SetNode(n)
+		c.agent.ReportSoon()
+	})
 }

@@ -4,21 +4,18 @@ import (
 	"context"
 	"log/slog"
 	"path/filepath"
-	"time"
 
 	"golang.org/x/sys/unix"
 
 	"lattice/cells/containerd"
 	"lattice/cells/netd/control"
 	"lattice/node/config"
+	"lattice/node/routesync"
 )
-
-// TunnelInterval is the time between two looks at which machines are connected.
-const TunnelInterval = 3 * time.Second
 
 // OpenNetd returns the tunnel for a machine without containers. If this process
 // may not configure the network, a service of its own must run it.
-func OpenNetd(c config.Common, log *slog.Logger) (Netd, error) {
+func OpenNetd(c config.Common, log *slog.Logger) (routesync.Netd, error) {
 	p := &control.Process{Dir: netdDir(c), Log: log.With("part", "private network")}
 	var caps [2]unix.CapUserData
 	if err := unix.Capget(&unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}, &caps[0]); err != nil || caps[0].Effective&(1<<unix.CAP_NET_ADMIN) == 0 {

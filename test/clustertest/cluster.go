@@ -36,6 +36,7 @@ import (
 	"lattice/api/client"
 	"lattice/app"
 	"lattice/cells"
+	"lattice/node/backup"
 	"lattice/node/brain"
 	"lattice/node/cell"
 	"lattice/node/config"
@@ -215,16 +216,16 @@ func (o *testOutput) logger(node string) *slog.Logger {
 func (c *Cluster) Backup() []byte {
 	c.t.Helper()
 	var b bytes.Buffer
-	if _, err := brain.Backup(c.t.Context(), c.cfg, "test", true, &b); err != nil {
+	if _, err := backup.Write(c.t.Context(), c.cfg, "test", true, &b); err != nil {
 		c.t.Fatal(err)
 	}
 	return b.Bytes()
 }
 
 // Restore replaces the brain, which must be stopped, by a backup.
-func (c *Cluster) Restore(backup []byte) {
+func (c *Cluster) Restore(saved []byte) {
 	c.t.Helper()
-	if _, err := brain.Restore(c.cfg.Common, bytes.NewReader(backup), true); err != nil {
+	if _, err := backup.Restore(c.cfg.Common, bytes.NewReader(saved), true); err != nil {
 		c.t.Fatal(err)
 	}
 }

@@ -18,13 +18,13 @@ type netd struct {
 	peers []cells.Peer
 }
 
-// Run implements cell.Netd.
+// Run implements routesync.Netd.
 func (d *netd) Run(ctx context.Context) error {
 	<-ctx.Done()
 	return nil
 }
 
-// Apply implements cell.Netd.
+// Apply implements routesync.Netd.
 func (d *netd) Apply(ctx context.Context, c control.Config) (control.Status, error) {
 	d.mu.Lock()
 	d.peers = c.Peers
@@ -32,7 +32,7 @@ func (d *netd) Apply(ctx context.Context, c control.Config) (control.Status, err
 	return d.Status(ctx)
 }
 
-// Status implements cell.Netd.
+// Status implements routesync.Netd.
 func (d *netd) Status(context.Context) (control.Status, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

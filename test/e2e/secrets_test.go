@@ -19,7 +19,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lattice/app"
-	"lattice/node/brain"
+	"lattice/node/backup"
 )
 
 const secretsCompose = `
@@ -120,7 +120,7 @@ func unpackBackup(t *testing.T, file string) {
 		t.Fatal(err)
 	}
 	defer f.Close()
-	content, err := brain.DecryptBackup(f, func() (string, error) { return "correct horse", nil })
+	content, err := backup.Decrypt(f, func() (string, error) { return "correct horse", nil })
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -93,3 +93,6 @@ type Request struct {
 // program is started, as NAME=DESCRIPTOR with spaces between them. "control" is
 // the socket for requests.
 const FilesEnv = "LATTICE_NETD_FILES"
+
+// StatusInterval is the time between two looks at which machines are connected.
+const StatusInterval = 3 * time.Second

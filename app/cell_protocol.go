@@ -1,0 +1,81 @@
+package app
+
+import (
+	"net/netip"
+	"time"
+)
+
+// An Assignment is a Placement as the cell receives it, with the complete
+// App.
+type Assignment struct {
+	ID    string `json:"id"` // Placement.ID
+	Index int    `json:"index"`
+	App   App    `json:"app"`
+
+	Task *TaskAssignment `json:"task,omitempty"` // set if this is an attempt of the task named App.Name
+
+	Volumes []AssignedVolume `json:"volumes,omitempty"` // the named volumes of App.Volumes
+}
+
+// CellDesiredState is everything that a cell should run. The cell reconciles
+// its containers with it. It is always complete, so losing or repeating one
+// does no harm.
+type CellDesiredState struct {
+	StoreID       string       `json:"store"`  // ID of the brain's store; the cell only stops instances assigned by the same store
+	Domain        string       `json:"domain"` // of the cluster, for VCAP_APPLICATION
+	Assignments   []Assignment `json:"assigned"`
+	Tasks         []Assignment `json:"tasks,omitempty"`   // task attempts
+	DiscardStrays []string     `json:"discard,omitempty"` // IDs of strays that a user wants to stop
+
+	DeleteVolumes []string `json:"drop_volumes,omitempty"` // IDs of volumes to delete
+
+	PruneImages *ImagePrune `json:"prune,omitempty"` // the latest request; nil: none recently
+
+	Network *CellNetwork `json:"network,omitempty"` // nil: the cell is in no private network
+
+	ReportInterval Duration `json:"report_interval,omitempty"` // while only usage changes; 0: MinReportInterval
+}
+
+// A CellNetwork is a cell's part of the private network.
+type CellNetwork struct {
+	Range  netip.Prefix `json:"range"`  // of the cluster
+	Subnet netip.Prefix `json:"subnet"` // for the containers of the cell
+
+	NoHostPorts bool `json:"no_host_ports,omitempty"` // see NetworkCell
+
+	Domains []string `json:"domains,omitempty"` // see ClusterNetwork
+
+	Egress map[string]Egress `json:"egress,omitempty"` // by project; others may connect to everything outside
+
+	Nodes   Node             `json:"nodes,omitzero"`   // all of the cluster, merged: closed to containers
+	Sources ContainerSources `json:"sources,omitzero"` // for the cell's router
+}
+
+// ImagePrune tells cells to delete unused images. Cells act on each request
+// once.
+type ImagePrune struct {
+	At        time.Time `json:"at"`
+	UnusedFor Duration  `json:"unused"` // only images unused for at least this long
+}
+
+// A CellReport is everything that runs on a cell. Like CellDesiredState it
+// is always complete, so the latest one replaces all others.
+type CellReport struct {
+	Cell       string       `json:"cell"`
+	Instances  []Instance   `json:"instances"`
+	Strays     []Assignment `json:"strays,omitempty"` // assignments of its strays, so that the brain can adopt them
+	Images     []string     `json:"images,omitempty"` // names of some images that don't need to be pulled
+	HostStatus *HostStatus  `json:"vitals,omitempty"` // nil: the cell's version doesn't report it
+
+	Volumes []ReportedVolume `json:"volumes"` // on the cell's disk; null: unknown
+
+	HostResources HostResources `json:"host,omitzero"`
+
+	Tunnel Tunnel `json:"tunnel,omitzero"`
+	Node   Node   `json:"node,omitzero"`
+
+	// Checksum identifies Instances apart from their usage. While it stays the same, a cell may send
+	// Usage instead of Instances, in the same order. The API's client sets both.
+	Checksum string    `json:"checksum,omitempty"`
+	Usage    UsageList `json:"usage,omitempty"`
+}

@@ -1,0 +1,54 @@
+package app
+
+// A StoreChange is a set of writes that the store applies atomically.
+type StoreChange struct {
+	PutApps          []App
+	DeleteApps       []string // names; their revisions are deleted, too
+	PutPlacements    []Placement
+	DeletePlacements []string // IDs
+	PutRevisions     []Revision
+	DeleteRevisions  []RevisionKey
+	PutDrains        []CellDrain
+	DeleteDrains     []string // cells
+	PutTasks         []Task
+	DeleteTasks      []string // names
+	PutSchedules     []Schedule
+	DeleteSchedules  []string // names
+	PutVolumes       []StoredVolume
+	DeleteVolumes    []string // IDs
+	PutFeatures      []Feature
+	PutProjects      []Project
+	PutSecrets       []StoredSecret
+	DeleteSecrets    []string // StoredSecret.Key
+	PutLogDrains     []StoredLogDrain
+	DeleteLogDrains  []string        // names
+	PutNetwork       *ClusterNetwork // nil: unchanged
+}
+
+// Empty reports whether c changes nothing.
+func (c StoreChange) Empty() bool {
+	return len(c.PutApps)+len(c.DeleteApps)+len(c.PutPlacements)+len(c.DeletePlacements)+
+		len(c.PutRevisions)+len(c.DeleteRevisions)+len(c.PutDrains)+len(c.DeleteDrains)+
+		len(c.PutTasks)+len(c.DeleteTasks)+len(c.PutSchedules)+len(c.DeleteSchedules)+len(c.PutVolumes)+len(c.DeleteVolumes)+len(c.PutFeatures)+len(c.PutProjects)+len(c.PutSecrets)+len(c.DeleteSecrets)+
+		len(c.PutLogDrains)+len(c.DeleteLogDrains) == 0 && c.PutNetwork == nil
+}
+
+// StoreState is the complete content of the store.
+type StoreState struct {
+	Apps       []App
+	Placements []Placement
+	Revisions  []Revision
+	Drains     []CellDrain
+	Tasks      []Task
+	Schedules  []Schedule
+	Volumes    []StoredVolume
+	Features   []Feature // only those that were changed
+	Projects   []Project // only those that were changed
+	Secrets    []StoredSecret
+	LogDrains  []StoredLogDrain
+	Network    ClusterNetwork
+
+	// Damaged are records that can't be read, perhaps because another version wrote them. They are in
+	// none of the lists, but stay in the store.
+	Damaged []DamagedRecord
+}

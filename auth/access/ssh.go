@@ -1,0 +1,73 @@
+package access
+
+import (
+	"lattice/api"
+	"lattice/app"
+	"lattice/auth"
+	"lattice/exec/sshd"
+)
+
+// SSHUserByToken authenticates a user by token. Viewers are refused.
+func (u Directory) SSHUserByToken(token string) (sshd.User, error) {
+	if role, err := u.secrets.Role(token); err == nil && role == auth.RoleAdmin {
+		return u.SSHUserByName(AdminName)
+	}
+	user, err := u.users.ByToken(token)
+	if err != nil {
+		return sshd.User{}, err
+	}
+	g, err := u.SSHUserByName(user.Name)
+	g.CheckAccess = func() error { return u.checkSSHAccess(user.Name, user) }
+	return g, err
+}
+
+// SSHUserByName returns the owner of an SSH key. Viewers are refused. Keys
+// added with the admin token belong to AdminName.
+func (u Directory) SSHUserByName(name string) (sshd.User, error) {
+	if name == AdminName {
+		return sshd.User{Name: name, CheckAccess: func() error { return nil }}, nil
+	}
+	user, _ := u.users.Find(name)
+	g := sshd.User{Name: name, CheckAccess: func() error { return u.checkSSHAccess(name, user) }}
+	return g, g.CheckAccess()
+}
+
+// checkSSHAccess returns an error if the user, who logged in as seen, is a
+// viewer, was removed since, or got other rights or credentials.
+func (u Directory) checkSSHAccess(name string, seen auth.User) error {
+	user, ok := u.users.Find(name)
+	switch {
+	case !ok:
+		return app.Unauthorized("the user %s was removed", name)
+	case user.Role != auth.RoleAdmin && user.Role != auth.RoleEditor:
+		return app.Unauthorized("%s has read-only access and can't open sessions: ask an admin", name)
+	case !user.Changed.Equal(seen.Changed):
+		return app.Unauthorized("the token, password or rights of %s have changed: log in again", name)
+	}
+	return nil
+}
+
+// SSHKeys implements server.SSHKeys.
+type SSHKeys struct{ Keys *sshd.AuthorizedKeys }
+
+func (k SSHKeys) SSHKeys() []api.SSHKey {
+	var all []api.SSHKey
+	for _, key := range k.Keys.List() {
+		all = append(all, sshKey(key))
+	}
+	return all
+}
+
+func (k SSHKeys) AddSSHKey(r api.SSHKeyRequest) (api.SSHKey, error) {
+	key, err := k.Keys.Add(r.Name, r.User, r.Key)
+	if err != nil {
+		return api.SSHKey{}, err
+	}
+	return sshKey(key), nil
+}
+
+func (k SSHKeys) RemoveSSHKey(name, user string) error { return k.Keys.Remove(name, user) }
+
+func sshKey(k sshd.Key) api.SSHKey {
+	return api.SSHKey{Name: k.Name, Fingerprint: k.Fingerprint(), Type: k.Type(), User: k.User, CreatedAt: k.Created}
+}

@@ -1,0 +1,135 @@
+// Package access says who a token, a password, a certificate or an SSH key belongs to, in the terms of the API, the
+// registry and the SSH server.
+package access
+
+import (
+	"cmp"
+	"context"
+	"crypto/x509"
+
+	"lattice/api"
+	"lattice/api/server"
+	"lattice/auth"
+)
+
+// AdminName is the user name of the admin token.
+const AdminName = "admin"
+
+// A Directory implements server.Auth and server.Users. It is safe for concurrent use.
+type Directory struct {
+	secrets *auth.Secrets
+	users   *auth.Users
+	ca      *auth.CA
+}
+
+// New returns the directory of a cluster's tokens, cells and users.
+func New(secrets *auth.Secrets, users *auth.Users, ca *auth.CA) Directory {
+	return Directory{secrets, users, ca}
+}
+
+// Caller returns the user with a name, which may be AdminName.
+func (u Directory) Caller(name string) (server.Caller, bool) {
+	if name == AdminName {
+		return server.Caller{Name: AdminName, Role: server.RoleAdmin}, true
+	}
+	return u.UserByName(name)
+}
+
+// EditedProjects returns the projects to which editors are limited.
+func (u Directory) EditedProjects() []string {
+	var all []string
+	for _, user := range u.users.List() {
+		if user.Role == auth.RoleEditor {
+			all = append(all, user.Projects...)
+		}
+	}
+	return all
+}
+
+func (u Directory) Role(token string) (server.Role, error) {
+	switch role, err := u.secrets.Role(token); {
+	case err != nil:
+		return "", err
+	case role == auth.RoleAdmin:
+		return server.RoleAdmin, nil
+	}
+	return server.RoleJoin, nil
+}
+
+func (u Directory) Cell(cert *x509.Certificate) (string, context.Context, error) {
+	return u.secrets.Cell(cert)
+}
+
+func (u Directory) Users() []api.UserStatus {
+	var all []api.UserStatus
+	for _, user := range u.users.List() {
+		all = append(all, userStatus(user))
+	}
+	return all
+}
+
+func userStatus(u auth.User) api.UserStatus {
+	return api.UserStatus{Name: u.Name, Role: string(u.Role), Projects: u.Projects, Password: u.Password, CreatedAt: u.Created, ChangedAt: u.Changed}
+}
+
+func (u Directory) AddUser(r api.UserRequest) (api.NewUser, error) {
+	user, secret, err := u.users.Add(r.Name, auth.Role(r.Role), r.Projects, auth.Secret(r.Password))
+	if err != nil {
+		return api.NewUser{}, err
+	}
+	return api.NewUser{UserStatus: userStatus(user), Token: u.fullToken(secret)}, nil
+}
+
+// fullToken returns the text of a token with this secret.
+func (u Directory) fullToken(secret auth.Secret) string {
+	return auth.Token{CA: u.ca.Hash(), Secret: secret}.Reveal()
+}
+
+func (u Directory) ChangeUser(name string, r api.UserChange) (api.NewUser, error) {
+	if r.Rights != nil {
+		now, _ := u.users.Find(name) // SetRights reports that there is none
+		role, projects := cmp.Or(auth.Role(r.Rights.Role), now.Role, auth.RoleViewer), r.Rights.Projects
+		if projects == nil && role != auth.RoleAdmin {
+			projects = now.Projects
+		}
+		user, err := u.users.SetRights(name, role, projects)
+		return api.NewUser{UserStatus: userStatus(user)}, err
+	}
+	if r.Password != "" {
+		user, err := u.users.SetPassword(name, auth.Secret(r.Password))
+		return api.NewUser{UserStatus: userStatus(user)}, err
+	}
+	user, secret, err := u.users.NewToken(name)
+	if err != nil {
+		return api.NewUser{}, err
+	}
+	return api.NewUser{UserStatus: userStatus(user), Token: u.fullToken(secret)}, nil
+}
+
+func (u Directory) RemoveUser(name string) error { return u.users.Remove(name) }
+
+func (u Directory) Login(name, password string) (server.Caller, error) {
+	user, err := u.users.Login(name, password)
+	return toCaller(user), err
+}
+
+func (u Directory) UserByToken(token string) (server.Caller, error) {
+	user, err := u.users.ByToken(token)
+	return toCaller(user), err
+}
+
+func (u Directory) UserByName(name string) (server.Caller, bool) {
+	user, ok := u.users.Find(name)
+	return toCaller(user), ok
+}
+
+func toCaller(u auth.User) server.Caller {
+	role := server.RoleViewer
+	switch u.Role {
+	case auth.RoleAdmin:
+		role = server.RoleAdmin
+	case auth.RoleEditor:
+		role = server.RoleEditor
+	}
+	return server.Caller{Name: u.Name, Role: role, Projects: u.Projects, CredentialsSince: u.Changed}
+}

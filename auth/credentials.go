@@ -1,0 +1,119 @@
+package auth
+
+import (
+	"crypto/tls"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"lattice/api"
+	"lattice/internal/atomicfile"
+)
+
+// A CredentialsFile has everything a cell needs to restart without its brain:
+// certificate, key, and the last known state of the cluster. It is a secret.
+type CredentialsFile struct {
+	URL         string `json:"url"`
+	CAHash      string `json:"ca_hash"` // hexadecimal
+	Cell        string `json:"cell"`
+	Certificate string `json:"certificate"` // PEM
+	Key         string `json:"key"`         // PEM; not a Secret, which would be written masked
+	api.Membership
+}
+
+// Credentials store a cell's certificate and membership. They are safe for
+// concurrent use.
+type Credentials struct {
+	path string // of the file; empty: in memory only
+
+	mu   sync.Mutex // held while a change is made and written
+	file CredentialsFile
+	cert atomic.Pointer[tls.Certificate]
+}
+
+// OpenCredentials reads the credentials stored at path. If there are none,
+// their URL is empty.
+func OpenCredentials(path string) (*Credentials, error) {
+	c := &Credentials{path: path}
+	data, err := os.ReadFile(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return c, nil
+	}
+	if err == nil {
+		err = json.Unmarshal(data, &c.file)
+	}
+	if err == nil && c.file.Certificate != "" {
+		err = c.load(c.file)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("read the cell's credentials in %s: %w; delete the file and join again", path, err)
+	}
+	return c, nil
+}
+
+// NewCredentials returns credentials that are not stored on disk.
+func NewCredentials(file CredentialsFile) (*Credentials, error) {
+	c := &Credentials{}
+	return c, c.Update(func(f *CredentialsFile) { *f = file })
+}
+
+// Get returns the current credentials.
+func (c *Credentials) Get() CredentialsFile {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.file
+}
+
+// Certificate returns the cell's certificate, or nil if it has none.
+func (c *Credentials) Certificate() *tls.Certificate { return c.cert.Load() }
+
+// Update applies fn to the credentials, and returns when they are on disk.
+func (c *Credentials) Update(fn func(*CredentialsFile)) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	next := c.file
+	fn(&next)
+	if c.path != "" {
+		data, err := json.Marshal(next)
+		if err != nil {
+			return err
+		}
+		if err := atomicfile.WriteFile(c.path, data); err != nil {
+			return err
+		}
+	}
+	c.file = next
+	return c.load(next)
+}
+
+func (c *Credentials) load(j CredentialsFile) error {
+	cert, err := KeyPair([]byte(j.Certificate), Secret(j.Key))
+	if err != nil {
+		return err
+	}
+	c.cert.Store(cert)
+	return nil
+}
+
+// UnusableReason returns why the cell can't rejoin with these credentials, or
+// "" if it can. ca is the hash of the CA in its join token, or "" if it has no
+// token.
+func (c *Credentials) UnusableReason(cell, ca string) string {
+	j, cert := c.Get(), c.Certificate()
+	switch {
+	case cert == nil:
+		return "this cell has not joined a cluster yet"
+	case j.Cell != cell:
+		return fmt.Sprintf("this cell joined as %s, but is now configured as %s", j.Cell, cell)
+	case ca != "" && j.CAHash != ca:
+		return "the token belongs to another cluster than the one this cell has joined"
+	case time.Now().After(cert.Leaf.NotAfter):
+		return "this cell's certificate expired on " + cert.Leaf.NotAfter.Format(time.RFC1123)
+	}
+	return ""
+}

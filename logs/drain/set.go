@@ -1,0 +1,274 @@
+package drain
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"maps"
+	"os"
+	"reflect"
+	"sync"
+	"time"
+
+	"lattice/app"
+	"lattice/internal/atomicfile"
+	"lattice/internal/backoff"
+	"lattice/internal/egress"
+	"lattice/internal/keyfile"
+	"lattice/logs"
+)
+
+// updateInterval is how often the log drains are compared with those in the store, and their positions saved.
+// After a crash, receivers get the lines of this time twice.
+const updateInterval = time.Second
+
+// A Store has the log drains that should run, with their secrets encrypted, and the rules of projects.
+type Store interface {
+	LogDrains() []app.StoredLogDrain
+	PutLogDrain(ctx context.Context, d app.StoredLogDrain) error
+	RemoveLogDrain(ctx context.Context, name string) error
+	Project(name string) app.Project
+}
+
+// A DialerFunc returns how to connect for a drain, which a restricted user may have added.
+type DialerFunc = func(name string, restricted bool) egress.Dialer
+
+// A Set runs all log drains of a Store. It is safe for concurrent use.
+type Set struct {
+	store  Store
+	lines  *logs.Store
+	key    *keyfile.Key
+	log    *slog.Logger
+	dialer DialerFunc
+	path   string // of the file with their states
+
+	mu      sync.Mutex // guards what follows
+	running map[string]*runningDrain
+	states  map[string]State // of the others
+}
+
+// A runningDrain runs until stop returns. If it can't be started, it only has a problem.
+type runningDrain struct {
+	stored  app.StoredLogDrain
+	rules   app.Project // when it was started: its connection may be against later ones
+	drain   *Drain
+	stop    func()
+	problem string
+}
+
+// OpenSet returns the drains of store, which continue from the positions in the file at path. key encrypts their secrets.
+func OpenSet(path string, store Store, lines *logs.Store, key *keyfile.Key, dialer DialerFunc, log *slog.Logger) (*Set, error) {
+	d := &Set{store: store, lines: lines, key: key, log: log, path: path, dialer: dialer}
+	d.running, d.states = map[string]*runningDrain{}, map[string]State{}
+	data, err := os.ReadFile(d.path)
+	if err == nil {
+		err = json.Unmarshal(data, &d.states)
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, fmt.Errorf("read the positions of the log drains in %s: %w", d.path, err)
+	}
+	return d, nil
+}
+
+// Run runs the log drains until ctx is done.
+func (d *Set) Run(ctx context.Context) error {
+	var saved []byte
+	for more := true; more; {
+		d.update(ctx)
+		more = backoff.Sleep(ctx, updateInterval)
+		if !more {
+			d.stopAll()
+		}
+		data, err := json.Marshal(d.currentStates())
+		if err == nil && !bytes.Equal(data, saved) {
+			err = atomicfile.WriteFile(d.path, data)
+		}
+		if err != nil {
+			d.log.Warn("can't save the positions of the log drains", "err", err)
+			continue
+		}
+		saved = data
+	}
+	return nil
+}
+
+// update stops the drains that were changed or removed, and starts those that don't run.
+func (d *Set) update(ctx context.Context) {
+	d.mu.Lock() // first, or the state of a drain that is added meanwhile would be deleted
+	defer d.mu.Unlock()
+	wanted := map[string]app.StoredLogDrain{}
+	for _, s := range d.store.LogDrains() {
+		wanted[s.Name] = s
+	}
+	for name, r := range d.running {
+		if !reflect.DeepEqual(r.stored, wanted[name]) || !reflect.DeepEqual(r.rules, d.rulesOf(r.stored)) {
+			d.stop(name)
+		}
+	}
+	for name := range d.states {
+		if _, ok := wanted[name]; !ok {
+			delete(d.states, name)
+		}
+	}
+	for name, s := range wanted {
+		if d.running[name] == nil {
+			d.running[name] = d.start(ctx, s)
+		}
+	}
+}
+
+// rulesOf returns the settings that decide where a drain may connect.
+func (d *Set) rulesOf(s app.StoredLogDrain) app.Project {
+	if !s.Restricted {
+		return app.Project{}
+	}
+	_, project := app.SplitName(s.Name)
+	return d.store.Project(project)
+}
+
+// start starts a drain. The caller holds d.mu.
+func (d *Set) start(ctx context.Context, s app.StoredLogDrain) *runningDrain {
+	r := &runningDrain{stored: s, rules: d.rulesOf(s), stop: func() {}}
+	from, known := d.states[s.Name]
+	if !known {
+		from.Position = d.lines.Last()
+	}
+	full, err := d.decrypt(s)
+	if err == nil {
+		r.drain, err = New(full, d.lines, from, d.dialer(s.Name, s.Restricted))
+	}
+	if err != nil {
+		d.log.Error("can't start a log drain", "drain", s.Name, "err", err)
+		r.problem = err.Error()
+		return r
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	var running sync.WaitGroup
+	running.Go(func() { r.drain.Run(ctx) })
+	r.stop = func() { cancel(); running.Wait() }
+	return r
+}
+
+// stop stops a drain and remembers its state. The caller holds d.mu.
+func (d *Set) stop(name string) {
+	r := d.running[name]
+	r.stop()
+	if r.drain != nil {
+		d.states[name], _, _ = r.drain.Status()
+	}
+	delete(d.running, name)
+}
+
+func (d *Set) stopAll() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for name := range d.running {
+		d.stop(name)
+	}
+}
+
+// currentStates returns the states of all drains by name.
+func (d *Set) currentStates() map[string]State {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	all := maps.Clone(d.states)
+	for name, r := range d.running {
+		if r.drain != nil {
+			all[name], _, _ = r.drain.Status()
+		}
+	}
+	return all
+}
+
+// LogDrains returns all log drains by name, without their secrets.
+func (d *Set) LogDrains() []app.LogDrainStatus {
+	stored := d.store.LogDrains()
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	all := make([]app.LogDrainStatus, len(stored))
+	for i, s := range stored {
+		all[i].LogDrain = s.LogDrain
+		state := d.states[s.Name]
+		if r := d.running[s.Name]; r != nil {
+			all[i].Problem = r.problem
+			if r.drain != nil {
+				state, all[i].Problem, all[i].WaitsFrom = r.drain.Status()
+			}
+		}
+		all[i].Sent, all[i].Dropped, all[i].Reason = state.Sent, state.Dropped, state.Reason
+	}
+	return all
+}
+
+// PutLogDrain adds or replaces a log drain. A new one begins with the lines that arrive from now on. It reports whether
+// that changes anything. With dryRun, it does no more than that.
+func (d *Set) PutLogDrain(ctx context.Context, want app.LogDrain, dryRun bool) (changed bool, err error) {
+	if _, err := New(want, d.lines, State{}, d.dialer(want.Name, want.Restricted)); err != nil {
+		return false, err
+	}
+	from := State{Position: d.lines.Last()}
+	for _, s := range d.store.LogDrains() {
+		if s.Name != want.Name {
+			continue
+		}
+		if have, err := d.decrypt(s); err == nil && have.Equal(want) && (want.Restricted || !have.Restricted) {
+			return false, nil
+		}
+	}
+	if dryRun {
+		return true, nil
+	}
+	secret, err := json.Marshal(want.LogReceiver)
+	if err != nil {
+		return false, err
+	}
+	if err := d.store.PutLogDrain(ctx, app.StoredLogDrain{LogDrain: app.HideSecrets(want), Encrypted: d.key.Encrypt(secret, logDrainKey(want.Name))}); err != nil {
+		return false, err
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if _, known := d.states[want.Name]; !known && d.running[want.Name] == nil {
+		d.states[want.Name] = from
+	}
+	return true, nil
+}
+
+// RemoveLogDrain removes a log drain.
+func (d *Set) RemoveLogDrain(ctx context.Context, name string) error {
+	return d.store.RemoveLogDrain(ctx, name)
+}
+
+func (d *Set) decrypt(s app.StoredLogDrain) (app.LogDrain, error) {
+	full := s.LogDrain
+	secret, err := d.key.Decrypt(s.Encrypted, logDrainKey(s.Name))
+	if err == nil {
+		full.LogReceiver = app.LogReceiver{}
+		err = json.Unmarshal(secret, &full.LogReceiver)
+	}
+	return full, err
+}
+
+// logDrainKey is the name by which a log drain is encrypted. No secret can have it.
+func logDrainKey(name string) string { return "log drain " + name }
+
+// Findings reports whether lines arrive at the receivers of log drains. It doesn't name any, because everybody
+// can read it.
+func (d *Set) Findings() []app.Finding {
+	all, waiting := d.LogDrains(), 0
+	for _, s := range all {
+		if s.Problem != "" {
+			waiting++
+		}
+	}
+	switch {
+	case len(all) == 0:
+		return nil
+	case waiting == 0:
+		return []app.Finding{{Check: "log drains", State: app.FindingOK, Message: fmt.Sprintf("%d forward logs", len(all))}}
+	}
+	return []app.Finding{{Check: "log drains", State: app.FindingWarning, Message: fmt.Sprintf("%d of %d can't send logs to their receivers", waiting, len(all)), Fix: "'ltc log-drains' says why"}}
+}

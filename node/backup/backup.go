@@ -1,0 +1,167 @@
+// Package backup writes the brain's directory to an encrypted archive, and restores it.
+package backup
+
+import (
+	"archive/tar"
+	"bytes"
+	"compress/gzip"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"lattice/api/client"
+	"lattice/node/brain"
+	"lattice/node/config"
+	"lattice/node/run"
+	"lattice/registry"
+	"lattice/store"
+)
+
+// A backup is a gzipped tar archive. It begins with a JSON file that describes
+// it, followed by the files of the brain's directory.
+const (
+	backupFormat   = 1
+	backupInfoFile = "lattice-backup.json"
+	storeFile      = brain.StoreFile
+)
+
+// Info describes a backup.
+type Info struct {
+	Format    int       `json:"format"`
+	CreatedAt time.Time `json:"at"`
+	Version   string    `json:"version"` // of lattice
+	Host      string    `json:"host"`
+	Domain    string    `json:"domain"`
+}
+
+// Write writes a backup of this machine's brain to w: a consistent copy of its
+// store, CA, secrets, users, registry credentials, config files and events, and if pushed is
+// set also the images that were pushed or built. The brain can be running. The
+// backup contains all secrets of the cluster.
+func Write(ctx context.Context, cfg config.BrainConfig, version string, pushed bool, w io.Writer) (Info, error) {
+	dir := filepath.Join(cfg.DataDir, "brain")
+	host, err := os.Hostname()
+	if err != nil {
+		return Info{}, err
+	}
+	label := Info{Format: backupFormat, CreatedAt: time.Now().UTC().Truncate(time.Second), Version: version, Host: host, Domain: cfg.Domain}
+	text, err := json.Marshal(label)
+	if err != nil {
+		return Info{}, err
+	}
+	snapshot, err := storeSnapshot(ctx, cfg)
+	if err != nil {
+		return Info{}, err
+	}
+	z, err := gzip.NewWriterLevel(w, gzip.BestSpeed) // image layers are already compressed
+	if err != nil {
+		return Info{}, err
+	}
+	t := tar.NewWriter(z)
+	err = addFile(t, backupInfoFile, text)
+	if err == nil {
+		err = addFile(t, storeFile, snapshot)
+	}
+	if err == nil {
+		err = addDir(t, dir)
+	}
+	if err == nil {
+		err = addImages(ctx, t, dir, pushed)
+	}
+	return label, errors.Join(err, t.Close(), z.Close())
+}
+
+// storeSnapshot returns a copy of the store, from the brain if it is running
+// and otherwise from the file.
+func storeSnapshot(ctx context.Context, cfg config.BrainConfig) ([]byte, error) {
+	var b bytes.Buffer
+	if run.LockOwner(cfg.DataDir) != 0 {
+		offer, err := brain.Access(cfg)
+		if err != nil {
+			return nil, err
+		}
+		client, err := client.New(client.Config{URL: offer.API, Token: offer.Token, CA: offer.CA})
+		if err != nil {
+			return nil, err
+		}
+		defer client.Close()
+		if err := client.Snapshot(ctx, &b); err != nil {
+			return nil, fmt.Errorf("get a copy of the store from the brain: %w", err)
+		}
+		return b.Bytes(), nil
+	}
+	err := store.Copy(filepath.Join(cfg.DataDir, "brain", storeFile), &b)
+	return b.Bytes(), err
+}
+
+// addDir adds the files of the brain's directory, except the store, images and logs.
+// It skips temporary files, and files that are deleted in the meantime.
+func addDir(t *tar.Writer, dir string) error {
+	return filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
+		name, relErr := filepath.Rel(dir, path)
+		if d != nil && d.IsDir() && (name == brain.ImagesDir || name == brain.LogsDir) {
+			return fs.SkipDir
+		}
+		if err = errors.Join(err, relErr); err != nil || !d.Type().IsRegular() || name == storeFile || strings.HasPrefix(d.Name(), ".") {
+			return err
+		}
+		data, err := os.ReadFile(path)
+		if errors.Is(err, fs.ErrNotExist) {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		return addFile(t, filepath.ToSlash(name), data)
+	})
+}
+
+// addImages adds config files and, if pushed is set, the images that were pushed or built.
+func addImages(ctx context.Context, t *tar.Writer, dir string, pushed bool) error {
+	files, err := registry.BackupFiles(filepath.Join(dir, brain.ImagesDir), pushed)
+	for _, name := range files {
+		if err = errors.Join(err, ctx.Err()); err != nil {
+			break
+		}
+		err = addLargeFile(t, dir, filepath.Join(brain.ImagesDir, name))
+	}
+	return err
+}
+
+// addLargeFile adds an immutable file without reading it into memory. It skips
+// a file that was deleted.
+func addLargeFile(t *tar.Writer, dir, name string) error {
+	f, err := os.Open(filepath.Join(dir, name))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	info, err := f.Stat()
+	if err != nil {
+		return err
+	}
+	if err := t.WriteHeader(&tar.Header{Typeflag: tar.TypeReg, Name: filepath.ToSlash(name), Mode: 0o600, Size: info.Size()}); err != nil {
+		return err
+	}
+	_, err = io.CopyN(t, f, info.Size())
+	return err
+}
+
+// addFile adds a file with the given content.
+func addFile(t *tar.Writer, name string, data []byte) error {
+	if err := t.WriteHeader(&tar.Header{Typeflag: tar.TypeReg, Name: name, Mode: 0o600, Size: int64(len(data))}); err != nil {
+		return err
+	}
+	_, err := t.Write(data)
+	return err
+}

@@ -1,0 +1,54 @@
+package backup
+
+import (
+	"bufio"
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+
+	"filippo.io/age"
+
+	"lattice/app"
+)
+
+// encryptedHeader is how an encrypted backup begins.
+var encryptedHeader = []byte("age-encryption.org/")
+
+// Encrypt returns a writer that encrypts a backup with a passphrase and writes it to w, in
+// the format of age. It must be closed; that doesn't close w.
+func Encrypt(w io.Writer, passphrase string) (io.WriteCloser, error) {
+	recipient, err := age.NewScryptRecipient(passphrase)
+	if err != nil {
+		return nil, app.Invalid("the passphrase is empty")
+	}
+	encrypted, err := age.Encrypt(w, recipient)
+	if err != nil {
+		return nil, fmt.Errorf("encrypt the backup: %w", err)
+	}
+	return encrypted, nil
+}
+
+// Decrypt returns the content of a backup for Restore. It calls passphrase only if r is one.
+func Decrypt(r io.Reader, passphrase func() (string, error)) (io.Reader, error) {
+	b := bufio.NewReader(r)
+	if start, _ := b.Peek(len(encryptedHeader)); !bytes.Equal(start, encryptedHeader) {
+		return nil, app.Invalid("this is not an encrypted backup: if a build before 0.1.0 wrote it, restore it with 0.1.0 and upgrade then")
+	}
+	text, err := passphrase()
+	if err != nil {
+		return nil, err
+	}
+	identity, err := age.NewScryptIdentity(text)
+	if err != nil {
+		return nil, app.Invalid("the passphrase is empty")
+	}
+	content, err := age.Decrypt(b, identity)
+	if errors.Is(err, age.ErrIncorrectIdentity) {
+		return nil, app.Invalid("the passphrase is wrong")
+	}
+	if err != nil {
+		return nil, app.Invalid("the backup is damaged or incomplete")
+	}
+	return content, nil
+}

@@ -1,0 +1,53 @@
+package backup
+
+import (
+	"bytes"
+	"errors"
+	"strings"
+	"testing"
+
+	"lattice/app"
+	"lattice/node/config"
+)
+
+func TestEncryptedBackup(t *testing.T) {
+	cfg, _ := newBrainDir(t)
+	plain := backupOf(t, cfg)
+	var b bytes.Buffer
+	w, err := Encrypt(&b, "correct horse")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, err = w.Write(plain)
+	if err := errors.Join(err, w.Close()); err != nil {
+		t.Fatal(err)
+	}
+	saved := b.Bytes()
+	type result struct {
+		apps  int
+		err   error
+		asked bool
+	}
+	restore := func(backup []byte, passphrase string) (r result) {
+		content, err := Decrypt(bytes.NewReader(backup), func() (string, error) { r.asked = true; return passphrase, nil })
+		if err != nil {
+			r.err = err
+			return r
+		}
+		done, err := Restore(config.Common{DataDir: t.TempDir()}, content, false)
+		r.apps, r.err = done.Apps, err
+		return r
+	}
+	if r := restore(saved, "correct horse"); r.err != nil || r.apps != 1 {
+		t.Errorf("got %+v", r)
+	}
+	if r := restore(saved, "battery staple"); !errors.Is(r.err, app.ErrInvalid) || !strings.Contains(r.err.Error(), "the passphrase is wrong") {
+		t.Errorf("another passphrase: %v", r.err)
+	}
+	if r := restore(saved[:len(saved)-1], "correct horse"); r.err == nil {
+		t.Error("restored an incomplete backup")
+	}
+	if r := restore(plain, ""); r.err == nil || !strings.Contains(r.err.Error(), "restore it with 0.1.0") || r.asked {
+		t.Errorf("a backup that isn't encrypted: %+v", r)
+	}
+}

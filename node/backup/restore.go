@@ -1,0 +1,161 @@
+package backup
+
+import (
+	"archive/tar"
+	"compress/gzip"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"time"
+
+	"lattice/app"
+	"lattice/auth"
+	"lattice/internal/atomicfile"
+	"lattice/node/config"
+	"lattice/node/run"
+	"lattice/store"
+)
+
+// Limits for the content of a backup.
+const (
+	maxBackup      = 1 << 40 // bytes, unpacked
+	maxBackupFiles = 1_000_000
+)
+
+// A RestoreResult describes a restored backup.
+type RestoreResult struct {
+	Info
+	Apps        int    // number of apps
+	PreviousDir string // directory to which the previous brain was moved; empty if there was none
+}
+
+// Restore replaces the brain of this machine by a backup, which it reads from
+// r. Lattice must not be running. If there is already a brain it returns
+// app.ErrExists, unless replace is set; the existing brain is then moved aside.
+// Nothing changes unless the whole backup is valid.
+func Restore(cfg config.Common, r io.Reader, replace bool) (RestoreResult, error) {
+	release, err := run.LockDir(cfg.DataDir)
+	if err != nil {
+		return RestoreResult{}, err
+	}
+	defer release()
+	dir := filepath.Join(cfg.DataDir, "brain")
+	_, err = os.Stat(filepath.Join(dir, storeFile))
+	exists := err == nil
+	if exists && !replace {
+		return RestoreResult{}, fmt.Errorf("a brain with data in %s %w", dir, app.ErrExists)
+	}
+	fresh, err := os.MkdirTemp(cfg.DataDir, ".restore-") // 0700
+	if err != nil {
+		return RestoreResult{}, err
+	}
+	defer os.RemoveAll(fresh)
+	var done RestoreResult
+	if done.Info, err = extract(r, fresh); err != nil {
+		return RestoreResult{}, fmt.Errorf("read the backup: %w", err)
+	}
+	if done.Apps, err = verifyBackup(fresh); err != nil {
+		return RestoreResult{}, fmt.Errorf("the backup is invalid: %w", err)
+	}
+	if exists {
+		done.PreviousDir = dir + ".before-" + time.Now().UTC().Format("20060102T150405")
+		if err := os.Rename(dir, done.PreviousDir); err != nil {
+			return RestoreResult{}, err
+		}
+	} else if err := os.RemoveAll(dir); err != nil {
+		return RestoreResult{}, err
+	}
+	return done, errors.Join(os.Rename(fresh, dir), atomicfile.SyncDir(cfg.DataDir))
+}
+
+// extract writes the files of a backup to dir.
+func extract(r io.Reader, dir string) (Info, error) {
+	z, err := gzip.NewReader(r)
+	if err != nil {
+		return Info{}, app.Invalid("this is not a backup: %v", err)
+	}
+	limited := &io.LimitedReader{R: z, N: maxBackup}
+	t := tar.NewReader(limited)
+	label, err := readBackupInfo(t)
+	if err != nil {
+		return Info{}, err
+	}
+	for range maxBackupFiles {
+		h, err := t.Next()
+		switch {
+		case errors.Is(err, io.EOF) && limited.N > 0:
+			return label, readToEnd(limited)
+		case err != nil:
+			return Info{}, fmt.Errorf("it is damaged or incomplete: %w", err)
+		case h.Typeflag != tar.TypeReg || !filepath.IsLocal(h.Name):
+			return Info{}, app.Invalid("it contains %q, which is never part of a backup", h.Name)
+		}
+		if err := extractFile(t, filepath.Join(dir, filepath.FromSlash(h.Name))); err != nil {
+			return Info{}, err
+		}
+	}
+	return Info{}, app.Invalid("it contains more than %d files", maxBackupFiles)
+}
+
+// readToEnd reads the rest of the archive, which verifies gzip's checksum.
+func readToEnd(r io.Reader) error {
+	if _, err := io.Copy(io.Discard, r); err != nil {
+		return fmt.Errorf("it is damaged or incomplete: %w", err)
+	}
+	return nil
+}
+
+func readBackupInfo(t *tar.Reader) (l Info, err error) {
+	h, err := t.Next()
+	if err != nil || h.Name != backupInfoFile {
+		return l, app.Invalid("this is not a backup of lattice")
+	}
+	if err := json.NewDecoder(io.LimitReader(t, 64<<10)).Decode(&l); err != nil {
+		return l, app.Invalid("can't read %s: %v", backupInfoFile, err)
+	}
+	if l.Format != backupFormat {
+		return l, app.Invalid("it has format %d, but this version of lattice reads %d: use the version that wrote it (%s)", l.Format, backupFormat, l.Version)
+	}
+	return l, nil
+}
+
+func extractFile(from io.Reader, path string) error {
+	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+		return err
+	}
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	if errors.Is(err, fs.ErrExist) {
+		return app.Invalid("it contains %s twice", filepath.Base(path))
+	}
+	if err != nil {
+		return err
+	}
+	_, err = io.Copy(f, from)
+	return errors.Join(err, f.Sync(), f.Close())
+}
+
+// verifyBackup checks that a brain can start with the extracted files, and
+// returns the number of apps. It also changes the ID of the store, so that
+// cells keep instances that are newer than the backup.
+func verifyBackup(dir string) (apps int, err error) {
+	for _, name := range []string{storeFile, "ca.key", "ca.crt", "secrets.json"} {
+		if _, err := os.Stat(filepath.Join(dir, name)); err != nil {
+			return 0, app.Invalid("it doesn't contain %s", name)
+		}
+	}
+	_, err1 := auth.OpenCA(dir)
+	_, err2 := auth.OpenSecrets(dir)
+	if err := errors.Join(err1, err2); err != nil {
+		return 0, err
+	}
+	s, err := store.Open(filepath.Join(dir, storeFile))
+	if err != nil {
+		return 0, err
+	}
+	desired, err := s.Load()
+	return len(desired.Apps), errors.Join(err, s.Check(), s.RenewID(), s.Close())
+}

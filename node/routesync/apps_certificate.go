@@ -1,0 +1,153 @@
+package routesync
+
+import (
+	"context"
+	"crypto/tls"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"os"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"lattice/auth"
+	"lattice/internal/atomicfile"
+	"lattice/internal/backoff"
+)
+
+const (
+	certificateCheckInterval = 5 * time.Second // between checks whether a new certificate is needed
+	certificateRetry         = 5 * time.Second
+	maxCertificateDomains    = 100
+)
+
+// An appsCertificate is the certificate of a cell's router for apps under the
+// cluster's domain. The brain signs it; the key never leaves the cell.
+type appsCertificate struct {
+	path    string
+	log     *slog.Logger
+	current atomic.Pointer[tls.Certificate] // nil if there is none yet
+}
+
+// A certificateFile is the stored certificate with its key. It is a secret.
+type certificateFile struct {
+	Certificate string `json:"certificate"` // PEM
+	Key         string `json:"key"`         // PEM
+}
+
+// load reads the stored certificate, if there is one.
+func (o *appsCertificate) load() error {
+	data, err := os.ReadFile(o.path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return fmt.Errorf("read the router's certificate: %w", err)
+	}
+	var k certificateFile
+	var cert *tls.Certificate
+	if err = json.Unmarshal(data, &k); err == nil {
+		cert, err = auth.KeyPair([]byte(k.Certificate), auth.Secret(k.Key))
+	}
+	if err != nil {
+		o.log.Error("the router's certificate is damaged, requesting a new one", "file", o.path, "err", err)
+		return nil
+	}
+	o.current.Store(cert)
+	return nil
+}
+
+// certificate is certs.Config.Own.
+func (o *appsCertificate) certificate(string) (*tls.Certificate, error) {
+	if cert := o.current.Load(); cert != nil {
+		return cert, nil
+	}
+	return nil, errors.New("this cell has not received a certificate from the brain yet")
+}
+
+// covers reports whether there is a certificate for all names that needs no
+// renewal.
+func (o *appsCertificate) covers(names []string) bool {
+	cert := o.current.Load()
+	return cert != nil && time.Now().Before(auth.RenewAt(cert.Leaf)) &&
+		!slices.ContainsFunc(names, func(n string) bool { return !slices.Contains(cert.Leaf.DNSNames, n) })
+}
+
+// renewCertificate requests a new certificate from the brain when the current
+// one is old or doesn't cover all domains, until ctx is done.
+func (rs *Sync) renewCertificate(ctx context.Context) error {
+	told := false
+	for {
+		wait := certificateCheckInterval
+		if names := rs.certificateNames(); !rs.certificate.covers(names) {
+			err := rs.requestCertificate(ctx, names)
+			if err != nil && ctx.Err() == nil {
+				wait = backoff.Jitter(certificateRetry)
+				if !told {
+					rs.log.Warn("can't get a certificate for the router, retrying", "err", err)
+				}
+			}
+			told = err != nil
+		}
+		if !backoff.Sleep(ctx, wait) {
+			return nil
+		}
+	}
+}
+
+// requestCertificate requests and stores a certificate for names.
+func (rs *Sync) requestCertificate(ctx context.Context, names []string) error {
+	csr, key, err := auth.NewRequest(rs.id, names...)
+	if err != nil {
+		return err
+	}
+	pem, err := rs.client.AppsCertificate(ctx, rs.id, csr)
+	if err != nil {
+		return err
+	}
+	cert, err := auth.KeyPair(pem, key)
+	if err != nil {
+		return err
+	}
+	data, err := json.Marshal(certificateFile{string(pem), string(key)})
+	if err != nil {
+		return err
+	}
+	if err := atomicfile.WriteFile(rs.certificate.path, data); err != nil {
+		return err
+	}
+	rs.certificate.current.Store(cert)
+	rs.log.Info("received a certificate for the router", "names", names, "until", cert.Leaf.NotAfter)
+	return nil
+}
+
+// certificateNames returns the names that the certificate must cover: the
+// cluster's domain and, for hosts further below it, their parent domains, each
+// with a wildcard.
+func (rs *Sync) certificateNames() []string {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	domain := rs.domain
+	parents := []string{domain}
+	for _, a := range rs.apps {
+		for _, r := range a.Routes {
+			_, parent, _ := strings.Cut(r.Host, ".")
+			if strings.HasSuffix(parent, "."+domain) && !slices.Contains(parents, parent) && len(parents) < maxCertificateDomains {
+				parents = append(parents, parent)
+			}
+		}
+	}
+	slices.Sort(parents[1:])
+	var names []string
+	for _, p := range parents {
+		if strings.Contains(p, ".") { // clients reject wildcards directly under a top-level domain
+			names = append(names, "*."+p)
+		}
+		names = append(names, p)
+	}
+	return names
+}

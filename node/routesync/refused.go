@@ -1,0 +1,75 @@
+package routesync
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"lattice/app"
+	"lattice/internal/backoff"
+)
+
+const (
+	refusedInterval = 5 * time.Second
+	maxRefusedLines = 20 // of an instance, at once
+)
+
+// logRefused adds connections that the rules of a project refused to the logs of
+// its instances, until ctx is done.
+func (p *PrivateNetwork) logRefused(ctx context.Context) error {
+	failed := false
+	for backoff.Sleep(ctx, refusedInterval) {
+		all, err := p.net.RefusedConnections()
+		if err != nil && !failed {
+			p.log.Warn("can't log refused connections", "err", err)
+		}
+		failed = err != nil
+		from := p.routes.localByAddress()
+		lines := map[string]int{}
+		for _, c := range all {
+			in, ok := from[c.From.String()]
+			if !ok || lines[in.ID] == maxRefusedLines {
+				continue
+			}
+			lines[in.ID]++
+			_, project := app.SplitName(in.App)
+			p.logEvent(in.ID, in.App, in.Index, app.SourceCell, fmt.Sprintf("refused a connection to %v/%s, which the rules of the project %s don't allow", c.To, c.Protocol, project))
+		}
+	}
+	return nil
+}
+
+// limitConnections keeps projects within their share of the host's connections, until ctx is done.
+func (p *PrivateNetwork) limitConnections(ctx context.Context) error {
+	failed := false
+	for pause := time.Second; backoff.Sleep(ctx, pause); {
+		began := time.Now()
+		reached, limit, err := p.net.LimitConnections()
+		if err != nil && !failed {
+			p.log.Warn("can't limit the connections of projects", "err", err)
+		}
+		failed, pause = err != nil, max(time.Second, 3*time.Since(began)) // counting many takes its time
+		for _, project := range reached {
+			text := fmt.Sprintf("new connections are refused, because the project %s has %d open ones on this cell: "+
+				"close some, or raise net.netfilter.nf_conntrack_max there", project, limit)
+			p.log.Warn("a project has too many connections", "reason", text)
+			for _, in := range p.routes.localByAddress() {
+				if _, of := app.SplitName(in.App); of == project {
+					p.logEvent(in.ID, in.App, in.Index, app.SourceCell, text)
+				}
+			}
+		}
+	}
+	return nil
+}
+
+// localByAddress returns the cell's own instances by their address.
+func (rs *Sync) localByAddress() map[string]app.Instance {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	all := make(map[string]app.Instance, len(rs.local))
+	for _, in := range rs.local {
+		all[in.IP] = in
+	}
+	return all
+}

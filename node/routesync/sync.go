@@ -1,0 +1,429 @@
+// Package routesync keeps a cell's router and private network up to date with the routes of the brain.
+//
+// Begin with Sync.
+package routesync
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"maps"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"time"
+
+	"lattice/api/client"
+	"lattice/app"
+	"lattice/cells/logship"
+	"lattice/cluster"
+	"lattice/internal/atomicfile"
+	"lattice/internal/backoff"
+	"lattice/internal/notify"
+	"lattice/internal/salvage"
+	"lattice/node/config"
+	"lattice/node/ingress"
+	"lattice/node/run"
+	"lattice/node/systemd"
+	"lattice/router"
+)
+
+const (
+	countsInterval   = 5 * time.Second        // between reports with all counts
+	drainingInterval = 100 * time.Millisecond // between reports while instances are draining
+	saveInterval     = 200 * time.Millisecond // shortest pause between two writes of the table
+	routesRetry      = 100 * time.Millisecond // first pause before reconnecting to the brain; doubles
+	maxRoutesRetry   = 3 * time.Second        // longest pause
+)
+
+// A Sync keeps the cell's router and private network up to date. It
+// follows the routes of the brain and caches them on disk, so that both work
+// while the brain is down. For instances on this cell it uses the cell's own,
+// more recent state.
+type Sync struct {
+	Ingress          *ingress.Ingress // nil: the cell has no router
+	Network          *PrivateNetwork
+	InstancesChanged notify.Signal // to be notified when those of the cell change
+
+	log         *slog.Logger
+	id          string // of the cell
+	dir         string // for the cached table, certificates and their keys
+	client      *client.Client
+	logQueue    *logship.Queue
+	certificate appsCertificate
+
+	tableChanged notify.Signal // the cached table is outdated
+	reportDue    notify.Signal
+
+	mu         sync.Mutex // guards what follows
+	domain     string
+	builder    *router.TableBuilder
+	apps       map[string]app.RouteConfig // as sent by the brain
+	local      map[string]app.Instance    // the cell's own instances, by ID
+	localKnown bool                       // local is valid; until then, the brain's state is used
+	version    uint64                     // of the brain's last update in the table
+	hasTable   bool                       // there is a table, so the router can start
+	peers      []app.NetworkPeer          // the cells of the private network, also this one
+	reached    map[string]netip.Prefix    // subnets of the cells that are reached through it; nil: not known yet
+}
+
+// Config is what a Sync needs of its cell.
+type Config struct {
+	config.CellConfig
+	Domain     string // of the cluster, until the brain sends another one
+	Dir        string // for the cached routes and the router's certificates
+	KeyFile    string // of the tunnel
+	TunnelName string // of its network interface
+	Network    Network
+	Netd       Netd // nil: there is no name server and no tunnel
+	Log        *slog.Logger
+}
+
+// Open loads the cached routes, and opens the ports of the cell's router if it has one. It doesn't need the brain.
+// Even if there is an error, the caller must close the Ingress of the result.
+func Open(c Config, sockets *systemd.Sockets) (*Sync, error) {
+	log := c.Log.With("part", "router")
+	rs := &Sync{
+		log: c.Log, id: c.ID, dir: c.Dir,
+		InstancesChanged: notify.NewSignal(), tableChanged: notify.NewSignal(), reportDue: notify.NewSignal(),
+		domain: c.Domain, apps: map[string]app.RouteConfig{},
+	}
+	rs.Network = newPrivateNetwork(c, rs)
+	if c.Router == nil {
+		return rs, rs.loadTable(log)
+	}
+	rs.Ingress = ingress.New(*c.Router, c.ID, c.Log)
+	rs.logQueue, rs.certificate = logship.NewQueue(), appsCertificate{path: filepath.Join(rs.dir, "certificate.json"), log: log}
+	if err := rs.Ingress.Listen(sockets); err != nil {
+		return rs, err
+	}
+	if err := rs.certificate.load(); err != nil {
+		return rs, err
+	}
+	if err := rs.Ingress.Open(rs.dir, rs.certificate.certificate, rs.logQueue); err != nil {
+		return rs, err
+	}
+	rs.builder = rs.Ingress.NewTable(c.Domain)
+	return rs, rs.loadTable(log)
+}
+
+// Connect must be called before AddParts. logEvent adds a line to the log of an instance.
+func (rs *Sync) Connect(brain *client.Client, members *cluster.Cluster, logEvent func(stream, name string, index int, source, text string)) {
+	rs.client, rs.Network.members, rs.Network.logEvent = brain, members, logEvent
+}
+
+// AddParts adds the parts that follow the routes to group. instances returns the cell's own instances, and logs gets the access log.
+func (rs *Sync) AddParts(group *run.Group, instances func() []app.Instance, logs logship.Sink) {
+	rs.Network.addParts(group)
+	group.Add("routes of the brain", rs.followRoutes)
+	group.Add("routes of the cell", func(ctx context.Context) error { return rs.followInstances(ctx, instances) })
+	group.Add("routes on disk", rs.persistTable)
+	group.Add("report of the router", rs.sendReports)
+	if rs.Ingress == nil {
+		return
+	}
+	group.Add("log of the router", func(ctx context.Context) error { return rs.logQueue.Ship(ctx, logs) })
+	if rs.Ingress.ServesHTTPS() {
+		group.Add("certificate for apps", rs.renewCertificate)
+	}
+	rs.Ingress.AddParts(group, func() map[string]app.RouterStats { return map[string]app.RouterStats{"": rs.Ingress.Counts()} })
+}
+
+// followRoutes applies the route updates of the brain until ctx is done.
+func (rs *Sync) followRoutes(ctx context.Context) error {
+	log := rs.log.With("part", "router")
+	retry := backoff.Backoff{First: routesRetry, Longest: maxRoutesRetry}
+	level := slog.LevelWarn
+	for {
+		err := rs.client.WatchRoutes(ctx, rs.id, func(r app.RouteUpdate) error {
+			retry.Reset()
+			level = slog.LevelWarn
+			rs.applyUpdate(r)
+			return nil
+		})
+		if ctx.Err() != nil {
+			return nil
+		}
+		log.Log(ctx, level, "lost connection to the brain, using cached routes", "err", err)
+		level = slog.LevelDebug // log an outage only once
+		if !retry.Sleep(ctx) {
+			return nil
+		}
+	}
+}
+
+// applyUpdate applies an update of the brain to the table.
+func (rs *Sync) applyUpdate(r app.RouteUpdate) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	if r.Full {
+		rs.setDomain(r.Domain)
+		keep := map[string]bool{}
+		for _, a := range r.Apps {
+			keep[a.Name] = true
+		}
+		for name := range rs.apps {
+			if !keep[name] {
+				r.RemovedApps = append(r.RemovedApps, name)
+			}
+		}
+	}
+	for _, a := range r.Apps {
+		rs.apps[a.Name] = a
+		rs.setApp(a)
+	}
+	for _, name := range r.RemovedApps {
+		delete(rs.apps, name)
+		if rs.Ingress != nil {
+			rs.builder.Remove(name)
+			rs.Ingress.L4.Remove(name)
+		}
+	}
+	if r.Full || len(r.Peers) > 0 {
+		rs.peers = r.Peers
+	}
+	rs.version = r.Version
+	rs.swapTable()
+	rs.tableChanged.Notify()
+}
+
+// setDomain starts a new table if the domain has changed. The caller must hold
+// rs.mu and set all apps again.
+func (rs *Sync) setDomain(domain string) {
+	if domain == rs.domain {
+		return
+	}
+	if rs.domain = domain; rs.Ingress != nil {
+		rs.builder = rs.Ingress.NewTable(domain)
+	}
+}
+
+// setApp updates an app in the next table. The caller must hold rs.mu, and call
+// swapTable when done.
+func (rs *Sync) setApp(a app.RouteConfig) {
+	if rs.Ingress == nil {
+		return
+	}
+	s := rs.withLocal(a).Status()
+	router.PreferTunnels(&s, rs.reached)
+	rs.builder.Set(&s)
+	rs.Ingress.L4.Set(&s)
+}
+
+// withLocal returns a with the cell's own state of its instances. The caller
+// must hold rs.mu.
+func (rs *Sync) withLocal(a app.RouteConfig) app.RouteConfig {
+	if rs.localKnown {
+		return a.WithLocalInstances(rs.id, rs.local)
+	}
+	return a
+}
+
+// swapTable makes the next table the router's current one, and updates the
+// private network. The caller must hold rs.mu.
+func (rs *Sync) swapTable() {
+	rs.Network.changed.Notify()
+	if rs.Ingress == nil {
+		rs.reportDue.Notify()
+		return
+	}
+	rs.Ingress.Router.Swap(rs.builder.Table())
+	if !rs.hasTable {
+		rs.hasTable = true
+		rs.Ingress.SetTableReady()
+	}
+	rs.reportDue.Notify()
+}
+
+// followInstances applies changes of the cell's own instances until ctx is
+// done. This is faster than through the brain, and works while the brain is
+// down.
+func (rs *Sync) followInstances(ctx context.Context, instances func() []app.Instance) error {
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-rs.InstancesChanged:
+		}
+		rs.applyInstances(instances())
+	}
+}
+
+// applyInstances updates the apps whose local instances have changed.
+func (rs *Sync) applyInstances(all []app.Instance) {
+	here, changed := make(map[string]app.Instance, len(all)), map[string]bool{}
+	for _, in := range all {
+		here[in.ID] = in
+	}
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	for id, in := range here {
+		if was := rs.local[id]; !in.SameRoutes(&was) {
+			changed[in.App] = true
+		}
+	}
+	for id, in := range rs.local {
+		if _, ok := here[id]; !ok {
+			changed[in.App] = true
+		}
+	}
+	first := !rs.localKnown
+	rs.local, rs.localKnown = here, true
+	for name, a := range rs.apps {
+		if first || changed[name] {
+			rs.setApp(a)
+		}
+	}
+	if len(rs.apps) > 0 && rs.Ingress != nil {
+		rs.swapTable()
+	} else {
+		rs.Network.changed.Notify()
+	}
+}
+
+// setTunnels sets which other cells are connected, and updates the routes to
+// their instances if that has changed.
+func (rs *Sync) setTunnels(connected []string) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	reached := map[string]netip.Prefix{}
+	for _, c := range rs.peers {
+		if c.Cell != rs.id && !c.Blocked && slices.Contains(connected, c.Cell) {
+			reached[c.Cell] = c.Subnet
+		}
+	}
+	if rs.reached != nil && maps.Equal(reached, rs.reached) {
+		return
+	}
+	rs.reached = reached
+	for _, a := range rs.apps {
+		rs.setApp(a)
+	}
+	if len(rs.apps) > 0 {
+		rs.swapTable()
+	} else {
+		rs.reportDue.Notify()
+	}
+}
+
+// sendReports sends reports to the brain until ctx is done: the version of the
+// table immediately after a change, the open requests of draining instances at
+// short intervals, and all counts regularly.
+func (rs *Sync) sendReports(ctx context.Context) error {
+	tick := time.NewTicker(countsInterval)
+	defer tick.Stop()
+	var leaving <-chan time.Time
+	for {
+		full := false
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-rs.reportDue:
+		case <-leaving:
+		case <-tick.C:
+			full = true
+		}
+		report := rs.report(full)
+		if err := rs.client.SendRouterReport(ctx, report); err != nil && ctx.Err() == nil {
+			rs.log.Debug("can't send the router's report", "err", err)
+		}
+		if leaving = nil; len(report.Draining) > 0 {
+			leaving = time.After(drainingInterval)
+		}
+	}
+}
+
+// report returns the current report. If full is set it includes all counts.
+func (rs *Sync) report(full bool) app.RouterReport {
+	rs.mu.Lock()
+	r := app.RouterReport{Cell: rs.id, Version: rs.version}
+	if rs.reached != nil {
+		r.Tunnels = slices.AppendSeq([]string{}, maps.Keys(rs.reached))
+	}
+	rs.mu.Unlock()
+	if rs.Ingress == nil {
+		return r
+	}
+	r.Draining = rs.Ingress.Router.Draining() // after the version, so that it includes everything removed by it
+	for instance, open := range rs.Ingress.L4.Draining() {
+		r.Draining[instance] = r.Draining[instance].Add(open)
+	}
+	if full {
+		counts := router.WithoutIdle(rs.Ingress.Counts())
+		var err error
+		if counts.PortsInUse, err = rs.Ingress.L4.PortsInUse(); err != nil {
+			rs.log.Warn("can't find out which ports are in use", "part", "router", "err", err)
+		}
+		r.Stats = &counts
+	}
+	return r
+}
+
+// tableFile returns the path of the cached table.
+func (rs *Sync) tableFile() string { return filepath.Join(rs.dir, "table.json") }
+
+// loadTable loads the cached table. Without one, the router starts when it has
+// received the routes from the brain.
+func (rs *Sync) loadTable(log *slog.Logger) error {
+	data, err := os.ReadFile(rs.tableFile())
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return fmt.Errorf("read the cached routes: %w", err)
+	}
+	var saved struct {
+		app.RouteUpdate
+		Apps salvage.List[app.RouteConfig] `json:"apps"`
+	}
+	if err := json.Unmarshal(data, &saved); err != nil {
+		log.Error("the cached routes are damaged, waiting for the brain", "file", rs.tableFile(), "err", err)
+		return nil
+	}
+	was := saved.RouteUpdate
+	if was.Apps = saved.Apps.All; len(saved.Apps.Damaged) > 0 {
+		log.Error("the cached routes of some apps are damaged, waiting for the brain", "file", rs.tableFile(), "apps", len(saved.Apps.Damaged))
+	}
+	rs.Network.setCell(was.Network)
+	was.Version = 0 // this process has not received any update yet
+	rs.applyUpdate(was)
+	log.Info("using cached routes until the brain sends new ones", "apps", len(was.Apps))
+	return nil
+}
+
+// persistTable writes the table to disk whenever it has changed.
+func (rs *Sync) persistTable(ctx context.Context) error {
+	failed := ""
+	for {
+		select {
+		case <-ctx.Done():
+			return rs.saveTable()
+		case <-rs.tableChanged:
+		}
+		began := time.Now()
+		err := rs.saveTable()
+		if why := fmt.Sprint(err); err != nil && why != failed {
+			rs.log.Error("can't save the routes: after a restart without the brain, older ones would be used", "err", err)
+		}
+		if failed = fmt.Sprint(err); err != nil {
+			rs.tableChanged.Notify()
+		}
+		_ = backoff.Sleep(ctx, max(saveInterval, 4*time.Since(began)))
+	}
+}
+
+func (rs *Sync) saveTable() error {
+	rs.mu.Lock()
+	was := app.RouteUpdate{Version: rs.version, Full: true, Domain: rs.domain, Apps: slices.Collect(maps.Values(rs.apps)), Peers: rs.peers, Network: rs.Network.cell()}
+	rs.mu.Unlock()
+	data, err := json.Marshal(was)
+	if err != nil {
+		return err
+	}
+	return atomicfile.WriteFile(rs.tableFile(), data)
+}

@@ -1,0 +1,205 @@
+// Package tracker keeps the brain's view of all routers: which routes each has acknowledged, which requests it has open,
+// and which cells it reaches through the private network. Its types are safe for concurrent use.
+package tracker
+
+import (
+	"maps"
+	"sync"
+	"time"
+
+	"lattice/app"
+)
+
+// Routers tracks the routers on cells. An instance must not be stopped
+// while any of them could still send requests to it, so each router
+// acknowledges the version of the route table that it uses.
+type Routers struct {
+	mu      sync.Mutex             // guards what follows
+	byCell  map[string]*cellRouter // by cell ID
+	version uint64                 // of the last update; starts at the current time, so that versions of an earlier brain are lower
+}
+
+// A cellRouter is the state of the router on one cell.
+type cellRouter struct {
+	alive     bool                        // the cell is a member of the cluster and not dead
+	stream    uint64                      // ID of its stream of updates; 0 if not connected
+	pending   []pendingAck                // updates that it has not acknowledged
+	currentAt time.Time                   // its table includes all changes up to this time
+	draining  map[string]app.OpenRequests // of instances that have no route any more, by instance
+	counts    app.RouterStats
+}
+
+// A pendingAck is an update that was sent to a router. Once acknowledged, the
+// router's table includes all changes up to the time at which the update was
+// built.
+type pendingAck struct {
+	version uint64
+	builtAt time.Time
+}
+
+// NewRouters returns a tracker without routers.
+func NewRouters() *Routers {
+	return &Routers{byCell: map[string]*cellRouter{}, version: uint64(time.Now().UnixNano())}
+}
+
+// SetAlive sets which cells with a router are in the cluster and not dead.
+func (r *Routers) SetAlive(cells []string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, x := range r.byCell {
+		x.alive = false
+	}
+	for _, cell := range cells {
+		r.getOrAdd(cell).alive = true
+	}
+	maps.DeleteFunc(r.byCell, func(_ string, x *cellRouter) bool { return !x.alive && x.stream == 0 })
+}
+
+// getOrAdd returns the router of a cell. The caller must hold mu.
+func (r *Routers) getOrAdd(cell string) *cellRouter {
+	x := r.byCell[cell]
+	if x == nil {
+		x = &cellRouter{}
+		r.byCell[cell] = x
+	}
+	return x
+}
+
+// StreamStarted records a new stream of updates to a router, which replaces an
+// earlier one.
+func (r *Routers) StreamStarted(cell string) (stream uint64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.version++
+	x := r.getOrAdd(cell)
+	x.stream, x.pending = r.version, nil
+	return x.stream
+}
+
+// StreamEnded records the end of a stream. The last report of the router stays
+// valid while its cell is alive.
+func (r *Routers) StreamEnded(cell string, stream uint64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if x := r.byCell[cell]; x != nil && x.stream == stream {
+		x.stream = 0
+		if !x.alive {
+			delete(r.byCell, cell)
+		}
+	}
+}
+
+// UpdateSent records an update that is about to be sent, with the state as of a
+// given time, and returns its version.
+func (r *Routers) UpdateSent(cell string, stream uint64, at time.Time) uint64 {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.version++
+	if x := r.byCell[cell]; x != nil && x.stream == stream {
+		x.pending = append(x.pending, pendingAck{r.version, at})
+	}
+	return r.version
+}
+
+// UnchangedAt records that there were no changes between the last update and a
+// later time.
+func (r *Routers) UnchangedAt(cell string, stream uint64, at time.Time) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	x := r.byCell[cell]
+	switch {
+	case x == nil || x.stream != stream:
+	case len(x.pending) > 0:
+		x.pending[len(x.pending)-1].builtAt = at
+	default:
+		x.currentAt = at
+	}
+}
+
+// ApplyReport processes a report from a router.
+func (r *Routers) ApplyReport(report app.RouterReport) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	x := r.byCell[report.Cell]
+	if x == nil {
+		return // it has no table yet and reports again once it does
+	}
+	for len(x.pending) > 0 && x.pending[0].version <= report.Version {
+		x.currentAt = x.pending[0].builtAt
+		x.pending = x.pending[1:]
+	}
+	x.draining = report.Draining
+	if report.Stats != nil {
+		x.counts = *report.Stats
+	}
+}
+
+// OpenRequests returns the open requests to an instance whose routes were removed at
+// the time out. A router that may not have that change yet is Unconfirmed.
+func (r *Routers) OpenRequests(instance string, out time.Time) (open app.OpenRequests) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, x := range r.byCell {
+		if open = open.Add(x.draining[instance]); x.alive && x.currentAt.Before(out) {
+			open.Unconfirmed++
+		}
+	}
+	return open
+}
+
+// Counts returns the request counts of all routers, by cell.
+func (r *Routers) Counts() map[string]app.RouterStats {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	all := make(map[string]app.RouterStats, len(r.byCell))
+	for cell, x := range r.byCell {
+		all[cell] = x.counts
+	}
+	return all
+}
+
+// AddCounts adds the counts of all routers to the status of the routes, which it returns.
+func (r *Routers) AddCounts(all []app.RouteStatus) []app.RouteStatus {
+	for cell, counts := range r.Counts() {
+		addCounts(all, cell, counts)
+	}
+	return all
+}
+
+func addCounts(all []app.RouteStatus, cell string, counts app.RouterStats) {
+	type place struct {
+		instance string
+		port     int
+	}
+	busy := map[place]app.BackendStatus{}
+	for _, b := range counts.Backends {
+		at := place{b.Instance, b.Port}
+		b.InFlight += busy[at].InFlight
+		busy[at] = b
+	}
+	for i := range all {
+		for n := range all[i].Backends {
+			b := &all[i].Backends[n]
+			there := busy[place{b.Instance, b.Port}]
+			b.InFlight += there.InFlight
+			if there.Ejected {
+				b.EjectedBy = append(b.EjectedBy, cell)
+			}
+		}
+		for _, c := range counts.PortRoutes {
+			all[i].AddPortStats(cell, c)
+		}
+	}
+}
+
+// IsOpen reports whether the router of a cell has opened the port of a route.
+func (r *Routers) IsOpen(name string, p app.PortRoute) bool {
+	for _, stats := range r.Counts() {
+		for _, c := range stats.PortRoutes {
+			if c.App == name && c.ExternalPort == p.ExternalPort && c.Protocol == p.Protocol && c.Address == p.Address && c.Problem == "" {
+				return true
+			}
+		}
+	}
+	return false
+}

@@ -1,0 +1,149 @@
+package tracker
+
+import (
+	"maps"
+	"net/netip"
+	"sync"
+	"time"
+
+	"lattice/app"
+	"lattice/internal/notify"
+)
+
+// hostPortHold is how long host ports stay as they are while it's unclear
+// whether they are needed: a router that has just appeared may take that long to
+// report which cells it reaches, and what a router has
+// just needed may be needed again.
+const hostPortHold = 10 * time.Second
+
+// Tunnels tracks which cells reach which others through the private
+// network. While a router doesn't reach a cell, the instances there need host
+// ports.
+type Tunnels struct {
+	Changed notify.Signal // this node reaches other cells than before
+
+	local   string // this node's name in the private network
+	started time.Time
+
+	mu       sync.Mutex                 // guards what follows
+	reached  map[string]map[string]bool // by cell; the brain's router is OwnRouter
+	routers  map[string]time.Time       // since when the cells with a router have been there
+	neededAt map[string]time.Time       // when a router last needed the host ports of a cell
+}
+
+// OwnRouter stands for the router of this process.
+const OwnRouter = ""
+
+// NewTunnels returns a tracker for the node with the name local, which has started now.
+func NewTunnels(local string, now time.Time) *Tunnels {
+	return &Tunnels{
+		local: local, Changed: notify.NewSignal(), started: now,
+		reached: map[string]map[string]bool{}, routers: map[string]time.Time{OwnRouter: now}, neededAt: map[string]time.Time{},
+	}
+}
+
+// SetRouters sets which cells with a router are in the cluster and not dead.
+func (t *Tunnels) SetRouters(cells []string, now time.Time) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	before := t.routers
+	t.routers = map[string]time.Time{OwnRouter: before[OwnRouter]}
+	for _, cell := range cells {
+		t.routers[cell] = now
+		if since, ok := before[cell]; ok {
+			t.routers[cell] = since
+		}
+	}
+}
+
+// ApplyReport processes the report of a cell, and returns whether it reaches
+// other cells than before.
+func (t *Tunnels) ApplyReport(r app.RouterReport) bool {
+	return r.Tunnels != nil && t.SetReached(r.Cell, r.Tunnels)
+}
+
+// SetReached sets which cells a cell reaches, and returns whether that has
+// changed.
+func (t *Tunnels) SetReached(from string, cells []string) bool {
+	reached := make(map[string]bool, len(cells))
+	for _, cell := range cells {
+		reached[cell] = true
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	before, known := t.reached[from]
+	if known && maps.Equal(before, reached) {
+		return false
+	}
+	t.reached[from] = reached
+	if from == t.local {
+		t.Changed.Notify()
+	}
+	return true
+}
+
+// Local returns the subnets of those peers that this machine reaches
+// through the private network, or nil if it isn't known yet.
+func (t *Tunnels) Local(peers []app.NetworkPeer) map[string]netip.Prefix {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	reached, ok := t.reached[t.local]
+	if !ok {
+		return nil
+	}
+	subnets := map[string]netip.Prefix{}
+	for _, p := range peers {
+		if reached[p.Cell] && !p.Blocked {
+			subnets[p.Cell] = p.Subnet
+		}
+	}
+	return subnets
+}
+
+// NeedsHostPorts reports whether the instances of a cell need host ports. If it
+// isn't certain, those that run keep what they have.
+func (t *Tunnels) NeedsHostPorts(cell string, now time.Time) (needs, certain bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for router, since := range t.routers {
+		reached, known := t.reached[router]
+		isThere := router == cell || router == OwnRouter && cell == t.local
+		switch {
+		case isThere || reached[cell]:
+		case known || now.Sub(since) > hostPortHold:
+			t.neededAt[cell] = now
+			return true, true
+		default:
+			needs = true
+		}
+	}
+	if needs || now.Sub(t.neededAt[cell]) < hostPortHold {
+		return true, false
+	}
+	return false, now.Sub(t.started) > hostPortHold // until then, not all routers may be there
+}
+
+// AddUnreachable sets the Unreachable of all cells that have reported.
+func (t *Tunnels) AddUnreachable(cells []app.Cell, peers []app.NetworkPeer) {
+	ignored := map[string]bool{}
+	for _, p := range peers {
+		ignored[p.Cell] = p.Blocked
+	}
+	for _, c := range cells {
+		ignored[c.ID] = ignored[c.ID] || c.State != app.CellAlive
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for i := range cells {
+		from := &cells[i]
+		reached, known := t.reached[from.ID]
+		if !known || from.State != app.CellAlive {
+			continue
+		}
+		for _, to := range cells {
+			if to.ID != from.ID && !reached[to.ID] && !ignored[to.ID] {
+				from.Unreachable = append(from.Unreachable, to.ID)
+			}
+		}
+	}
+}
