@@ -39,11 +39,13 @@ func (pr *Request) checkRules(route *Route, info RequestInfo) *ErrorResponse {
 		return pr.Router.httpsRedirect(pr.target.Host, info.RequestURI())
 	}
 	now := pr.Router.Now()
-	if wait := p.rateLimit.acquire(now); wait > 0 {
-		return rateLimited("too many requests to the app, try again later", wait)
+	if p.rateLimit != nil {
+		if wait := p.rateLimit.take(now); wait > 0 {
+			return rateLimited("too many requests to the app, try again later", wait)
+		}
 	}
 	if p.clientRateLimit != nil {
-		if wait := route.budget.clients.acquire(now, p.clientRateLimit, info.ClientIP()); wait > 0 {
+		if wait := route.budget.clients.take(now, p.clientRateLimit, info.ClientIP()); wait > 0 {
 			return rateLimited("too many requests from this address, try again later", wait)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/internal/ratelimit"
 )
 
 func countPicks(turns int, pick func(turn uint64) int, n int) []int {
@@ -105,7 +106,7 @@ func TestSlowStartWeight(t *testing.T) {
 }
 
 func TestRateLimiter(t *testing.T) {
-	l := newRateLimiter("2/s", 3)
+	l := newRateLimit("2/s", 3)
 	for i, tt := range []struct {
 		at   time.Duration
 		wait time.Duration
@@ -113,29 +114,34 @@ func TestRateLimiter(t *testing.T) {
 		{0, 0}, {0, 0}, {0, 0}, {0, time.Second / 2}, {time.Second / 2, 0}, {time.Second / 2, time.Second / 2},
 		{time.Hour, 0}, {time.Hour, 0}, {time.Hour, 0}, {time.Hour, time.Second / 2},
 	} {
-		if got := l.acquire(tt.at); got != tt.wait {
+		if got := l.take(tt.at); got != tt.wait {
 			t.Errorf("request %d: wait %v, want %v", i, got, tt.wait)
 		}
 	}
 }
 
+func TestExtremeRateLimits(t *testing.T) {
+	for _, rate := range []string{"1/h", "10000000/s"} {
+		if wait := newRateLimit(rate, 10_000_000).take(0); wait != 0 {
+			t.Errorf("%s: the first request waits %v", rate, wait)
+		}
+	}
+}
+
 func TestClientRateLimiterEvicts(t *testing.T) {
-	l, limit := new(clientBuckets), newClientRate("1/h", 1)
+	l, limit := new(clientBuckets), newRateLimit("1/h", 1)
 	at := func(i int) netip.Addr { return netip.AddrFrom4([4]byte{10, byte(i >> 16), byte(i >> 8), byte(i)}) }
-	for i := range 3 * maxTrackedClients {
-		if wait := l.acquire(time.Duration(i), newClientRate("1/h", 1), at(i)); wait > 0 {
+	for i := range 3 * ratelimit.MaxKeys {
+		if wait := l.take(time.Duration(i), newRateLimit("1/h", 1), at(i)); wait > 0 {
 			t.Fatalf("client %d must wait for %v", i, wait)
 		}
 	}
-	l.acquire(3*maxTrackedClients, limit, at(3*maxTrackedClients-1))
-	if len(l.buckets) != maxTrackedClients {
-		t.Errorf("%d clients are remembered, want %d", len(l.buckets), maxTrackedClients)
-	}
-	if l.acquire(3*maxTrackedClients, limit, at(3*maxTrackedClients-1)) == 0 {
+	l.take(3*ratelimit.MaxKeys, limit, at(3*ratelimit.MaxKeys-1))
+	if l.take(3*ratelimit.MaxKeys, limit, at(3*ratelimit.MaxKeys-1)) == 0 {
 		t.Error("the last client has no limit")
 	}
 	a, b := netip.MustParseAddr("2001:db8::1"), netip.MustParseAddr("2001:db8::2")
-	if l.acquire(time.Hour, limit, a) > 0 || l.acquire(time.Hour, limit, b) == 0 {
+	if l.take(time.Hour, limit, a) > 0 || l.take(time.Hour, limit, b) == 0 {
 		t.Error("two addresses of one network are not one client")
 	}
 }

@@ -22,9 +22,9 @@ type Policy struct {
 	Timeouts     Timeouts
 
 	allowedNetworks []netip.Prefix
-	rateLimit       rateLimiter
-	clientRateLimit *clientRate // nil: no limit
-	basicAuth       *basicAuth  // nil: no login required
+	rateLimit       *rateLimit // nil: no limit
+	clientRateLimit *rateLimit // nil: no limit
+	basicAuth       *basicAuth // nil: no login required
 	redirectHTTPS   bool
 	hasAccessRules  bool        // at least one of the above is set, apart from basicAuth
 	errorPages      *ErrorPages // nil: those of the router
@@ -61,7 +61,7 @@ func newPolicy(o *app.RouteOptions) *Policy {
 			MaxRetries: -1, RetryWindow: DefaultRetryWindow,
 		},
 		Timeouts:  Timeouts{time.Duration(o.HeaderTimeout), time.Duration(o.IdleTimeout), time.Duration(o.TotalTimeout)},
-		rateLimit: newRateLimiter(o.RateLimit, o.RateBurst), clientRateLimit: newClientRate(o.ClientRateLimit, o.ClientRateBurst),
+		rateLimit: newRateLimit(o.RateLimit, o.RateBurst), clientRateLimit: newRateLimit(o.ClientRateLimit, o.ClientRateBurst),
 		basicAuth: newBasicAuth(o.BasicAuth), redirectHTTPS: o.RedirectHTTPS,
 		errorPages: newErrorPages(o.ErrorPages), RequestHeaders: newHeaderRules(o.RequestHeaders), ResponseHeaders: newHeaderRules(o.ResponseHeaders),
 		AlwaysH2C: o.Protocol == app.ProtocolH2C, NeverH2C: o.Protocol == app.ProtocolHTTP1,
@@ -77,7 +77,7 @@ func newPolicy(o *app.RouteOptions) *Policy {
 		prefix, _ := app.ParsePrefix(a) // an invalid prefix matches no address
 		p.allowedNetworks = append(p.allowedNetworks, prefix)
 	}
-	p.hasAccessRules = p.allowedNetworks != nil || p.redirectHTTPS || p.rateLimit.rate > 0 || p.clientRateLimit != nil
+	p.hasAccessRules = p.allowedNetworks != nil || p.redirectHTTPS || p.rateLimit != nil || p.clientRateLimit != nil
 	return p
 }
 

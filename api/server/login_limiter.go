@@ -54,8 +54,8 @@ func (l *loginLimiter) try(ctx context.Context, addr string, r api.LoginRequest,
 	} else if who, err = authenticate(); err != nil {
 		return who, err
 	}
-	l.byAddr.Return(client, time.Now())
-	l.byName.Return(name, time.Now())
+	l.byAddr.Return(client)
+	l.byName.Return(name)
 	return who, err
 }
 

@@ -20,15 +20,17 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"lattice/cells"
+	"lattice/internal/ratelimit"
 )
 
 // imageCache remembers the configuration of images that Start needs, and
 // prevents concurrent pulls of the same image.
 type imageCache struct {
+	pulls ratelimit.Slots[string] // one at a time for each image
+
 	mu       sync.Mutex // guards the fields below
 	byName   map[string]*image
-	locks    map[string]chan struct{} // capacity 1; full during a pull
-	failures map[string]failedPull    // the last failure of each image whose last pull failed
+	failures map[string]failedPull // the last failure of each image whose last pull failed
 }
 
 // A failedPull is returned to everyone who was waiting for the same image,
@@ -48,24 +50,7 @@ type image struct {
 }
 
 func newImageCache() *imageCache {
-	return &imageCache{byName: map[string]*image{}, locks: map[string]chan struct{}{}, failures: map[string]failedPull{}}
-}
-
-// lock waits for other pulls of the image and returns a function to unlock it.
-func (s *imageCache) lock(ctx context.Context, name string) (unlock func(), err error) {
-	s.mu.Lock()
-	l := s.locks[name]
-	if l == nil {
-		l = make(chan struct{}, 1)
-		s.locks[name] = l
-	}
-	s.mu.Unlock()
-	select {
-	case l <- struct{}{}:
-		return func() { <-l }, nil
-	case <-ctx.Done():
-		return nil, ctx.Err()
-	}
+	return &imageCache{byName: map[string]*image{}, pulls: ratelimit.Slots[string]{PerKey: 1}, failures: map[string]failedPull{}}
 }
 
 func (s *imageCache) get(name string) *image {

@@ -48,7 +48,7 @@ func (r *Runtime) DeleteUnusedImages(ctx context.Context, rule cells.ImageGCPoli
 // deleteIfUnused deletes an image unless it is in use or was used recently. A
 // concurrent pull of the image waits and then downloads it again.
 func (r *Runtime) deleteIfUnused(ctx context.Context, img imagestore.Image, rule cells.ImageGCPolicy) (gone bool, err error) {
-	unlock, err := r.images.lock(ctx, img.Name)
+	unlock, err := r.images.pulls.Acquire(ctx, img.Name)
 	if err != nil {
 		return false, err
 	}

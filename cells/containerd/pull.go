@@ -37,7 +37,7 @@ func (r *Runtime) Pull(ctx context.Context, ref string, progress func(app.PullPr
 		return cells.Image{}, err
 	}
 	bundled := open != nil
-	unlock, err := r.images.lock(ctx, name)
+	unlock, err := r.images.pulls.Acquire(ctx, name)
 	if err != nil {
 		return cells.Image{}, fmt.Errorf("wait for the pull of %s: %w", ref, err)
 	}

@@ -55,23 +55,6 @@ func (v *Volumes) addHolder(m nfsMount, holder string) {
 	v.holders[m][holder] = true
 }
 
-// lock prevents others from mounting or unmounting m.
-func (v *Volumes) lock(ctx context.Context, m nfsMount) (unlock func(), err error) {
-	v.mu.Lock()
-	l := v.locks[m]
-	if l == nil {
-		l = make(chan struct{}, 1)
-		v.locks[m] = l
-	}
-	v.mu.Unlock()
-	select {
-	case l <- struct{}{}:
-		return func() { <-l }, nil
-	case <-ctx.Done():
-		return nil, ctx.Err()
-	}
-}
-
 // Mount mounts vol if necessary and returns its folder. It stays mounted until
 // all holders have released it.
 func (v *Volumes) Mount(ctx context.Context, vol app.Volume, holder string) (string, error) {
@@ -80,7 +63,7 @@ func (v *Volumes) Mount(ctx context.Context, vol app.Volume, holder string) (str
 		return "", err
 	}
 	m := nfsMount{vol.Source, vol.ReadOnly}
-	unlock, err := v.lock(ctx, m)
+	unlock, err := v.turns.Acquire(ctx, m)
 	if err != nil {
 		return "", err
 	}
@@ -201,7 +184,7 @@ func (v *Volumes) Release(holder string) error {
 }
 
 func (v *Volumes) unmount(m nfsMount) error {
-	unlock, err := v.lock(context.Background(), m)
+	unlock, err := v.turns.Acquire(context.Background(), m)
 	if err != nil {
 		return err
 	}

@@ -18,6 +18,7 @@ import (
 	"lattice/app"
 	"lattice/cells"
 	"lattice/internal/du"
+	"lattice/internal/ratelimit"
 	"lattice/internal/safefs"
 )
 
@@ -29,11 +30,11 @@ type Volumes struct {
 	dir    string // contains the named volumes
 	mounts string // contains the NFS mounts
 
-	opening sync.Mutex // held while the folder of a named volume is found or created
+	opening sync.Mutex                // held while the folder of a named volume is found or created
+	turns   ratelimit.Slots[nfsMount] // one caller at a time mounts or unmounts each
 
 	mu      sync.Mutex // guards the fields below
 	holders map[nfsMount]map[string]bool
-	locks   map[nfsMount]chan struct{} // capacity 1; full while mounting or unmounting
 }
 
 // Open returns the volumes in dir, which must survive a reboot. NFS volumes are
@@ -48,7 +49,7 @@ func Open(dir, state string) (*Volumes, error) {
 	if err != nil {
 		return nil, fmt.Errorf("list volumes: %w", err)
 	}
-	v := &Volumes{dir: dir, mounts: MountDir(state), holders: map[nfsMount]map[string]bool{}, locks: map[nfsMount]chan struct{}{}}
+	v := &Volumes{dir: dir, mounts: MountDir(state), holders: map[nfsMount]map[string]bool{}, turns: ratelimit.Slots[nfsMount]{PerKey: 1}}
 	for _, e := range entries {
 		hasPrefix := func(prefix string) bool { return strings.HasPrefix(e.Name(), prefix) }
 		if slices.ContainsFunc([]string{trashPrefix, ".fill-", incomingPrefix}, hasPrefix) { // left over from a killed process

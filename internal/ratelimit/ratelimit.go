@@ -3,49 +3,56 @@
 package ratelimit
 
 import (
-	"maps"
 	"net/netip"
 	"sync"
 	"time"
-
-	"golang.org/x/time/rate"
 )
 
-// maxKeys limits the memory of a Limiter.
-const maxKeys = 10_000
+// MaxKeys limits the memory of a Limiter.
+const MaxKeys = 50_000
 
-// A Limiter allows Burst attempts per key at once, and then one per interval Every.
+// A Limiter is a token bucket for each key: it allows Burst attempts at once, and then one per interval Every. Beyond
+// MaxKeys keys, it forgets those with the fewest recent attempts, based on a small sample. It is safe for concurrent use.
 type Limiter[K comparable] struct {
 	Burst int
 	Every time.Duration
 
-	mu      sync.Mutex // guards buckets
-	buckets map[K]*rate.Limiter
+	mu     sync.Mutex      // guards fullAt
+	fullAt map[K]time.Time // when each bucket is full again, as in the generic cell rate algorithm
 }
 
 // Take counts an attempt and returns 0, or returns how long to wait for the next one.
 func (l *Limiter[K]) Take(key K, now time.Time) (wait time.Duration) {
+	return l.TakeAtRate(key, now, l.Burst, l.Every)
+}
+
+// TakeAtRate is Take for keys that have different limits. burst times every must be less than 200 years.
+func (l *Limiter[K]) TakeAtRate(key K, now time.Time, burst int, every time.Duration) (wait time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	b := l.buckets[key]
-	if b == nil {
-		l.makeRoom(now)
-		b = rate.NewLimiter(rate.Every(l.Every), l.Burst)
-		l.buckets[key] = b
+	full, known := l.fullAt[key]
+	used := every
+	if known && full.After(now) {
+		used += full.Sub(now)
 	}
-	r := b.ReserveN(now, 1)
-	if wait = r.DelayFrom(now); wait > 0 {
-		r.CancelAt(now)
+	if wait = used - time.Duration(burst)*every; wait > 0 {
+		return wait
 	}
-	return wait
+	if l.fullAt == nil {
+		l.fullAt = map[K]time.Time{}
+	} else if !known && len(l.fullAt) >= MaxKeys {
+		l.evict()
+	}
+	l.fullAt[key] = now.Add(used)
+	return 0
 }
 
 // Return takes back one attempt.
-func (l *Limiter[K]) Return(key K, now time.Time) {
+func (l *Limiter[K]) Return(key K) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if b := l.buckets[key]; b != nil {
-		b.AllowN(now, -1)
+	if full, known := l.fullAt[key]; known {
+		l.fullAt[key] = full.Add(-l.Every)
 	}
 }
 
@@ -53,30 +60,34 @@ func (l *Limiter[K]) Return(key K, now time.Time) {
 func (l *Limiter[K]) Reset(key K) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	delete(l.buckets, key)
+	delete(l.fullAt, key)
 }
 
-// makeRoom deletes the keys without recent attempts if there are too many, and then all
-// keys if there still are: so many attackers aren't stopped by limiting each.
-func (l *Limiter[K]) makeRoom(now time.Time) {
-	if len(l.buckets) >= maxKeys {
-		maps.DeleteFunc(l.buckets, func(_ K, b *rate.Limiter) bool { return b.TokensAt(now) >= float64(l.Burst) })
+// evict deletes the fullest of a few buckets.
+func (l *Limiter[K]) evict() {
+	const samples = 16
+	var fullest K
+	n := 0
+	for key, full := range l.fullAt {
+		if n == 0 || full.Before(l.fullAt[fullest]) {
+			fullest = key
+		}
+		if n++; n == samples {
+			break
+		}
 	}
-	if l.buckets == nil || len(l.buckets) >= maxKeys {
-		l.buckets = map[K]*rate.Limiter{}
-	}
+	delete(l.fullAt, fullest)
 }
 
-// Client returns the key of a client with the given address and port: its IPv4 address, or
-// the IPv6 /64, which usually belongs to a single host.
+// Client returns the Network of a client with the given address and port.
 func Client(addr string) netip.Prefix {
-	ap, err := netip.ParseAddrPort(addr)
-	if err != nil {
-		return netip.Prefix{}
-	}
-	ip, bits := ap.Addr().Unmap().WithZone(""), 32
-	if ip.Is6() {
-		bits = 64
-	}
-	return netip.PrefixFrom(ip, bits).Masked()
+	ap, _ := netip.ParseAddrPort(addr) // all invalid ones count as one client
+	return Network(ap.Addr())
+}
+
+// Network returns the key of a client: its IPv4 address, or the IPv6 /64, which usually belongs to a single host.
+func Network(ip netip.Addr) netip.Prefix {
+	ip = ip.Unmap()
+	p, _ := ip.Prefix(min(ip.BitLen(), 64)) // the length is valid
+	return p
 }

@@ -19,7 +19,7 @@ func TestLimiter(t *testing.T) {
 	take(0, 0)
 	take(time.Second, 9*time.Second)
 	take(time.Second, 8*time.Second) // refused attempts don't count
-	l.Return("a", now)
+	l.Return("a")
 	take(0, 0)
 	take(0, 8*time.Second)
 	take(8*time.Second, 0)
@@ -35,11 +35,14 @@ func TestLimiter(t *testing.T) {
 func TestLimiterIsBounded(t *testing.T) {
 	l := Limiter[int]{Burst: 1, Every: time.Second}
 	now := time.Now()
-	for i := range 3 * maxKeys {
+	for i := range 3 * MaxKeys {
 		l.Take(i, now)
 	}
-	if n := len(l.buckets); n > maxKeys {
+	if n := len(l.fullAt); n > MaxKeys {
 		t.Errorf("%d keys", n)
+	}
+	if l.Take(3*MaxKeys-1, now) == 0 {
+		t.Error("the last key has no limit")
 	}
 }
 
