@@ -2,11 +2,7 @@ package auth
 
 import (
 	"crypto/tls"
-	"encoding/json"
-	"errors"
 	"fmt"
-	"io/fs"
-	"os"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -40,13 +36,7 @@ type Credentials struct {
 // their URL is empty.
 func OpenCredentials(path string) (*Credentials, error) {
 	c := &Credentials{path: path}
-	data, err := os.ReadFile(path)
-	if errors.Is(err, fs.ErrNotExist) {
-		return c, nil
-	}
-	if err == nil {
-		err = json.Unmarshal(data, &c.file)
-	}
+	err := atomicfile.ReadJSON(path, &c.file)
 	if err == nil && c.file.Certificate != "" {
 		err = c.load(c.file)
 	}
@@ -79,11 +69,7 @@ func (c *Credentials) Update(fn func(*CredentialsFile)) error {
 	next := c.file
 	fn(&next)
 	if c.path != "" {
-		data, err := json.Marshal(next)
-		if err != nil {
-			return err
-		}
-		if err := atomicfile.WriteFile(c.path, data); err != nil {
+		if err := atomicfile.WriteJSON(c.path, next); err != nil {
 			return err
 		}
 	}

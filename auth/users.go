@@ -7,8 +7,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io/fs"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -77,15 +75,12 @@ type account struct {
 func OpenUsers(dir string) (*Users, error) {
 	u := &Users{path: filepath.Join(dir, "users.json")}
 	u.accounts.Store(&[]account{})
-	b, err := os.ReadFile(u.path)
-	if errors.Is(err, fs.ErrNotExist) {
-		return u, nil
-	}
-	if err != nil {
+	var all salvage.List[account]
+	err := atomicfile.ReadJSON(u.path, &all)
+	if err != nil && !errors.Is(err, atomicfile.ErrDamaged) {
 		return nil, fmt.Errorf("read the users: %w", err)
 	}
-	var all salvage.List[account]
-	if json.Unmarshal(b, &all) != nil || len(all.Damaged) > 0 { // the JSON error could quote the file
+	if err != nil || len(all.Damaged) > 0 {
 		u.damaged = app.Invalid("%s is damaged: add the users again that 'ltc user list' doesn't show", u.path)
 		if err := salvage.Keep(u.path); err != nil {
 			return nil, err

@@ -1,7 +1,6 @@
 package cells
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -25,14 +24,7 @@ const maxConflicts = 100
 // ReadVolumeFiles returns the record of a volume, given its folder. It is zero if
 // there is none.
 func ReadVolumeFiles(dir string) (v VolumeFiles, err error) {
-	data, err := os.ReadFile(volumeRecord(dir))
-	if errors.Is(err, fs.ErrNotExist) {
-		return v, nil
-	}
-	if err == nil {
-		err = json.Unmarshal(data, &v)
-	}
-	if err != nil {
+	if err := atomicfile.ReadJSON(volumeRecord(dir), &v); err != nil {
 		return v, fmt.Errorf("read what was copied to the volume: %w", err)
 	}
 	return v, nil
@@ -40,15 +32,12 @@ func ReadVolumeFiles(dir string) (v VolumeFiles, err error) {
 
 // WriteVolumeFiles saves the record of a volume.
 func WriteVolumeFiles(dir string, v VolumeFiles) error {
-	data, err := json.Marshal(v)
-	if err == nil {
-		err = os.RemoveAll(conflictsFile(dir))
-	}
+	err := os.RemoveAll(conflictsFile(dir))
 	if err == nil && len(v.Conflicts) > 0 {
 		err = atomicfile.WriteFile(conflictsFile(dir), []byte(strings.Join(v.Conflicts[:min(len(v.Conflicts), maxConflicts)], "\x00")))
 	}
 	if err == nil {
-		err = atomicfile.WriteFile(volumeRecord(dir), data)
+		err = atomicfile.WriteJSON(volumeRecord(dir), v)
 	}
 	if err != nil {
 		return fmt.Errorf("record what was copied to the volume: %w", err)

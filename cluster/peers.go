@@ -1,11 +1,7 @@
 package cluster
 
 import (
-	"encoding/json"
-	"errors"
-	"io/fs"
 	"log/slog"
-	"os"
 
 	"lattice/internal/atomicfile"
 )
@@ -18,11 +14,7 @@ func (p peersFile) save(addrs []string) error {
 	if p == "" {
 		return nil
 	}
-	data, err := json.Marshal(addrs)
-	if err != nil {
-		return err
-	}
-	return atomicfile.WriteFile(string(p), data)
+	return atomicfile.WriteJSON(string(p), addrs)
 }
 
 // load returns the stored addresses. The file is optional: errors are only
@@ -32,14 +24,7 @@ func (p peersFile) load(log *slog.Logger) []string {
 		return nil
 	}
 	var addrs []string
-	data, err := os.ReadFile(string(p))
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	if err == nil {
-		err = json.Unmarshal(data, &addrs)
-	}
-	if err != nil {
+	if err := atomicfile.ReadJSON(string(p), &addrs); err != nil {
 		log.Warn("can't read the addresses of other nodes", "err", err)
 	}
 	return addrs

@@ -2,22 +2,18 @@ package logs
 
 import (
 	"bytes"
-	"encoding/json"
 	"errors"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
+
+	"lattice/internal/atomicfile"
 )
 
 // recoverApp reads the state and the block headers of an app.
 func (s *Store) recoverApp(a *appLog) error {
-	data, err := os.ReadFile(filepath.Join(a.dir, stateFile))
-	if err == nil {
-		err = json.Unmarshal(data, &a.state)
-	}
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := atomicfile.ReadJSON(filepath.Join(a.dir, stateFile), &a.state); err != nil {
 		s.log.Warn("can't read which log lines were deleted; cells may send them again", "app", a.name, "err", err)
 	}
 	s.recoverCursors(a, a.state.Cursors)

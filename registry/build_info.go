@@ -1,12 +1,9 @@
 package registry
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io/fs"
 	"maps"
-	"os"
 	"path/filepath"
 	"time"
 
@@ -20,15 +17,12 @@ func (r *Registry) buildInfoPath() string { return filepath.Join(r.cfg.Dir, "bui
 // loadBuildInfo reads the build info of all images. It is only shown to people, so a damaged file
 // counts as empty.
 func (r *Registry) loadBuildInfo() error {
-	data, err := os.ReadFile(r.buildInfoPath())
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	if err != nil {
+	var all salvage.Map[app.BuildInfo]
+	err := atomicfile.ReadJSON(r.buildInfoPath(), &all)
+	if err != nil && !errors.Is(err, atomicfile.ErrDamaged) {
 		return fmt.Errorf("read the build info of images: %w", err)
 	}
-	var all salvage.Map[app.BuildInfo]
-	if err := json.Unmarshal(data, &all); err != nil || len(all.Damaged) > 0 {
+	if err != nil || len(all.Damaged) > 0 {
 		r.cfg.Log.Warn("build info of images is damaged", "file", r.buildInfoPath(), "err", err)
 	}
 	maps.Copy(r.buildInfo, all.All)
@@ -65,11 +59,7 @@ func (r *Registry) updateBuildInfo(fn func(map[string]app.BuildInfo)) {
 	next := maps.Clone(r.buildInfo)
 	fn(next)
 	r.buildInfo = next
-	data, err := json.Marshal(next)
-	if err == nil {
-		err = atomicfile.WriteFile(r.buildInfoPath(), data)
-	}
-	if err != nil {
+	if err := atomicfile.WriteJSON(r.buildInfoPath(), next); err != nil {
 		r.cfg.Log.Warn("build info of an image not saved", "err", err)
 	}
 }

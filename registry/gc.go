@@ -17,6 +17,7 @@ import (
 	"github.com/opencontainers/go-digest"
 
 	"lattice/app"
+	"lattice/internal/backoff"
 )
 
 // PruneOptions select the images to delete.
@@ -164,15 +165,8 @@ const (
 // Run deletes unused images of other registries: every few hours those older than
 // Config.MaxAge, and newer ones while the disk is full.
 func (r *Registry) Run(ctx context.Context) error {
-	tick := time.NewTicker(diskCheckInterval)
-	defer tick.Stop()
 	swept := time.Now()
-	for {
-		select {
-		case <-ctx.Done():
-			return r.Close()
-		case <-tick.C:
-		}
+	for backoff.Sleep(ctx, diskCheckInterval) {
 		if time.Since(swept) >= gcInterval {
 			swept = time.Now()
 			r.collectGarbage(ctx, r.cfg.MaxAge)
@@ -184,6 +178,7 @@ func (r *Registry) Run(ctx context.Context) error {
 			r.collectGarbage(ctx, age)
 		}
 	}
+	return r.Close()
 }
 
 // diskFullAges returns shorter and shorter ages, to be tried in turn while the disk is full.

@@ -93,11 +93,7 @@ func (t *grantTable) retain(keep func(key string) bool) error {
 
 // replace saves next and puts it into force. The caller holds t.mu.
 func (t *grantTable) replace(next map[string]grant) error {
-	data, err := json.Marshal(next)
-	if err == nil {
-		err = atomicfile.WriteFile(t.path, data)
-	}
-	if err != nil {
+	if err := atomicfile.WriteJSON(t.path, next); err != nil {
 		return fmt.Errorf("save which projects may use cached images: %w", err)
 	}
 	t.all = next

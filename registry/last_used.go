@@ -1,11 +1,8 @@
 package registry
 
 import (
-	"encoding/json"
 	"errors"
-	"io/fs"
 	"maps"
-	"os"
 	"path/filepath"
 	"time"
 
@@ -35,23 +32,16 @@ func (r *Registry) recordUse(name, dgst string) {
 func (r *Registry) lastUsedPath() string { return filepath.Join(r.cfg.Dir, "uses.json") }
 
 func (r *Registry) saveLastUsed(all map[string]time.Time) error {
-	data, err := json.Marshal(all)
-	if err != nil {
-		return err
-	}
-	return atomicfile.WriteFile(r.lastUsedPath(), data)
+	return atomicfile.WriteJSON(r.lastUsedPath(), all)
 }
 
 // loadLastUsed reads when images were last used. A damaged file counts as empty.
 func (r *Registry) loadLastUsed() error {
-	data, err := os.ReadFile(r.lastUsedPath())
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	if err != nil {
+	err := atomicfile.ReadJSON(r.lastUsedPath(), &r.lastUsed)
+	if err != nil && !errors.Is(err, atomicfile.ErrDamaged) {
 		return err
 	}
-	if json.Unmarshal(data, &r.lastUsed) != nil || r.lastUsed == nil {
+	if err != nil || r.lastUsed == nil {
 		r.lastUsed = map[string]time.Time{}
 	}
 	return nil

@@ -22,9 +22,7 @@ func (c *Client) Info(ctx context.Context) (api.Info, error) {
 // CreateApp creates an app and returns it as stored. It returns ErrExists if
 // the name is taken.
 func (c *Client) CreateApp(ctx context.Context, a app.App) (app.App, error) {
-	var out app.App
-	err := c.callJSON(ctx, http.MethodPost, "/apps", a, &out)
-	return out, err
+	return call[app.App](ctx, c, http.MethodPost, "/apps", a)
 }
 
 // Apps returns all apps, sorted by name.
@@ -52,9 +50,7 @@ func (c *Client) WatchApp(ctx context.Context, name string, fn func(app.Status) 
 
 // Scale sets the number of instances and returns the updated app.
 func (c *Client) Scale(ctx context.Context, name string, instances int) (app.App, error) {
-	var out app.App
-	err := c.callJSON(ctx, http.MethodPut, appPath(name)+"/instances", api.ScaleRequest{Instances: &instances}, &out)
-	return out, err
+	return call[app.App](ctx, c, http.MethodPut, appPath(name)+"/instances", api.ScaleRequest{Instances: &instances})
 }
 
 // SetClient sets whether another app, of another project, may connect to the app.
@@ -63,18 +59,14 @@ func (c *Client) SetClient(ctx context.Context, name, client string, connected b
 	if !connected {
 		method = http.MethodDelete
 	}
-	var out app.App
-	err := c.callJSON(ctx, method, appPath(name)+"/clients/"+url.PathEscape(client), nil, &out)
-	return out, err
+	return call[app.App](ctx, c, method, appPath(name)+"/clients/"+url.PathEscape(client), nil)
 }
 
 // UpdateApp replaces the app's specification and returns it as stored. It
 // returns ErrConflict if the app has changed since a.Revision. With pull,
 // the brain asks the registry again which digest the image's tag refers to.
 func (c *Client) UpdateApp(ctx context.Context, a app.App, o app.RolloutOptions, pull bool) (app.App, error) {
-	var out app.App
-	err := c.callJSON(ctx, http.MethodPut, appPath(a.Name), api.UpdateRequest{App: a, RolloutOptions: o, Pull: pull}, &out)
-	return out, err
+	return call[app.App](ctx, c, http.MethodPut, appPath(a.Name), api.UpdateRequest{App: a, RolloutOptions: o, Pull: pull})
 }
 
 // RemoveApp deletes an app, and its volumes if volumes is true. Its
@@ -123,9 +115,7 @@ func (c *Client) Promote(ctx context.Context, name string) (app.App, error) {
 }
 
 func (c *Client) postToApp(ctx context.Context, name, what string, in any) (app.App, error) {
-	var out app.App
-	err := c.callJSON(ctx, http.MethodPost, appPath(name)+"/"+what, in, &out)
-	return out, err
+	return call[app.App](ctx, c, http.MethodPost, appPath(name)+"/"+what, in)
 }
 
 // DryRunCreate returns the predicted effect of CreateApp without changing
@@ -145,9 +135,7 @@ func (c *Client) DryRunScale(ctx context.Context, name string, instances int) (a
 }
 
 func (c *Client) dryRun(ctx context.Context, method, path string, in any) (app.DryRun, error) {
-	var out app.DryRun
-	err := c.callJSON(ctx, method, path+"?dry_run=true", in, &out)
-	return out, err
+	return call[app.DryRun](ctx, c, method, path+"?dry_run=true", in)
 }
 
 // Features returns all features, sorted by name.
@@ -158,9 +146,7 @@ func (c *Client) Features(ctx context.Context) ([]app.Feature, error) {
 // SetFeature enables or disables a feature. It returns ErrNotFound for an
 // unknown one.
 func (c *Client) SetFeature(ctx context.Context, name string, enabled bool) (app.Feature, error) {
-	var f app.Feature
-	err := c.callJSON(ctx, http.MethodPut, "/features/"+url.PathEscape(name), api.FeatureRequest{Enabled: &enabled}, &f)
-	return f, err
+	return call[app.Feature](ctx, c, http.MethodPut, "/features/"+url.PathEscape(name), api.FeatureRequest{Enabled: &enabled})
 }
 
 // Projects returns the projects that have apps or settings, sorted by name.
@@ -170,9 +156,7 @@ func (c *Client) Projects(ctx context.Context) ([]app.Project, error) {
 
 // ChangeProject changes settings of a project, which need not have apps.
 func (c *Client) ChangeProject(ctx context.Context, name string, change api.ProjectChange) (app.Project, error) {
-	var p app.Project
-	err := c.callJSON(ctx, http.MethodPatch, "/projects/"+url.PathEscape(name), change, &p)
-	return p, err
+	return call[app.Project](ctx, c, http.MethodPatch, "/projects/"+url.PathEscape(name), change)
 }
 
 // Routes returns the router's current routes.

@@ -78,9 +78,7 @@ func (c *Client) SendLogs(ctx context.Context, cell string, lines []app.LogLine)
 // LogCursors returns the Seq of the last line the brain has of each
 // instance. Instances without lines are missing.
 func (c *Client) LogCursors(ctx context.Context, cell string, guids []string) (map[string]uint64, error) {
-	var out map[string]uint64
-	err := c.callJSON(ctx, http.MethodPost, cellPath(cell)+"/log-cursors", guids, &out)
-	return out, err
+	return call[map[string]uint64](ctx, c, http.MethodPost, cellPath(cell)+"/log-cursors", guids)
 }
 
 // WatchRoutes calls fn with the complete route table of a cell's router and
@@ -98,8 +96,7 @@ func (c *Client) SendRouterReport(ctx context.Context, r app.RouterReport) error
 // AppsCertificate requests a certificate (PEM) for the names in the signing
 // request.
 func (c *Client) AppsCertificate(ctx context.Context, cell string, csr []byte) ([]byte, error) {
-	var out api.CertificateRenewal
-	err := c.callJSON(ctx, http.MethodPost, cellPath(cell)+"/apps-certificate", api.CertificateRenewal{CSR: string(csr)}, &out)
+	out, err := call[api.CertificateRenewal](ctx, c, http.MethodPost, cellPath(cell)+"/apps-certificate", api.CertificateRenewal{CSR: string(csr)})
 	return []byte(out.Certificate), err
 }
 

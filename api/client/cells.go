@@ -38,9 +38,7 @@ func (c *Client) RebalanceStatus(ctx context.Context) (app.RebalanceStatus, erro
 // Rebalance starts moving instances so that all cells are used evenly, at
 // most maxInFlight at the same time; 0 is the default.
 func (c *Client) Rebalance(ctx context.Context, maxInFlight int) (app.RebalanceStatus, error) {
-	var b app.RebalanceStatus
-	err := c.callJSON(ctx, http.MethodPost, "/rebalance", api.RebalanceRequest{MaxInFlight: maxInFlight}, &b)
-	return b, err
+	return call[app.RebalanceStatus](ctx, c, http.MethodPost, "/rebalance", api.RebalanceRequest{MaxInFlight: maxInFlight})
 }
 
 // StopRebalance cancels the remaining moves.
@@ -65,9 +63,7 @@ func (c *Client) DiscardStrays(ctx context.Context, name string) ([]app.Instance
 }
 
 func (c *Client) resolveStrays(ctx context.Context, what, name string) ([]app.Instance, error) {
-	var out []app.Instance
-	err := c.callJSON(ctx, http.MethodPost, "/strays/"+what, api.StraysRequest{App: name}, &out)
-	return out, err
+	return call[[]app.Instance](ctx, c, http.MethodPost, "/strays/"+what, api.StraysRequest{App: name})
 }
 
 // Volumes returns all named volumes, sorted by app, name and index.

@@ -261,9 +261,7 @@ func (c *Client) timeoutError() error {
 }
 
 func getJSON[T any](ctx context.Context, c *Client, path string) (T, error) {
-	var out T
-	err := c.callJSON(ctx, http.MethodGet, path, nil, &out)
-	return out, err
+	return call[T](ctx, c, http.MethodGet, path, nil)
 }
 
 // setPullCredentials sets PullCredentialsHeader to the credentials in ctx,
@@ -274,4 +272,10 @@ func setPullCredentials(ctx context.Context, r *http.Request) {
 		as.SetBasicAuth(l.Username, l.Password)
 		r.Header.Set(api.PullCredentialsHeader, as.Header.Get("Authorization"))
 	}
+}
+
+// call is callJSON for a request whose response is a T.
+func call[T any](ctx context.Context, c *Client, method, path string, in any) (out T, err error) {
+	err = c.callJSON(ctx, method, path, in, &out)
+	return out, err
 }

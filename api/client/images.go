@@ -13,9 +13,7 @@ import (
 
 // CreateBuild starts an image build, which waits for UploadSource.
 func (c *Client) CreateBuild(ctx context.Context, r app.BuildRequest) (app.Task, error) {
-	var out app.Task
-	err := c.callJSON(ctx, http.MethodPost, "/builds", r, &out)
-	return out, err
+	return call[app.Task](ctx, c, http.MethodPost, "/builds", r)
 }
 
 // Builds returns all known builds, newest first.
@@ -40,9 +38,7 @@ func (c *Client) Images(ctx context.Context) ([]app.StoredImage, error) {
 
 // PruneImages deletes images that no app needs.
 func (c *Client) PruneImages(ctx context.Context, r api.PruneRequest) (app.PruneResult, error) {
-	var out app.PruneResult
-	err := c.callJSON(ctx, http.MethodPost, "/images/prune", r, &out)
-	return out, err
+	return call[app.PruneResult](ctx, c, http.MethodPost, "/images/prune", r)
 }
 
 // AllowedImages returns the patterns of images that may run; none: all.

@@ -2,24 +2,22 @@ package client
 
 import (
 	"context"
-	"lattice/api"
 	"net/http"
 	"net/url"
+
+	"lattice/api"
 )
 
 // Join admits a cell to the cluster. The client's token must be a join
 // token.
 func (c *Client) Join(ctx context.Context, r api.JoinRequest) (api.JoinResponse, error) {
-	var out api.JoinResponse
-	err := c.callJSON(ctx, http.MethodPost, "/join", r, &out)
-	return out, err
+	return call[api.JoinResponse](ctx, c, http.MethodPost, "/join", r)
 }
 
 // RenewCertificate returns a new certificate (PEM) for the cell's signing
 // request.
 func (c *Client) RenewCertificate(ctx context.Context, cell string, csr []byte) ([]byte, error) {
-	var out api.CertificateRenewal
-	err := c.callJSON(ctx, http.MethodPost, cellPath(cell)+"/certificate", api.CertificateRenewal{CSR: string(csr)}, &out)
+	out, err := call[api.CertificateRenewal](ctx, c, http.MethodPost, cellPath(cell)+"/certificate", api.CertificateRenewal{CSR: string(csr)})
 	return []byte(out.Certificate), err
 }
 
@@ -38,17 +36,13 @@ func (c *Client) ConfirmKeyring(ctx context.Context, cell string, revision uint6
 // RevokeCell removes a cell from the cluster and revokes its certificate. It
 // returns ErrNotFound if no such cell has joined.
 func (c *Client) RevokeCell(ctx context.Context, cell string) (api.CellRevocation, error) {
-	var out api.CellRevocation
-	err := c.callJSON(ctx, http.MethodPost, cellPath(cell)+"/revoke", nil, &out)
-	return out, err
+	return call[api.CellRevocation](ctx, c, http.MethodPost, cellPath(cell)+"/revoke", nil)
 }
 
 // RotateGossipKey replaces the gossip encryption key and returns when that
 // is done.
 func (c *Client) RotateGossipKey(ctx context.Context) (api.GossipKeyRotation, error) {
-	var out api.GossipKeyRotation
-	err := c.callJSON(ctx, http.MethodPost, "/gossip/rotate", nil, &out)
-	return out, err
+	return call[api.GossipKeyRotation](ctx, c, http.MethodPost, "/gossip/rotate", nil)
 }
 
 // JoinTokens returns all join tokens, oldest first, including recently
@@ -59,9 +53,7 @@ func (c *Client) JoinTokens(ctx context.Context) ([]api.JoinTokenStatus, error) 
 
 // CreateJoinToken creates a join token.
 func (c *Client) CreateJoinToken(ctx context.Context, r api.JoinTokenRequest) (api.NewJoinToken, error) {
-	var out api.NewJoinToken
-	err := c.callJSON(ctx, http.MethodPost, "/tokens", r, &out)
-	return out, err
+	return call[api.NewJoinToken](ctx, c, http.MethodPost, "/tokens", r)
 }
 
 // RevokeJoinToken revokes a join token. Cells that already joined are

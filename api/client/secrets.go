@@ -20,9 +20,7 @@ func (c *Client) SetSecret(ctx context.Context, name string, content []byte, dry
 	if dryRun {
 		path += "?dry_run=true"
 	}
-	var out api.SecretChange
-	err := c.callJSON(ctx, http.MethodPut, path, api.SecretContent{Content: content}, &out)
-	return out, err
+	return call[api.SecretChange](ctx, c, http.MethodPut, path, api.SecretContent{Content: content})
 }
 
 // RemoveSecret deletes a secret. It returns ErrConflict if something uses it.

@@ -21,9 +21,7 @@ func (c *Client) Service(ctx context.Context, name string) (app.Service, error) 
 
 // SetService creates or replaces a service. Apps that are bound to it get new containers.
 func (c *Client) SetService(ctx context.Context, name string, spec app.ServiceSpec) (api.SecretChange, error) {
-	var out api.SecretChange
-	err := c.callJSON(ctx, http.MethodPut, servicePath(name), spec, &out)
-	return out, err
+	return call[api.SecretChange](ctx, c, http.MethodPut, servicePath(name), spec)
 }
 
 // RemoveService deletes a service. It returns ErrConflict if something is bound to it.

@@ -12,9 +12,7 @@ import (
 // brain chooses one. It returns ErrExists if the name is taken. Like all
 // methods for tasks, it returns the environment without its values.
 func (c *Client) CreateTask(ctx context.Context, t app.Task) (app.Task, error) {
-	var out app.Task
-	err := c.callJSON(ctx, http.MethodPost, "/tasks", t, &out)
-	return out, err
+	return call[app.Task](ctx, c, http.MethodPost, "/tasks", t)
 }
 
 // Tasks returns all tasks without their results, newest first.
@@ -35,9 +33,7 @@ func (c *Client) WatchTask(ctx context.Context, name string, fn func(app.Task) e
 // CancelTask stops a task. Its container may still be stopping when it
 // returns. It returns ErrConflict if the task has ended.
 func (c *Client) CancelTask(ctx context.Context, name string) (app.Task, error) {
-	var out app.Task
-	err := c.callJSON(ctx, http.MethodPost, taskPath(name)+"/cancel", nil, &out)
-	return out, err
+	return call[app.Task](ctx, c, http.MethodPost, taskPath(name)+"/cancel", nil)
 }
 
 // DeleteTask deletes a task and stops it if necessary.
@@ -48,9 +44,7 @@ func (c *Client) DeleteTask(ctx context.Context, name string) error {
 // CreateSchedule creates a schedule and returns it as stored. It returns
 // ErrExists if the name is taken.
 func (c *Client) CreateSchedule(ctx context.Context, s app.Schedule) (app.Schedule, error) {
-	var out app.Schedule
-	err := c.callJSON(ctx, http.MethodPost, "/schedules", s, &out)
-	return out, err
+	return call[app.Schedule](ctx, c, http.MethodPost, "/schedules", s)
 }
 
 // Schedules returns all schedules, sorted by name.

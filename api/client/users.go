@@ -15,16 +15,12 @@ func (c *Client) Users(ctx context.Context) ([]api.UserStatus, error) {
 
 // AddUser creates a user. It returns ErrExists if the name is taken.
 func (c *Client) AddUser(ctx context.Context, r api.UserRequest) (api.NewUser, error) {
-	var out api.NewUser
-	err := c.callJSON(ctx, http.MethodPost, "/users", r, &out)
-	return out, err
+	return call[api.NewUser](ctx, c, http.MethodPost, "/users", r)
 }
 
 // ChangeUser changes a user's password or token.
 func (c *Client) ChangeUser(ctx context.Context, name string, r api.UserChange) (api.NewUser, error) {
-	var out api.NewUser
-	err := c.callJSON(ctx, http.MethodPut, "/users/"+url.PathEscape(name), r, &out)
-	return out, err
+	return call[api.NewUser](ctx, c, http.MethodPut, "/users/"+url.PathEscape(name), r)
 }
 
 // RemoveUser deletes a user and ends their sessions.
@@ -40,9 +36,7 @@ func (c *Client) Session(ctx context.Context) (api.LoginSession, error) {
 // LoginLink returns a link that logs a browser in once, as the client's own
 // user.
 func (c *Client) LoginLink(ctx context.Context) (api.LoginLink, error) {
-	var out api.LoginLink
-	err := c.callJSON(ctx, http.MethodPost, "/session/link", nil, &out)
-	return out, err
+	return call[api.LoginLink](ctx, c, http.MethodPost, "/session/link", nil)
 }
 
 // Transport returns a transport that trusts the brain's certificate. It
@@ -56,9 +50,7 @@ func (c *Client) SSHKeys(ctx context.Context) ([]api.SSHKey, error) {
 
 // AddSSHKey adds a public key.
 func (c *Client) AddSSHKey(ctx context.Context, r api.SSHKeyRequest) (api.SSHKey, error) {
-	var out api.SSHKey
-	err := c.callJSON(ctx, http.MethodPost, "/ssh-keys", r, &out)
-	return out, err
+	return call[api.SSHKey](ctx, c, http.MethodPost, "/ssh-keys", r)
 }
 
 // RemoveSSHKey removes a public key. Sessions that it opened end.

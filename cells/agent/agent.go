@@ -380,14 +380,7 @@ func (a *Agent) newRecord(store string, as app.Assignment) record {
 
 // pollUsage updates the CPU and memory usage of running instances.
 func (a *Agent) pollUsage(ctx context.Context) {
-	tick := time.NewTicker(usageInterval)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
+	for backoff.Sleep(ctx, usageInterval) {
 		a.mu.Lock()
 		all := make([]*instance, 0, len(a.instances))
 		for _, in := range a.instances {

@@ -15,7 +15,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io/fs"
 	"net"
 	"os"
 	"os/signal"
@@ -102,16 +101,10 @@ func (d *daemon) configFile() string { return filepath.Join(d.dir, "config.json"
 
 // load applies the saved configuration, if there is one.
 func (d *daemon) load() error {
-	data, err := os.ReadFile(d.configFile())
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	var c control.Config
-	if err == nil {
-		err = json.Unmarshal(data, &c)
-	}
-	if err == nil {
-		d.apply(&c)
+	var c *control.Config
+	err := atomicfile.ReadJSON(d.configFile(), &c)
+	if err == nil && c != nil {
+		d.apply(c)
 	}
 	return err
 }

@@ -10,7 +10,6 @@ import (
 	"maps"
 	"net"
 	"net/netip"
-	"os"
 	"path/filepath"
 	"reflect"
 	"slices"
@@ -116,14 +115,8 @@ func (n *Network) savePrivateNetwork(p cells.PrivateNetwork) {
 // it returns the zero value: the next call will bring everything.
 func (n *Network) loadPrivateNetwork() cells.PrivateNetwork {
 	var p cells.PrivateNetwork
-	b, err := os.ReadFile(filepath.Join(n.cfg.Dir, privateFile))
-	if errors.Is(err, os.ErrNotExist) {
-		return p
-	}
-	if err == nil {
-		err = json.Unmarshal(b, &p)
-	}
-	if err == nil {
+	err := atomicfile.ReadJSON(filepath.Join(n.cfg.Dir, privateFile), &p)
+	if err == nil && (p.Range.IsValid() || p.Subnet.IsValid()) {
 		err = validatePrivateNetwork(p)
 	}
 	if err != nil {

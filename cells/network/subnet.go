@@ -3,7 +3,6 @@
 package network
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net"
@@ -30,14 +29,11 @@ type savedState struct {
 
 func (n *Network) loadState() (savedState, error) {
 	var s savedState
-	b, err := os.ReadFile(filepath.Join(n.cfg.Dir, stateFile))
-	if errors.Is(err, os.ErrNotExist) {
-		return s, nil
-	}
-	if err != nil {
+	err := atomicfile.ReadJSON(filepath.Join(n.cfg.Dir, stateFile), &s)
+	if err != nil && !errors.Is(err, atomicfile.ErrDamaged) {
 		return s, fmt.Errorf("read the saved subnet: %w", err)
 	}
-	if err := json.Unmarshal(b, &s); err != nil || s.Subnet != (netip.Prefix{}) && !validSubnet(s.Subnet) {
+	if err != nil || s.Subnet != (netip.Prefix{}) && !validSubnet(s.Subnet) {
 		n.log.Warn("saved subnet is unreadable, choosing a new one", "addr", filepath.Join(n.cfg.Dir, stateFile), "err", err)
 		return savedState{}, nil
 	}
@@ -45,11 +41,7 @@ func (n *Network) loadState() (savedState, error) {
 }
 
 func (n *Network) saveState(s savedState) error {
-	b, err := json.Marshal(s)
-	if err != nil {
-		return err
-	}
-	if err := atomicfile.WriteFile(filepath.Join(n.cfg.Dir, stateFile), append(b, '\n')); err != nil {
+	if err := atomicfile.WriteJSON(filepath.Join(n.cfg.Dir, stateFile), s); err != nil {
 		return fmt.Errorf("save the subnet: %w", err)
 	}
 	return nil

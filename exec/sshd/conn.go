@@ -10,6 +10,7 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"lattice/app"
+	"lattice/internal/backoff"
 )
 
 // A clientConn is the connection of one client, for one app or task.
@@ -56,14 +57,7 @@ func (c *clientConn) serve(ctx context.Context, channels <-chan ssh.NewChannel, 
 
 // watchAccess closes the connection when the user has lost access.
 func (c *clientConn) watchAccess(ctx context.Context, end context.CancelCauseFunc) {
-	tick := time.NewTicker(accessCheckInterval)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
+	for backoff.Sleep(ctx, accessCheckInterval) {
 		if err := c.user.CheckAccess(); err != nil {
 			c.server.cfg.Log.Info("SSH connection ended", "user", c.user.Name, "addr", c.addr, "reason", err)
 			end(err)
@@ -75,14 +69,7 @@ func (c *clientConn) watchAccess(ctx context.Context, end context.CancelCauseFun
 
 // keepAlive closes the connection if the client stops responding.
 func (c *clientConn) keepAlive(ctx context.Context) {
-	tick := time.NewTicker(keepAliveInterval)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
+	for backoff.Sleep(ctx, keepAliveInterval) {
 		dead := time.AfterFunc(keepAliveTimeout, func() { c.conn.Close() })
 		_, _, err := c.conn.SendRequest("keepalive@openssh.com", true, nil)
 		dead.Stop()

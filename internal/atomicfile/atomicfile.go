@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"crypto/sha256"
 	"encoding/hex"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -102,4 +103,29 @@ func SyncDir(dir string) error {
 		err = nil
 	}
 	return errors.Join(err, d.Close())
+}
+
+// WriteJSON is WriteFile with v as one line of JSON.
+func WriteJSON(path string, v any) error {
+	data, err := json.Marshal(v)
+	if err != nil {
+		return err
+	}
+	return WriteFile(path, data)
+}
+
+// ErrDamaged is returned by ReadJSON for a file that isn't valid JSON of the right type.
+var ErrDamaged = errors.New("damaged")
+
+// ReadJSON decodes the file at path into v. A missing file is no error, and leaves v as it is. The errors never quote the
+// file, which may contain secrets.
+func ReadJSON(path string, v any) error {
+	data, err := os.ReadFile(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err == nil && json.Unmarshal(data, v) != nil {
+		return fmt.Errorf("%s is %w", path, ErrDamaged)
+	}
+	return err
 }

@@ -4,12 +4,9 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
-	"io/fs"
 	"log/slog"
 	"maps"
-	"os"
 	"reflect"
 	"sync"
 	"time"
@@ -64,11 +61,7 @@ type runningDrain struct {
 func OpenSet(path string, store Store, lines *logs.Store, key *keyfile.Key, dialer DialerFunc, log *slog.Logger) (*Set, error) {
 	d := &Set{store: store, lines: lines, key: key, log: log, path: path, dialer: dialer}
 	d.running, d.states = map[string]*runningDrain{}, map[string]State{}
-	data, err := os.ReadFile(d.path)
-	if err == nil {
-		err = json.Unmarshal(data, &d.states)
-	}
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := atomicfile.ReadJSON(d.path, &d.states); err != nil {
 		return nil, fmt.Errorf("read the positions of the log drains in %s: %w", d.path, err)
 	}
 	return d, nil

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/internal/backoff"
 )
 
 // problemsInterval is how often the brain looks for new problems.
@@ -25,10 +26,8 @@ func (b *brain) leaveOut(err error) {
 
 // reportProblems emits an event for each new problem until ctx is done.
 func (b *brain) reportProblems(ctx context.Context) error {
-	tick := time.NewTicker(problemsInterval)
-	defer tick.Stop()
 	var known []string
-	for {
+	for more := true; more; more = backoff.Sleep(ctx, problemsInterval) {
 		now := b.problems()
 		for _, p := range now {
 			if !slices.Contains(known, p) {
@@ -37,12 +36,8 @@ func (b *brain) reportProblems(ctx context.Context) error {
 			}
 		}
 		known = now
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-tick.C:
-		}
 	}
+	return nil
 }
 
 // checkProblems returns a finding for each problem.

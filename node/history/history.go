@@ -29,42 +29,21 @@ type History struct {
 	mu         sync.Mutex // guards what follows
 	measuredAt time.Time
 	lastTotals map[string]map[string]router.Totals
-	series     map[server.MetricsSubject]*pointRing
+	series     map[server.MetricsSubject][]api.MetricsPoint
 }
-
-// A pointRing is a ring buffer for up to maxPoints points.
-type pointRing struct {
-	list []api.MetricsPoint
-	next int // index of the oldest point, once the ring is full
-}
-
-func (p *pointRing) add(v api.MetricsPoint) {
-	if len(p.list) < maxPoints {
-		p.list = append(p.list, v)
-		return
-	}
-	p.list[p.next] = v
-	p.next = (p.next + 1) % len(p.list)
-}
-
-func (p *pointRing) all() []api.MetricsPoint { return slices.Concat(p.list[p.next:], p.list[:p.next]) }
-
-func (p *pointRing) last() api.MetricsPoint { return p.list[(p.next+len(p.list)-1)%len(p.list)] }
 
 // New returns an empty History, which gets its points from usage and from the request totals by router and app.
 func New(usage func() (byApp, byCell map[string]app.InstanceUsage), totals func() map[string]map[string]router.Totals) *History {
-	return &History{usage: usage, totals: totals, series: map[server.MetricsSubject]*pointRing{}}
+	return &History{usage: usage, totals: totals, series: map[server.MetricsSubject][]api.MetricsPoint{}}
 }
 
 // Run adds points regularly until ctx is done.
 func (h *History) Run(ctx context.Context) error {
-	tick := time.NewTicker(interval)
-	defer tick.Stop()
-	for {
+	for tick := time.Tick(interval); ; {
 		select {
 		case <-ctx.Done():
 			return nil
-		case now := <-tick.C:
+		case now := <-tick:
 			byApp, byCell := h.usage()
 			h.measure(now, byApp, byCell, h.totals())
 		}
@@ -91,20 +70,19 @@ func (h *History) measure(now time.Time, byApp, byCell map[string]app.InstanceUs
 		}
 	}
 	h.measuredAt, h.lastTotals = now, totals
-	maps.DeleteFunc(h.series, func(m server.MetricsSubject, _ *pointRing) bool { _, ok := fresh[m]; return !ok })
+	maps.DeleteFunc(h.series, func(m server.MetricsSubject, _ []api.MetricsPoint) bool { _, ok := fresh[m]; return !ok })
 	for m, p := range fresh {
 		s := h.series[m]
-		if s == nil {
-			if len(h.series) >= maxSeries {
-				continue
-			}
-			s = &pointRing{}
-			h.series[m] = s
+		if s == nil && len(h.series) >= maxSeries {
+			continue
 		}
 		for i := range p {
 			p[i] = math.Round(p[i]*100) / 100
 		}
-		s.add(p)
+		if len(s) == maxPoints {
+			s = slices.Delete(s, 0, 1) // in place, so that a full series never grows
+		}
+		h.series[m] = append(s, p)
 	}
 }
 
@@ -141,7 +119,7 @@ func (h *History) Series(of server.MetricsSubject) (api.MetricsSeries, bool) {
 	if s == nil {
 		return api.MetricsSeries{}, false
 	}
-	return api.MetricsSeries{At: h.measuredAt, Step: int(interval.Seconds()), Points: s.all()}, true
+	return api.MetricsSeries{At: h.measuredAt, Step: int(interval.Seconds()), Points: slices.Clone(s)}, true
 }
 
 // Latest returns the latest point of every app and cell.
@@ -151,9 +129,9 @@ func (h *History) Latest() api.LatestMetrics {
 	p := api.LatestMetrics{At: h.measuredAt, Apps: map[string]api.MetricsPoint{}, Cells: map[string]api.MetricsPoint{}}
 	for of, s := range h.series {
 		if of.App != "" {
-			p.Apps[of.App] = s.last()
+			p.Apps[of.App] = s[len(s)-1]
 		} else {
-			p.Cells[of.Cell] = s.last()
+			p.Cells[of.Cell] = s[len(s)-1]
 		}
 	}
 	return p
@@ -165,8 +143,8 @@ func (h *History) Trends(n int) map[string][]api.MetricsPoint {
 	defer h.mu.Unlock()
 	all := map[string][]api.MetricsPoint{}
 	for of, s := range h.series {
-		if list := s.all(); of.App != "" && len(list) > 1 {
-			all[of.App] = list[max(0, len(list)-1-n) : len(list)-1]
+		if of.App != "" && len(s) > 1 {
+			all[of.App] = slices.Clone(s[max(0, len(s)-1-n) : len(s)-1])
 		}
 	}
 	return all

@@ -14,6 +14,7 @@ import (
 
 	"lattice/api"
 	"lattice/app"
+	"lattice/internal/backoff"
 	"lattice/registry"
 	"lattice/scheduler"
 )
@@ -241,16 +242,10 @@ const pruneLoginsInterval = time.Hour
 
 // PruneLogins regularly deletes unused registry logins until ctx is done.
 func (m *Images) PruneLogins(ctx context.Context) error {
-	tick := time.NewTicker(pruneLoginsInterval)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-tick.C:
-			m.deleteUnusedLogins()
-		}
+	for backoff.Sleep(ctx, pruneLoginsInterval) {
+		m.deleteUnusedLogins()
 	}
+	return nil
 }
 
 // WithConfig adds the volumes and the HEALTHCHECK that a's image declares.

@@ -12,6 +12,7 @@ import (
 
 	"lattice/app"
 	"lattice/cells/network"
+	"lattice/internal/backoff"
 	"lattice/internal/sockets"
 	"lattice/node/ingress"
 )
@@ -23,11 +24,9 @@ const nodeInterval = 3 * time.Second
 // change, until ctx is done. The ports come from the kernel, so no listener can be forgotten: all count,
 // except those of the router in, which may be nil, and the host ports of containers.
 func Watch(ctx context.Context, in *ingress.Ingress, log *slog.Logger, set func(app.Node)) error {
-	tick := time.NewTicker(nodeInterval)
-	defer tick.Stop()
 	finder := nodeFinder{forApps: func(s sockets.Socket) bool { return in != nil && in.ServesApps(s) }}
 	var last *app.Node
-	for failed := false; ; {
+	for more, failed := true, false; more; more = backoff.Sleep(ctx, nodeInterval) {
 		n, err := finder.find()
 		switch {
 		case err != nil && !failed:
@@ -37,12 +36,8 @@ func Watch(ctx context.Context, in *ingress.Ingress, log *slog.Logger, set func(
 			set(n)
 		}
 		failed = err != nil
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-tick.C:
-		}
 	}
+	return nil
 }
 
 // A nodeFinder finds out what the app.Node of this process is.

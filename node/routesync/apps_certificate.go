@@ -3,12 +3,9 @@ package routesync
 import (
 	"context"
 	"crypto/tls"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io/fs"
 	"log/slog"
-	"os"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -41,18 +38,15 @@ type certificateFile struct {
 
 // load reads the stored certificate, if there is one.
 func (o *appsCertificate) load() error {
-	data, err := os.ReadFile(o.path)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	if err != nil {
+	var k certificateFile
+	err := atomicfile.ReadJSON(o.path, &k)
+	if err != nil && !errors.Is(err, atomicfile.ErrDamaged) {
 		return fmt.Errorf("read the router's certificate: %w", err)
 	}
-	var k certificateFile
-	var cert *tls.Certificate
-	if err = json.Unmarshal(data, &k); err == nil {
-		cert, err = auth.KeyPair([]byte(k.Certificate), auth.Secret(k.Key))
+	if err == nil && k.Certificate == "" {
+		return nil
 	}
+	cert, err := auth.KeyPair([]byte(k.Certificate), auth.Secret(k.Key))
 	if err != nil {
 		o.log.Error("the router's certificate is damaged, requesting a new one", "file", o.path, "err", err)
 		return nil
@@ -113,11 +107,7 @@ func (rs *Sync) requestCertificate(ctx context.Context, names []string) error {
 	if err != nil {
 		return err
 	}
-	data, err := json.Marshal(certificateFile{string(pem), string(key)})
-	if err != nil {
-		return err
-	}
-	if err := atomicfile.WriteFile(rs.certificate.path, data); err != nil {
+	if err := atomicfile.WriteJSON(rs.certificate.path, certificateFile{string(pem), string(key)}); err != nil {
 		return err
 	}
 	rs.certificate.current.Store(cert)

@@ -447,18 +447,12 @@ func (p *PrivateNetwork) apply(ctx context.Context) error {
 // followTunnels tells the routes which other cells are connected, until ctx is
 // done.
 func (p *PrivateNetwork) followTunnels(ctx context.Context) error {
-	tick := time.NewTicker(control.StatusInterval)
-	defer tick.Stop()
-	for {
+	for more := true; more; more = backoff.Sleep(ctx, control.StatusInterval) {
 		if status, err := p.netd.Status(ctx); err == nil { // else it is starting again
 			p.routes.setTunnels(status.Tunnel.Connected(time.Now()))
 		}
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-tick.C:
-		}
 	}
+	return nil
 }
 
 // addParts adds what keeps lattice-netd running and informed.

@@ -421,9 +421,5 @@ func (rs *Sync) saveTable() error {
 	rs.mu.Lock()
 	was := app.RouteUpdate{Version: rs.version, Full: true, Domain: rs.domain, Apps: slices.Collect(maps.Values(rs.apps)), Peers: rs.peers, Network: rs.Network.cell()}
 	rs.mu.Unlock()
-	data, err := json.Marshal(was)
-	if err != nil {
-		return err
-	}
-	return atomicfile.WriteFile(rs.tableFile(), data)
+	return atomicfile.WriteJSON(rs.tableFile(), was)
 }

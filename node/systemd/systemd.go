@@ -11,20 +11,12 @@ import (
 	"fmt"
 	"net"
 	"os"
-	"strconv"
-	"strings"
 	"syscall"
+
+	"github.com/coreos/go-systemd/v22/activation"
 )
 
-// Environment variables set by systemd.
-const (
-	envNotify = "NOTIFY_SOCKET"
-	envPID    = "LISTEN_PID"
-	envCount  = "LISTEN_FDS"
-	envNames  = "LISTEN_FDNAMES"
-)
-
-const firstFD = 3 // first inherited file descriptor
+const envNotify = "NOTIFY_SOCKET" // set by systemd
 
 // Ready notifies systemd that the service is ready.
 func Ready() error { return notify("READY=1", nil) }
@@ -69,41 +61,17 @@ type storedSocket struct {
 // removes the environment variables that describe them, so that child processes
 // don't see them.
 func Inherit() (*Sockets, error) {
-	count, names := inheritedFDs()
 	s := &Sockets{}
 	var errs []error
-	for i := range count {
-		f := os.NewFile(uintptr(firstFD+i), "inherited")
+	for _, f := range activation.Files(true) {
 		ln, err := net.FileListener(f) // duplicates the descriptor with close-on-exec
 		if err = errors.Join(err, f.Close()); err != nil {
-			errs = append(errs, fmt.Errorf("inherit socket %d from systemd: %w", i, err))
+			errs = append(errs, fmt.Errorf("inherit socket %s from systemd: %w", f.Name(), err))
 			continue
 		}
-		name := ""
-		if i < len(names) {
-			name = names[i]
-		}
-		s.stored = append(s.stored, storedSocket{name, ln})
+		s.stored = append(s.stored, storedSocket{f.Name(), ln})
 	}
 	return s, errors.Join(errs...)
-}
-
-// inheritedFDs reads and clears the environment variables that describe stored
-// sockets.
-func inheritedFDs() (count int, names []string) {
-	defer func() {
-		for _, key := range []string{envPID, envCount, envNames} {
-			os.Unsetenv(key)
-		}
-	}()
-	if os.Getenv(envPID) != strconv.Itoa(os.Getpid()) {
-		return 0, nil
-	}
-	count, err := strconv.Atoi(os.Getenv(envCount))
-	if err != nil || count < 0 {
-		return 0, nil
-	}
-	return count, strings.Split(os.Getenv(envNames), ":")
 }
 
 // Listen returns the stored listener with this name if it listens on addr, or

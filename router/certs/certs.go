@@ -17,6 +17,8 @@ import (
 	"strings"
 	"sync/atomic"
 	"time"
+
+	"lattice/internal/backoff"
 )
 
 // reloadInterval is how often the files are checked for changes.
@@ -88,20 +90,14 @@ func (c *Certs) Run(ctx context.Context) error {
 	if c.acme != nil {
 		defer c.acme.stop()
 	}
-	tick := time.NewTicker(reloadInterval)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-tick.C:
-		}
+	for backoff.Sleep(ctx, reloadInterval) {
 		if old := c.files.Load(); old.changed() {
 			f := loadFiles(c.cfg.Files, c.cfg.Folder, old, time.Now())
 			c.files.Store(f)
 			c.log.Info("certificates reloaded", "names", f.hosts(), "problems", len(f.problems))
 		}
 	}
+	return nil
 }
 
 // TLSConfig returns a server configuration with TLS 1.2 or later, HTTP/2 and
