@@ -70,7 +70,7 @@ func ParseClients(texts []string) []Client {
 // was let in as a whole.
 func (a *App) SetClient(name string, connected bool) {
 	client := ClientName(name)
-	_, project := SplitName(name)
+	project := ProjectOf(name)
 	a.Clients = slices.DeleteFunc(slices.Clone(a.Clients), func(c string) bool {
 		return c == client || strings.HasPrefix(c, client+":") || c == project && !connected
 	})
@@ -85,8 +85,7 @@ func JoinedNetworks(full string, networks []string) []string {
 	if len(networks) > 0 {
 		return networks
 	}
-	_, project := SplitName(full)
-	return []string{project + "_default"}
+	return []string{ProjectOf(full) + "_default"}
 }
 
 // networkName matches what Docker allows as well.

@@ -169,8 +169,7 @@ func (q EventQuery) Matches(e Event) bool {
 // isIn reports whether e concerns an app or task in a project that matches a pattern.
 func (e Event) isIn(pattern string) bool {
 	name := cmp.Or(e.App, e.Task)
-	_, project := SplitName(name)
-	ok, _ := path.Match(pattern, project) // a malformed pattern matches nothing
+	ok, _ := path.Match(pattern, ProjectOf(name)) // a malformed pattern matches nothing
 	return ok && name != ""
 }
 

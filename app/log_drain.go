@@ -103,9 +103,8 @@ func (d LogDrain) Forwards(name string) bool {
 	if name == DebugLogApp {
 		return false
 	}
-	_, project := SplitName(d.Name)
-	_, other := SplitName(name)
-	return d.AllProjects || project == other && (len(d.Apps) == 0 || slices.Contains(d.Apps, name))
+	project := ProjectOf(d.Name)
+	return d.AllProjects || project == ProjectOf(name) && (len(d.Apps) == 0 || slices.Contains(d.Apps, name))
 }
 
 // Equal reports whether d and o do the same with the same receiver.
@@ -126,7 +125,7 @@ func (d LogDrain) Validate() error {
 		p.add("the log drain %s can't be both for all projects and for some apps", quote(d.Name))
 	}
 	for _, of := range d.Apps {
-		if _, other := SplitName(of); other != project {
+		if ProjectOf(of) != project {
 			p.add("%s isn't in the project %s of the log drain: add another one in its project", quote(of), project)
 		}
 	}

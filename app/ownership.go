@@ -128,7 +128,7 @@ func (n *Names) claims(a *App) []claim {
 // ErrInvalid if the name is taken, and ErrForbidden if it takes an admin. Errors never name another project or its
 // apps, and have a colon between the problem and the advice.
 func (n *Names) check(who Rights, a *App, c claim) error {
-	_, project := SplitName(a.Name)
+	project := ProjectOf(a.Name)
 	switch {
 	case c.isHost() && c.name == n.reserved:
 		return Invalid("the host name %s belongs to Lattice itself: use another one", c.name)

@@ -13,7 +13,7 @@ import (
 //
 // The error is ErrInvalid if a name is taken, and ErrForbidden if only an admin can give it to the app.
 func (n *Names) Claim(who Rights, before, after App) (App, error) {
-	_, project := SplitName(after.Name)
+	project := ProjectOf(after.Name)
 	var had []claim
 	if before.Name != "" {
 		had = n.claims(&before)
@@ -50,7 +50,7 @@ func (n *Names) isInProject(c claim, project string) bool {
 
 // freeLabel returns a HostLabel with which a may have its default routes.
 func (n *Names) freeLabel(who Rights, a App) string {
-	_, project := SplitName(a.Name)
+	project := ProjectOf(a.Name)
 	refused := func(c claim) bool { return c.kind == defaultHost && n.check(who, &a, c) != nil }
 	for range 10 { // no suffix helps against a project that is named like a port: then Claim refuses the host
 		if !hasOther(n.numbered[n.qualify(a.DefaultHost(0))], project) && !slices.ContainsFunc(n.claims(&a), refused) {
@@ -83,7 +83,7 @@ func (n *Names) Adopt(a App) (_ App, lost []string) {
 // most limited editor. What admins commonly add, such as a shared network, is left out.
 func (n *Names) Findings(who Rights, a App) []Finding {
 	var all []Finding
-	_, project := SplitName(a.Name)
+	project := ProjectOf(a.Name)
 	warn := func(message, fix string) {
 		if f := (Finding{Check: "names of " + a.Name, State: FindingWarning, Message: message, Fix: fix}); !slices.Contains(all, f) {
 			all = append(all, f)

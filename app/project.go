@@ -25,6 +25,12 @@ func SplitName(full string) (name, project string) {
 	return name, project
 }
 
+// ProjectOf returns the project of an app, a task or anything else with a unique name, as SplitName does.
+func ProjectOf(name string) string {
+	_, project := SplitName(name)
+	return project
+}
+
 // JoinName is the opposite of SplitName. An empty project is DefaultProject.
 func JoinName(name, project string) string {
 	if project == "" || project == DefaultProject {
@@ -38,8 +44,7 @@ func (a *App) NetworkOwner() string {
 	if a.NetworkOf == "" {
 		return ""
 	}
-	_, project := SplitName(a.Name)
-	return JoinName(a.NetworkOf, project)
+	return JoinName(a.NetworkOf, ProjectOf(a.Name))
 }
 
 // isAppName reports whether s is the unique name of an app: NAME, or

@@ -181,7 +181,7 @@ func NewQuotaCounter(projects map[string]Project) *QuotaCounter {
 // the revision from, to which its rollout may return, or as its instances are placed now. from is nil
 // if there is no such rollout. placedMB has the memory limit of each placed index, in MiB.
 func (c *QuotaCounter) AddApp(a, from *App, placedMB map[int]int) {
-	_, project := SplitName(a.Name)
+	project := ProjectOf(a.Name)
 	n := a.Instances // also while a feature is disabled, because enabling it asks no quota
 	if a.Stopped {
 		n = 0
@@ -233,7 +233,7 @@ func (c *QuotaCounter) demand(spec *App, n int) QuotaUsage {
 // Usage returns the result by project. It can be called only once.
 func (c *QuotaCounter) Usage() map[string]QuotaUsage {
 	add := func(k VolumeKey, n int) {
-		_, project := SplitName(k.Owner())
+		project := ProjectOf(k.Owner())
 		c.usage[project] = c.usage[project].plus(QuotaUsage{Volumes: n})
 	}
 	for key, indices := range c.wanted {

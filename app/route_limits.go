@@ -26,7 +26,7 @@ func CheckRouteLimits(who Rights, before, after App, others []App) error {
 	if len(who.Projects) == 0 {
 		return nil
 	}
-	_, project := SplitName(after.Name)
+	project := ProjectOf(after.Name)
 	countBefore, sizeBefore := routeLoad(before)
 	count, size := routeLoad(after)
 	moreRoutes, moreBytes := count > countBefore, size > sizeBefore

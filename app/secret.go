@@ -91,8 +91,7 @@ func (s StoredSecret) Key() string { return s.Name + "/" + s.Version }
 
 // SecretName returns the unique name of a secret that a refers to.
 func (a App) SecretName(secret string) string {
-	_, project := SplitName(a.Name)
-	return JoinName(secret, project)
+	return JoinName(secret, ProjectOf(a.Name))
 }
 
 var (

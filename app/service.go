@@ -142,8 +142,7 @@ func (s Service) InstanceName() string {
 func (s Service) AllCredentials() map[string]json.RawMessage {
 	all := map[string]json.RawMessage{}
 	if s.App != "" {
-		_, project := SplitName(s.Name)
-		host := []byte(strconv.Quote(s.App + "." + project + "." + InternalDomain))
+		host := []byte(strconv.Quote(s.App + "." + ProjectOf(s.Name) + "." + InternalDomain))
 		all["host"], all["hostname"], all["port"] = host, host, []byte(strconv.Itoa(s.Port))
 	}
 	maps.Copy(all, s.Credentials)
@@ -155,7 +154,7 @@ func (s Service) AllCredentials() map[string]json.RawMessage {
 func (a *App) VCAPServices(get func(name string) (ServiceSpec, error)) (string, error) {
 	const label = "user-provided"
 	all := map[string][]any{}
-	_, project := SplitName(a.Name)
+	project := ProjectOf(a.Name)
 	for _, b := range a.Services {
 		spec, err := get(b.Service)
 		if err != nil {

@@ -48,8 +48,7 @@ func (n PrivateNetwork) MayConnect(name, protocol string, to netip.AddrPort) boo
 		return slices.ContainsFunc(n.Services, func(s Service) bool { return s.has(ip) && n.admits(s, name, protocol, to.Port()) })
 	}
 	var limits app.Project
-	_, project := app.SplitName(name)
-	if e, ok := n.Egress[project]; ok {
+	if e, ok := n.Egress[app.ProjectOf(name)]; ok {
 		limits.Egress = &e
 	}
 	closed := slices.Contains(n.Machines, ip) && slices.Contains(n.ControlPorts, to.Port())
@@ -59,8 +58,8 @@ func (n PrivateNetwork) MayConnect(name, protocol string, to netip.AddrPort) boo
 // admits reports whether the app or task with a unique name may connect to a port of s.
 func (n PrivateNetwork) admits(s Service, name, protocol string, port uint16) bool {
 	client := app.ClientName(name)
-	_, project := app.SplitName(name)
-	_, other := app.SplitName(s.App)
+	project := app.ProjectOf(name)
+	other := app.ProjectOf(s.App)
 	networks, isolated := n.Isolated[name]
 	if i := slices.IndexFunc(n.Services, func(own Service) bool { return own.App == name }); i >= 0 && !isolated {
 		networks = n.Services[i].Networks

@@ -25,10 +25,7 @@ type cfApp struct {
 	status *app.Status // nil: it was never started
 }
 
-func (a cfApp) project() string {
-	_, project := app.SplitName(a.App)
-	return project
-}
+func (a cfApp) project() string { return app.ProjectOf(a.App) }
 
 // next returns the Lattice app as it will be after the next start.
 func (a cfApp) next() app.App {

@@ -162,8 +162,7 @@ func (c *call) addDiego(r diegoRecord) error {
 		exists[t.Name] = true
 	}
 	return c.diego.deleteWhere(func(o diegoRecord) bool {
-		_, project := app.SplitName(o.Name)
-		return c.hasProject(project) && !exists[o.Name] && o.Since.Before(now)
+		return c.hasProject(app.ProjectOf(o.Name)) && !exists[o.Name] && o.Since.Before(now)
 	})
 }
 

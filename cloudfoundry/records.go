@@ -74,23 +74,19 @@ func (s *Server) load() error {
 
 // setOwners says whose rows are, in the tables that others than admins can add to.
 func (s *Server) setOwners() {
-	projectOf := func(name string) string {
-		_, project := app.SplitName(name)
-		return project
-	}
 	ofApp := func(guid string) string {
 		if name, ok := s.names.m.Load(guid); ok {
-			return projectOf(name.(string))
+			return app.ProjectOf(name.(string))
 		}
 		return s.apps.chargeOf(guid).owner
 	}
-	s.apps.owner = func(r appRecord) string { return projectOf(r.App) }
+	s.apps.owner = func(r appRecord) string { return app.ProjectOf(r.App) }
 	s.packages.owner = func(r packageRecord) string { return ofApp(r.App) }
 	s.builds.owner = func(r buildRecord) string { return ofApp(r.App) }
 	s.tasks.owner = func(r taskRecord) string { return ofApp(r.App) }
 	s.routes.owner = func(r routeRecord) string { return r.Space }
 	s.services.owner = func(r serviceRecord) string { return r.Project }
-	s.diego.owner = func(r diegoRecord) string { return projectOf(r.Name) }
+	s.diego.owner = func(r diegoRecord) string { return app.ProjectOf(r.Name) }
 	s.fresh.owner = func(r freshDomain) string { return r.User }
 	s.deleted.owner = func(r usageApp) string { return r.Space }
 }

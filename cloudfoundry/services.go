@@ -35,10 +35,7 @@ type cfService struct {
 	implicit bool // it is an app, which becomes a service when it is bound
 }
 
-func (s cfService) project() string {
-	_, project := app.SplitName(s.Name)
-	return project
-}
+func (s cfService) project() string { return app.ProjectOf(s.Name) }
 
 // shortName is its name in the project.
 func (s cfService) shortName() string {

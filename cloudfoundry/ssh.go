@@ -98,8 +98,7 @@ func (s *Server) AppBySSHUser(name string, sees func(app string) bool) (string, 
 // CheckSession returns an app.ErrForbidden if a client of Cloud Foundry has disabled ssh for the Lattice app with a unique
 // name, or for its space. Then there must be no other way into its containers either.
 func (s *Server) CheckSession(name string) error {
-	_, project := app.SplitName(name)
-	if space := s.projectSpace(project); space.NoSSH {
+	if space := s.projectSpace(app.ProjectOf(name)); space.NoSSH {
 		return app.Forbidden("ssh is disabled for space '%s': ask an admin to run 'cf allow-space-ssh %[1]s'", space.Name)
 	}
 	if off := s.apps.where(func(r appRecord) bool { return r.App == name && r.NoSSH }); len(off) > 0 {

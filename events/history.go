@@ -47,8 +47,7 @@ func ownerOf(e *app.Event) owner {
 	if e.Actor != "" || name == "" {
 		return owner{user: e.Actor}
 	}
-	_, project := app.SplitName(name)
-	return owner{project: project}
+	return owner{project: app.ProjectOf(name)}
 }
 
 func weightOf(e *app.Event) int { return 1 + len(e.Message)/bytesPerWeight }

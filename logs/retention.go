@@ -151,7 +151,7 @@ func (s *Store) enforceSizes(a *appLog) {
 func (s *Store) largestLog() *appLog {
 	bytes, largest, most := map[string]int64{}, map[string]*appLog{}, ""
 	for name, a := range s.apps {
-		_, project := app.SplitName(name)
+		project := app.ProjectOf(name)
 		if l := largest[project]; l == nil || a.bytes > l.bytes {
 			largest[project] = a
 		}

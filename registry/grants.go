@@ -128,8 +128,7 @@ func (r *Registry) isGranted(ctx context.Context, p puller, repo, dgst string) b
 // anyInProject reports whether one of the apps, tasks or schedules is in one of the projects.
 func anyInProject(names []string, projects ...string) bool {
 	return slices.ContainsFunc(names, func(name string) bool {
-		_, project := app.SplitName(name)
-		return slices.Contains(projects, project)
+		return slices.Contains(projects, app.ProjectOf(name))
 	})
 }
 

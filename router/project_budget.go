@@ -18,7 +18,7 @@ type projectBudget struct {
 
 // budgetOf returns the budget of an app's project. It lives as long as a route refers to it. r.mu must be held.
 func (r *Router) budgetOf(appName string) *projectBudget {
-	_, project := app.SplitName(appName)
+	project := app.ProjectOf(appName)
 	b := r.budgets[project].Value()
 	if b == nil {
 		b = &projectBudget{passwordTurn: make(turnstile, 1)}

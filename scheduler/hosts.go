@@ -19,7 +19,7 @@ func (s *Scheduler) claimNames(ctx context.Context, before, after app.App) (app.
 	who := app.RightsFromContext(ctx)
 	var others []app.App
 	if len(who.Projects) > 0 {
-		_, project := app.SplitName(after.Name)
+		project := app.ProjectOf(after.Name)
 		others = slices.DeleteFunc(s.appsIn(app.Rights{Projects: []string{project}}), func(a app.App) bool { return a.Name == after.Name })
 	}
 	if err := app.CheckRouteLimits(who, before, after, others); err != nil {

@@ -78,7 +78,7 @@ func (s *Scheduler) withExternalPorts(a, was app.App) (app.App, error) {
 		return a, nil
 	}
 	reserved, routerPorts, inUse := s.cfg.ReservedPorts(), s.cfg.RouterPorts(), s.cfg.PortsInUse()
-	_, mine := app.SplitName(a.Name)
+	mine := app.ProjectOf(a.Name)
 	others := map[int][]portRouteOwner{}
 	s.mu.Lock()
 	for _, other := range s.apps {

@@ -15,7 +15,7 @@ func (s *Scheduler) Projects() []app.Project {
 	defer s.mu.Unlock()
 	all := map[string]app.Project{}
 	for name := range s.apps {
-		_, project := app.SplitName(name)
+		project := app.ProjectOf(name)
 		all[project] = s.project(project)
 	}
 	for name, p := range s.projects {
@@ -53,8 +53,7 @@ func (s *Scheduler) withDefaultEgress(p app.Project) app.Project {
 func (s *Scheduler) addDefaultEgress(cell string, w app.CellDesiredState) {
 	here := map[string]bool{}
 	add := func(name string) {
-		_, project := app.SplitName(name)
-		here[project] = true
+		here[app.ProjectOf(name)] = true
 	}
 	for _, assignments := range [][]app.Assignment{w.Assignments, w.Tasks} {
 		for i := range assignments {

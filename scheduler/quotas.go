@@ -83,8 +83,7 @@ func (s *Scheduler) headroom(tasks []placement.Task, attempts map[string]bool) [
 
 // projectOf returns the settings for an app, task or schedule. The caller holds s.mu.
 func (s *Scheduler) projectOf(name string) app.Project {
-	_, project := app.SplitName(name)
-	return s.project(project)
+	return s.project(app.ProjectOf(name))
 }
 
 // quotaUsage returns what projects would use after c, by name. It's complete only for the wanted ones.

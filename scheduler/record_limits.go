@@ -33,13 +33,13 @@ func (s *Scheduler) checkInstanceLimit(c app.StoreChange) error {
 		if before, exists := s.apps[a.Name]; exists {
 			more -= count(before)
 		}
-		_, project := app.SplitName(a.Name)
+		project := app.ProjectOf(a.Name)
 		if more <= 0 {
 			continue
 		}
 		total, capacity := more, 0
 		for name, other := range s.apps {
-			if _, of := app.SplitName(name); of == project {
+			if app.ProjectOf(name) == project {
 				total += count(other)
 			}
 		}
@@ -105,7 +105,7 @@ func (r recordCounter) apply(c app.StoreChange) {
 func (r recordCounter) growth(sizes map[recordKey]int) map[recordGroup]int {
 	more := map[recordGroup]int{}
 	for key, size := range sizes {
-		_, project := app.SplitName(key.name)
+		project := app.ProjectOf(key.name)
 		more[recordGroup{project, ""}] += size - r.sizes[key]
 		more[recordGroup{project, key.kind}] += min(size, 1) - min(r.sizes[key], 1)
 	}

@@ -103,7 +103,7 @@ func (s *Scheduler) taskWithVolume(v app.StoredVolume) string {
 // volumesOf returns the volumes of an app or task, except those being removed. Volumes of its
 // project are among them if no other app has them. The caller holds s.mu.
 func (s *Scheduler) volumesOf(name string) (all []app.StoredVolume) {
-	_, project := app.SplitName(name)
+	project := app.ProjectOf(name)
 	users := s.volumeUsers()
 	for _, v := range s.volumes {
 		its := v.App == name

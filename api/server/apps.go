@@ -168,7 +168,7 @@ func (s *server) disconnectApp(c *gin.Context) { s.setClient(c, false) }
 
 func (s *server) setClient(c *gin.Context, connected bool) {
 	name, client := c.Param("name"), c.Param("client")
-	_, project := app.SplitName(name)
+	project := app.ProjectOf(name)
 	if _, other := app.SplitName(client); other == project {
 		s.respondError(c, app.Invalid("%s and %s are both in the project %s, whose apps always reach each other", client, name, project))
 		return

@@ -67,6 +67,6 @@ func (s *server) checkLogDrain(c *gin.Context, all bool) error {
 	if c.Request.Method == http.MethodDelete {
 		return nil
 	}
-	_, project := app.SplitName(name)
+	project := app.ProjectOf(name)
 	return s.cfg.Projects.Project(project).Check(app.PermissionHostNetwork, "a log drain, which the brain sends from its own network")
 }

@@ -52,8 +52,7 @@ func (s *server) searchLogs(c *gin.Context) {
 		return
 	}
 	s.streamLogs(c, names, func(name string) bool {
-		_, project := app.SplitName(name)
-		in, _ := path.Match(pattern, project)
+		in, _ := path.Match(pattern, app.ProjectOf(name))
 		return in && name != app.DebugLogApp && who.Sees(name) && (len(names) == 0 || slices.Contains(names, name))
 	})
 }

@@ -49,8 +49,7 @@ func (who Caller) HasProject(name string) bool { return who.Rights().HasProject(
 // Sees reports whether the caller has access to the project of an app, task or schedule with
 // this unique name, which need not exist.
 func (who Caller) Sees(name string) bool {
-	_, project := app.SplitName(name)
-	return who.HasProject(project)
+	return who.HasProject(app.ProjectOf(name))
 }
 
 // NotFound is the error for an app, task or schedule that the caller doesn't see, whether it
@@ -124,7 +123,7 @@ func (s *server) checkChange(c *gin.Context, before, after app.App) error {
 	if who.Role == RoleAdmin {
 		return nil
 	}
-	_, project := app.SplitName(after.Name)
+	project := app.ProjectOf(after.Name)
 	if !who.HasProject(project) {
 		return api.Errorf(api.ErrForbidden, "%s has no access to the project %s, only to %s: choose it with --project, or add it to the name", who.Name, project, who.projectsText())
 	}
@@ -157,7 +156,7 @@ func (s *server) checkNewTask(c *gin.Context, name string, t app.Task) error {
 	if err := s.checkChange(c, app.App{}, t.App); err != nil || callerOf(c).Role == RoleAdmin || t.CallbackURL == "" {
 		return err
 	}
-	_, project := app.SplitName(name)
+	project := app.ProjectOf(name)
 	return s.cfg.Projects.Project(project).Check(app.PermissionHostNetwork, "a callback, which the brain sends from its own network")
 }
 

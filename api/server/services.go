@@ -54,8 +54,7 @@ func (s *server) setService(c *gin.Context) {
 		err = x.Validate()
 	}
 	if err == nil && x.App != "" && x.Port == 0 {
-		_, project := app.SplitName(x.Name)
-		x.Port, err = s.primaryPort(app.JoinName(x.App, project))
+		x.Port, err = s.primaryPort(app.JoinName(x.App, app.ProjectOf(x.Name)))
 	}
 	var change api.SecretChange
 	if err == nil {

@@ -57,7 +57,7 @@ func (q *Queue) Append(lines []app.LogLine) {
 func (q *Queue) busiestProject() (busiest string) {
 	counts, most := map[string]int{}, 0
 	for i := range q.lines {
-		_, project := app.SplitName(q.lines[i].App)
+		project := app.ProjectOf(q.lines[i].App)
 		if counts[project]++; counts[project] > most {
 			busiest, most = project, counts[project]
 		}

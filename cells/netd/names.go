@@ -22,8 +22,7 @@ type names map[scope]map[string][]*cells.Service
 type scope struct{ project, network string } // one of them is empty
 
 func scopesOf(s *cells.Service) []scope {
-	_, project := app.SplitName(s.App)
-	all := []scope{{project: project}}
+	all := []scope{{project: app.ProjectOf(s.App)}}
 	for _, network := range s.Networks {
 		all = append(all, scope{network: network})
 	}

@@ -65,7 +65,7 @@ func (n *Network) limitOf(appName string) string {
 	if n.private.NoEgress[appName] {
 		return noEgress
 	}
-	return projectOf(appName)
+	return app.ProjectOf(appName)
 }
 
 // allowed returns the rules that accept what r allows.

@@ -52,7 +52,7 @@ func newGroups(p cells.PrivateNetwork) groups {
 	}
 	for _, s := range p.Services {
 		if _, isolated := p.Isolated[s.App]; !isolated {
-			g.add(s.App, clients, s.Networks, projectOf(s.App))
+			g.add(s.App, clients, s.Networks, app.ProjectOf(s.App))
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(p.Isolated)) {
@@ -116,12 +116,12 @@ func (g groups) of(appName string) string {
 	if group, ok := g.byApp[appName]; ok {
 		return group
 	}
-	return projectOf(appName)
+	return app.ProjectOf(appName)
 }
 
 // clientsOf returns the groups that may connect to an app.
 func (g groups) clientsOf(s cells.Service) []string {
-	clients := append([]string{projectOf(s.App)}, s.Clients...)
+	clients := append([]string{app.ProjectOf(s.App)}, s.Clients...)
 	for _, network := range slices.Concat(s.Networks, g.isolated[s.App]) {
 		clients = append(clients, networkClient(network))
 	}

@@ -10,6 +10,8 @@ import (
 	"strconv"
 	"strings"
 
+	"lattice/app"
+
 	"github.com/google/nftables/expr"
 	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netlink/nl"
@@ -58,7 +60,7 @@ func (n *Network) limitConnections(limit int) (reached []string, err error) {
 	c := connectionCounter{limit: limit, projects: map[string]string{}, open: map[string]int{}, closed: map[string]int{}}
 	if limit > 0 && count >= limit { // a table without a size has no limit
 		for _, l := range n.attachedLeases() {
-			c.projects[string(l.IP.AsSlice())] = projectOf(l.App)
+			c.projects[string(l.IP.AsSlice())] = app.ProjectOf(l.App)
 		}
 		_, err := netlink.ConntrackDeleteFilters(netlink.ConntrackTable, unix.AF_INET, c)
 		if err != nil && !errors.Is(err, netlink.ErrDumpInterrupted) { // an incomplete count is good enough until the next one

@@ -219,12 +219,12 @@ func (n *Network) addContainer(es elements, l cells.Lease) {
 	es.add(containersSet, slices.Concat(ip, ip), nil)
 	if n.private.Range.IsValid() {
 		es.add(groupMap, ip, n.groupNumber(n.groups.of(l.App)))
-		es.add(projectMap, ip, n.groupNumber(projectOf(l.App)))
-		if n.full[projectOf(l.App)] {
+		es.add(projectMap, ip, n.groupNumber(app.ProjectOf(l.App)))
+		if n.full[app.ProjectOf(l.App)] {
 			es.add(fullSet, ip, nil)
 		}
 		n.addReach(es, n.groups.clientsOf(cells.Service{App: l.App}), l.IP)
-		for at, to := range n.chosen[projectOf(l.App)] {
+		for at, to := range n.chosen[app.ProjectOf(l.App)] {
 			es.add(chosenMap, slices.Concat(ip, at.AsSlice()), to.AsSlice())
 		}
 		if i := slices.Index(n.limited, n.limitOf(l.App)); i >= 0 {

@@ -265,7 +265,7 @@ func chosenAddresses(services []cells.Service) map[string]map[netip.Addr]netip.A
 			to = ready[0].IP
 		}
 		for _, at := range s.Addresses {
-			project := projectOf(s.App)
+			project := app.ProjectOf(s.App)
 			if chosen[project] == nil {
 				chosen[project] = map[netip.Addr]netip.Addr{}
 			}
@@ -335,12 +335,6 @@ func addControl(es elements, p cells.PrivateNetwork) {
 			}
 		}
 	}
-}
-
-// projectOf returns the project of an app with the given unique name.
-func projectOf(appName string) string {
-	_, project := app.SplitName(appName)
-	return project
 }
 
 // groupNumber returns the number that stands for a group of containers in the

@@ -119,8 +119,7 @@ func (d *Set) rulesOf(s app.StoredLogDrain) app.Project {
 	if !s.Restricted {
 		return app.Project{}
 	}
-	_, project := app.SplitName(s.Name)
-	return d.store.Project(project)
+	return d.store.Project(app.ProjectOf(s.Name))
 }
 
 // start starts a drain. The caller holds d.mu.

@@ -64,7 +64,7 @@ func (b *brain) senderDialer(name string, restricted bool) egress.Dialer {
 	if !restricted {
 		return egress.Dialer{}
 	}
-	_, project := app.SplitName(name)
+	project := app.ProjectOf(name)
 	return egress.Dialer{Check: func(protocol string, to netip.AddrPort) error {
 		p := b.sched.Project(project)
 		return cmp.Or(p.Check(app.PermissionHostNetwork, "the brain's network"), b.checkDestination(p, protocol, to))
@@ -79,7 +79,7 @@ func (b *brain) checkNFSServers(ctx context.Context, name string, before, after 
 	if !app.RightsFromContext(ctx).Restricted {
 		return nil
 	}
-	_, project := app.SplitName(name)
+	project := app.ProjectOf(name)
 	d := egress.Dialer{Check: func(protocol string, to netip.AddrPort) error {
 		p := b.sched.Project(project)
 		if !app.IsLoopback(to.Addr()) { // the permission for NFS is enough for what a machine of the cluster offers to the network

@@ -235,8 +235,7 @@ func (p *PrivateNetwork) config(member app.CellNetwork) control.Config {
 			s := p.serviceOf(a, subnets)
 			s.Networks = shared[name]
 			for _, at := range s.Addresses {
-				_, project := app.SplitName(name)
-				chosen[project+" "+at.String()] = a.Address.String()
+				chosen[app.ProjectOf(name)+" "+at.String()] = a.Address.String()
 			}
 			n.Services = append(n.Services, s)
 		}
@@ -246,7 +245,7 @@ func (p *PrivateNetwork) config(member app.CellNetwork) control.Config {
 		if ip, err := netip.ParseAddr(in.IP); err == nil && !in.SharesNetwork {
 			local[ip] = app.ClientName(in.App)
 			if len(in.DNS) > 0 {
-				_, project := app.SplitName(in.App)
+				project := app.ProjectOf(in.App)
 				for _, server := range in.DNS {
 					servers[ip] = append(servers[ip], cmp.Or(chosen[project+" "+server], server))
 				}
@@ -299,7 +298,7 @@ func confine(n *cells.PrivateNetwork, members map[string]app.RouteConfig) {
 func sharedNetworks(apps map[string]app.RouteConfig) map[string][]string {
 	projects := map[string]string{} // by network; "": there are several, or an isolated app
 	for name, a := range apps {
-		_, project := app.SplitName(name)
+		project := app.ProjectOf(name)
 		for _, network := range app.JoinedNetworks(name, a.Networks) {
 			if other, ok := projects[network]; ok && other != project || a.Isolated {
 				projects[network] = ""

@@ -32,7 +32,7 @@ func (p *PrivateNetwork) logRefused(ctx context.Context) error {
 				continue
 			}
 			lines[in.ID]++
-			_, project := app.SplitName(in.App)
+			project := app.ProjectOf(in.App)
 			p.logEvent(in.ID, in.App, in.Index, app.SourceCell, fmt.Sprintf("refused a connection to %v/%s, which the rules of the project %s don't allow", c.To, c.Protocol, project))
 		}
 	}
@@ -54,7 +54,7 @@ func (p *PrivateNetwork) limitConnections(ctx context.Context) error {
 				"close some, or raise net.netfilter.nf_conntrack_max there", project, limit)
 			p.log.Warn("a project has too many connections", "reason", text)
 			for _, in := range p.routes.localByAddress() {
-				if _, of := app.SplitName(in.App); of == project {
+				if app.ProjectOf(in.App) == project {
 					p.logEvent(in.ID, in.App, in.Index, app.SourceCell, text)
 				}
 			}

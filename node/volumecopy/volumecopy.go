@@ -256,8 +256,7 @@ func (a Copier) MakePlannedBackups(ctx context.Context, log *slog.Logger, emit f
 			}
 			running.Go(func() {
 				defer queued.Delete(v.ID)
-				_, project := app.SplitName(v.Owner())
-				if release, err := turns.Acquire(ctx, project); err == nil {
+				if release, err := turns.Acquire(ctx, app.ProjectOf(v.Owner())); err == nil {
 					defer release()
 					a.makePlannedBackup(ctx, v, log, emit)
 				}

@@ -103,12 +103,7 @@ func (p *Planner) placeExtraStarts() {
 // project returns the project of an instance or task.
 func (pending pendingInstance) project() string {
 	if pending.task != nil {
-		return projectOf(pending.task.Name)
+		return app.ProjectOf(pending.task.Name)
 	}
 	return pending.app.project
-}
-
-func projectOf(name string) string {
-	_, project := app.SplitName(name)
-	return project
 }

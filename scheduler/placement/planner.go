@@ -86,7 +86,7 @@ func NewPlanner(o Options, revisions map[app.RevisionKey]*app.App) *Planner {
 func (p *Planner) SetApp(name string, a *app.App, placed []Instance) {
 	state := p.apps[name]
 	if state == nil {
-		state = &appState{name: name, project: projectOf(name)}
+		state = &appState{name: name, project: app.ProjectOf(name)}
 		p.apps[name] = state
 	}
 	p.release(state)

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"slices"
 	"strings"
+
+	"lattice/app"
 )
 
 // reserveTasks reserves the resources of tasks that have a cell, whatever its state, and
@@ -17,9 +19,9 @@ func (p *Planner) reserveTasks(tasks []Task) []*Task {
 			waiting = append(waiting, t)
 		case p.capacity.byID[t.Cell] != nil:
 			p.capacity.reserveForPlan(reservation{
-				cell: p.capacity.byID[t.Cell], project: projectOf(t.Name), resources: t.App.Resources(), starting: t.Starting, task: true,
+				cell: p.capacity.byID[t.Cell], project: app.ProjectOf(t.Name), resources: t.App.Resources(), starting: t.Starting, task: true,
 			})
-			p.builds[projectOf(t.Name)] += toInt(t.LimitedBuild)
+			p.builds[app.ProjectOf(t.Name)] += toInt(t.LimitedBuild)
 		}
 	}
 	slices.SortFunc(waiting, func(a, b *Task) int {

@@ -89,8 +89,7 @@ func (c *Sender) Run(ctx context.Context) error {
 
 // sendWhenFree makes one attempt as soon as there is a free slot.
 func (c *Sender) sendWhenFree(ctx context.Context, t app.Task) {
-	_, project := app.SplitName(t.Name)
-	if release, err := c.slots.Acquire(ctx, project); err == nil {
+	if release, err := c.slots.Acquire(ctx, app.ProjectOf(t.Name)); err == nil {
 		c.send(ctx, t)
 		release()
 	}

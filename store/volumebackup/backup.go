@@ -89,7 +89,7 @@ func (s *Store) Save(ctx context.Context, b app.VolumeBackup, archive io.Reader)
 
 // projectBytes returns the size of all backups in the project of a volume.
 func (s *Store) projectBytes(ctx context.Context, volume app.VolumeKey) (sum int64) {
-	_, project := app.SplitName(volume.Owner())
+	project := app.ProjectOf(volume.Owner())
 	all, _ := s.List(ctx) // if it fails, that is no reason to go without a backup
 	for _, b := range all {
 		if _, of := app.SplitName(b.Volume.Owner()); of == project {
