@@ -280,11 +280,8 @@ func (c *call) record(a *cfApp, change func(*appRecord)) error {
 
 func (c *call) changeApp() (any, error) {
 	var in appRequest
-	if err := c.decode(&in); err != nil {
-		return nil, err
-	}
 	a, err := c.pathApp()
-	if err != nil {
+	if err := cmp.Or(c.decode(&in), err); err != nil {
 		return nil, err
 	}
 	if in.Name != "" && !strings.EqualFold(in.Name, a.Name) {

@@ -172,11 +172,8 @@ func (c *call) changeVariables() (any, error) {
 	var in struct {
 		Var map[string]json.RawMessage `json:"var"`
 	}
-	if err := c.decode(&in); err != nil {
-		return nil, err
-	}
 	a, err := c.pathApp()
-	if err != nil {
+	if err := cmp.Or(c.decode(&in), err); err != nil {
 		return nil, err
 	}
 	if err := c.edit(&a, func(rec *appRecord) { rec.Change.Env = mergeEnv(rec.Change.Env, toText(in.Var)) }); err != nil {

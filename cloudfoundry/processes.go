@@ -166,11 +166,8 @@ func (b buildRecord) containerUser(name string) string {
 
 func (c *call) changeProcess() (any, error) {
 	var in processRequest
-	if err := c.decode(&in); err != nil {
-		return nil, err
-	}
 	a, err := c.pathProcess()
-	if err != nil {
+	if err := cmp.Or(c.decode(&in), err); err != nil {
 		return nil, err
 	}
 	err = c.edit(&a, func(rec *appRecord) {

@@ -97,11 +97,8 @@ func (c *call) saveOrg(o orgRecord, in nameRequest) (any, error) {
 
 func (c *call) changeOrg() (any, error) {
 	var in nameRequest
-	if err := c.decode(&in); err != nil {
-		return nil, err
-	}
 	o, err := c.org(c.r.PathValue("guid"))
-	if err != nil {
+	if err := cmp.Or(c.decode(&in), err); err != nil {
 		return nil, err
 	}
 	return c.saveOrg(o, in)
@@ -268,11 +265,8 @@ func (c *call) checkSpaceName(s spaceRecord) error {
 
 func (c *call) changeSpace() (any, error) {
 	var in nameRequest
-	if err := c.decode(&in); err != nil {
-		return nil, err
-	}
 	s, err := c.space(c.r.PathValue("guid"))
-	if err != nil {
+	if err := cmp.Or(c.decode(&in), err); err != nil {
 		return nil, err
 	}
 	s.Name, s.Metadata = cmp.Or(in.Name, s.Name), s.Metadata.merge(in.Metadata)

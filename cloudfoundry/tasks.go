@@ -79,11 +79,8 @@ type taskRequest struct {
 
 func (c *call) createTask() (any, error) {
 	var in taskRequest
-	if err := c.decode(&in); err != nil {
-		return nil, err
-	}
 	a, err := c.pathApp()
-	if err != nil {
+	if err := cmp.Or(c.decode(&in), err); err != nil {
 		return nil, err
 	}
 	next := a.next()
