@@ -116,7 +116,8 @@ $(ARM64)/sysroot:
 FORCE:
 
 .PHONY: docs
-docs: ## write the reference of the commands to docs/reference
+docs: ## write the reference of the commands to docs/reference, and api/openapi.yaml
+	$(GO) test ./api/server -run '^TestOpenAPIIsUpToDate$$' -update
 	@rm -rf build/reference
 	$(GO) run . docs --markdown build/reference
 	@rm -rf docs/reference && mv build/reference docs/reference

@@ -32,7 +32,7 @@ type RestartRequest struct {
 
 // A FeatureRequest enables or disables a feature.
 type FeatureRequest struct {
-	Enabled *bool `json:"enabled"`
+	Enabled *bool `json:"enabled"` // false disables the feature
 }
 
 // A ProjectChange changes settings of a project. The zero value changes nothing.
@@ -67,9 +67,9 @@ const NoLimit = -1
 
 // A QuotaChange changes the quota of a project. Nil fields change nothing.
 type QuotaChange struct {
-	MemoryMB        *int `json:"memory_mb,omitempty"`
-	Instances       *int `json:"instances,omitempty"`
-	Volumes         *int `json:"volumes,omitempty"`
+	MemoryMB        *int `json:"memory_mb,omitempty"`         // MiB, or NoLimit
+	Instances       *int `json:"instances,omitempty"`         // a number, or NoLimit
+	Volumes         *int `json:"volumes,omitempty"`           // a number, or NoLimit
 	DefaultMemoryMB *int `json:"default_memory_mb,omitempty"` // NoLimit: that of Lattice
 }
 

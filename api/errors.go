@@ -73,9 +73,10 @@ type ErrorBody struct {
 	Error ErrorDetail `json:"error"`
 }
 
+// An ErrorDetail says what went wrong.
 type ErrorDetail struct {
-	Code    string `json:"code"`
-	Message string `json:"message"`
+	Code    string `json:"code"`    // for programs, such as not_found
+	Message string `json:"message"` // for people; with several problems, one per line
 }
 
 // NewErrorBody returns the JSON form of err.

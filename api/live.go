@@ -11,11 +11,11 @@ import (
 // Reset and ends with one with Complete. Each value replaces the previous
 // one with the same name or ID.
 type LiveState struct {
-	Reset     bool           `json:"reset,omitempty"`
-	Complete  bool           `json:"complete,omitempty"`
-	Apps      []LiveApp      `json:"apps,omitempty"`
-	Instances []LiveInstance `json:"instances,omitempty"`
-	Cells     []CellStatus   `json:"cells,omitempty"`
+	Reset     bool           `json:"reset,omitempty"`     // forget all earlier state
+	Complete  bool           `json:"complete,omitempty"`  // the complete state has been sent
+	Apps      []LiveApp      `json:"apps,omitempty"`      // new or changed apps
+	Instances []LiveInstance `json:"instances,omitempty"` // new or changed instances
+	Cells     []CellStatus   `json:"cells,omitempty"`     // new or changed cells
 
 	// Removed has the names and IDs of what no longer exists.
 	Removed *LiveRemoved `json:"gone,omitempty"`
@@ -28,14 +28,14 @@ type LiveState struct {
 	// previous points of each app.
 	Points *LatestMetrics `json:"points,omitempty"`
 
-	Trends map[string][]MetricsPoint `json:"trends,omitempty"`
+	Trends map[string][]MetricsPoint `json:"trends,omitempty"` // recent points by app name
 }
 
 // LiveRemoved lists what no longer exists.
 type LiveRemoved struct {
-	Apps      []string `json:"apps,omitempty"`
-	Instances []string `json:"instances,omitempty"`
-	Cells     []string `json:"cells,omitempty"`
+	Apps      []string `json:"apps,omitempty"`      // names
+	Instances []string `json:"instances,omitempty"` // IDs
+	Cells     []string `json:"cells,omitempty"`     // IDs
 }
 
 func (g LiveRemoved) HasAny() bool { return len(g.Apps)+len(g.Instances)+len(g.Cells) > 0 }
@@ -45,7 +45,7 @@ func (g LiveRemoved) HasAny() bool { return len(g.Apps)+len(g.Instances)+len(g.C
 type LiveApp struct {
 	app.App
 	Env  []string `json:"env,omitempty"` // replaces the field of App
-	URLs []string `json:"urls"`
+	URLs []string `json:"urls"`          // where the app can be reached
 }
 
 // A LiveInstance is an instance without resource usage. Times are in Unix
@@ -55,17 +55,17 @@ type LiveInstance struct {
 	App      string           `json:"app"`
 	Index    int              `json:"index"`
 	Revision uint64           `json:"revision,omitempty"`
-	GUID     string           `json:"guid,omitempty"`
+	GUID     string           `json:"guid,omitempty"` // the container's ID
 	Cell     string           `json:"cell,omitempty"`
 	State    app.State        `json:"state"`
-	Since    int64            `json:"since,omitempty"`
-	Unready  bool             `json:"unready,omitempty"`
-	Draining bool             `json:"draining,omitempty"`
-	Stopping bool             `json:"stopping,omitempty"`
-	Crashes  int              `json:"crashes,omitempty"`
+	Since    int64            `json:"since,omitempty"`    // when it entered its state
+	Unready  bool             `json:"unready,omitempty"`  // its readiness check fails
+	Draining bool             `json:"draining,omitempty"` // it gets no new requests
+	Stopping bool             `json:"stopping,omitempty"` // it is being stopped
+	Crashes  int              `json:"crashes,omitempty"`  // in a row
 	Reason   string           `json:"reason,omitempty"`
 	Cause    app.Cause        `json:"cause,omitempty"`
-	RetryAt  int64            `json:"retry_at,omitempty"`
+	RetryAt  int64            `json:"retry_at,omitempty"` // when it is restarted after a crash
 	Pull     app.PullProgress `json:"pull,omitzero"`
 	MemoryMB int              `json:"memory_mb,omitempty"`
 	DiskMB   int              `json:"disk_mb,omitempty"`
@@ -80,14 +80,14 @@ type MetricsPoint [6]float64
 // LatestMetrics has the newest point of every app and cell.
 type LatestMetrics struct {
 	At    time.Time               `json:"at"`
-	Apps  map[string]MetricsPoint `json:"apps"`
-	Cells map[string]MetricsPoint `json:"cells"`
+	Apps  map[string]MetricsPoint `json:"apps"`  // by name
+	Cells map[string]MetricsPoint `json:"cells"` // by ID
 }
 
 // A MetricsSeries has the points of the last hour, oldest first. At is the
 // time of the last one.
 type MetricsSeries struct {
 	At     time.Time      `json:"at"`
-	Step   int            `json:"step"` // seconds between points
-	Points []MetricsPoint `json:"points"`
+	Step   int            `json:"step"`   // seconds between points
+	Points []MetricsPoint `json:"points"` // oldest first
 }

@@ -40,20 +40,20 @@ type Membership struct {
 // A Keyring has the encryption keys for gossip (AES-256). The first key
 // encrypts; all keys decrypt.
 type Keyring struct {
-	Revision uint64   `json:"revision"`
-	Keys     [][]byte `json:"keys"`
+	Revision uint64   `json:"revision"` // grows with each change
+	Keys     [][]byte `json:"keys"`     // in base64
 }
 
 // A KeyringConfirmation tells the brain which gossip keyring a cell uses.
 type KeyringConfirmation struct {
-	Revision uint64 `json:"revision"`
+	Revision uint64 `json:"revision"` // the keyring's revision
 }
 
 // A CertificateRenewal carries a certificate signing request, or in the
 // response, the certificate. Both are PEM.
 type CertificateRenewal struct {
-	CSR         string `json:"csr,omitempty"`
-	Certificate string `json:"certificate,omitempty"`
+	CSR         string `json:"csr,omitempty"`         // in the request
+	Certificate string `json:"certificate,omitempty"` // in the response
 }
 
 // A CellRevocation is the result of revoking a cell.
@@ -66,7 +66,7 @@ type CellRevocation struct {
 type GossipKeyRotation struct {
 	Cells   []string     `json:"cells"`   // cells that use the new key
 	Missing []string     `json:"missing"` // cells that did not confirm in time; they get the key when they return
-	Took    app.Duration `json:"took"`
+	Took    app.Duration `json:"took"`    // duration of the rotation
 }
 
 // DefaultJoinTokenTTL is the lifetime of join tokens by default.
@@ -84,8 +84,8 @@ type JoinTokenStatus struct {
 	State     string    `json:"state"` // valid, expired, used up or revoked
 	CreatedAt time.Time `json:"created_at"`
 	ExpiresAt time.Time `json:"expires_at"`
-	Uses      int       `json:"uses"` // number of cells that can join; 0: no limit
-	Used      int       `json:"used"`
+	Uses      int       `json:"uses"`  // number of cells that can join; 0: no limit
+	Used      int       `json:"used"`  // number of cells that have joined
 	Cells     []string  `json:"cells"` // cells that joined with it
 }
 
@@ -93,5 +93,5 @@ type JoinTokenStatus struct {
 // again.
 type NewJoinToken struct {
 	JoinTokenStatus
-	Token string `json:"token"`
+	Token string `json:"token"` // the secret
 }

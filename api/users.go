@@ -26,7 +26,7 @@ type UserRequest struct {
 // empty, it creates a new token.
 type UserChange struct {
 	Rights   *UserRights `json:"rights,omitempty"`
-	Password string      `json:"password,omitempty"`
+	Password string      `json:"password,omitempty"` // the new password
 }
 
 // UserRights replace those of a user.
@@ -38,16 +38,16 @@ type UserRights struct {
 // A NewUser is a user with their token, which can't be retrieved again.
 type NewUser struct {
 	UserStatus
-	Token string `json:"token,omitempty"`
+	Token string `json:"token,omitempty"` // empty: it hasn't changed
 }
 
 // A LoginRequest logs in with a token, with name and password, or with the
 // code of a login link.
 type LoginRequest struct {
-	Token    string `json:"token,omitempty"`
-	Name     string `json:"name,omitempty"`
-	Password string `json:"password,omitempty"`
-	Code     string `json:"code,omitempty"`
+	Token    string `json:"token,omitempty"`    // a user's token, or the admin token
+	Name     string `json:"name,omitempty"`     // user name, with Password
+	Password string `json:"password,omitempty"` // the user's password
+	Code     string `json:"code,omitempty"`     // from a login link
 }
 
 // A LoginSession is the session of a logged-in browser.
@@ -60,7 +60,7 @@ type LoginSession struct {
 
 // A LoginLink logs a browser in once, at DASHBOARD/#login=CODE.
 type LoginLink struct {
-	Code      string    `json:"code"`
+	Code      string    `json:"code"` // for LoginRequest.Code
 	ExpiresAt time.Time `json:"expires_at"`
 }
 

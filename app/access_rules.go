@@ -10,8 +10,8 @@ import (
 // image, so they are part of its revision. The zero value has none.
 type AccessRules struct {
 	BasicAuth     []string `json:"basic_auth,omitempty" secret:"password"` // as in RouteOptions; for routes without users of their own
-	RedirectHTTPS bool     `json:"redirect_https,omitempty"`
-	HSTS          string   `json:"hsts,omitempty"` // value of the header Strict-Transport-Security in responses; empty: the app's
+	RedirectHTTPS bool     `json:"redirect_https,omitempty"`               // redirect HTTP requests to HTTPS
+	HSTS          string   `json:"hsts,omitempty"`                         // value of the header Strict-Transport-Security in responses; empty: the app's
 }
 
 // IsZero reports whether there are no rules.

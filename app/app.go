@@ -21,7 +21,7 @@ const (
 	DefaultStopGrace    = 10 * time.Second
 	DefaultCheckTimeout = time.Second
 
-	DefaultStartupInterval = 250 * time.Millisecond // upper bound; the first probes run more often
+	DefaultStartupInterval = 250 * time.Millisecond // upper bound; the first attempts run more often
 	DefaultCheckInterval   = 5 * time.Second
 	DefaultCheckFailures   = 3
 )
@@ -29,7 +29,7 @@ const (
 // An App is what the user wants to run, and what the brain knows about it. Which of
 // its parts a field belongs to decides what happens when it changes.
 type App struct {
-	Name string `json:"name"`
+	Name string `json:"name"` // NAME.PROJECT, or NAME in the default project
 
 	Spec    // a change makes a new revision, with new containers
 	Scale   // takes effect at once, without new containers
@@ -95,13 +95,13 @@ type Spec struct {
 	// gets an image; nil: there is none.
 	ImageCheck *Check `json:"image_check,omitempty"`
 
-	Volumes     []Volume     `json:"volumes,omitempty"`
-	ConfigFiles []ConfigFile `json:"config_files,omitempty"`
-	Secrets     []SecretFile `json:"secrets,omitempty"`
+	Volumes     []Volume     `json:"volumes,omitempty"`      // mounted into each container
+	ConfigFiles []ConfigFile `json:"config_files,omitempty"` // copied into each container
+	Secrets     []SecretFile `json:"secrets,omitempty"`      // mounted as files
 
 	Services []ServiceBinding `json:"services,omitempty"` // in VCAP_SERVICES
 
-	// SecretVersions are the StoredSecret.Version of all UsedSecrets, by name. Set by the brain.
+	// SecretVersions are the versions of all secrets that the app uses, by name. Set by the brain.
 	SecretVersions map[string]string `json:"secret_versions,omitempty"`
 
 	// Privileged runs instances without user namespaces and with all
@@ -141,8 +141,8 @@ type Scale struct {
 	Global    bool     `json:"global,omitempty"` // one instance on each cell that may run the app, also on those that join later; the brain sets Instances
 	StopGrace Duration `json:"stop_grace"`       // from the stop signal to SIGKILL
 
-	// DrainTimeout is how long an instance that leaves may run on for its open requests, before it
-	// gets the stop signal. 0: see DrainLimit.
+	// DrainTimeout is how long a draining instance may finish its open requests before it
+	// gets the stop signal. 0: it depends on what is open; see DrainLimit.
 	DrainTimeout Duration `json:"drain_timeout,omitzero"`
 
 	Restart RestartPolicy `json:"restart,omitempty"`
@@ -156,9 +156,9 @@ type Routing struct {
 	Aliases    []string    `json:"aliases,omitempty"`    // host names by which other apps of the project also reach it
 	Addresses  []string    `json:"addresses,omitempty"`  // IPv4 addresses, chosen by the user, at which other apps of the project also reach it
 	Clients    []string    `json:"clients,omitempty"`    // apps of other projects that may connect to it, see Client
-	Networks   []string    `json:"networks,omitempty"`   // shared networks, whose apps reach each other by name across projects; empty: see JoinedNetworks
+	Networks   []string    `json:"networks,omitempty"`   // shared networks, whose apps reach each other by name across projects; empty: its project's
 
-	// Isolated apps only reach those that are in one of their JoinedNetworks, or have them as Clients. Others
+	// Isolated apps only reach those that are in one of their networks, or have them as Clients. Others
 	// reach all apps of their project.
 	Isolated bool `json:"isolated,omitempty"`
 

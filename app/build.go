@@ -53,11 +53,11 @@ type Build struct {
 // defaults.
 type BuildRequest struct {
 	Build
-	Project   string   `json:"project,omitempty"` // of the task; empty: DefaultProject
-	MemoryMB  int      `json:"memory_mb,omitempty"`
-	DiskMB    int      `json:"disk_mb,omitempty"` // for the source and the layers it produces
-	CPUWeight int      `json:"cpu_weight,omitempty"`
-	Timeout   Duration `json:"timeout,omitzero"`
+	Project   string   `json:"project,omitempty"`    // of the task; empty: DefaultProject
+	MemoryMB  int      `json:"memory_mb,omitempty"`  // memory limit in MiB; 0: the default
+	DiskMB    int      `json:"disk_mb,omitempty"`    // for the source and the layers it produces
+	CPUWeight int      `json:"cpu_weight,omitempty"` // 1 to 100; 0: the default
+	Timeout   Duration `json:"timeout,omitzero"`     // 0: DefaultBuildTimeout
 }
 
 // BuilderConfig is what a build container receives before the source.
@@ -73,7 +73,7 @@ type BuilderConfig struct {
 
 // A BuildResult is the outcome of a build.
 type BuildResult struct {
-	Image  string `json:"image,omitempty"`
+	Image  string `json:"image,omitempty"`  // name of the built image
 	Digest string `json:"digest,omitempty"` // sha256:…; empty: no image was built
 	Error  string `json:"error,omitempty"`  // reason for the failure, with the last lines of the failed step
 }
@@ -84,7 +84,7 @@ type BuildInfo struct {
 	BuiltWith  string    `json:"by"`              // Dockerfile path or builder image
 	Buildpacks bool      `json:"packs,omitempty"` // built with buildpacks: BuiltWith is a builder image
 	Source     string    `json:"from"`            // see Build.Source
-	Task       string    `json:"task"`
+	Task       string    `json:"task"`            // name of the build's task
 }
 
 // BuiltWith returns the builder image or the path of the Dockerfile.

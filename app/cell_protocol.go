@@ -21,9 +21,9 @@ type Assignment struct {
 // its containers with it. It is always complete, so losing or repeating one
 // does no harm.
 type CellDesiredState struct {
-	StoreID       string       `json:"store"`  // ID of the brain's store; the cell only stops instances assigned by the same store
-	Domain        string       `json:"domain"` // of the cluster, for VCAP_APPLICATION
-	Assignments   []Assignment `json:"assigned"`
+	StoreID       string       `json:"store"`             // ID of the brain's store; the cell only stops instances assigned by the same store
+	Domain        string       `json:"domain"`            // of the cluster, for VCAP_APPLICATION
+	Assignments   []Assignment `json:"assigned"`          // instances of apps
 	Tasks         []Assignment `json:"tasks,omitempty"`   // task attempts
 	DiscardStrays []string     `json:"discard,omitempty"` // IDs of strays that a user wants to stop
 
@@ -41,7 +41,7 @@ type CellNetwork struct {
 	Range  netip.Prefix `json:"range"`  // of the cluster
 	Subnet netip.Prefix `json:"subnet"` // for the containers of the cell
 
-	NoHostPorts bool `json:"no_host_ports,omitempty"` // see NetworkCell
+	NoHostPorts bool `json:"no_host_ports,omitempty"` // as in NetworkCell
 
 	Domains []string `json:"domains,omitempty"` // see ClusterNetwork
 
@@ -77,5 +77,5 @@ type CellReport struct {
 	// Checksum identifies Instances apart from their usage. While it stays the same, a cell may send
 	// Usage instead of Instances, in the same order. The API's client sets both.
 	Checksum string    `json:"checksum,omitempty"`
-	Usage    UsageList `json:"usage,omitempty"`
+	Usage    UsageList `json:"usage,omitempty"` // replaces Instances if only their usage has changed
 }

@@ -19,7 +19,7 @@ const (
 	CheckImage   CheckType = "image"   // the HEALTHCHECK of the image, or none; only for Spec.Readiness
 )
 
-// A Check is a health check (probe) of an instance. Its field in Spec says what it decides.
+// A Check is a health check of an instance. Its field in Spec says what it decides.
 type Check struct {
 	Type CheckType `json:"type"`
 	Port int       `json:"port,omitempty"` // 0: the primary port
@@ -34,10 +34,10 @@ type Check struct {
 	Command string   `json:"command,omitempty"` // run with /bin/sh -c
 	Exec    []string `json:"exec,omitempty"`    // a program and its arguments, run without a shell
 
-	Timeout  Duration `json:"timeout"`           // per probe
-	Interval Duration `json:"interval,omitzero"` // between probes; 0: DefaultCheckInterval, or DefaultStartupInterval for App.Startup
+	Timeout  Duration `json:"timeout"`           // for each attempt
+	Interval Duration `json:"interval,omitzero"` // between attempts; 0: DefaultCheckInterval, or DefaultStartupInterval for App.Startup
 
-	// Failures is how many probes in a row must fail; 0:
+	// Failures is how many attempts in a row must fail; 0:
 	// DefaultCheckFailures. Not used by App.Startup, which fails only when
 	// StartTimeout expires.
 	Failures int `json:"failures,omitempty"`

@@ -22,7 +22,7 @@ type ConfigFile struct {
 	// no Digest, the file contains the text in Content. The client uploads them and sets the
 	// Digest instead; the brain knows only that.
 	Source  string `json:"source,omitempty"`
-	Content string `json:"content,omitempty" secret:"value"`
+	Content string `json:"content,omitempty" secret:"value"` // text of the file; only in app files
 
 	Mode string `json:"mode,omitempty"` // of files, such as 0440; empty: that of the source
 	User string `json:"user,omitempty"` // owner, in the format of Spec.User; empty: the user that the app runs as

@@ -51,13 +51,13 @@ type ContainerOptions struct {
 	// processes. Nil: unless the image brings one. StdinOpen and TTY need it: the input of the app
 	// never ends, or is a terminal.
 	Init      *bool `json:"init,omitempty"`
-	StdinOpen bool  `json:"stdin_open,omitempty"`
-	TTY       bool  `json:"tty,omitempty"`
+	StdinOpen bool  `json:"stdin_open,omitempty"` // keep standard input open
+	TTY       bool  `json:"tty,omitempty"`        // allocate a terminal
 
 	// CapAdd and CapDrop change the capabilities of root, such as CHOWN. CapDrop may contain
 	// ALL; CapAdd wins. Some capabilities need a cell that allows privileged apps.
 	CapAdd  []string `json:"cap_add,omitempty"`
-	CapDrop []string `json:"cap_drop,omitempty"`
+	CapDrop []string `json:"cap_drop,omitempty"` // capabilities to drop, or ALL
 
 	// AppArmor is Unconfined, or a profile that must be loaded on the cell; empty: Lattice's own, where the cell
 	// has AppArmor. Any other profile may allow more, so it needs a cell that allows privileged apps.
@@ -68,8 +68,8 @@ type ContainerOptions struct {
 
 // A Ulimit limits a resource of each process; -1 means unlimited.
 type Ulimit struct {
-	Soft int64 `json:"soft"`
-	Hard int64 `json:"hard"`
+	Soft int64 `json:"soft"` // the limit in effect
+	Hard int64 `json:"hard"` // how far a process may raise it
 }
 
 func (u Ulimit) String() string { return fmt.Sprintf("%d:%d", u.Soft, u.Hard) }

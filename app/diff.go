@@ -12,8 +12,8 @@ import (
 // A Change is one setting in which two apps differ. Its texts never contain secrets.
 type Change struct {
 	What   string `json:"what"` // the label of a Field, or of a part of it, such as "Env HOME"
-	From   string `json:"from"`
-	To     string `json:"to"`
+	From   string `json:"from"` // the old value, as text
+	To     string `json:"to"`   // the new value, as text
 	Effect Effect `json:"effect"`
 }
 

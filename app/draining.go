@@ -17,12 +17,12 @@ const (
 
 // OpenRequests are the open requests and connections of an instance. Each counts once.
 type OpenRequests struct {
-	Requests     int `json:"requests,omitempty"` // the app hasn't answered yet
-	Uploads      int `json:"uploads,omitempty"`  // the same, and the client is still sending
-	Downloads    int `json:"downloads,omitempty"`
-	WebSockets   int `json:"websockets,omitempty"` // or other tunnels
-	EventStreams int `json:"event_streams,omitempty"`
-	Connections  int `json:"connections,omitempty"` // of TCP routes
+	Requests     int `json:"requests,omitempty"`      // the app hasn't answered yet
+	Uploads      int `json:"uploads,omitempty"`       // the same, and the client is still sending
+	Downloads    int `json:"downloads,omitempty"`     // the response is still being sent
+	WebSockets   int `json:"websockets,omitempty"`    // or other tunnels
+	EventStreams int `json:"event_streams,omitempty"` // server-sent events
+	Connections  int `json:"connections,omitempty"`   // of TCP routes
 
 	// Unconfirmed is the number of routers that may still send new requests.
 	Unconfirmed int `json:"unconfirmed,omitempty"`

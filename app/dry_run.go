@@ -16,7 +16,7 @@ type DryRun struct {
 type Unplaceable struct {
 	App    string `json:"app,omitempty"` // empty for a task
 	Index  int    `json:"index"`
-	Task   string `json:"task,omitempty"`
-	Cause  Cause  `json:"cause"` // CauseRoom, CauseTurn, CauseVolume or CauseNetwork
+	Task   string `json:"task,omitempty"` // empty for an app's instance
+	Cause  Cause  `json:"cause"`          // CauseRoom, CauseTurn, CauseVolume or CauseNetwork
 	Reason string `json:"reason"`
 }

@@ -13,10 +13,10 @@ const FeatureDockerImages = "docker-images"
 // A Feature is a capability that an administrator can disable for all users.
 type Feature struct {
 	Name        string    `json:"name"`
-	Enabled     bool      `json:"enabled"`
-	Description string    `json:"about"`               // what it enables, in one sentence
-	ChangedAt   time.Time `json:"changed_at,omitzero"` // zero: never changed
-	ChangedBy   string    `json:"changed_by,omitempty"`
+	Enabled     bool      `json:"enabled"`              // false: an admin has disabled it
+	Description string    `json:"about"`                // what it enables, in one sentence
+	ChangedAt   time.Time `json:"changed_at,omitzero"`  // zero: never changed
+	ChangedBy   string    `json:"changed_by,omitempty"` // user who last changed it
 }
 
 // DefaultFeatures returns all features in their default state.

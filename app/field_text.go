@@ -12,7 +12,7 @@ import (
 
 // A Setting is a field of an app as people read it.
 type Setting struct {
-	Label string   `json:"label"`
+	Label string   `json:"label"` // such as Memory
 	Lines []string `json:"lines"` // at least one
 }
 

@@ -16,6 +16,6 @@ const (
 type Finding struct {
 	Check   string       `json:"check"` // what was checked, such as "kernel" or "clock of cell-1"
 	State   FindingState `json:"state"`
-	Message string       `json:"says"`
+	Message string       `json:"says"`           // what was found
 	Fix     string       `json:"mend,omitempty"` // what to do or which command to run; empty: nothing
 }

@@ -4,9 +4,9 @@ import "time"
 
 // HostStatus is the state of a cell's host, sent with every report.
 type HostStatus struct {
-	At                   time.Time `json:"at,omitzero"` // according to the cell's clock
-	DiskFreeMB           int       `json:"disk_free_mb"`
-	DiskTotalMB          int       `json:"disk_total_mb"`
+	At                   time.Time `json:"at,omitzero"`               // according to the cell's clock
+	DiskFreeMB           int       `json:"disk_free_mb"`              // MiB
+	DiskTotalMB          int       `json:"disk_total_mb"`             // MiB
 	InodesFree           int64     `json:"files_free"`                // -1: the file system has no limit
 	CertificateExpiresAt time.Time `json:"certificate_ends,omitzero"` // of the cell's own certificate
 	Warnings             []string  `json:"warnings,omitempty"`        // problems on the host, such as a firewall that blocks traffic

@@ -80,7 +80,7 @@ type Instance struct {
 
 	// OpenRequests are what a Draining instance waits for, until DrainUntil at most.
 	OpenRequests OpenRequests `json:"open_requests,omitzero"`
-	DrainUntil   time.Time    `json:"drain_until,omitzero"`
+	DrainUntil   time.Time    `json:"drain_until,omitzero"` // while it drains: when it is stopped at the latest
 
 	Stray   bool          `json:"stray,omitempty"`   // running, but unknown to this brain's store
 	Crashes int           `json:"crashes"`           // in a row; reset after it has run for a while, see cells.CrashReset
@@ -139,15 +139,15 @@ func (in Instance) Succeeded() bool { return in.State == Completed && in.Cause =
 // PullProgress is the progress of an image pull, in bytes. Total is 0 until
 // it is known.
 type PullProgress struct {
-	Done  int64 `json:"done"`
-	Total int64 `json:"total"`
+	Done  int64 `json:"done"`  // bytes
+	Total int64 `json:"total"` // bytes; 0: not known yet
 }
 
 // A PortMapping is a port of a container. Routers that can't use the private
 // network reach it at a port of its cell.
 type PortMapping struct {
-	Container int `json:"container"`
-	Host      int `json:"host"` // 0: closed, because all routers use the private network
+	Container int `json:"container"` // port in the container
+	Host      int `json:"host"`      // 0: closed, because all routers use the private network
 }
 
 // CellState is the brain's view of a cell's health.
@@ -163,9 +163,9 @@ const (
 // A Cell is a node that runs containers.
 type Cell struct {
 	ID               string            `json:"id"`
-	Zone             string            `json:"zone"`
-	Labels           map[string]string `json:"labels,omitempty"`
-	Address          string            `json:"address"` // hostname or IP address, without port
+	Zone             string            `json:"zone"`             // failure zone
+	Labels           map[string]string `json:"labels,omitempty"` // for placement rules
+	Address          string            `json:"address"`          // hostname or IP address, without port
 	State            CellState         `json:"state"`
 	Draining         bool              `json:"draining,omitempty"`          // gets no new instances, and its instances are moved to other cells
 	AllowsPrivileged bool              `json:"allows_privileged,omitempty"` // runs apps with App.Privileged
@@ -186,9 +186,9 @@ type InstanceCount struct{ Running, Claimed int }
 
 // Resources are the resources of a cell, or those an instance needs.
 type Resources struct {
-	MemoryMB   int `json:"memory_mb"` // MiB
-	DiskMB     int `json:"disk_mb"`   // MiB
-	Containers int `json:"containers"`
+	MemoryMB   int `json:"memory_mb"`           // MiB
+	DiskMB     int `json:"disk_mb"`             // MiB
+	Containers int `json:"containers"`          // number of containers
 	CPUMilli   int `json:"cpu_milli,omitempty"` // thousandths of a core
 }
 

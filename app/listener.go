@@ -13,9 +13,9 @@ const MaxListeners = 16
 
 // A Listener is where a process of an instance accepts connections.
 type Listener struct {
-	Address netip.AddrPort `json:"address,omitzero"` // 0.0.0.0 and :: stand for all addresses; zero: a Unix socket
-	Socket  string         `json:"socket,omitempty"` // path of a Unix socket
-	Process string         `json:"process,omitempty"`
+	Address netip.AddrPort `json:"address,omitzero"`  // 0.0.0.0 and :: stand for all addresses; zero: a Unix socket
+	Socket  string         `json:"socket,omitempty"`  // path of a Unix socket
+	Process string         `json:"process,omitempty"` // name of the listening process
 }
 
 // String returns where it listens, such as "port 8080" or "127.0.0.1:3000".

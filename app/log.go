@@ -48,9 +48,9 @@ type LogLine struct {
 	Seq     uint64    `json:"seq"`  // 1, 2, 3… per GUID; a gap means lost lines
 	At      time.Time `json:"at"`   // when the line was read from the app
 	Stream  Stream    `json:"stream"`
-	Source  string    `json:"source"` // SourceApp, SourceCell, …
-	Text    string    `json:"text"`   // without the trailing newline
-	Partial bool      `json:"partial,omitempty"`
+	Source  string    `json:"source"`            // SourceApp, SourceCell, …
+	Text    string    `json:"text"`              // without the trailing newline
+	Partial bool      `json:"partial,omitempty"` // the line continues in the next one
 }
 
 // IsDropNotice reports whether l stands for dropped lines: those after the

@@ -38,7 +38,7 @@ type Project struct {
 
 	Quota           Quota       `json:"quota,omitzero"`
 	SharedQuota     SharedQuota `json:"shared_quota,omitzero"`
-	DefaultMemoryMB int         `json:"default_memory_mb,omitempty"` // see DefaultLimitMB; 0: the constant DefaultMemoryMB
+	DefaultMemoryMB int         `json:"default_memory_mb,omitempty"` // MiB, for apps without a limit under a memory quota; 0: 128
 
 	Usage QuotaUsage `json:"usage,omitzero"` // only in the list of projects; never stored
 }

@@ -27,9 +27,9 @@ type SharedQuota struct {
 
 // QuotaUsage is what counts against a Quota.
 type QuotaUsage struct {
-	MemoryMB  int `json:"memory_mb"`
-	Instances int `json:"instances"`
-	Volumes   int `json:"volumes"`
+	MemoryMB  int `json:"memory_mb"` // sum of the memory limits, in MiB
+	Instances int `json:"instances"` // including tasks and builds
+	Volumes   int `json:"volumes"`   // named volumes
 
 	// Unlimited is how many of the instances have no memory limit. They count with the project's default
 	// limit, and under a memory quota their number can't grow.

@@ -5,10 +5,10 @@ package app
 type RebalanceMove struct {
 	App    string `json:"app"`
 	Index  int    `json:"index"`
-	ID     string `json:"id"` // Placement.ID that ends
-	From   string `json:"from"`
-	To     string `json:"to"`
-	Reason string `json:"why"`
+	ID     string `json:"id"`   // Placement.ID that ends
+	From   string `json:"from"` // ID of its cell
+	To     string `json:"to"`   // ID of the new cell
+	Reason string `json:"why"`  // why it would move
 }
 
 // RebalanceStatus is the progress of rebalancing, or what it would do.

@@ -43,7 +43,7 @@ const (
 type Rollout struct {
 	RolloutOptions
 	From      uint64       `json:"from"` // previous revision
-	To        uint64       `json:"to"`
+	To        uint64       `json:"to"`   // new revision
 	State     RolloutState `json:"state"`
 	Reason    string       `json:"reason,omitempty"` // why it failed
 	StartedAt time.Time    `json:"started_at"`

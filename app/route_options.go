@@ -58,7 +58,7 @@ type RouteOptions struct {
 	RateLimit       string `json:"rate_limit,omitempty"`        // for all clients together, such as "100/s", "30/m" or "500/h"; empty: no limit
 	RateBurst       int    `json:"rate_burst,omitempty"`        // requests allowed at once; 0: those of one second, at least 1
 	ClientRateLimit string `json:"client_rate_limit,omitempty"` // the same per client address
-	ClientRateBurst int    `json:"client_rate_burst,omitempty"`
+	ClientRateBurst int    `json:"client_rate_burst,omitempty"` // requests that a client may send at once; see ClientRateLimit
 
 	RequestHeaders  *HeaderRules `json:"request_headers,omitempty"`
 	ResponseHeaders *HeaderRules `json:"response_headers,omitempty"`
@@ -84,7 +84,7 @@ func (o *RouteOptions) Restricts() bool {
 type HeaderRules struct {
 	Set    map[string]string `json:"set,omitempty" secret:"value"` // replace existing values
 	Add    map[string]string `json:"add,omitempty" secret:"value"` // keep existing values
-	Remove []string          `json:"remove,omitempty"`
+	Remove []string          `json:"remove,omitempty"`             // names of the fields to remove
 }
 
 func (h *HeaderRules) clone() *HeaderRules {

@@ -15,7 +15,7 @@ type RouteStatus struct {
 	Address      netip.Addr      `json:"address,omitzero"`                  // of a PortRoute
 	Problem      string          `json:"problem,omitempty"`                 // why the port could not be opened
 	Apps         []string        `json:"apps"`                              // names of the apps that have this route
-	Options      []string        `json:"options,omitempty" secret:"option"` // as RouteOptions.KeyValues returns them
+	Options      []string        `json:"options,omitempty" secret:"option"` // as KEY=VALUE
 	Backends     []BackendStatus `json:"backends"`                          // healthy instances, sorted by app and index; never null
 
 	Connections *PortRouteStats `json:"connections,omitempty"` // of a PortRoute
@@ -34,7 +34,7 @@ type Backend struct {
 // A BackendStatus is the current state of a Backend in one or more routers.
 type BackendStatus struct {
 	Backend
-	InFlight int  `json:"in_flight"`
+	InFlight int  `json:"in_flight"`         // open requests and connections
 	Ejected  bool `json:"ejected,omitempty"` // outlier ejection: gets no requests because connections to it failed
 
 	EjectedBy []string `json:"ejected_by,omitempty"` // cells whose routers have ejected it

@@ -139,10 +139,10 @@ type RouterStats struct {
 	Connections     int64  `json:"connections"` // open client connections
 	Routes          int    `json:"routes"`      // HTTP routes
 
-	Apps       map[string]RequestStats `json:"apps,omitempty"`     // apps that have a route
-	Backends   []BackendStatus         `json:"backends,omitempty"` // those with open requests or connections, or ejected
-	PortRoutes []PortRouteStats        `json:"tcp,omitempty"`      // by port
-	PortsInUse []PortInUse             `json:"ports_in_use,omitempty"`
+	Apps       map[string]RequestStats `json:"apps,omitempty"`         // apps that have a route
+	Backends   []BackendStatus         `json:"backends,omitempty"`     // those with open requests or connections, or ejected
+	PortRoutes []PortRouteStats        `json:"tcp,omitempty"`          // by port
+	PortsInUse []PortInUse             `json:"ports_in_use,omitempty"` // ports that other programs have
 }
 
 // RequestStats are the request counters of an app.
@@ -155,15 +155,15 @@ type RequestStats struct {
 // PortRouteStats are the connection counters of a PortRoute. The connections of a
 // UDP route are its sessions: the packets from and to the same port of a client.
 type PortRouteStats struct {
-	ExternalPort int        `json:"external"`
+	ExternalPort int        `json:"external"` // port of the router
 	Protocol     Transport  `json:"protocol,omitempty"`
-	Address      netip.Addr `json:"address,omitzero"`
-	SNI          string     `json:"sni,omitempty"`
+	Address      netip.Addr `json:"address,omitzero"` // zero: all addresses
+	SNI          string     `json:"sni,omitempty"`    // TLS server name; empty: any
 	App          string     `json:"app"`
 	Problem      string     `json:"problem,omitempty"` // why the port could not be opened
 	Open         int        `json:"open"`              // connections
-	Total        uint64     `json:"total"`
-	Failed       uint64     `json:"failed"`   // no instance accepted them, or the connection limit was reached
-	Received     uint64     `json:"received"` // bytes from clients
-	Sent         uint64     `json:"sent"`     // bytes to clients
+	Total        uint64     `json:"total"`             // connections since the router started
+	Failed       uint64     `json:"failed"`            // no instance accepted them, or the connection limit was reached
+	Received     uint64     `json:"received"`          // bytes from clients
+	Sent         uint64     `json:"sent"`              // bytes to clients
 }

@@ -36,10 +36,10 @@ type Schedule struct {
 	// Fields below are set by the brain.
 
 	CreatedAt time.Time     `json:"created_at"`
-	LastAt    time.Time     `json:"last_at,omitzero"` // latest scheduled time that was handled
-	NextAt    time.Time     `json:"next_at,omitzero"` // zero: never
-	Runs      uint64        `json:"runs"`             // number of tasks created; the latest is NAME-Runs
-	History   []ScheduleRun `json:"history,omitempty"`
+	LastAt    time.Time     `json:"last_at,omitzero"`  // latest scheduled time that was handled
+	NextAt    time.Time     `json:"next_at,omitzero"`  // zero: never
+	Runs      uint64        `json:"runs"`              // number of tasks created; the latest is NAME-Runs
+	History   []ScheduleRun `json:"history,omitempty"` // recent runs
 }
 
 // A ScheduleRun is the outcome of one scheduled time.

@@ -37,27 +37,27 @@ const (
 // A SessionRequest describes what a session should do.
 type SessionRequest struct {
 	Kind       SessionKind  `json:"kind"`
-	Command    []string     `json:"command,omitempty"`
-	ShellLine  string       `json:"line,omitempty"`   // command line for the shell
-	Path       string       `json:"path,omitempty"`   // absolute, or relative to the app's working directory
-	KeepOwners bool         `json:"owners,omitempty"` // for SessionWrite: keep the owners from the tar stream; false: the app's user owns all files
-	Env        []string     `json:"env,omitempty"`    // NAME=value, in addition to the app's own
-	User       string       `json:"user,omitempty"`   // for SessionExec, in the format of Spec.User; empty: the app's
-	Dir        string       `json:"dir,omitempty"`    // for SessionExec: working directory; empty: the app's
-	TTY        bool         `json:"tty,omitempty"`    // allocate a terminal; standard error then arrives on ChanStdout
-	Term       string       `json:"term,omitempty"`   // terminal type, such as xterm
+	Command    []string     `json:"command,omitempty"` // for SessionExec: the program and its arguments
+	ShellLine  string       `json:"line,omitempty"`    // command line for the shell
+	Path       string       `json:"path,omitempty"`    // absolute, or relative to the app's working directory
+	KeepOwners bool         `json:"owners,omitempty"`  // for SessionWrite: keep the tar stream's owners; false: the app's user owns all
+	Env        []string     `json:"env,omitempty"`     // NAME=value, in addition to the app's own
+	User       string       `json:"user,omitempty"`    // for SessionExec, in the format of Spec.User; empty: the app's
+	Dir        string       `json:"dir,omitempty"`     // for SessionExec: working directory; empty: the app's
+	TTY        bool         `json:"tty,omitempty"`     // allocate a terminal; standard error then arrives on ChanStdout
+	Term       string       `json:"term,omitempty"`    // terminal type, such as xterm
 	Size       TerminalSize `json:"size,omitzero"`
-	Host       string       `json:"host,omitempty"`
+	Host       string       `json:"host,omitempty"` // for SessionDial and SessionListen
 	Port       int          `json:"port,omitempty"` // 0: any free port, for SessionListen only
-	ConnID     string       `json:"conn,omitempty"`
+	ConnID     string       `json:"conn,omitempty"` // for SessionAccept
 
 	Volume *VolumeTransfer `json:"volume,omitempty"`
 }
 
 // TerminalSize is the size of a terminal in characters; 0: unknown.
 type TerminalSize struct {
-	Cols int `json:"cols"`
-	Rows int `json:"rows"`
+	Cols int `json:"cols"` // columns
+	Rows int `json:"rows"` // lines
 }
 
 // A PendingSession is a session that is waiting for its cell to connect.
@@ -114,7 +114,7 @@ type SessionOpened struct {
 // SessionAccepted announces a connection. It must be accepted soon with a
 // SessionAccept session.
 type SessionAccepted struct {
-	ConnID     string `json:"conn"`
+	ConnID     string `json:"conn"` // for SessionRequest.ConnID
 	RemoteAddr string `json:"from"` // ip:port of the client
 }
 

@@ -34,8 +34,8 @@ type Task struct {
 
 	Schedule  string          `json:"schedule,omitempty"` // schedule that created it; empty: a user did
 	State     State           `json:"state"`
-	Failed    bool            `json:"failed,omitempty"` // Completed with an exit code other than 0, or without one
-	Cancelled bool            `json:"cancelled,omitempty"`
+	Failed    bool            `json:"failed,omitempty"`    // Completed with an exit code other than 0, or without one
+	Cancelled bool            `json:"cancelled,omitempty"` // a user has canceled it
 	Reason    string          `json:"reason,omitempty"`    // why it failed, or what it is waiting for
 	ExitCode  *int            `json:"exit_code,omitempty"` // of the latest attempt; nil: the process did not exit by itself
 	Result    string          `json:"result,omitempty"`    // content of the result file
@@ -93,11 +93,11 @@ type Attempt struct {
 
 // CallbackStatus is the delivery status of a task's webhook.
 type CallbackStatus struct {
-	Attempts  int       `json:"tries"`
+	Attempts  int       `json:"tries"`             // delivery attempts so far
 	Delivered bool      `json:"done,omitempty"`    // the receiver accepted it
 	GaveUp    bool      `json:"gave_up,omitempty"` // failed for good, without further retries
 	Reason    string    `json:"reason,omitempty"`  // why the latest attempt failed
-	NextAt    time.Time `json:"next_at,omitzero"`
+	NextAt    time.Time `json:"next_at,omitzero"`  // time of the next attempt
 }
 
 // Finished reports whether no further delivery attempts will be made.
@@ -110,7 +110,7 @@ type AttemptStatus struct {
 	EndedAt    time.Time `json:"ended_at,omitzero"` // set when State is Completed
 	Failed     bool      `json:"failed,omitempty"`  // Instance.Reason says why
 	ExitCode   *int      `json:"exit_code,omitempty"`
-	Result     string    `json:"result,omitempty"`
+	Result     string    `json:"result,omitempty"`    // content of the task's result file
 	LastLogSeq uint64    `json:"log_lines,omitempty"` // Seq of its last log line
 }
 

@@ -22,8 +22,8 @@ type Volume struct {
 	// path is on a cell that allows apps to use it.
 	Source string `json:"source"`
 
-	Path     string `json:"path"` // in the container
-	ReadOnly bool   `json:"read_only,omitempty"`
+	Path     string `json:"path"`                // in the container
+	ReadOnly bool   `json:"read_only,omitempty"` // containers can't write to it
 
 	// Shared makes a named volume belong to the project, as in Compose: all
 	// instances of all apps that name it use the same folder, on one cell.
@@ -115,8 +115,8 @@ func (v Volume) NFS() (host, port, dir string, err error) {
 // A VolumeKey identifies a named volume: that of one instance index of an
 // app, or of a task, whose Index is 0; or that of a project.
 type VolumeKey struct {
-	App     string `json:"app"` // empty for a volume of a project
-	Name    string `json:"name"`
+	App     string `json:"app"`  // empty for a volume of a project
+	Name    string `json:"name"` // the volume's name
 	Index   int    `json:"index"`
 	Project string `json:"project,omitempty"` // empty for a volume of an app
 }
@@ -226,10 +226,10 @@ type VolumeStatus struct {
 	StoredVolume
 	Apps            []string    `json:"apps,omitempty"` // the apps and tasks that have it, by name
 	State           VolumeState `json:"state"`
-	Bytes           int64       `json:"bytes"`            // 0: unknown
-	CellUnavailable bool        `json:"away,omitempty"`   // its cell doesn't respond
-	Dir             string      `json:"folder,omitempty"` // on the cell, relative to its data folder
-	Conflicts       []string    `json:"conflicts,omitempty"`
+	Bytes           int64       `json:"bytes"`               // 0: unknown
+	CellUnavailable bool        `json:"away,omitempty"`      // its cell doesn't respond
+	Dir             string      `json:"folder,omitempty"`    // on the cell, relative to its data folder
+	Conflicts       []string    `json:"conflicts,omitempty"` // files that both the user and the app have changed
 }
 
 // VolumeDir returns the name of a volume's folder: APP.NAME.INDEX.ID, where APP

@@ -21,11 +21,11 @@ type VolumeTransfer struct {
 type VolumeBackup struct {
 	Name         string    `json:"name"` // unique; also that of the archive, without .tar.zst
 	Volume       VolumeKey `json:"volume"`
-	At           time.Time `json:"at"`    // when it began
-	Cell         string    `json:"cell"`  // where the volume was
-	Bytes        int64     `json:"bytes"` // of the volume, as it was last measured; 0: unknown
-	ArchiveBytes int64     `json:"archive_bytes"`
-	SHA256       string    `json:"sha256"` // of the archive, in hexadecimal
+	At           time.Time `json:"at"`            // when it began
+	Cell         string    `json:"cell"`          // where the volume was
+	Bytes        int64     `json:"bytes"`         // of the volume, as it was last measured; 0: unknown
+	ArchiveBytes int64     `json:"archive_bytes"` // size of the archive
+	SHA256       string    `json:"sha256"`        // of the archive, in hexadecimal
 
 	Problem string `json:"problem,omitempty"` // why nothing else is known of it: its description is damaged
 }

@@ -1,6 +1,6 @@
 // Package client is the Go client of the brain's HTTP API. The command line,
 // the cells and the proxy of `ltc dashboard` use it. Start reading with Client;
-// its methods are grouped in files by resource. Package api documents the API.
+// its methods are grouped in files by resource. api/openapi.yaml documents the API.
 package client
 
 import (

@@ -36,7 +36,7 @@ func TestEveryPathChecksRole(t *testing.T) {
 	secret := []string{"/api/v1/users", "/api/v1/tokens", "/api/v1/support", "/api/v1/debug-logs", "/api/v1/store", "/api/v1/ssh-keys", "/api/v1/services/:name", "/api/v1/apps/:name/exec", "/api/v1/tasks/:name/exec"}
 	forCells := []string{"/work", "/report", "/routing", "/cells/:id/router", "/apps-certificate", "/cells/:id/logs", "/log-cursors", "/membership", "/ring", "/certificate", "/sessions", "/sessions/:session", "/cells/:id/secrets/:secret"}
 	for _, r := range routes {
-		if r.Path == "/api/v1/ping" || r.Method+" "+r.Path == "POST /api/v1/session" {
+		if r.Path == "/api/v1/ping" || r.Path == "/api/v1/openapi.yaml" || r.Method+" "+r.Path == "POST /api/v1/session" {
 			continue
 		}
 		right := "Bearer " + user

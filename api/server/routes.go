@@ -7,6 +7,7 @@ import (
 
 	"github.com/gin-gonic/gin"
 
+	"lattice/api"
 	"lattice/app"
 	"lattice/internal/changes"
 )
@@ -44,12 +45,13 @@ func Paths() []string {
 	return all
 }
 
-// routes returns the table of all API paths, which the comment of package
-// api documents.
+// routes returns the table of all API paths. After a change, describe it in
+// openapi_operations_test.go and run `make docs`.
 func (s *server) routes() []route {
 	const v1 = "/api/v1"
 	return []route{
 		{http.MethodGet, v1 + "/ping", rolePublic, allProjects, s.ping},
+		{http.MethodGet, v1 + "/openapi.yaml", rolePublic, allProjects, s.showOpenAPI},
 		{http.MethodGet, v1 + "/info", RoleViewer, noProject, s.info},
 		{http.MethodPost, v1 + "/apps", RoleEditor, ofHandler, s.createApp},
 		{http.MethodGet, v1 + "/apps", RoleViewer, ofHandler, s.listApps},
@@ -176,6 +178,8 @@ func (s *server) routes() []route {
 func (s *server) ping(c *gin.Context) { s.writeJSON(c, http.StatusOK, struct{}{}) }
 
 func (s *server) info(c *gin.Context) { s.writeJSON(c, http.StatusOK, s.cfg.Info) }
+
+func (s *server) showOpenAPI(c *gin.Context) { c.Data(http.StatusOK, "application/yaml", api.OpenAPI) }
 
 // respond sends v, or err if it isn't nil.
 func (s *server) respond(c *gin.Context, status int, v any, err error) {

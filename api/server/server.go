@@ -5,7 +5,7 @@
 // Start reading with routes.go, the table of all paths with the role each one
 // requires and whose project it concerns. The handlers are in one file per resource, such as apps.go, next to
 // the interface they call. stream.go has everything about streamed responses.
-// Package api documents the API; its tests run this server with a real client.
+// api/openapi.yaml documents the API, and the tests of package api run this server with a real client.
 package server
 
 import (

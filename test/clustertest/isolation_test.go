@@ -37,7 +37,7 @@ type victim struct {
 var notOfAProject = []string{
 	"Drains", "Features", "Network", "Damaged",
 	"/ping", "/info", "/doctor", "/support", "/debug-logs", "/cells", "/rebalance", "/strays", "/session", "/history", "/registries",
-	"/images/allowed", "/domains", "/features", "/tokens", "/store",
+	"/images/allowed", "/domains", "/features", "/tokens", "/store", "/openapi.yaml",
 }
 
 // validBodies has a body for each path with which users of a project can change something. The server would

@@ -24,6 +24,7 @@ import (
 const rights = `
 anyone:
 	GET /ping
+	GET /openapi.yaml
 	POST /session
 admin editor viewer shop-editor shop-viewer:
 	GET /info

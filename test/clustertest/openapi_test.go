@@ -1,0 +1,417 @@
+package clustertest_test
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"crypto/tls"
+	"encoding/json"
+	"fmt"
+	"io"
+	"mime"
+	"net/http"
+	"os"
+	"path/filepath"
+	"regexp"
+	"runtime"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/getkin/kin-openapi/openapi3"
+	"github.com/getkin/kin-openapi/openapi3filter"
+	"github.com/getkin/kin-openapi/routers"
+
+	"lattice/api"
+	"lattice/api/client"
+	"lattice/app"
+	"lattice/auth"
+	"lattice/test/clustertest"
+)
+
+// An apiTour sends requests to a real brain, and validates them and their responses against the OpenAPI document that
+// the brain serves.
+type apiTour struct {
+	t         *testing.T
+	c         *clustertest.Cluster
+	admin     caller
+	doc       *openapi3.T
+	succeeded map[string]bool // by operation ID
+}
+
+// schemaStart matches the beginning of a schema's properties in the document.
+var schemaStart = regexp.MustCompile(`(?m)^( +)properties:$`)
+
+func newAPITour(t *testing.T, c *clustertest.Cluster) *apiTour {
+	status, text := caller{c.ClientWithToken(""), ""}.send(t, c, http.MethodGet, "/api/v1/openapi.yaml", "")
+	if status != http.StatusOK || text != string(must(os.ReadFile("../../api/openapi.yaml"))(t)) {
+		t.Fatalf("the brain doesn't serve api/openapi.yaml: got %d %.200s", status, text)
+	}
+	// Clients must accept new fields, but this test must not.
+	text = schemaStart.ReplaceAllString(text, "${1}additionalProperties: false\n$0")
+	doc := must(openapi3.NewLoader().LoadFromData([]byte(text)))(t)
+	must(0, doc.Validate(t.Context()))(t)
+	return &apiTour{t: t, c: c, admin: caller{c.Client, c.Ready.Token}, doc: doc, succeeded: map[string]bool{}}
+}
+
+// find returns the documented operation for a request, and the values of its path parameters.
+func (a *apiTour) find(req *http.Request) (*routers.Route, map[string]string) {
+	have := strings.Split(strings.TrimPrefix(req.URL.Path, "/api/v1"), "/")
+	for path, item := range a.doc.Paths.Map() {
+		values := map[string]string{}
+		if op := item.GetOperation(req.Method); op != nil && slices.EqualFunc(strings.Split(path, "/"), have, func(want, have string) bool {
+			values[strings.Trim(want, "{}")] = have
+			return want == have || strings.HasPrefix(want, "{")
+		}) {
+			return &routers.Route{Spec: a.doc, Path: path, PathItem: item, Method: req.Method, Operation: op}, values
+		}
+	}
+	a.t.Fatalf("%s %s isn't in the document", req.Method, req.URL.Path)
+	return nil, nil
+}
+
+// do sends "METHOD PATH [BODY]" as an admin, and wants it to succeed.
+func (a *apiTour) do(request string, header ...string) []byte {
+	a.t.Helper()
+	return a.as(a.admin, 0, request, header...)
+}
+
+// as sends a request and returns the response's body, or the last value that it has read from a stream. want is the
+// status of an error, or 0 for success.
+func (a *apiTour) as(who caller, want int, request string, header ...string) []byte {
+	t := a.t
+	t.Helper()
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	parts := append(strings.SplitN(request, " ", 3), "")
+	req := must(http.NewRequestWithContext(ctx, parts[0], a.c.Ready.API+"/api/v1"+parts[1], strings.NewReader(parts[2])))(t)
+	req.Header.Set("Content-Type", "application/json")
+	if who.token != "" {
+		req.Header.Set("Authorization", "Bearer "+who.token)
+	}
+	for pair := range slices.Chunk(header, 2) {
+		req.Header.Set(pair[0], pair[1])
+	}
+	route, values := a.find(req)
+	in := &openapi3filter.RequestValidationInput{Request: req, Route: route, PathParams: values, Options: &openapi3filter.Options{
+		AuthenticationFunc: openapi3filter.NoopAuthenticationFunc, RejectWhenRequestBodyNotSpecified: true, SkipSettingDefaults: true,
+	}}
+	if want == 0 {
+		if err := openapi3filter.ValidateRequest(ctx, in); err != nil {
+			t.Errorf("%s: the document doesn't allow the request: %v", request, err)
+		}
+		for name := range req.URL.Query() {
+			if route.Operation.Parameters.GetByInAndName("query", name) == nil {
+				t.Errorf("%s: the document lacks the query parameter %s", request, name)
+			}
+		}
+	}
+	resp := must(who.Transport().RoundTrip(req))(t)
+	defer resp.Body.Close()
+	body := a.validate(request, in, resp)
+	if resp.StatusCode != want && (want != 0 || resp.StatusCode >= 300) {
+		t.Fatalf("%s: got %d %s", request, resp.StatusCode, body)
+	}
+	a.succeeded[route.Operation.OperationID] = a.succeeded[route.Operation.OperationID] || want == 0
+	return body
+}
+
+func (a *apiTour) validate(request string, in *openapi3filter.RequestValidationInput, resp *http.Response) (body []byte) {
+	t := a.t
+	t.Helper()
+	documented := in.Route.Operation.Responses.Status(resp.StatusCode)
+	kind, _, _ := mime.ParseMediaType(resp.Header.Get("Content-Type"))
+	switch {
+	case documented == nil:
+		t.Fatalf("%s: the document lacks the status %d: %s", request, resp.StatusCode, must(io.ReadAll(resp.Body))(t))
+	case kind == "" && len(documented.Value.Content) == 0:
+		return nil
+	case documented.Value.Content[kind] == nil:
+		t.Fatalf("%s: the document lacks the content type %q", request, kind)
+	case kind == "application/x-ndjson" || kind == "text/event-stream":
+		endless := in.Request.Method == http.MethodGet && in.Request.URL.Query().Get("lines") == ""
+		return a.validateStream(request, documented.Value.Content[kind].Schema.Value, resp.Body, endless)
+	case kind == "application/json":
+		body = must(io.ReadAll(resp.Body))(t)
+	}
+	out := &openapi3filter.ResponseValidationInput{RequestValidationInput: in, Status: resp.StatusCode, Header: resp.Header,
+		Options: &openapi3filter.Options{ExcludeResponseBody: body == nil}}
+	if err := openapi3filter.ValidateResponse(t.Context(), out.SetBodyBytes(body)); err != nil {
+		t.Errorf("%s: %v\n%s", request, err, body)
+	}
+	return body
+}
+
+// validateStream validates each value of a stream, and returns the last one. If the stream is endless, it only reads the
+// current state.
+func (a *apiTour) validateStream(request string, schema *openapi3.Schema, r io.Reader, endless bool) (last []byte) {
+	a.t.Helper()
+	for lines := bufio.NewScanner(r); lines.Scan(); {
+		line := bytes.TrimPrefix(lines.Bytes(), []byte("data: "))
+		if len(line) == 0 || bytes.HasPrefix(line, []byte("id: ")) {
+			continue
+		}
+		var v any
+		must(0, json.Unmarshal(line, &v))(a.t)
+		if err := schema.VisitJSON(v); err != nil {
+			a.t.Errorf("%s: %v\n%s", request, err, line)
+		}
+		if last = bytes.Clone(line); endless && (request != "GET /live" || bytes.Contains(line, []byte(`"complete":true`))) {
+			break
+		}
+	}
+	if last == nil {
+		a.t.Errorf("%s: the stream is empty", request)
+	}
+	return last
+}
+
+func decoded[T any](t *testing.T, body []byte) (v T) {
+	t.Helper()
+	must(0, json.Unmarshal(body, &v))(t)
+	return v
+}
+
+func encoded(v any) string {
+	text, _ := json.Marshal(v)
+	return string(text)
+}
+
+var upgrade = []string{
+	"Connection", "Upgrade", "Upgrade", "websocket", "Sec-WebSocket-Version", "13", "Sec-WebSocket-Key", "MDEyMzQ1Njc4OWFiY2RlZg==",
+}
+
+// TestOpenAPI calls every operation of the OpenAPI document, so a new one fails it until it is part of the tour.
+func TestOpenAPI(t *testing.T) {
+	t.Parallel()
+	c := clustertest.New(t)
+	node := c.AddCell("a", "--router")
+	a := newAPITour(t, c)
+	a.strays()
+	a.apps()
+	a.tasks()
+	a.readEverything()
+	a.cellProtocol(node)
+	a.changeApps()
+	a.volumes()
+	a.settings()
+	a.users()
+	a.errors()
+	a.cleanUp()
+	needRealContainers := []string{"uploadSource", "connectSession"} // only their errors are checked
+	for _, item := range a.doc.Paths.Map() {
+		for _, op := range item.Operations() {
+			if !a.succeeded[op.OperationID] && !slices.Contains(needRealContainers, op.OperationID) {
+				t.Errorf("the tour doesn't call %s", op.OperationID)
+			}
+		}
+	}
+}
+
+const webApp = `{"name": "web", "image": "cluster/test", "env": {"GREETING": "hello"}, "secrets": [{"secret": "password"}],
+	"services": [{"service": "db"}], "routes": [{"host": "web"}, {"host": "web.example.com", "path": "/api", "options": {}}]}`
+
+func (a *apiTour) apps() {
+	a.do(`PUT /secrets/password?dry_run=true {"content": "aHVzaA=="}`)
+	a.do(`PUT /secrets/password {"content": "aHVzaA=="}`)
+	a.do(`PUT /services/db {"credentials": {"user": "ann", "port": 5432}, "tags": ["sql"]}`)
+	a.do(`PUT /log-drains/out {"url": "https://logs.invalid/in"}`)
+	a.do(`PUT /registries/registry.invalid?check=false {"username": "ann", "password": "hush"}`)
+	a.do(`PUT /domains/example.com`)
+	a.do(`POST /ssh-keys {"name": "laptop", "key": "` + sshKey + `"}`)
+	a.do(`POST /apps?dry_run=true ` + webApp)
+	a.do(`POST /apps ` + webApp)
+	a.do(`POST /apps {"name": "db.shop", "image": "cluster/test", "volumes": [{"source": "data", "path": "/data"}]}`)
+	a.c.WaitRunning("web", 1)
+	a.c.WaitRunning("db.shop", 1)
+	a.c.Get("web", "/print/hello")
+	a.c.Wait("its line is in the log", func() bool { return hasLine(a.t, a.c, "web", "hello") })
+	a.do(`GET /apps/web/exec?index=0`, upgrade...)
+}
+
+func (a *apiTour) tasks() {
+	const spec = `"spec": {"image": "cluster/test", "command": ["sleep"]}`
+	a.do(`POST /tasks {"name": "job", ` + spec + `}`)
+	a.do(`POST /schedules {"name": "yearly", "cron": "0 0 29 2 *", "task": {` + spec + `}}`)
+	build := decoded[app.Task](a.t, a.do(`POST /builds {"image": "cluster/built", "builder": "cluster/test"}`))
+	a.do(`POST /tasks/` + build.Name + `/cancel`)
+	a.c.Wait("the task runs", func() bool { return decoded[app.Task](a.t, a.do(`GET /tasks/job`)).State == app.Running })
+	a.do(`GET /tasks/job/exec`, upgrade...)
+	a.do(`POST /tasks/job/cancel`)
+}
+
+func (a *apiTour) readEverything() {
+	viewer := addUser(a.t, a.c, "viewer") // whose responses are redacted
+	for _, path := range strings.Fields(`/ping /openapi.yaml /info /apps /apps/web /apps/web/revisions /apps/web/settings
+		/routes /tasks /tasks/job /builds
+		/schedules /schedules/yearly /images /images/allowed /registries /volumes /secrets /services /log-drains /session /cells /rebalance
+		/strays /projects /domains /features /doctor /live /history?app=web /history?cell=a /apps?watch=true /apps/web?watch=true
+		/tasks?watch=true /tasks/job?watch=true /builds?watch=true /schedules?watch=true /schedules/yearly?watch=true /cells?watch=true
+		/events?lines=-1 /events?follow=true&since=1&app=web&project=*&kind=app /apps/web/logs?lines=-1 /logs?follow=true&project=def*
+		/logs?lines=1&app=web&index=0&source=APP&stream=stdout&grep=hel&since=2020-01-01T00:00:00Z&until=2200-01-01T00:00:00Z`) {
+		a.do("GET " + path)
+		a.as(viewer, 0, "GET "+path)
+	}
+	for _, path := range strings.Fields(`/services/db /users /ssh-keys /tokens /support /store /debug-logs?follow=true`) {
+		a.do("GET " + path)
+	}
+	a.do(`GET /clients/linux/` + runtime.GOARCH)
+	a.do(`GET /events?lines=5`, "Accept", "text/event-stream", "Last-Event-ID", "1")
+}
+
+func (a *apiTour) changeApps() {
+	a.do(`PUT /apps/web/instances?dry_run=true {"instances": 1000}`)
+	a.do(`PUT /apps/web/instances {"instances": 2}`)
+	a.c.WaitRunning("web", 2)
+	a.do(`PUT /apps/web/clients/db.shop`)
+	a.do(`DELETE /apps/web/clients/db.shop`)
+	update := api.UpdateRequest{App: decoded[app.Status](a.t, a.do(`GET /apps/web`)).App}
+	update.App.MemoryMB, update.Strategy = 64, app.Canary
+	a.do(`PUT /apps/web?dry_run=true ` + encoded(update))
+	a.do(`PUT /apps/web ` + encoded(update))
+	a.c.Wait("the rollout is paused", func() bool { return a.c.Status("web").App.Rollout.State == app.RolloutPaused })
+	a.do(`GET /apps/web`)
+	a.do(`POST /apps/web/promote`)
+	a.do(`GET /apps/web/revisions`)
+	a.do(`POST /apps/web/rollback {"revision": 1}`)
+	a.do(`POST /apps/web/stop`)
+	a.do(`POST /apps/web/start`)
+	a.c.WaitRunning("web", 2)
+	a.do(`POST /apps/web/restart {}`)
+}
+
+// cellProtocol acts as the cell a, with its certificate.
+func (a *apiTour) cellProtocol(node *clustertest.Node) {
+	t := a.t
+	saved := decoded[struct{ Certificate, Key string }](t, must(os.ReadFile(filepath.Join(node.DataDir, "cell", "join.json")))(t))
+	cert := must(auth.KeyPair([]byte(saved.Certificate), auth.Secret(saved.Key)))(t)
+	cfg := client.Config{URL: a.c.Ready.API, CA: a.c.Ready.CA, Certificate: func() *tls.Certificate { return cert }}
+	cell := caller{Client: must(client.New(cfg))(t)}
+	defer cell.Close()
+	instances := append(a.c.Status("db.shop").Instances, a.c.Status("web").Instances...)
+	version := a.c.Status("web").App.SecretVersions["password"]
+	node.Stop()
+	defer node.Start()
+
+	for _, path := range []string{"work", "membership", "routing", "sessions", "secrets/password?version=" + version} {
+		a.as(cell, 0, "GET /cells/a/"+path)
+	}
+	a.as(cell, 0, `POST /cells/a/report `+encoded(app.CellReport{Cell: "a", Checksum: "sum", Instances: instances}))
+	a.as(cell, 0, `PATCH /cells/a/report `+encoded(app.CellReport{Cell: "a", Checksum: "sum", Usage: make(app.UsageList, 2)}))
+	a.as(cell, 0, `POST /cells/a/router {"cell": "a", "version": 0}`)
+	a.as(cell, 0, `POST /cells/a/ring {"revision": 1}`)
+	a.as(cell, 0, "POST /cells/a/logs web\t0\tguid\t1\t1\tout\tAPP\t\thello\n", "Content-Type", "text/plain")
+	a.as(cell, 0, `POST /cells/a/log-cursors ["guid"]`)
+	a.as(cell, 404, `GET /cells/a/sessions/none`, upgrade...)
+	a.as(cell, 0, `POST /cells/a/apps-certificate `+encoded(api.CertificateRenewal{CSR: newCSR(t, "a", "*.lattice.test")}))
+	a.as(cell, 0, `POST /cells/a/certificate `+encoded(api.CertificateRenewal{CSR: newCSR(t, "a")}))
+
+	token := decoded[api.NewJoinToken](t, a.do(`POST /tokens {"ttl": "1h", "uses": 2}`))
+	a.as(caller{a.c.Client, token.Token}, 0, `POST /join `+encoded(api.JoinRequest{Cell: "spare", CSR: newCSR(t, "spare")}))
+	a.do(`DELETE /tokens/` + token.ID)
+	a.do(`POST /cells/spare/revoke`)
+}
+
+func newCSR(t *testing.T, cell string, names ...string) string {
+	csr, _, err := auth.NewRequest(cell, names...)
+	return string(must(csr, err)(t))
+}
+
+func (a *apiTour) volumes() {
+	a.c.AddCell("b")
+	a.c.WaitRunning("db.shop", 1)
+	volume := "/volumes/" + findVolume(a.t, a.c, "db.shop/data/0").ID
+	backup := decoded[app.VolumeProgress](a.t, a.do(`POST `+volume+`/backup {"stop": false}`)).Backup
+	a.do(`PUT ` + volume + `/backups {"cron": "@yearly"}`)
+	a.do(`GET /volume-backups`)
+	a.do(`POST ` + volume + `/move {"cell": "b"}`)
+	a.do(`POST /volume-backups/` + backup.Name + `/restore {"volume": "copy.shop", "cell": "b"}`)
+	a.do(`GET /volumes`)
+	a.do(`DELETE /volumes/` + findVolume(a.t, a.c, "copy.shop").ID)
+	a.do(`DELETE /volume-backups/` + backup.Name)
+}
+
+func (a *apiTour) settings() {
+	feature := decoded[[]app.Feature](a.t, a.do(`GET /features`))[0]
+	a.do(fmt.Sprintf(`PUT /features/%s {"enabled": %t}`, feature.Name, feature.Enabled))
+	a.do(`PATCH /projects/shop {"allow": ["ports"], "quota": {"memory_mb": 1024}, "add_domains": ["shop.example.com"]}`)
+	a.do(`PUT /images/allowed {"patterns": ["cluster/**"]}`)
+	a.do(`POST /images/prune {"unused": "0s", "own": true, "dry_run": true}`)
+	a.do(`POST /gossip/rotate`)
+	a.do(`POST /rebalance {"max_in_flight": 1}`)
+	a.do(`DELETE /rebalance`)
+	a.do(`PUT /cells/a/drain {}`)
+	a.do(`GET /cells`)
+	a.do(`DELETE /cells/a/drain`)
+}
+
+// strays restores a backup of the brain that doesn't know two running apps.
+func (a *apiTour) strays() {
+	backup := a.c.Backup()
+	a.c.Create("kept", 1, app.Spec{})
+	a.c.Create("dropped", 1, app.Spec{})
+	a.c.Brain.Stop()
+	a.c.Restore(backup)
+	a.c.Brain.Start()
+	a.c.Wait("there are strays", func() bool {
+		strays, _ := a.c.Strays(a.t.Context())
+		return len(strays) == 2
+	})
+	a.do(`GET /strays`)
+	a.do(`POST /strays/adopt {"app": "kept"}`)
+	a.do(`POST /strays/discard {}`)
+}
+
+func (a *apiTour) users() {
+	a.do(`POST /users {"name": "ann", "role": "editor", "projects": ["shop"]}`)
+	a.do(`PUT /users/ann {"rights": {"role": "viewer", "projects": null}}`)
+	ann := caller{a.c.Client, decoded[api.NewUser](a.t, a.do(`PUT /users/ann {}`)).Token}
+	link := decoded[api.LoginLink](a.t, a.as(ann, 0, `POST /session/link`))
+	a.as(caller{Client: a.c.Client}, 0, `POST /session {"code": "`+link.Code+`"}`, "X-Lattice", "1")
+	a.as(ann, 0, `DELETE /session`)
+	a.as(ann, 403, `POST /apps/db.shop/stop`)
+	a.as(ann, 404, `GET /apps/web`)
+	a.do(`DELETE /users/ann`)
+	a.as(ann, 401, `GET /apps`)
+}
+
+func (a *apiTour) errors() {
+	a.as(a.admin, 400, `POST /apps {"nmae": "web"}`)
+	a.as(a.admin, 409, `POST /apps {"name": "db.shop", "image": "cluster/test"}`)
+	a.as(a.admin, 409, `DELETE /secrets/password`)
+	a.as(a.admin, 422, `PUT /apps/web/instances {"instances": -1}`)
+	a.as(a.admin, 404, `POST /strays/adopt {"app": "none"}`)
+	a.as(a.admin, 404, `GET /logs?app=none`)
+	a.as(a.admin, 422, `GET /logs?lines=many`)
+	a.as(a.admin, 404, `PUT /builds/none/source source`, "Content-Type", "application/gzip")
+}
+
+func (a *apiTour) cleanUp() {
+	for _, path := range strings.Fields(`/apps/db.shop?volumes=true /tasks/job /schedules/yearly /log-drains/out /registries/registry.invalid
+		/domains/example.com /ssh-keys/laptop`) {
+		a.do("DELETE " + path)
+	}
+	a.do(`PUT /secrets/unused {"content": ""}`)
+	a.do(`DELETE /secrets/unused`)
+	a.do(`PUT /services/unused {"credentials": {"user": "ann"}}`)
+	a.do(`DELETE /services/unused`)
+}
+
+// TestOpenAPIHasTheRoles compares the document with the rights that TestRightsOnEveryPath checks on a running brain.
+func TestOpenAPIHasTheRoles(t *testing.T) {
+	t.Parallel()
+	callers := map[any]string{
+		"public": "anyone", "viewer": "admin editor viewer shop-editor shop-viewer", "editor": "admin editor shop-editor",
+		"admin": "admin", "admin-or-cell": "admin cell", "cell": "cell", "join": "join",
+	}
+	doc := must(openapi3.NewLoader().LoadFromData(api.OpenAPI))(t)
+	for pattern, who := range allowed() {
+		method, path, _ := strings.Cut(pattern, " /api/v1")
+		item := doc.Paths.Find(pathParameter.ReplaceAllString(path, "{$0}"))
+		if item == nil || item.GetOperation(method) == nil {
+			t.Errorf("%s isn't in the document", pattern)
+		} else if role := item.GetOperation(method).Extensions["x-role"]; callers[role] != strings.Join(who, " ") {
+			t.Errorf("%s: the document has the role %v, but it is for %v", pattern, role, who)
+		}
+	}
+}
