@@ -14,7 +14,7 @@ func TestRestoredBrainGoesOn(t *testing.T) {
 	t.Parallel()
 	l, brain, _ := cluster(t, "c1")
 	brain.ltc("create", "hello", "lattice/hello", "-i", "2", "-e", "COLOUR=blue")
-	brain.ltc("push", "../cell/bundle/hello.tar", "own:1")
+	brain.ltc("push", "../../node/cell/bundle/hello.tar", "own:1")
 	if out, code := brain.withInput("s3cret\n", "registry", "add", "private.lan", "--username", "me", "--password-stdin", "--no-check"); code != 0 {
 		t.Fatalf("registry add: %s", out)
 	}

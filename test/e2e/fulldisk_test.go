@@ -235,7 +235,7 @@ func TestFullDiskAtTheBrain(t *testing.T) {
 	if code, _, errs := brain.lattice("create", "other", "lattice/hello", "-e", "A="+strings.Repeat("x", 100_000)); code == 0 || !strings.Contains(errs, "disk of the brain is full") {
 		t.Errorf("ltc create: exit code %d\n%s", code, errs)
 	}
-	if code, _, errs := brain.lattice("push", "../cell/bundle/hello.tar", "full:1"); code == 0 || !strings.Contains(errs, "no space is left on the brain's disk") {
+	if code, _, errs := brain.lattice("push", "../../node/cell/bundle/hello.tar", "full:1"); code == 0 || !strings.Contains(errs, "no space is left on the brain's disk") {
 		t.Errorf("ltc push: exit code %d\n%s", code, errs)
 	}
 	out := brain.ltc("list")

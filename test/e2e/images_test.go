@@ -195,7 +195,7 @@ func (h *host) withoutDockerImages(image string, refused func(code int, want str
 	if out := h.ltc("explain", "web"); !strings.Contains(out, "feature enable docker-images") {
 		h.t.Errorf("explain:\n%s", out)
 	}
-	h.ltc("push", "../cell/bundle/hello.tar", "own:1")
+	h.ltc("push", "../../node/cell/bundle/hello.tar", "own:1")
 	h.ltc("create", "pushed", "cluster/own:1", "-m", "64")
 	if out := h.ltc("events", "--kind", "feature"); !strings.Contains(out, "docker-images is disabled: 2 apps need it") {
 		h.t.Errorf("events:\n%s", out)
@@ -437,7 +437,7 @@ func TestPushAFile(t *testing.T) {
 	}
 	h.ltc("create", "web", "cluster/team/web:1", "-m", "64")
 	h.mustGet("web."+domain, "/")
-	if out := h.ltc("push", "../cell/bundle/hello.tar", "hi:2"); !strings.Contains(out, "cluster/hi:2") {
+	if out := h.ltc("push", "../../node/cell/bundle/hello.tar", "hi:2"); !strings.Contains(out, "cluster/hi:2") {
 		t.Errorf("push of an OCI archive: %s", out)
 	}
 	h.ltc("create", "hi", "cluster/hi:2", "-m", "64")

@@ -58,7 +58,7 @@ func (h *host) push(ref string) {
 // sampleImage unpacks the archive that `make build` bundled and returns its image.
 func sampleImage(t *testing.T, dir string) v1.Image {
 	t.Helper()
-	f, err := os.Open("../cell/bundle/hello.tar")
+	f, err := os.Open("../../node/cell/bundle/hello.tar")
 	if err != nil {
 		t.Fatalf("%v: run `make build` first", err)
 	}
