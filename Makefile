@@ -259,7 +259,7 @@ $(CACHE)/syslog-ng:
 bench-logs: build $(CACHE)/syslog-ng ## logs beside rsyslog and syslog-ng, and searches beside ripgrep
 	@$(call apt,rsyslog rsyslog-openssl ripgrep openssl procps iproute2 libivykis0 libnet1 libpcre3 libwrap0 libglib2.0-0 libjson-c5)
 	CGO_ENABLED=0 $(GO) build -trimpath -o bin/bench-logs ./test/bench/logs
-	@unshare --net bin/bench-logs -syslog-ng $(CACHE)/syslog-ng
+	@bin/bench-logs -syslog-ng $(CACHE)/syslog-ng
 
 .PHONY: bench-scheduler
 bench-scheduler: ## placements beside Diego's, and on large clusters, on one core

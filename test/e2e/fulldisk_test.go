@@ -1,7 +1,6 @@
 package e2e
 
 import (
-	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -10,11 +9,12 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
+
+	testlab "lattice/test/lab"
 
 	"golang.org/x/sys/unix"
 
@@ -104,20 +104,11 @@ func (d *disk) free() {
 // cpu returns how much CPU time a process has used.
 func (p *proc) cpu(t *testing.T) time.Duration {
 	t.Helper()
-	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", p.cmd.Process.Pid))
+	used, err := testlab.CPUTime(p.cmd.Process.Pid)
 	if err != nil {
 		t.Fatal(err)
 	}
-	fields := strings.Fields(string(b[bytes.LastIndexByte(b, ')')+1:]))
-	ticks := 0
-	for _, f := range fields[11:13] { // user and system
-		n, err := strconv.Atoi(f)
-		if err != nil {
-			t.Fatal(err)
-		}
-		ticks += n
-	}
-	return time.Duration(ticks) * 10 * time.Millisecond
+	return used
 }
 
 // TestFullDiskAtACell fills the disk of the only cell: what runs must go on, what

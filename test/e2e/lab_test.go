@@ -15,14 +15,13 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime"
 	"strings"
 	"sync"
 	"syscall"
 	"testing"
 	"time"
 
-	"golang.org/x/sys/unix"
+	testlab "lattice/test/lab"
 
 	"lattice/app"
 )
@@ -43,6 +42,7 @@ func TestMain(m *testing.M) {
 // A lab is a few hosts on one switch. Everything it made is gone when the test ends.
 type lab struct {
 	t      *testing.T
+	net    *testlab.Lab
 	id     string // in the names of namespaces and links
 	dir    string
 	binary string
@@ -53,6 +53,7 @@ type lab struct {
 // A host is a network namespace with an address, a data folder and a client's home.
 type host struct {
 	*lab
+	in             *testlab.Host
 	name, ns, addr string
 	procs          []*proc
 }
@@ -70,42 +71,26 @@ func newLab(t *testing.T, names ...string) *lab {
 	if _, err := os.Stat(bin); err != nil {
 		t.Fatalf("%v: run `make build` first", err)
 	}
-	dir, err := os.MkdirTemp("", "lattice-e2e-")
+	network, err := testlab.New()
 	if err != nil {
 		t.Fatal(err)
 	}
-	l := &lab{t: t, id: filepath.Base(dir)[len("lattice-e2e-"):], dir: dir, binary: bin, began: time.Now()}
-	if len(l.id) > 8 {
-		l.id = l.id[len(l.id)-8:]
-	}
+	l := &lab{t: t, net: network, id: network.ID, dir: network.Dir, binary: bin, began: time.Now()}
 	t.Cleanup(l.tearDown)
-	l.run("ip", "netns", "add", l.switchNS())
-	l.run("ip", "-n", l.switchNS(), "link", "add", "sw", "type", "bridge")
-	l.run("ip", "-n", l.switchNS(), "link", "set", "sw", "up")
 	for i, name := range names {
 		l.addHost(name, fmt.Sprintf("10.99.0.%d", i+1))
 	}
 	return l
 }
 
-func (l *lab) switchNS() string { return "lat" + l.id + "-sw" }
-
 func (l *lab) addHost(name, addr string) *host {
-	h := &host{lab: l, name: name, ns: "lat" + l.id + "-" + name, addr: addr}
-	l.hosts = append(l.hosts, h)
-	port := fmt.Sprintf("p%d", len(l.hosts))
-	l.run("ip", "netns", "add", h.ns)
-	l.run("ip", "-n", h.ns, "link", "add", "eth0", "type", "veth", "peer", "name", port, "netns", l.switchNS())
-	l.run("ip", "-n", l.switchNS(), "link", "set", port, "master", "sw", "up")
-	l.run("ip", "-n", h.ns, "addr", "add", addr+"/24", "dev", "eth0")
-	l.run("ip", "-n", h.ns, "link", "set", "lo", "up")
-	l.run("ip", "-n", h.ns, "link", "set", "eth0", "up")
-	l.run("ip", "-n", h.ns, "route", "add", "default", "via", "10.99.0.254")
-	for _, d := range []string{h.data(), h.home()} {
-		if err := os.MkdirAll(d, 0o700); err != nil {
-			l.t.Fatal(err)
-		}
+	l.t.Helper()
+	in, err := l.net.Add(name, addr)
+	if err != nil {
+		l.t.Fatal(err)
 	}
+	h := &host{lab: l, in: in, name: name, ns: in.Namespace, addr: addr}
+	l.hosts = append(l.hosts, h)
 	return h
 }
 
@@ -123,14 +108,11 @@ func (l *lab) host(name string) *host {
 // on standard error while another test creates or deletes a namespace.
 func (l *lab) run(name string, args ...string) string {
 	l.t.Helper()
-	var stderr bytes.Buffer
-	cmd := exec.Command(name, args...)
-	cmd.Stderr = &stderr
-	out, err := cmd.Output()
+	out, err := testlab.Output(exec.Command(name, args...))
 	if err != nil {
-		l.t.Fatalf("%s %s: %v\n%s%s", name, strings.Join(args, " "), err, out, &stderr)
+		l.t.Fatal(err)
 	}
-	return string(out)
+	return out
 }
 
 // tearDown stops everything, shows logs when the test failed, and fails the
@@ -150,24 +132,14 @@ func (l *lab) tearDown() {
 	for _, left := range l.leftovers() {
 		l.t.Errorf("left behind: %s", left)
 	}
-	for _, h := range l.hosts {
-		l.dropNS(h.ns)
-	}
-	l.dropNS(l.switchNS())
-	if err := os.RemoveAll(l.dir); err != nil {
-		l.t.Errorf("remove the lab's folder: %v", err)
+	if err := l.net.Close(); err != nil {
+		l.t.Errorf("remove the lab: %v", err)
 	}
 	result := "ok"
 	if l.t.Failed() {
 		result = "FAIL"
 	}
 	fmt.Printf("%-4s %s (%.1fs)\n", result, l.t.Name(), time.Since(l.began).Seconds()) // progress: shown by `make test`
-}
-
-func (l *lab) dropNS(ns string) {
-	if out, err := exec.Command("ip", "netns", "del", ns).CombinedOutput(); err != nil {
-		l.t.Errorf("ip netns del %s: %v %s", ns, err, out)
-	}
 }
 
 // leftovers lists mounts, processes, control groups, links and nft tables that
@@ -199,15 +171,11 @@ func (l *lab) leftovers() []string {
 	return left
 }
 
-func (h *host) data() string { return filepath.Join(h.dir, h.name) }
-func (h *host) home() string { return filepath.Join(h.dir, h.name+"-home") }
+func (h *host) data() string { return h.in.Data }
+func (h *host) home() string { return h.in.Home }
 
 // command returns a command that runs in the host's network.
-func (h *host) command(name string, args ...string) *exec.Cmd {
-	cmd := exec.Command("nsenter", append([]string{"--net=/run/netns/" + h.ns, name}, args...)...)
-	cmd.Env = append(os.Environ(), "LATTICE_DATA_DIR="+h.data(), "LATTICE_CLI_HOME="+h.home(), "LATTICE_CELL_ID="+h.name, "NO_COLOR=1")
-	return cmd
-}
+func (h *host) command(name string, args ...string) *exec.Cmd { return h.in.Command(name, args...) }
 
 func (h *host) nft(args ...string) string {
 	out, err := h.command("nft", args...).CombinedOutput()
@@ -304,31 +272,8 @@ func (h *host) showLogs() {
 func tail(b []byte, n int) []byte { return b[max(0, len(b)-n):] }
 
 // dial connects from inside the host's network.
-func (h *host) dial(ctx context.Context, network, addr string) (c net.Conn, err error) {
-	err = h.inNetwork(func() (err error) {
-		// A literal address: the resolver's goroutines stay outside.
-		c, err = (&net.Dialer{Timeout: 5 * time.Second, FallbackDelay: -1}).DialContext(ctx, network, addr)
-		return err
-	})
-	return c, err
-}
-
-// inNetwork calls fn in the host's network, where the sockets that it opens stay.
-func (h *host) inNetwork(fn func() error) error {
-	done := make(chan error)
-	go func() { // the thread enters the namespace and ends with the goroutine
-		runtime.LockOSThread()
-		f, err := os.Open("/run/netns/" + h.ns)
-		if err == nil {
-			err = unix.Setns(int(f.Fd()), unix.CLONE_NEWNET)
-			f.Close()
-		}
-		if err == nil {
-			err = fn()
-		}
-		done <- err
-	}()
-	return <-done
+func (h *host) dial(ctx context.Context, network, addr string) (net.Conn, error) {
+	return h.in.Dial(ctx, network, addr)
 }
 
 // get asks the host's router for a path of an app, and returns status and body.

@@ -13,7 +13,7 @@ import (
 func (h *host) serveDNS(at, ip string) {
 	h.t.Helper()
 	var pc net.PacketConn
-	err := h.inNetwork(func() (err error) {
+	err := h.in.InNetwork(func() (err error) {
 		pc, err = net.ListenPacket("udp", at)
 		return err
 	})

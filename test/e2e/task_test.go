@@ -8,14 +8,11 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"strings"
 	"sync"
 	"testing"
 	"time"
-
-	"golang.org/x/sys/unix"
 
 	"lattice/app"
 )
@@ -281,27 +278,9 @@ func (h *host) tasksOf(schedule string, state app.State) []app.Task {
 // listen listens inside the host's network.
 func (h *host) listen(addr string) net.Listener {
 	h.t.Helper()
-	type result struct {
-		ln  net.Listener
-		err error
+	ln, err := h.in.Listen(addr)
+	if err != nil {
+		h.t.Fatal(err)
 	}
-	done := make(chan result)
-	go func() { // the thread enters the namespace and ends with the goroutine
-		runtime.LockOSThread()
-		var r result
-		f, err := os.Open("/run/netns/" + h.ns)
-		if err == nil {
-			err = unix.Setns(int(f.Fd()), unix.CLONE_NEWNET)
-			f.Close()
-		}
-		if r.err = err; err == nil {
-			r.ln, r.err = net.Listen("tcp", addr)
-		}
-		done <- r
-	}()
-	r := <-done
-	if r.err != nil {
-		h.t.Fatal(r.err)
-	}
-	return r.ln
+	return ln
 }

@@ -2,15 +2,15 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strings"
 	"sync"
 	"time"
+
+	"lattice/test/lab"
 
 	"lattice/api"
 	"lattice/api/client"
@@ -19,63 +19,38 @@ import (
 
 // lattice is a brain and three cells.
 type lattice struct {
-	*lab
-	procs  []*exec.Cmd
+	dir    string
+	hosts  map[string]*lab.Host
+	pids   []int // of the cells
 	client *client.Client
 }
 
+var cells = []string{"c1", "c2", "c3"}
+
 func (*lattice) name() string { return "lattice" }
-func (l *lattice) cell() int  { return l.procs[1].Process.Pid }
+func (l *lattice) cell() int  { return l.pids[0] }
 
 func (l *lattice) up() error {
 	brain := l.hosts["brain"]
-	p, err := brain.background("is ready", "bin/lattice", "brain")
-	if p != nil {
-		l.procs = append(l.procs, p)
-	}
-	if err != nil {
+	if _, err := brain.StartLattice("bin/lattice", "brain"); err != nil {
 		return err
 	}
-	token, err := brain.run("bin/lattice", "token")
-	if err != nil {
-		return err
-	}
+	token, err := brain.Output("bin/lattice", "token")
 	file := filepath.Join(l.dir, "token")
-	if err := os.WriteFile(file, []byte(token), 0o600); err != nil {
+	if err := errors.Join(err, os.WriteFile(file, []byte(token), 0o600)); err != nil {
 		return err
 	}
-	for _, name := range []string{"c1", "c2", "c3"} {
-		p, err := l.hosts[name].background("is ready", "bin/lattice", "cell", "--join", brain.addr, "--token-file", file)
-		if p != nil {
-			l.procs = append(l.procs, p)
-		}
+	for _, name := range cells {
+		pid, err := l.hosts[name].StartLattice("bin/lattice", "cell", "--join", brain.Addr, "--token-file", file)
 		if err != nil {
 			return err
 		}
+		l.pids = append(l.pids, pid)
 	}
-	if _, err := brain.run("bin/lattice", "registry", "add", l.hosts["reg"].addr+":5000", "--plain-http", "--no-check"); err != nil {
+	if err := brain.Run("bin/lattice", "registry", "add", l.hosts["reg"].Addr+":5000", "--plain-http", "--no-check"); err != nil {
 		return err
 	}
-	return l.connect(brain)
-}
-
-func (l *lattice) connect(brain *host) error {
-	var file struct {
-		Targets map[string]struct{ URL, Token, CA string }
-	}
-	b, err := os.ReadFile(filepath.Join(brain.dir, "home", ".lattice", "config.json"))
-	if err == nil {
-		err = json.Unmarshal(b, &file)
-	}
-	if err != nil {
-		return err
-	}
-	t := file.Targets["default"]
-	addr, err := brain.relay(strings.TrimPrefix(t.URL, "https://"))
-	if err != nil {
-		return err
-	}
-	l.client, err = client.New(client.Config{URL: "https://" + addr, Token: t.Token, CA: t.CA})
+	l.client, err = brain.Client()
 	return err
 }
 
@@ -123,9 +98,9 @@ func (l *lattice) forget(string, int) error {
 		return err
 	}
 	_, err = l.client.PruneImages(ctx, api.PruneRequest{})
-	for _, name := range []string{"c1", "c2", "c3"} {
+	for _, name := range cells {
 		for err == nil {
-			left, _ := filepath.Glob(filepath.Join(l.hosts[name].dir, "data/cell/containerd/io.containerd.content.v1.content/blobs/sha256/*"))
+			left, _ := filepath.Glob(filepath.Join(l.hosts[name].Data, "cell/containerd/io.containerd.content.v1.content/blobs/sha256/*"))
 			if len(left) == 0 {
 				break
 			}
@@ -137,29 +112,19 @@ func (l *lattice) forget(string, int) error {
 	return err
 }
 
-func (l *lattice) down() {
-	for _, name := range []string{"c1", "c2", "c3", "brain"} {
-		if _, err := l.hosts[name].run("bin/lattice", "down", "--delete-data"); err != nil {
-			fmt.Fprintln(os.Stderr, err)
-		}
-	}
-	for _, p := range l.procs {
-		p.Wait()
-	}
-}
-
 // ctr is a containerd on each host, with its command line.
 type ctr struct {
-	*lab
-	procs []*exec.Cmd
+	dir   string
+	hosts map[string]*lab.Host
+	pids  []int
 }
 
 const containerdVersion = "v2.4.2" // the one in go.mod
 
-func (*ctr) name() string             { return "ctr" }
-func (c *ctr) cell() int              { return c.procs[0].Process.Pid }
-func (c *ctr) bin(name string) string { return filepath.Join(c.dir, "bin", name) }
-func (c *ctr) socket(h *host) string  { return filepath.Join(h.dir, "containerd.sock") }
+func (*ctr) name() string                { return "ctr" }
+func (c *ctr) cell() int                 { return c.pids[0] }
+func (c *ctr) bin(name string) string    { return filepath.Join(c.dir, "bin", name) }
+func (c *ctr) socket(h *lab.Host) string { return filepath.Join(h.Data, "containerd.sock") }
 
 func (c *ctr) up() error {
 	// go install builds them with containerd's own go.mod, not with ours.
@@ -169,20 +134,18 @@ func (c *ctr) up() error {
 	if out, err := install.CombinedOutput(); err != nil {
 		return fmt.Errorf("build containerd and ctr: %w: %s", err, out)
 	}
-	for _, name := range []string{"c1", "c2", "c3"} {
+	for _, name := range cells {
 		h := c.hosts[name]
-		config := filepath.Join(h.dir, "containerd.toml")
-		text := fmt.Sprintf("version = 3\nroot = %q\nstate = %q\n[grpc]\naddress = %q\n", filepath.Join(h.dir, "ctr-root"), filepath.Join(h.dir, "ctr-state"), c.socket(h))
+		config := filepath.Join(h.Data, "containerd.toml")
+		text := fmt.Sprintf("version = 3\nroot = %q\nstate = %q\n[grpc]\naddress = %q\n", filepath.Join(h.Data, "ctr-root"), filepath.Join(h.Data, "ctr-state"), c.socket(h))
 		if err := os.WriteFile(config, []byte(text), 0o600); err != nil {
 			return err
 		}
-		p, err := h.background("containerd successfully booted", c.bin("containerd"), "-c", config)
-		if p != nil {
-			c.procs = append(c.procs, p)
-		}
+		pid, err := h.Start("containerd successfully booted", c.bin("containerd"), "-c", config)
 		if err != nil {
 			return err
 		}
+		c.pids = append(c.pids, pid)
 	}
 	return nil
 }
@@ -193,7 +156,7 @@ func (c *ctr) all(hosts int, args ...string) error {
 	var wg sync.WaitGroup
 	for i := range hosts {
 		h := c.hosts[fmt.Sprint("c", i+1)]
-		wg.Go(func() { _, errs[i] = h.run(c.bin("ctr"), append([]string{"-a", c.socket(h)}, args...)...) })
+		wg.Go(func() { errs[i] = h.Run(c.bin("ctr"), append([]string{"-a", c.socket(h)}, args...)...) })
 	}
 	wg.Wait()
 	return errors.Join(errs...)
@@ -207,11 +170,4 @@ func (c *ctr) pull(image string, hosts int) (time.Duration, error) {
 
 func (c *ctr) forget(image string, hosts int) error {
 	return c.all(hosts, "images", "rm", "--sync", image)
-}
-
-func (c *ctr) down() {
-	for _, p := range c.procs {
-		p.Process.Signal(os.Interrupt)
-		p.Wait()
-	}
 }

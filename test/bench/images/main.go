@@ -20,10 +20,9 @@ import (
 	"fmt"
 	"log"
 	"os"
-	"slices"
-	"strconv"
-	"strings"
 	"time"
+
+	"lattice/test/lab"
 )
 
 const (
@@ -54,24 +53,22 @@ type result struct {
 }
 
 func bench(rounds int) (err error) {
-	dir, err := os.MkdirTemp("", "lattice-bench-")
+	l, err := lab.New()
 	if err != nil {
 		return err
 	}
-	defer os.RemoveAll(dir)
-	l, err := newLab(dir)
+	defer func() { err = errors.Join(err, l.Close()) }()
+	hosts, err := l.AddAll("brain", "c1", "c2", "c3", "reg")
 	if err != nil {
 		return err
 	}
-	defer l.close()
-	reg, err := newRegistry(l.hosts["reg"])
+	reg, err := newRegistry(hosts["reg"])
 	if err != nil {
 		return err
 	}
 	fmt.Println("building ctr and containerd, starting a brain and three cells")
-	ours, peer := &lattice{lab: l}, &ctr{lab: l}
+	ours, peer := &lattice{dir: l.Dir, hosts: hosts}, &ctr{dir: l.Dir, hosts: hosts}
 	for _, c := range []contender{ours, peer} {
-		defer c.down()
 		if err := c.up(); err != nil {
 			return err
 		}
@@ -85,10 +82,11 @@ func bench(rounds int) (err error) {
 				if err != nil {
 					return err
 				}
-				before := cpuTime(c.cell())
+				before, err1 := lab.CPUTime(c.cell())
 				t, err := c.pull(image, n)
-				cpu := cpuTime(c.cell()) - before
-				if err = errors.Join(err, c.forget(image, n)); err != nil {
+				after, err2 := lab.CPUTime(c.cell())
+				cpu := after - before
+				if err = errors.Join(err, err1, err2, c.forget(image, n)); err != nil {
 					return fmt.Errorf("%s on %d: %w", c.name(), n, err)
 				}
 				left := float64(reg.left.Load()) / float64(size)
@@ -103,8 +101,8 @@ func bench(rounds int) (err error) {
 			}
 		}
 	}
-	r := result{One: median(took["lattice1"]), CtrOne: median(took["ctr1"]), Three: median(took["lattice3"]), CtrThree: median(took["ctr3"]), Upstream: median(upstream)}
-	r.PullRatio, r.ThreeRatio, r.CPURatio = r.One/r.CtrOne, r.Three/r.CtrThree, median(busy["lattice"])/median(busy["ctr"])
+	r := result{One: lab.Median(took["lattice1"]), CtrOne: lab.Median(took["ctr1"]), Three: lab.Median(took["lattice3"]), CtrThree: lab.Median(took["ctr3"]), Upstream: lab.Median(upstream)}
+	r.PullRatio, r.ThreeRatio, r.CPURatio = r.One/r.CtrOne, r.Three/r.CtrThree, lab.Median(busy["lattice"])/lab.Median(busy["ctr"])
 	fmt.Println()
 	return json.NewEncoder(os.Stdout).Encode(r)
 }
@@ -116,27 +114,4 @@ type contender interface {
 	pull(image string, hosts int) (time.Duration, error)
 	cell() int // the process that pulls on the first host
 	forget(image string, hosts int) error
-	down()
-}
-
-// cpuTime returns the CPU time that a process has used, including children it has waited
-// for, which unpack the image.
-func cpuTime(pid int) time.Duration {
-	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
-	if err != nil {
-		return 0
-	}
-	_, rest, _ := strings.Cut(string(stat), ") ")
-	f := strings.Fields(rest)
-	var ticks int
-	for _, text := range f[11:15] {
-		n, _ := strconv.Atoi(text) // the kernel writes numbers
-		ticks += n
-	}
-	return time.Duration(ticks) * 10 * time.Millisecond
-}
-
-func median(all []float64) float64 {
-	slices.Sort(all)
-	return all[len(all)/2]
 }

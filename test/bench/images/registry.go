@@ -3,11 +3,12 @@ package main
 import (
 	"io"
 	"log"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"strings"
 	"sync/atomic"
+
+	"lattice/test/lab"
 
 	"github.com/google/go-containerregistry/pkg/name"
 	memory "github.com/google/go-containerregistry/pkg/registry"
@@ -17,15 +18,15 @@ import (
 
 // A registry serves one image from memory and counts the bytes it sends.
 type registry struct {
-	host *host
+	host *lab.Host
 	now  atomic.Pointer[http.Handler]
 	left atomic.Int64 // bytes of layers and configs
 }
 
-func newRegistry(h *host) (*registry, error) {
+func newRegistry(h *lab.Host) (*registry, error) {
 	r := &registry{host: h}
-	var ln net.Listener
-	if err := h.inNetwork(func() (err error) { ln, err = net.Listen("tcp", h.addr+":5000"); return err }); err != nil {
+	ln, err := h.Listen(h.Addr + ":5000")
+	if err != nil {
 		return nil, err
 	}
 	go func() {
@@ -76,5 +77,5 @@ func (r *registry) fresh(repo string) (image string, size int64, err error) {
 	}
 	r.now.Store(&h)
 	r.left.Store(0)
-	return r.host.addr + ":5000/" + repo + ":1", size, nil
+	return r.host.Addr + ":5000/" + repo + ":1", size, nil
 }

@@ -7,52 +7,31 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strconv"
 	"strings"
 	"time"
+
+	"lattice/test/lab"
 )
 
 // lattice is a `lattice up`, whose cell sends logs to its brain by TLS as any other does.
 type lattice struct {
-	dir, shared string
-	proc        *exec.Cmd
-	rate        float64 // lines a second and core
+	*lab.Host
+	shared string
+	pid    int
+	rate   float64 // lines a second and core
 }
 
-func (l *lattice) up(*result) error {
-	os.Setenv("LATTICE_DATA_DIR", filepath.Join(l.dir, "data"))
-	os.Setenv("LATTICE_CLI_HOME", filepath.Join(l.dir, "home"))
-	log, err := os.Create(filepath.Join(l.dir, "lattice.log"))
-	if err != nil {
-		return err
-	}
-	defer log.Close()
-	cmd := exec.Command(*binary, "up", "--log-app-mb", "2000", "--log-total-mb", "4000", "--allow-path", l.shared)
-	cmd.Stdout, cmd.Stderr = log, log
-	if err := cmd.Start(); err != nil {
-		return err
-	}
-	l.proc = cmd
-	return waitUntil("lattice is ready", func() bool { b, _ := os.ReadFile(log.Name()); return bytes.Contains(b, []byte("is ready")) })
-}
-
-func (l *lattice) down() error {
-	if l.proc == nil {
-		return nil
-	}
-	l.proc.Process.Signal(os.Interrupt)
-	l.proc.Wait()
-	_, err := output(*binary, "down", "--delete-data")
+func (l *lattice) up(*result) (err error) {
+	l.pid, err = l.StartLattice(*binary, "up", "--log-app-mb", "2000", "--log-total-mb", "4000", "--allow-path", l.shared)
 	return err
 }
 
 // create starts an app that runs write.
 func (l *lattice) create(name, mode string) error {
-	_, err := output(*binary, "create", name, "lattice/hello", "--no-monitor", "--no-routes", "--no-wait", "-v", l.shared+":"+mountPoint+":ro", "--", mountPoint+"/write", mode)
-	return err
+	return l.Run(*binary, "create", name, "lattice/hello", "--no-monitor", "--no-routes", "--no-wait", "-v", l.shared+":"+mountPoint+":ro", "--", mountPoint+"/write", mode)
 }
 
 // ship measures the CPU time of shim, cell and brain for each burst.
@@ -62,25 +41,27 @@ func (l *lattice) ship(*result) error {
 	}
 	var shim int
 	err := waitUntil("the shim runs", func() bool {
-		out, _ := output("pgrep", "--oldest", "-f", l.dir+".*/lattice-shim") // the other is the spare
+		out, _ := l.Output("pgrep", "--oldest", "-f", l.Data+"/.*/lattice-shim") // the other is the spare
 		shim, _ = strconv.Atoi(strings.TrimSpace(out))
 		return shim > 0
 	})
 	var rates []float64
 	for i := 0; err == nil && i < *bursts; i++ {
-		before := cpuSeconds(l.proc.Process.Pid, shim)
+		before, err1 := lab.CPUTime(l.pid, shim)
 		err = errors.Join(os.Link(burstFile(l.shared, i), burstFile(l.shared, i)+".now"), waitUntil("all lines have arrived", func() bool {
 			time.Sleep(time.Second) // asking costs the brain CPU time, too
-			out, _ := output(*binary, "logs", "shop", "--no-follow", "-n", "1", "--source", "APP", "-o", "json")
+			out, _ := l.Output(*binary, "logs", "shop", "--no-follow", "-n", "1", "--source", "APP", "-o", "json")
 			return strings.Contains(out, fmt.Sprintf(`"seq":%d,`, (i+1)*burstLines))
 		}))
-		rates = append(rates, burstLines/(cpuSeconds(l.proc.Process.Pid, shim)-before))
+		after, err2 := lab.CPUTime(l.pid, shim)
+		err = errors.Join(err, err1, err2)
+		rates = append(rates, burstLines/(after-before).Seconds())
 	}
 	if err != nil {
 		return err
 	}
 	l.rate = printRate("lattice", rates)
-	sizes, err := output("du", "-sB", "MB", filepath.Join(l.shared, "all"), filepath.Join(l.dir, "data", "brain", "logs"))
+	sizes, err := l.Output("du", "-sB", "MB", filepath.Join(l.shared, "all"), filepath.Join(l.Data, "brain", "logs"))
 	if f := strings.Fields(sizes); err == nil {
 		fmt.Printf("%s of lines take %s on the brain\n", f[0], f[2])
 	}
@@ -88,8 +69,8 @@ func (l *lattice) ship(*result) error {
 }
 
 // eachLine calls fn with what an app has printed according to `ltc logs`, while it returns true.
-func eachLine(args []string, fn func(text []byte) bool) error {
-	cmd := exec.Command(*binary, append([]string{"logs", "--source", "APP"}, args...)...)
+func (l *lattice) eachLine(args []string, fn func(text []byte) bool) error {
+	cmd := l.Command(*binary, append([]string{"logs", "--source", "APP"}, args...)...)
 	cmd.Stderr = os.Stderr
 	out, err := cmd.StdoutPipe()
 	if err := errors.Join(err, cmd.Start()); err != nil {
@@ -113,7 +94,7 @@ func (l *lattice) countLost(r *result) error {
 	defer f.Close()
 	want := bufio.NewScanner(f)
 	r.Lost = *bursts * burstLines
-	return eachLine([]string{"shop", "--no-follow", "-n", "-1"}, func(text []byte) bool {
+	return l.eachLine([]string{"shop", "--no-follow", "-n", "-1"}, func(text []byte) bool {
 		for want.Scan() {
 			if bytes.Equal(want.Bytes(), text) {
 				r.Lost--
@@ -142,7 +123,7 @@ func (l *lattice) search(r *result) error {
 			continue
 		}
 		began := time.Now()
-		want, err := output("rg", "--no-config", "-F", "-m", "101", "-e", piece, path)
+		want, err := l.Output("rg", "--no-config", "-F", "-m", "101", "-e", piece, path)
 		rg, n := time.Since(began).Seconds(), strings.Count(want, "\n")
 		if err != nil {
 			return err
@@ -150,19 +131,19 @@ func (l *lattice) search(r *result) error {
 			continue
 		}
 		began = time.Now()
-		got, err := output(*binary, "logs", "shop", "--no-follow", "-n", "-1", "--source", "APP", "--grep", regexp.QuoteMeta(piece))
+		got, err := l.Output(*binary, "logs", "shop", "--no-follow", "-n", "-1", "--source", "APP", "--grep", regexp.QuoteMeta(piece))
 		ltc := time.Since(began).Seconds()
 		if err != nil || strings.Count(got, "\n") != n {
 			return errors.Join(err, fmt.Errorf("%q: found %d lines, but rg %d", piece, strings.Count(got, "\n"), n))
 		}
 		ours, theirs, ratios, ourSum, theirSum = append(ours, ltc), append(theirs, rg), append(ratios, ltc/rg), ourSum+ltc, theirSum+rg
 		if ltc/rg > r.WorstSearchRatio {
-			r.WorstSearchRatio, worst = round(ltc/rg), piece
+			r.WorstSearchRatio, worst = lab.Round(ltc/rg), piece
 		}
 	}
-	r.SearchRatio = round(ourSum / theirSum)
+	r.SearchRatio = lab.Round(ourSum / theirSum)
 	fmt.Printf("search: median %.0f ms, rg %.0f ms; ratio for 9 of 10 at most %.2f, worst %.2f for %q\n",
-		1000*quantile(ours, 0.5), 1000*quantile(theirs, 0.5), quantile(ratios, 0.9), r.WorstSearchRatio, worst)
+		1000*lab.Quantile(ours, 0.5), 1000*lab.Quantile(theirs, 0.5), lab.Quantile(ratios, 0.9), r.WorstSearchRatio, worst)
 	return nil
 }
 
@@ -173,7 +154,7 @@ func (l *lattice) delays(r *result) error {
 	}
 	beside, err := l.delay("beside-flood", 100)
 	if err == nil {
-		r.P99, r.BesideFlood = round(quantile(alone, 0.99)), round(quantile(beside, 1))
+		r.P99, r.BesideFlood = lab.Round(lab.Quantile(alone, 0.99)), lab.Round(lab.Quantile(beside, 1))
 	}
 	return err
 }
@@ -183,7 +164,7 @@ func (l *lattice) delay(name string, rate int) (ms []float64, err error) {
 	if err := l.create(name, strconv.Itoa(rate)); err != nil {
 		return nil, err
 	}
-	err = eachLine([]string{name, "-f", "-n", "0"}, func(text []byte) bool {
+	err = l.eachLine([]string{name, "-f", "-n", "0"}, func(text []byte) bool {
 		written, _ := strconv.ParseInt(string(text[bytes.LastIndexByte(text, ' ')+1:]), 10, 64) // else the delay is decades
 		ms = append(ms, 1000*time.Since(time.Unix(0, written)).Seconds())
 		return len(ms) < 16*rate
@@ -192,7 +173,7 @@ func (l *lattice) delay(name string, rate int) (ms []float64, err error) {
 		return nil, err
 	}
 	ms = ms[rate:]
-	fmt.Printf("%s, %d lines a second: median %.1f ms, p99 %.1f ms, longest %.1f ms\n", name, rate, quantile(ms, 0.5), quantile(ms, 0.99), quantile(ms, 1))
-	_, err = output(*binary, "remove", name)
+	fmt.Printf("%s, %d lines a second: median %.1f ms, p99 %.1f ms, longest %.1f ms\n", name, rate, lab.Quantile(ms, 0.5), lab.Quantile(ms, 0.99), lab.Quantile(ms, 1))
+	_, err = l.Output(*binary, "remove", name)
 	return ms, err
 }

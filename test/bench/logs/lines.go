@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 	"strconv"
 	"time"
+
+	"lattice/test/lab"
 )
 
 const (
@@ -42,8 +44,7 @@ func generate(dir string) error {
 			return err
 		}
 	}
-	_, err = output("sync", "-f", dir)
-	return err
+	return lab.Run("sync", "-f", dir)
 }
 
 // appendLine appends a line of a web shop: JSON, an access log, or text.

@@ -1,23 +1,18 @@
 // Command logs measures Lattice's logs: lines a second and core beside rsyslog
 // and syslog-ng, the delay until `ltc logs` shows a line, and searches beside
-// ripgrep. `make bench-logs` runs it, as root and in a network namespace of its
-// own. The last line of its output is JSON.
+// ripgrep. `make bench-logs` runs it, as root. The last line of its output is JSON.
 package main
 
 import (
-	"bytes"
 	"encoding/json"
 	"errors"
 	"flag"
 	"fmt"
-	"math"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"slices"
-	"strconv"
-	"strings"
 	"time"
+
+	"lattice/test/lab"
 )
 
 var (
@@ -49,61 +44,31 @@ func main() {
 }
 
 func run() (err error) {
-	dir, err := os.MkdirTemp("", "lattice-bench-")
+	hosts, err := lab.New()
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	l := &lattice{dir: dir, shared: filepath.Join(dir, "shared")}
-	if err := errors.Join(setUpNetwork(), os.Chmod(dir, 0o755), generate(l.shared)); err != nil {
-		return err
-	}
-	best, err := bestPeer(dir, burstFile(l.shared, 0))
+	defer func() { err = errors.Join(err, hosts.Close()) }()
+	h, err := hosts.Add("bench", "")
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, l.down()) }()
+	l := &lattice{Host: h, shared: filepath.Join(hosts.Dir, "shared")}
+	if err := errors.Join(os.Chmod(hosts.Dir, 0o755), generate(l.shared)); err != nil {
+		return err
+	}
+	best, err := bestPeer(h, hosts.Dir, burstFile(l.shared, 0))
+	if err != nil {
+		return err
+	}
 	var r result
 	for _, step := range []func(*result) error{l.up, l.ship, l.countLost, l.search, l.delays} {
 		if err := step(&r); err != nil {
 			return err
 		}
 	}
-	r.LinesRatio = round(l.rate / best)
+	r.LinesRatio = lab.Round(l.rate / best)
 	return json.NewEncoder(os.Stdout).Encode(r)
-}
-
-// setUpNetwork gives an empty network namespace an address and a default route.
-func setUpNetwork() error {
-	if routes, err := output("ip", "route"); err != nil || routes != "" {
-		return errors.Join(err, errors.New("this needs an empty network namespace: use `make bench-logs`"))
-	}
-	_, err := output("sh", "-ec", `ip link add eth0 type veth peer name peer0; ip addr add 10.99.0.1/24 dev eth0
-		for l in lo peer0 eth0; do ip link set $l up; done; ip route add default dev eth0`)
-	return err
-}
-
-func output(name string, args ...string) (string, error) {
-	out, err := exec.Command(name, args...).Output()
-	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
-		err = fmt.Errorf("%s %q: %w: %s", name, args, err, exit.Stderr)
-	}
-	return string(out), err
-}
-
-// cpuSeconds returns the CPU time that processes have used, with that of the kernel for them.
-func cpuSeconds(pids ...int) (sum float64) {
-	for _, pid := range pids {
-		b, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
-		if err != nil {
-			return math.NaN()
-		}
-		for _, field := range strings.Fields(string(b[bytes.LastIndexByte(b, ')')+1:]))[11:13] {
-			ticks, _ := strconv.ParseFloat(field, 64)
-			sum += ticks / 100
-		}
-	}
-	return sum
 }
 
 func waitUntil(what string, is func() bool) error {
@@ -114,9 +79,3 @@ func waitUntil(what string, is func() bool) error {
 	}
 	return nil
 }
-
-func quantile(values []float64, q float64) float64 {
-	return slices.Sorted(slices.Values(values))[int(q*float64(len(values)-1))]
-}
-
-func round(x float64) float64 { return math.Round(100*x) / 100 }

@@ -4,9 +4,10 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
+
+	"lattice/test/lab"
 )
 
 // A peer is a pair of log daemons: one reads the file $INPUT and sends it by TLS,
@@ -50,11 +51,11 @@ ruleset(name="r" ` + rsyslogQueue + `) {
 }}
 
 // bestPeer returns the lines a second and core of the faster peer, as the median of three runs.
-func bestPeer(dir, input string) (best float64, err error) {
+func bestPeer(h *lab.Host, dir, input string) (best float64, err error) {
 	for _, p := range peers {
 		rates := make([]float64, 3)
 		for i := range rates {
-			if rates[i], err = p.ship(filepath.Join(dir, p.name), input); err != nil {
+			if rates[i], err = p.ship(h, filepath.Join(dir, p.name), input); err != nil {
 				return 0, fmt.Errorf("%s: %w", p.name, err)
 			}
 		}
@@ -64,35 +65,36 @@ func bestPeer(dir, input string) (best float64, err error) {
 }
 
 func printRate(name string, rates []float64) (median float64) {
-	median = quantile(rates, 0.5)
-	fmt.Printf("%-9s %8.0f lines a second and core (%.0f to %.0f)\n", name, median, quantile(rates, 0), quantile(rates, 1))
+	median = lab.Quantile(rates, 0.5)
+	fmt.Printf("%-9s %8.0f lines a second and core (%.0f to %.0f)\n", name, median, lab.Quantile(rates, 0), lab.Quantile(rates, 1))
 	return median
 }
 
-func (p peer) ship(dir, input string) (float64, error) {
+func (p peer) ship(h *lab.Host, dir, input string) (float64, error) {
 	want, err := os.Stat(input)
 	if err := errors.Join(err, os.Mkdir(dir, 0o700)); err != nil {
 		return 0, err
 	}
 	defer os.RemoveAll(dir)
-	if _, err := output("openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=bench", "-keyout", dir+"/key", "-out", dir+"/cert"); err != nil {
+	if _, err := h.Output("openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=bench", "-keyout", dir+"/key", "-out", dir+"/cert"); err != nil {
 		return 0, err
 	}
 	var pids []int
 	for i, text := range []string{p.receiver, p.sender} {
 		conf := fmt.Sprint(dir, "/conf", i)
 		expand := strings.NewReplacer("$DIR", dir, "$INPUT", input, "$CONF", conf, "$NG", *syslogNG).Replace
-		cmd := exec.Command("sh", "-c", "exec "+expand(p.command))
+		cmd := h.Command("sh", "-c", "exec "+expand(p.command))
 		cmd.Stderr = os.Stderr
 		if err := errors.Join(os.WriteFile(conf, []byte(expand(text)+"\n"), 0o600), cmd.Start()); err != nil {
 			return 0, err
 		}
 		defer func() { cmd.Process.Kill(); cmd.Wait() }()
 		pids = append(pids, cmd.Process.Pid)
-		if err := waitUntil("it listens", func() bool { out, _ := output("ss", "-Hltn", "sport = 6514"); return out != "" }); err != nil {
+		if err := waitUntil("it listens", func() bool { out, _ := h.Output("ss", "-Hltn", "sport = 6514"); return out != "" }); err != nil {
 			return 0, err
 		}
 	}
 	err = waitUntil("all lines have arrived", func() bool { got, err := os.Stat(dir + "/out"); return err == nil && got.Size() >= want.Size() })
-	return burstLines / cpuSeconds(pids...), err
+	used, cpuErr := lab.CPUTime(pids...)
+	return burstLines / used.Seconds(), errors.Join(err, cpuErr)
 }

@@ -5,8 +5,9 @@ import (
 	"errors"
 	"io"
 	"net"
-	"slices"
 	"time"
+
+	"lattice/test/lab"
 )
 
 const (
@@ -177,6 +178,5 @@ func typical(n int, do func() error) (float64, error) {
 }
 
 func medianUS(times []time.Duration) float64 {
-	slices.Sort(times)
-	return float64(times[len(times)/2].Nanoseconds()) / 1000
+	return float64(lab.Median(times).Nanoseconds()) / 1000
 }

@@ -19,9 +19,9 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
-	"strings"
 	"time"
+
+	"lattice/test/lab"
 )
 
 func main() {
@@ -59,20 +59,17 @@ type client struct {
 }
 
 func bench(rounds int, each time.Duration) (err error) {
-	dir, err := os.MkdirTemp("", "lattice-bench-")
-	if err != nil {
+	l := &setup{}
+	if l.Lab, err = lab.New(); err != nil {
 		return err
 	}
-	defer os.RemoveAll(dir)
-	agent := filepath.Join(dir, "agent")
-	build := exec.Command("go", "build", "-o", agent, "./test/bench/network")
-	build.Env = append(os.Environ(), "CGO_ENABLED=0")
-	if out, err := build.CombinedOutput(); err != nil {
-		return fmt.Errorf("build the measuring program: %w: %s", err, out)
+	defer func() { err = errors.Join(err, l.Close()) }()
+	if l.hosts, err = l.AddAll("a", "b", "c", "docker"); err != nil {
+		return err
 	}
-	l, err := newLab(dir, agent)
-	defer l.close()
-	if err != nil {
+	l.agent = filepath.Join(l.Dir, "agent")
+	build := lab.Run("env", "CGO_ENABLED=0", "go", "build", "-o", l.agent, "./test/bench/network")
+	if err := errors.Join(build, l.cable("b", 1), l.cable("c", 2)); err != nil {
 		return err
 	}
 	fmt.Println("starting two cells and Docker")
@@ -97,33 +94,20 @@ func bench(rounds int, each time.Duration) (err error) {
 	}
 	fmt.Printf("\n%-34s %10s %10s %10s\n", fmt.Sprintf("medians of %d rounds", rounds), "Mbit/s", "reply µs", "connect µs")
 	for _, c := range clients {
-		fmt.Printf("%-34s %10.0f %10.1f %10.1f\n", c.name, median(all[c.name], sample.mbit), median(all[c.name], sample.reply), median(all[c.name], sample.connect))
+		fmt.Printf("%-34s %10.0f %10.1f %10.1f\n", c.name, medianOf(all[c.name], sample.mbit), medianOf(all[c.name], sample.reply), medianOf(all[c.name], sample.connect))
 	}
 	same := all[sameCell]
-	r := result{Tunnel: median(all[twoCells], sample.mbit), Lookup: median(same, func(s sample) float64 { return s.LookupUS })}
-	r.SameCell = median(same, sample.mbit) / median(all[dockerBridge], sample.mbit)
-	r.Connect = median(same, func(s sample) float64 { return s.ConnectUS[0] / s.ConnectUS[1] })
+	r := result{Tunnel: medianOf(all[twoCells], sample.mbit), Lookup: medianOf(same, func(s sample) float64 { return s.LookupUS })}
+	r.SameCell = medianOf(same, sample.mbit) / medianOf(all[dockerBridge], sample.mbit)
+	r.Connect = medianOf(same, func(s sample) float64 { return s.ConnectUS[0] / s.ConnectUS[1] })
 	fmt.Println()
 	return json.NewEncoder(os.Stdout).Encode(r)
 }
 
-func median(all []sample, of func(sample) float64) float64 {
+func medianOf(all []sample, of func(sample) float64) float64 {
 	var values []float64
 	for _, s := range all {
 		values = append(values, of(s))
 	}
-	return middle(values)
-}
-
-func middle(values []float64) float64 {
-	slices.Sort(values)
-	return values[len(values)/2]
-}
-
-// command runs a command to its end.
-func command(name string, args ...string) error {
-	if out, err := exec.Command(name, args...).CombinedOutput(); err != nil {
-		return fmt.Errorf("%s %s: %w: %s", name, strings.Join(args, " "), err, out)
-	}
-	return nil
+	return lab.Median(values)
 }

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"errors"
 	"fmt"
 	"net"
 	"os"
@@ -126,30 +125,10 @@ func freeAddr() (string, error) {
 	return ln.Addr().String(), ln.Close()
 }
 
-// cpuTime returns the processor time that the process and its children have
-// used so far.
-func cpuTime(pid int) (time.Duration, error) {
-	var ticks int
-	for _, p := range append([]int{pid}, children(pid)...) {
-		stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", p))
-		if err != nil {
-			return 0, err
-		}
-		_, rest, _ := strings.Cut(string(stat), ") ")
-		f := strings.Fields(rest)
-		user, err1 := strconv.Atoi(f[11])
-		system, err2 := strconv.Atoi(f[12])
-		if err := errors.Join(err1, err2); err != nil {
-			return 0, err
-		}
-		ticks += user + system
-	}
-	return time.Duration(ticks) * 10 * time.Millisecond, nil
-}
-
-func children(pid int) []int {
+// family returns a process and its children, such as nginx's workers.
+func family(pid int) []int {
 	list, _ := os.ReadFile(fmt.Sprintf("/proc/%d/task/%d/children", pid, pid))
-	var pids []int
+	pids := []int{pid}
 	for _, f := range strings.Fields(string(list)) {
 		if p, err := strconv.Atoi(f); err == nil {
 			pids = append(pids, p)

@@ -17,6 +17,8 @@ import (
 	"os"
 	"slices"
 	"time"
+
+	"lattice/test/lab"
 )
 
 func main() {
@@ -118,7 +120,7 @@ func (got samples) ratio(peer string, of func(sample) float64) float64 {
 	for i := range min(len(got["lattice"]), len(got[peer])) {
 		all = append(all, of(got["lattice"][i])/of(got[peer][i]))
 	}
-	return round(median(all))
+	return lab.Round(lab.Median(all))
 }
 
 // summary returns the last line of the output.
@@ -135,18 +137,9 @@ func summary(results map[scenario]samples) result {
 		PostHAProxy: results[post].ratio("haproxy", rate), PostStdlib: results[post].ratio("stdlib", rate),
 		ManyHAProxy: results[many].ratio("haproxy", rate), ManyHAProxyApps: results[many].ratio(haproxyApps, rate), ManyBase: results[many].ratio("base", rate),
 		OptionsStdlib: results[options].ratio("stdlib", rate),
-		P99:           got.ratio("haproxy", p99), CPU: round(median(cpu)), BytesPerRoute: round(bytesPerRoute(100_000)),
+		P99:           got.ratio("haproxy", p99), CPU: lab.Round(lab.Median(cpu)), BytesPerRoute: lab.Round(bytesPerRoute(100_000)),
 		Base: got.ratio("base", rate), P99Base: got.ratio("base", p99), PostBase: results[post].ratio("base", rate),
 	}
-}
-
-// median returns 0 for an empty slice.
-func median(all []float64) float64 {
-	if len(all) == 0 {
-		return 0
-	}
-	slices.Sort(all)
-	return all[len(all)/2]
 }
 
 // table prints, for each proxy, the run with the median request rate.
@@ -159,5 +152,3 @@ func table(all []*contender, s scenario, got samples) {
 		fmt.Printf("%-12s %10.0f %10v %10v %12.1f\n", c.name, g.rate, g.p50, g.p99, g.cpu)
 	}
 }
-
-func round(f float64) float64 { return float64(int64(f*100+0.5)) / 100 }

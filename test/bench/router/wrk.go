@@ -11,6 +11,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"lattice/test/lab"
 )
 
 // A scenario is a kind of load.
@@ -93,7 +95,7 @@ func (c *contender) measure(s scenario, each time.Duration) (sample, error) {
 	if _, err := wrk(c.addr, s, time.Second); err != nil { // warm
 		return sample{}, err
 	}
-	before, err := cpuTime(c.cmd.Process.Pid)
+	before, err := lab.CPUTime(family(c.cmd.Process.Pid)...)
 	if err != nil {
 		return sample{}, err
 	}
@@ -101,7 +103,7 @@ func (c *contender) measure(s scenario, each time.Duration) (sample, error) {
 	if err != nil {
 		return sample{}, err
 	}
-	after, err := cpuTime(c.cmd.Process.Pid)
+	after, err := lab.CPUTime(family(c.cmd.Process.Pid)...)
 	if err != nil {
 		return sample{}, err
 	}

@@ -20,6 +20,8 @@ import (
 	"syscall"
 	"time"
 
+	"lattice/test/lab"
+
 	"github.com/spf13/pflag"
 
 	"lattice/api/client"
@@ -168,16 +170,8 @@ func (b *brain) rss() float64 {
 
 // cpu returns the CPU time used so far.
 func (b *brain) cpu() time.Duration {
-	const tick = 10 * time.Millisecond // USER_HZ is 100 wherever Go runs
-	data, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", b.proc.Process.Pid))
-	_, rest, _ := strings.Cut(string(data), ") ")
-	fields := strings.Fields(rest)
-	if len(fields) < 13 {
-		return 0
-	}
-	user, _ := strconv.Atoi(fields[11])
-	system, _ := strconv.Atoi(fields[12])
-	return time.Duration(user+system) * tick
+	used, _ := lab.CPUTime(b.proc.Process.Pid) // if it has died, the next request says so
+	return used
 }
 
 // seen is the state of all cells according to the brain.

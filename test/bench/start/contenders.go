@@ -3,9 +3,9 @@ package main
 import (
 	"bufio"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"net/http"
 	"os"
@@ -15,71 +15,31 @@ import (
 	"strings"
 	"time"
 
+	"lattice/test/lab"
+
 	"lattice/api/client"
 	"lattice/app"
 )
 
 // lattice is `lattice up`, driven through its API as ltc drives it.
 type lattice struct {
-	*host
+	*lab.Host
 	binary string
-	proc   *exec.Cmd
+	pid    int
 	client *client.Client
 	router *http.Client
 }
 
 func (l *lattice) up() (err error) {
-	if l.proc, err = l.background("lattice.log", l.binary, "up"); err != nil {
+	if l.pid, err = l.StartLattice(l.binary, "up"); err != nil {
 		return err
 	}
-	if err := waitFor(filepath.Join(l.dir, "lattice.log"), "is ready"); err != nil {
+	if l.client, err = l.Client(); err != nil {
 		return err
 	}
-	if err := l.proxy(); err != nil {
-		return err
-	}
-	l.router = l.host.client("127.0.0.1:80")
+	l.router = clientOf(l.Host, "127.0.0.1:80")
 	_, err = l.start(-1) // unpacks the image
 	return err
-}
-
-// proxy makes a client. Its connections come from outside the namespace
-// through a relay, since the API's client dials by itself.
-func (l *lattice) proxy() error {
-	var file struct {
-		Targets map[string]struct{ URL, Token, CA string }
-	}
-	b, err := os.ReadFile(filepath.Join(l.dir, "home", ".lattice", "config.json"))
-	if err == nil {
-		err = json.Unmarshal(b, &file)
-	}
-	if err != nil {
-		return err
-	}
-	t := file.Targets["default"]
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		return err
-	}
-	go l.relay(ln, strings.TrimPrefix(t.URL, "https://"))
-	l.client, err = client.New(client.Config{URL: "https://" + ln.Addr().String(), Token: t.Token, CA: t.CA})
-	return err
-}
-
-func (l *lattice) relay(ln net.Listener, to string) {
-	for {
-		in, err := ln.Accept()
-		if err != nil {
-			return // the process ends
-		}
-		out, err := l.dial(context.Background(), "tcp", to)
-		if err != nil {
-			in.Close()
-			continue
-		}
-		go func() { in.(*net.TCPConn).ReadFrom(out); in.Close() }()
-		go func() { out.(*net.TCPConn).ReadFrom(in); out.Close() }()
-	}
 }
 
 func (l *lattice) start(i int) (time.Duration, error) {
@@ -115,11 +75,8 @@ const settled = 12 * time.Second
 // idle returns the resident memory of the process in MB.
 func (l *lattice) idle() (float64, error) {
 	time.Sleep(settled)
-	return memory(l.pid(), "Rss:")
+	return memory(l.pid, "Rss:")
 }
-
-// pid is the process itself: nsenter has become it.
-func (l *lattice) pid() int { return l.proc.Process.Pid }
 
 // crowdFigures are measured with many containers.
 type crowdFigures struct {
@@ -135,7 +92,7 @@ func (l *lattice) crowd() (f crowdFigures, err error) {
 	}
 	f.oneAppMB, err = l.perContainer(1, 100, func(name string) error {
 		began := time.Now()
-		err := l.run(l.binary, "scale", name, "100")
+		err := l.Run(l.binary, "scale", name, "100")
 		f.scale = time.Since(began)
 		return err
 	})
@@ -152,7 +109,7 @@ func (l *lattice) perContainer(apps, instances int, scale func(name string) erro
 	}
 	for i := range apps {
 		name := fmt.Sprint("many", i)
-		if err := l.run(l.binary, "create", name, "lattice/hello", "-m", "64M"); err != nil {
+		if err := l.Run(l.binary, "create", name, "lattice/hello", "-m", "64M"); err != nil {
 			return 0, err
 		}
 		defer func() { err = errors.Join(err, l.remove(name)) }()
@@ -168,12 +125,12 @@ func (l *lattice) perContainer(apps, instances int, scale func(name string) erro
 	return (max(0, after-before) + helpers) / float64(apps*instances), err
 }
 
-// helpers adds up the shims of this installation, and an older build's loggers.
+// helpers adds up the shims of this installation.
 func (l *lattice) helpers() (sum float64, err error) {
 	files, err := filepath.Glob("/proc/[0-9]*/cmdline")
 	for _, f := range files {
 		b, _ := os.ReadFile(f)
-		if s := string(b); strings.Contains(s, filepath.Join(l.dir, "data")) && (strings.Contains(s, "-shim") || strings.Contains(s, "lattice-logger")) {
+		if s := string(b); strings.Contains(s, l.Data+"/") && strings.Contains(s, "-shim") {
 			pid, _ := strconv.Atoi(filepath.Base(filepath.Dir(f)))
 			mb, err := memory(pid, "Pss:")
 			if err != nil {
@@ -183,13 +140,6 @@ func (l *lattice) helpers() (sum float64, err error) {
 		}
 	}
 	return sum, err
-}
-
-func (l *lattice) down() {
-	if err := l.run(l.binary, "down", "--delete-data"); err != nil {
-		fmt.Fprintln(os.Stderr, err)
-	}
-	l.proc.Wait()
 }
 
 // memory returns a figure of /proc/PID/smaps_rollup in MB.
@@ -208,23 +158,10 @@ func memory(pid int, field string) (float64, error) {
 	return 0, fmt.Errorf("no %s in smaps_rollup of %d", field, pid)
 }
 
-// waitFor waits until the file contains text.
-func waitFor(path, text string) error {
-	for deadline := time.Now().Add(30 * time.Second); ; time.Sleep(20 * time.Millisecond) {
-		b, err := os.ReadFile(path)
-		if strings.Contains(string(b), text) {
-			return nil
-		}
-		if time.Now().After(deadline) {
-			return errors.Join(fmt.Errorf("not ready within 30 s: %s", b), err)
-		}
-	}
-}
-
 // ctr is a containerd of its own with its command line.
 type ctr struct {
-	*host
-	proc *exec.Cmd
+	*lab.Host
+	dir string
 }
 
 const (
@@ -245,14 +182,14 @@ func (c *ctr) up() (err error) {
 		return fmt.Errorf("build containerd and ctr: %w: %s", err, out)
 	}
 	// With the flags of containerd's releases.
-	if err := command("env", "CGO_ENABLED=0", "go", "build", "-trimpath", "-tags", "no_grpc", "-ldflags", "-s -w", "-o", c.bin("containerd-shim-runc-v2"), containerdCommands+"containerd-shim-runc-v2"); err != nil {
+	if err := lab.Run("env", "CGO_ENABLED=0", "go", "build", "-trimpath", "-tags", "no_grpc", "-ldflags", "-s -w", "-o", c.bin("containerd-shim-runc-v2"), containerdCommands+"containerd-shim-runc-v2"); err != nil {
 		return err
 	}
 	archive := filepath.Join(c.dir, "hello.tar")
-	if err := command("go", "run", "-trimpath", "./examples/hello/image", "-o", archive); err != nil {
+	if err := lab.Run("go", "run", "-trimpath", "./examples/hello/image", "-o", archive); err != nil {
 		return err
 	}
-	helpers, err := filepath.Glob(filepath.Join(c.dir, "data", "cell", "bin", "*", "runc"))
+	helpers, err := filepath.Glob(filepath.Join(c.Data, "cell", "bin", "*", "runc"))
 	if err != nil || len(helpers) != 1 {
 		return fmt.Errorf("lattice's runc: found %v %w", helpers, err)
 	}
@@ -262,17 +199,14 @@ func (c *ctr) up() (err error) {
 		return err
 	}
 	os.Setenv("PATH", c.bin("")+":"+filepath.Dir(helpers[0])+":"+os.Getenv("PATH"))
-	if c.proc, err = c.background("containerd.log", c.bin("containerd"), "-c", config); err != nil {
-		return err
-	}
-	if err := waitFor(filepath.Join(c.dir, "containerd.log"), "containerd successfully booted"); err != nil {
+	if _, err := c.Start("containerd successfully booted", c.bin("containerd"), "-c", config); err != nil {
 		return err
 	}
 	return c.ctr("images", "import", archive)
 }
 
 func (c *ctr) ctr(args ...string) error {
-	return c.run(c.bin("ctr"), append([]string{"-a", c.socket()}, args...)...)
+	return c.Run(c.bin("ctr"), append([]string{"-a", c.socket()}, args...)...)
 }
 
 func (c *ctr) start(i int) (time.Duration, error) {
@@ -282,7 +216,7 @@ func (c *ctr) start(i int) (time.Duration, error) {
 	if err := c.ctr("run", "-d", "--net-host", "--env", "PORT="+port, ctrImage, name); err != nil {
 		return 0, err
 	}
-	client := c.client("127.0.0.1:" + port)
+	client := clientOf(c.Host, "127.0.0.1:"+port)
 	err := until200(client, "http://ctr/index")
 	took := time.Since(began)
 	client.CloseIdleConnections()
@@ -299,7 +233,30 @@ func (c *ctr) remove(name string) (err error) {
 	return err
 }
 
-func (c *ctr) down() {
-	c.proc.Process.Signal(os.Interrupt)
-	c.proc.Wait()
+// clientOf returns an HTTP client whose connections all go to addr on the host. One
+// connection is kept, so that a poll costs next to nothing.
+func clientOf(h *lab.Host, addr string) *http.Client {
+	return &http.Client{Timeout: 5 * time.Second, Transport: &http.Transport{
+		DialContext: func(ctx context.Context, network, _ string) (net.Conn, error) { return h.Dial(ctx, network, addr) },
+	}}
+}
+
+// until200 sends a request every millisecond until the response is 200.
+func until200(c *http.Client, url string) error {
+	deadline := time.Now().Add(30 * time.Second)
+	for {
+		resp, err := c.Get(url)
+		if err == nil {
+			io.Copy(io.Discard, resp.Body)
+			resp.Body.Close()
+			if resp.StatusCode == http.StatusOK {
+				return nil
+			}
+			err = errors.New(resp.Status)
+		}
+		if time.Now().After(deadline) {
+			return fmt.Errorf("%s: no 200 within 30 s: %w", url, err)
+		}
+		time.Sleep(time.Millisecond)
+	}
 }

@@ -14,13 +14,14 @@ package main
 
 import (
 	"encoding/json"
+	"errors"
 	"flag"
 	"fmt"
 	"log"
 	"os"
-	"path/filepath"
-	"slices"
 	"time"
+
+	"lattice/test/lab"
 )
 
 func main() {
@@ -54,32 +55,26 @@ type result struct {
 }
 
 func bench(runs int, base string) (err error) {
-	dir, err := os.MkdirTemp("", "lattice-bench-")
+	l, err := lab.New()
 	if err != nil {
 		return err
 	}
-	defer os.RemoveAll(dir)
-	h, err := newHost(dir, "")
+	defer func() { err = errors.Join(err, l.Close()) }()
+	hosts, err := l.AddAll("bench", "base")
 	if err != nil {
 		return err
 	}
-	defer h.close()
 	fmt.Println("building ctr, containerd and the image")
-	ours, peer := &lattice{host: h, binary: "bin/lattice"}, &ctr{host: h}
+	ours, peer := &lattice{Host: hosts["bench"], binary: "bin/lattice"}, &ctr{Host: hosts["bench"], dir: l.Dir}
 	contenders := []contender{ours, peer}
-	older := &lattice{binary: base}
+	older := &lattice{Host: hosts["base"], binary: base}
 	if base != "" {
-		if older.host, err = newHost(filepath.Join(dir, "base"), "b"); err != nil {
-			return err
-		}
-		defer older.close()
 		contenders = append(contenders, older)
 	}
 	for _, c := range contenders {
 		if err := c.up(); err != nil {
 			return err
 		}
-		defer c.down()
 	}
 	var r result
 	if r.IdleMB, err = ours.idle(); err != nil {
@@ -126,7 +121,6 @@ func (f crowdFigures) print(name string) {
 type contender interface {
 	up() error
 	start(i int) (time.Duration, error) // until the first 200; leaves nothing running
-	down()
 }
 
 // race lets all contenders start apps in turn, after one warm-up each.
@@ -148,7 +142,5 @@ func race(all []contender, runs int) ([][]time.Duration, error) {
 
 // at returns a percentile, in milliseconds.
 func at(ds []time.Duration, percent int) float64 {
-	ds = slices.Sorted(slices.Values(ds))
-	i := min(len(ds)-1, len(ds)*percent/100)
-	return float64(ds[i].Microseconds()) / 1000
+	return float64(lab.Quantile(ds, float64(percent)/100).Microseconds()) / 1000
 }

@@ -1,0 +1,160 @@
+package lab
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"lattice/api/client"
+)
+
+// A Host is a network namespace with one interface, eth0. It shares files and processes with this machine.
+type Host struct {
+	Name      string // also its cell's ID
+	Namespace string // as in `ip -n`
+	Addr      string
+	Data      string // lattice's data directory
+	Home      string // where ltc keeps its .lattice directory
+
+	lab *Lab
+}
+
+// Command returns a command that runs in the host's network, with lattice's directories in its environment.
+// Once started, its process is the program itself and not a wrapper.
+func (h *Host) Command(name string, args ...string) *exec.Cmd {
+	cmd := exec.Command("nsenter", append([]string{"--net=/run/netns/" + h.Namespace, name}, args...)...)
+	cmd.Env = append(os.Environ(), "LATTICE_DATA_DIR="+h.Data, "LATTICE_CLI_HOME="+h.Home, "LATTICE_CELL_ID="+h.Name, "NO_COLOR=1")
+	return cmd
+}
+
+// Output runs a command on the host and returns its standard output.
+func (h *Host) Output(name string, args ...string) (string, error) {
+	return Output(h.Command(name, args...))
+}
+
+// Run is Output for callers that only need the error.
+func (h *Host) Run(name string, args ...string) error {
+	_, err := h.Output(name, args...)
+	return err
+}
+
+// Start runs a command in the background, waits up to a minute until it has printed ready, and returns its process ID.
+// Closing the lab interrupts it and waits for it.
+func (h *Host) Start(ready, name string, args ...string) (pid int, err error) {
+	log, err := os.CreateTemp(h.lab.Dir, h.Name+"-*.log")
+	if err != nil {
+		return 0, err
+	}
+	defer log.Close()
+	cmd := h.Command(name, args...)
+	cmd.Stdout, cmd.Stderr = log, log
+	if err := cmd.Start(); err != nil {
+		return 0, err
+	}
+	h.lab.Defer(func() error {
+		_ = cmd.Process.Signal(os.Interrupt) // it may have ended already
+		defer time.AfterFunc(time.Minute, func() { _ = cmd.Process.Kill() }).Stop()
+		_ = cmd.Wait() // it was interrupted, so its status is irrelevant
+		return nil
+	})
+	for deadline := time.Now().Add(time.Minute); ; time.Sleep(20 * time.Millisecond) {
+		printed, err := os.ReadFile(log.Name())
+		if err != nil || strings.Contains(string(printed), ready) {
+			return cmd.Process.Pid, err
+		}
+		if time.Now().After(deadline) {
+			return 0, fmt.Errorf("%s on %s isn't ready after a minute:\n%s", name, h.Name, printed)
+		}
+	}
+}
+
+// StartLattice is Start for `lattice up`, `brain` or `cell`. Closing the lab also removes its containers and data.
+func (h *Host) StartLattice(binary string, args ...string) (pid int, err error) {
+	pid, err = h.Start("is ready", binary, args...)
+	h.lab.Defer(func() error { return h.Run(binary, "down", "--delete-data") })
+	return pid, err
+}
+
+// InNetwork calls fn on a thread in the host's network. The sockets that it opens stay there.
+func (h *Host) InNetwork(fn func() error) error {
+	done := make(chan error)
+	go func() { // the thread enters the namespace and ends with the goroutine
+		runtime.LockOSThread()
+		f, err := os.Open("/run/netns/" + h.Namespace)
+		if err == nil {
+			err = unix.Setns(int(f.Fd()), unix.CLONE_NEWNET)
+			f.Close()
+		}
+		if err == nil {
+			err = fn()
+		}
+		done <- err
+	}()
+	return <-done
+}
+
+// Dial connects from inside the host's network, within five seconds. addr must not have a host name, which would be
+// resolved outside.
+func (h *Host) Dial(ctx context.Context, network, addr string) (c net.Conn, err error) {
+	err = h.InNetwork(func() (err error) {
+		c, err = (&net.Dialer{Timeout: 5 * time.Second, FallbackDelay: -1}).DialContext(ctx, network, addr)
+		return err
+	})
+	return c, err
+}
+
+// Listen listens on a TCP address inside the host's network.
+func (h *Host) Listen(addr string) (ln net.Listener, err error) {
+	err = h.InNetwork(func() (err error) {
+		ln, err = net.Listen("tcp", addr)
+		return err
+	})
+	return ln, err
+}
+
+// Client returns an admin's client for the brain on the host. Clients dial by themselves, so it connects through a relay.
+func (h *Host) Client() (*client.Client, error) {
+	var config struct {
+		Targets map[string]struct{ URL, Token, CA string }
+	}
+	b, err := os.ReadFile(filepath.Join(h.Home, ".lattice", "config.json"))
+	if err := errors.Join(err, json.Unmarshal(b, &config)); err != nil {
+		return nil, fmt.Errorf("read the target of %s: %w", h.Name, err)
+	}
+	target := config.Targets["default"]
+	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		return nil, err
+	}
+	h.lab.Defer(ln.Close)
+	go h.relay(ln, strings.TrimPrefix(target.URL, "https://"))
+	return client.New(client.Config{URL: "https://" + ln.Addr().String(), Token: target.Token, CA: target.CA})
+}
+
+// relay forwards connections to an address in the host's network until ln is closed.
+func (h *Host) relay(ln net.Listener, to string) {
+	for {
+		in, err := ln.Accept()
+		if err != nil {
+			return
+		}
+		out, err := h.Dial(context.Background(), "tcp", to)
+		if err != nil {
+			in.Close()
+			continue
+		}
+		go func() { io.Copy(in, out); in.Close() }()
+		go func() { io.Copy(out, in); out.Close() }()
+	}
+}

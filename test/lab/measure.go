@@ -1,0 +1,48 @@
+package lab
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"math"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// Quantile returns the smallest value that more than the share q (0 to 1) of the values don't exceed, the largest for
+// q = 1, and zero if there are no values. It doesn't change them.
+func Quantile[T cmp.Ordered](values []T, q float64) (v T) {
+	if len(values) == 0 {
+		return v
+	}
+	return slices.Sorted(slices.Values(values))[min(int(q*float64(len(values))), len(values)-1)]
+}
+
+// Median returns the middle value, or the larger of the two in the middle.
+func Median[T cmp.Ordered](values []T) T { return Quantile(values, 0.5) }
+
+// Round rounds to two decimal places.
+func Round(x float64) float64 { return math.Round(100*x) / 100 }
+
+// CPUTime returns the user and system time of processes, including the children they have waited for, in steps of 10 ms.
+// It fails if one of them is gone.
+func CPUTime(pids ...int) (sum time.Duration, err error) {
+	for _, pid := range pids {
+		stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
+		if err != nil {
+			return 0, err
+		}
+		fields := strings.Fields(string(stat[bytes.LastIndexByte(stat, ')')+1:]))
+		for _, field := range fields[11:15] { // utime, stime, cutime and cstime in proc_pid_stat(5)
+			ticks, err := strconv.Atoi(field)
+			if err != nil {
+				return 0, fmt.Errorf("CPU time of process %d: %w", pid, err)
+			}
+			sum += time.Duration(ticks) * 10 * time.Millisecond // USER_HZ is 100 wherever Go runs
+		}
+	}
+	return sum, nil
+}
