@@ -71,47 +71,6 @@ install: build ## copy the binary, man pages and completions to $(PREFIX)
 	  bin/$$name completion zsh > $(DESTDIR)$(PREFIX)/share/zsh/site-functions/_$$name && \
 	  bin/$$name completion fish > $(DESTDIR)$(PREFIX)/share/fish/vendor_completions.d/$$name.fish || exit 1; done
 
-# A release: an archive for each system. The server is for Linux and has the
-# installer with it; the client is for all.
-CLIENTS := linux-amd64 linux-arm64 darwin-amd64 darwin-arm64 windows-amd64 windows-arm64
-
-.PHONY: dist
-dist: build $(CLIENTS:%=build/dist/ltc-%) build/dist/lattice-linux-arm64 ## build the archives of a release, with checksums, in dist/
-	@$(call apt,zip)
-	@mkdir -p build/dist/lattice-linux-amd64 && cp bin/lattice build/dist/lattice-linux-amd64/
-	@rm -rf dist && mkdir dist && cp deploy/install.sh dist/
-	@cd build/dist && for d in *; do \
-	  cp ../../LICENSE ../../THIRD_PARTY_NOTICES $$d/; case $$d in lattice-*) cp ../../deploy/install.sh $$d/;; esac; \
-	  case $$d in *windows*) zip -qr ../../dist/$$d.zip $$d;; *) tar -czf ../../dist/$$d.tar.gz --owner=0 --group=0 $$d;; esac || exit 1; done
-	@cd dist && sha256sum * >SHA256SUMS && ls -lh
-
-build/dist/ltc-%: FORCE
-	@echo "building ltc for $*"
-	@rm -rf $@ && mkdir -p $@
-	@set -- $(subst -, ,$*); exe=; [ $$1 != windows ] || exe=.exe; \
-	  CGO_ENABLED=0 GOOS=$$1 GOARCH=$$2 $(GO) build -trimpath -ldflags '$(LDFLAGS)' -o $@/ltc$$exe .
-
-# arm64 is built on amd64, with a cross compiler and Debian's libseccomp for arm64.
-# An overlay replaces the programs bundled for this machine.
-ARM64 := build/arm64
-
-build/dist/lattice-linux-arm64: $(ARM64)/sysroot FORCE
-	@$(MAKE) --no-print-directory $(ARM64)/hello.tar $(ARM64)/bundle/programs.txt \
-	  GOARCH=arm64 BUNDLE=$(ARM64)/bundle/programs.txt BUNDLE_BIN=$(ARM64)/programs HELLO=$(ARM64)/hello.tar \
-	  CC=aarch64-linux-gnu-gcc PKG_CONFIG_SYSROOT_DIR=$(CURDIR)/$< PKG_CONFIG_LIBDIR=$(CURDIR)/$</usr/lib/aarch64-linux-gnu/pkgconfig
-	@printf '{"Replace": {"%s": "%s", "%s": "%s", "%s": "%s"}}' >$(ARM64)/overlay.json \
-	  $(BUNDLE) $(ARM64)/bundle/programs.txt $(BUNDLE:.txt=.zst) $(ARM64)/bundle/programs.zst $(HELLO) $(ARM64)/hello.tar
-	@echo "building lattice for linux-arm64"
-	@rm -rf $@ && mkdir -p $@
-	@CGO_ENABLED=0 GOARCH=arm64 $(GO) build -trimpath -tags bundle,nomsgpack -overlay $(ARM64)/overlay.json -ldflags '$(LDFLAGS)' -o $@/lattice .
-
-$(ARM64)/sysroot:
-	@$(call apt,gcc-aarch64-linux-gnu libc6-dev-arm64-cross)
-	@rm -rf $(ARM64)/apt && mkdir -p $(ARM64)/apt/lists/partial $(ARM64)/apt/cache/archives/partial
-	@cd $(ARM64)/apt && apt="apt-get -qq -o APT::Architecture=arm64 -o APT::Architectures=arm64 -o Dir::State::status=/dev/null -o Dir::State::Lists=$$PWD/lists -o Dir::Cache=$$PWD/cache" && \
-	  $$apt update && $$apt download libseccomp-dev && dpkg -x libseccomp-dev_*.deb ../sysroot.new
-	@rm -rf $(ARM64)/apt && mv $(ARM64)/sysroot.new $@
-
 .PHONY: FORCE
 FORCE:
 
@@ -167,6 +126,12 @@ $(MACHINE):
 	  bookworm $@.new/tree >$@.new/log || { tail $@.new/log; exit 1; }
 	@mv $@.new $@
 
+$(CACHE)/base/%/bin/lattice:
+	@echo "building lattice as it was in revision $*"
+	@rm -rf $(CACHE)/base/$* && mkdir -p $(CACHE)/base/$*
+	@git archive $* | tar -x -C $(CACHE)/base/$*
+	@PATH="$$($(GO) env GOROOT)/bin:$$PATH" $(MAKE) --no-print-directory -C $(CACHE)/base/$* build GO=go VERSION=$*
+
 .PHONY: test-deps
 test-deps: build-deps
 	@$(call apt,$(TEST_PACKAGES))
@@ -215,72 +180,6 @@ lint-all: $(PRETTIER)
 vulncheck: ## look the dependencies up in Go's vulnerability database (needs internet)
 	$(GO) tool govulncheck ./...
 
-.PHONY: bench
-bench: bench-start bench-images bench-network bench-logs bench-router bench-scheduler bench-scale ## run all benchmarks
-
-# An older revision, built from git's history, for the upgrade test and to
-# compare with: make bench-router BASE=d570e5d
-BASE_DIR = $(CACHE)/base/$(BASE)
-
-$(CACHE)/base/%/bin/lattice:
-	@echo "building lattice as it was in revision $*"
-	@rm -rf $(CACHE)/base/$* && mkdir -p $(CACHE)/base/$*
-	@git archive $* | tar -x -C $(CACHE)/base/$*
-	@PATH="$$($(GO) env GOROOT)/bin:$$PATH" $(MAKE) --no-print-directory -C $(CACHE)/base/$* build GO=go VERSION=$*
-
-$(CACHE)/base/%/bin/bench-router: $(CACHE)/base/%/bin/lattice
-	$(GO) build -C $(CACHE)/base/$* -o bin/bench-router $$(cd $(CACHE)/base/$* && echo ./*/bench/router)
-
-$(CACHE)/base/%/bin/bench-scale: $(CACHE)/base/%/bin/lattice
-	CGO_ENABLED=0 $(GO) build -C $(CACHE)/base/$* -trimpath -tags bundle -o bin/bench-scale $$(cd $(CACHE)/base/$* && echo ./*/bench/scale)
-
-.PHONY: bench-start
-bench-start: build $(if $(BASE),$(BASE_DIR)/bin/lattice) ## time from create to the first answer, beside ctr
-	$(GO) run ./test/bench/start $(if $(BASE),-base $(BASE_DIR)/bin/lattice)
-
-.PHONY: bench-images
-bench-images: build ## time to pull an image, beside ctr, on one cell and on three at once
-	$(GO) run ./test/bench/images
-
-# Docker doesn't start: the benchmark runs a daemon of its own.
-.PHONY: bench-network
-bench-network: build ## throughput and latency between apps, beside the bare network and Docker's bridge
-	@dpkg -s docker.io >/dev/null 2>&1 || { apt-get update -qq && RUNLEVEL=1 DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends docker.io iptables && \
-	  { systemctl disable --now docker.service docker.socket containerd >/dev/null 2>&1 || true; }; }
-	$(GO) run ./test/bench/network
-
-# Debian's syslog-ng can't be installed beside rsyslog.
-$(CACHE)/syslog-ng:
-	rm -rf $@.new && mkdir -p $@.new && apt-get update -qq
-	cd $@.new && apt-get download -qq syslog-ng-core && dpkg -x *.deb .
-	mv $@.new $@
-
-.PHONY: bench-logs
-bench-logs: build $(CACHE)/syslog-ng ## logs beside rsyslog and syslog-ng, and searches beside ripgrep
-	@$(call apt,rsyslog rsyslog-openssl ripgrep openssl procps iproute2 libivykis0 libnet1 libpcre3 libwrap0 libglib2.0-0 libjson-c5)
-	CGO_ENABLED=0 $(GO) build -trimpath -o bin/bench-logs ./test/bench/logs
-	@bin/bench-logs -syslog-ng $(CACHE)/syslog-ng
-
-.PHONY: bench-scheduler
-bench-scheduler: ## placements beside Diego's, and on large clusters, on one core
-	$(GO) run ./test/bench/scheduler
-
-.PHONY: bench-scale
-bench-scale: bundle $(HELLO) $(if $(BASE),$(BASE_DIR)/bin/bench-scale) ## one brain with 1,000 simulated cells and 50,000 instances, then more
-	CGO_ENABLED=0 $(GO) run -trimpath -tags bundle,nomsgpack ./test/bench/scale $(if $(BASE),-base $(BASE_DIR)/bin/bench-scale)
-
-# The router's peers. Debian starts what it installs: that is undone, because
-# they want port 80.
-PEERS := nginx-light haproxy caddy
-
-.PHONY: bench-router
-bench-router: $(if $(BASE),$(BASE_DIR)/bin/bench-router) ## the router beside nginx, HAProxy, Caddy and httputil.ReverseProxy
-	@$(call apt,wrk)
-	@for p in $(PEERS); do dpkg -s $$p >/dev/null 2>&1 && continue; \
-	  apt-get update -qq && RUNLEVEL=1 DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends $$p || exit 1; \
-	  systemctl disable --now $${p%-light} >/dev/null 2>&1 || true; done
-	$(GO) run ./test/bench/router $(if $(BASE),-base $(BASE_DIR)/bin/bench-router)
-
 .PHONY: pictures
 pictures: test-deps build ## make the pictures of README and docs, in a quarter of an hour
 	@mkdir -p docs/pictures
@@ -314,6 +213,8 @@ fuzz: ## fuzz every parser of outside input for FUZZTIME (default 30s) each
 	@for pkg in $$($(GO) list ./...); do \
 	  for f in $$($(GO) test -list '^Fuzz' $$pkg 2>/dev/null | grep '^Fuzz'); do \
 	    $(GO) test -run '^$$' -fuzz "^$$f\$$" -fuzztime $${FUZZTIME:-30s} $$pkg || exit 1; done; done
+
+include test/bench/bench.mk deploy/release.mk
 
 .PHONY: clean
 clean: ## delete what was built

@@ -1,0 +1,60 @@
+# Included from the top Makefile. The benchmarks install their peers from Debian, among them Docker, nginx and HAProxy.
+
+.PHONY: bench
+bench: bench-start bench-images bench-network bench-logs bench-router bench-scheduler bench-scale ## run all benchmarks
+
+# An older revision to compare with: make bench-router BASE=fea1320
+BASE_DIR = $(CACHE)/base/$(BASE)
+
+$(CACHE)/base/%/bin/bench-router: $(CACHE)/base/%/bin/lattice
+	$(GO) build -C $(CACHE)/base/$* -o bin/bench-router $$(cd $(CACHE)/base/$* && echo ./*/bench/router)
+
+$(CACHE)/base/%/bin/bench-scale: $(CACHE)/base/%/bin/lattice
+	CGO_ENABLED=0 $(GO) build -C $(CACHE)/base/$* -trimpath -tags bundle -o bin/bench-scale $$(cd $(CACHE)/base/$* && echo ./*/bench/scale)
+
+.PHONY: bench-start
+bench-start: build $(if $(BASE),$(BASE_DIR)/bin/lattice) ## time from create to the first answer, beside ctr
+	$(GO) run ./test/bench/start $(if $(BASE),-base $(BASE_DIR)/bin/lattice)
+
+.PHONY: bench-images
+bench-images: build ## time to pull an image, beside ctr, on one cell and on three at once
+	$(GO) run ./test/bench/images
+
+# Docker doesn't start: the benchmark runs a daemon of its own.
+.PHONY: bench-network
+bench-network: build ## throughput and latency between apps, beside the bare network and Docker's bridge
+	@dpkg -s docker.io >/dev/null 2>&1 || { apt-get update -qq && RUNLEVEL=1 DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends docker.io iptables && \
+	  { systemctl disable --now docker.service docker.socket containerd >/dev/null 2>&1 || true; }; }
+	$(GO) run ./test/bench/network
+
+# Debian's syslog-ng can't be installed beside rsyslog.
+$(CACHE)/syslog-ng:
+	rm -rf $@.new && mkdir -p $@.new && apt-get update -qq
+	cd $@.new && apt-get download -qq syslog-ng-core && dpkg -x *.deb .
+	mv $@.new $@
+
+.PHONY: bench-logs
+bench-logs: build $(CACHE)/syslog-ng ## logs beside rsyslog and syslog-ng, and searches beside ripgrep
+	@$(call apt,rsyslog rsyslog-openssl ripgrep openssl procps iproute2 libivykis0 libnet1 libpcre3 libwrap0 libglib2.0-0 libjson-c5)
+	CGO_ENABLED=0 $(GO) build -trimpath -o bin/bench-logs ./test/bench/logs
+	@bin/bench-logs -syslog-ng $(CACHE)/syslog-ng
+
+.PHONY: bench-scheduler
+bench-scheduler: ## placements beside Diego's, and on large clusters, on one core
+	$(GO) run ./test/bench/scheduler
+
+.PHONY: bench-scale
+bench-scale: bundle $(HELLO) $(if $(BASE),$(BASE_DIR)/bin/bench-scale) ## one brain with 1,000 simulated cells and 50,000 instances, then more
+	CGO_ENABLED=0 $(GO) run -trimpath -tags bundle,nomsgpack ./test/bench/scale $(if $(BASE),-base $(BASE_DIR)/bin/bench-scale)
+
+# The router's peers. Debian starts what it installs: that is undone, because
+# they want port 80.
+PEERS := nginx-light haproxy caddy
+
+.PHONY: bench-router
+bench-router: $(if $(BASE),$(BASE_DIR)/bin/bench-router) ## the router beside nginx, HAProxy, Caddy and httputil.ReverseProxy
+	@$(call apt,wrk)
+	@for p in $(PEERS); do dpkg -s $$p >/dev/null 2>&1 && continue; \
+	  apt-get update -qq && RUNLEVEL=1 DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends $$p || exit 1; \
+	  systemctl disable --now $${p%-light} >/dev/null 2>&1 || true; done
+	$(GO) run ./test/bench/router $(if $(BASE),-base $(BASE_DIR)/bin/bench-router)
