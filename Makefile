@@ -3,12 +3,14 @@
 
 GO      ?= $(CURDIR)/tool/go
 BUILD    = tool/build $(GO)
-VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo unknown)
+VERSION ?= $(shell test -e .git && git describe --tags --always --dirty 2>/dev/null || echo unknown)
 PREFIX  ?= /usr/local
 LDFLAGS := -s -w -X lattice/cli/cmdutil.version=$(VERSION)
 
-# Without gin's MessagePack, which we don't use: its codec takes 30 s to compile.
-export GOFLAGS += -tags=nomsgpack
+# Builds, lint and tests share these flags, because every other set of flags compiles all libraries again.
+# Without a Git stamp, a commit doesn't change the bundled programs. We don't use gin's MessagePack, which takes 30 s to compile.
+export CGO_ENABLED = 0
+export GOFLAGS += -trimpath -buildvcs=false -tags=nomsgpack
 
 # Compiling is faster without debug information, which the linker would strip anyway, and without
 # inlining in large libraries that rarely or never run.
@@ -37,15 +39,17 @@ include cells/containerd/bundle/bundle.mk
 # The image of the sample app, which is in the binary.
 HELLO := node/cell/bundle/hello.tar
 
-$(HELLO): go.sum $(wildcard examples/hello/*.go examples/hello/image/*.go)
-	@echo "building the sample app"
-	@mkdir -p $(@D)
-	@GOARCH= CGO_ENABLED=0 $(GO) run -trimpath ./examples/hello/image -o $@ $(addprefix -arch ,$(GOARCH))
+# The app has no build ID, which go build needs to leave it alone, so the IDs of its packages are compared instead.
+$(HELLO): FORCE
+	@mkdir -p $(@D) $(BUNDLE_BIN)
+	@ids=$$(GOARCH= $(GO) list -deps -export -f '{{.BuildID}}' ./examples/hello/...) || exit 1; \
+	  [ -e $@ ] && [ "$$ids" = "$$(cat $(BUNDLE_BIN)/hello.ids 2>/dev/null)" ] || { echo "building the sample app" && \
+	  GOARCH= $(GO) run ./examples/hello/image -o $@ $(addprefix -arch ,$(GOARCH)) && echo "$$ids" >$(BUNDLE_BIN)/hello.ids; }
 
 .PHONY: build
 build: bundle $(HELLO) ## build bin/lattice and the symlink bin/ltc
 	@echo "building bin/lattice"
-	@CGO_ENABLED=0 $(BUILD) -tags bundle,nomsgpack -ldflags '$(LDFLAGS)' -o bin/lattice .
+	@$(BUILD) -tags bundle,nomsgpack -ldflags '$(LDFLAGS)' -o bin/lattice .
 	@ln -sf lattice bin/ltc
 
 .PHONY: up
@@ -102,8 +106,8 @@ OLDER     := $(CACHE)/base/fea1320/bin/lattice
 $(LIFECYCLE):
 	@echo "building the buildpacks lifecycle"
 	@rm -rf $@.new && mkdir -p $@.new
-	@CGO_ENABLED=0 $(GO) build -C $$(GOFLAGS=-mod=mod $(GO) mod download -json github.com/buildpacks/lifecycle@v0.20.3 | sed -n 's/.*"Dir": "\(.*\)".*/\1/p') \
-	  -trimpath -ldflags "-s -w -X github.com/buildpacks/lifecycle/cmd.Version=0.20.3" -o $@.new/ ./cmd/lifecycle ./cmd/launcher
+	@$(GO) build -C $$(GOFLAGS=-mod=mod $(GO) mod download -json github.com/buildpacks/lifecycle@v0.20.3 | sed -n 's/.*"Dir": "\(.*\)".*/\1/p') \
+	  -ldflags "-s -w -X github.com/buildpacks/lifecycle/cmd.Version=0.20.3" -o $@.new/ ./cmd/lifecycle ./cmd/launcher
 	@mv $@.new $@
 
 $(AXE): PACKAGE = axe-core@4.14.1
@@ -117,7 +121,7 @@ $(AXE) $(PRETTIER):
 $(COLLECTOR):
 	@echo "building the OpenTelemetry collector's receivers"
 	@mkdir -p $(CACHE)
-	@CGO_ENABLED=0 $(GO) build -C logs/drain/testdata/collector -mod=readonly -trimpath -o $@.new . && mv $@.new $@
+	@$(GO) build -C logs/drain/testdata/collector -mod=readonly -o $@.new . && mv $@.new $@
 
 $(MACHINE):
 	@echo "installing a Debian for machines with systemd"
@@ -173,8 +177,8 @@ lint-all: $(PRETTIER)
 	@$(call prettier,--check) || { echo "run make fmt"; exit 1; }
 	$(GO) vet ./...
 	$(GO) tool staticcheck ./...
-	GOOS=darwin CGO_ENABLED=0 $(GO) build -o /dev/null .
-	GOOS=windows CGO_ENABLED=0 $(GO) build -o /dev/null .
+	GOOS=darwin $(GO) build -o /dev/null .
+	GOOS=windows $(GO) build -o /dev/null .
 
 .PHONY: vulncheck
 vulncheck: ## look the dependencies up in Go's vulnerability database (needs internet)

@@ -18,7 +18,7 @@ build/dist/ltc-%: FORCE
 	@echo "building ltc for $*"
 	@rm -rf $@ && mkdir -p $@
 	@set -- $(subst -, ,$*); exe=; [ $$1 != windows ] || exe=.exe; \
-	  CGO_ENABLED=0 GOOS=$$1 GOARCH=$$2 $(GO) build -trimpath -ldflags '$(LDFLAGS)' -o $@/ltc$$exe .
+	  GOOS=$$1 GOARCH=$$2 $(GO) build -ldflags '$(LDFLAGS)' -o $@/ltc$$exe .
 
 # arm64 is built on amd64, with a cross compiler and Debian's libseccomp for arm64.
 # An overlay replaces the programs bundled for this machine.
@@ -32,7 +32,7 @@ build/dist/lattice-linux-arm64: $(ARM64)/sysroot FORCE
 	  $(BUNDLE) $(ARM64)/bundle/programs.txt $(BUNDLE:.txt=.zst) $(ARM64)/bundle/programs.zst $(HELLO) $(ARM64)/hello.tar
 	@echo "building lattice for linux-arm64"
 	@rm -rf $@ && mkdir -p $@
-	@CGO_ENABLED=0 GOARCH=arm64 $(GO) build -trimpath -tags bundle,nomsgpack -overlay $(ARM64)/overlay.json -ldflags '$(LDFLAGS)' -o $@/lattice .
+	@GOARCH=arm64 $(GO) build -tags bundle,nomsgpack -overlay $(ARM64)/overlay.json -ldflags '$(LDFLAGS)' -o $@/lattice .
 
 $(ARM64)/sysroot:
 	@$(call apt,gcc-aarch64-linux-gnu libc6-dev-arm64-cross)

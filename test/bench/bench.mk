@@ -10,7 +10,7 @@ $(CACHE)/base/%/bin/bench-router: $(CACHE)/base/%/bin/lattice
 	$(GO) build -C $(CACHE)/base/$* -o bin/bench-router $$(cd $(CACHE)/base/$* && echo ./*/bench/router)
 
 $(CACHE)/base/%/bin/bench-scale: $(CACHE)/base/%/bin/lattice
-	CGO_ENABLED=0 $(GO) build -C $(CACHE)/base/$* -trimpath -tags bundle -o bin/bench-scale $$(cd $(CACHE)/base/$* && echo ./*/bench/scale)
+	$(GO) build -C $(CACHE)/base/$* -tags bundle -o bin/bench-scale $$(cd $(CACHE)/base/$* && echo ./*/bench/scale)
 
 .PHONY: bench-start
 bench-start: build $(if $(BASE),$(BASE_DIR)/bin/lattice) ## time from create to the first answer, beside ctr
@@ -36,7 +36,7 @@ $(CACHE)/syslog-ng:
 .PHONY: bench-logs
 bench-logs: build $(CACHE)/syslog-ng ## logs beside rsyslog and syslog-ng, and searches beside ripgrep
 	@$(call apt,rsyslog rsyslog-openssl ripgrep openssl procps iproute2 libivykis0 libnet1 libpcre3 libwrap0 libglib2.0-0 libjson-c5)
-	CGO_ENABLED=0 $(GO) build -trimpath -o bin/bench-logs ./test/bench/logs
+	$(GO) build -o bin/bench-logs ./test/bench/logs
 	@bin/bench-logs -syslog-ng $(CACHE)/syslog-ng
 
 .PHONY: bench-scheduler
@@ -45,7 +45,7 @@ bench-scheduler: ## placements beside Diego's, and on large clusters, on one cor
 
 .PHONY: bench-scale
 bench-scale: bundle $(HELLO) $(if $(BASE),$(BASE_DIR)/bin/bench-scale) ## one brain with 1,000 simulated cells and 50,000 instances, then more
-	CGO_ENABLED=0 $(GO) run -trimpath -tags bundle,nomsgpack ./test/bench/scale $(if $(BASE),-base $(BASE_DIR)/bin/bench-scale)
+	$(GO) run -tags bundle,nomsgpack ./test/bench/scale $(if $(BASE),-base $(BASE_DIR)/bin/bench-scale)
 
 # The router's peers. Debian starts what it installs: that is undone, because
 # they want port 80.

@@ -1,15 +1,17 @@
 // Command bundle packs the programs that are embedded in lattice. It compresses
-// the given files together into FOLDER/programs.zst, and lists them in
-// FOLDER/programs.txt, one per line with SHA-256, size and name. Compressed
+// the given files together into DIR/programs.zst, and lists them in
+// DIR/programs.txt, one per line with SHA-256, size and name. Compressed
 // together they are a third smaller than separately, since Go programs have
-// much in common. It needs the zstd command.
+// much in common. It needs the zstd command, and does nothing if the files
+// are already packed.
 //
-//	bundle FOLDER FILE...
+//	bundle DIR FILE...
 package main
 
 import (
 	"bytes"
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -19,7 +21,7 @@ import (
 
 func main() {
 	if len(os.Args) < 3 {
-		fmt.Fprintln(os.Stderr, "usage: bundle FOLDER FILE...")
+		fmt.Fprintln(os.Stderr, "usage: bundle DIR FILE...")
 		os.Exit(2)
 	}
 	if err := pack(os.Args[1], os.Args[2:]); err != nil {
@@ -29,12 +31,6 @@ func main() {
 }
 
 func pack(dir string, files []string) error {
-	if err := os.RemoveAll(dir); err != nil {
-		return err
-	}
-	if err := os.MkdirAll(dir, 0o755); err != nil {
-		return err
-	}
 	var list strings.Builder
 	var all bytes.Buffer
 	for _, f := range files {
@@ -43,13 +39,21 @@ func pack(dir string, files []string) error {
 			return err
 		}
 		fmt.Fprintf(&list, "%x %d %s\n", sha256.Sum256(b), len(b), filepath.Base(f))
-		fmt.Printf("%-26s %5.1f MB\n", filepath.Base(f), float64(len(b))/1e6)
 		all.Write(b)
 	}
-	packed := filepath.Join(dir, "programs.zst")
+	packed, index := filepath.Join(dir, "programs.zst"), filepath.Join(dir, "programs.txt")
+	if old, _ := os.ReadFile(index); string(old) == list.String() {
+		if _, err := os.Stat(packed); err == nil {
+			return nil
+		}
+	}
+	if err := errors.Join(os.RemoveAll(dir), os.MkdirAll(dir, 0o755)); err != nil {
+		return err
+	}
 	// The window must reach back to the first program. Level 19 would save 2 MB of
 	// 15, and takes 45 s instead of 5.
-	cmd := exec.Command("zstd", "-12", "--long=26", "-q", fmt.Sprintf("--stream-size=%d", all.Len()), "-o", packed)
+	size := all.Len()
+	cmd := exec.Command("zstd", "-12", "--long=26", "-q", fmt.Sprintf("--stream-size=%d", size), "-o", packed)
 	cmd.Stdin, cmd.Stderr = &all, os.Stderr
 	if err := cmd.Run(); err != nil {
 		return fmt.Errorf("run zstd: %w", err)
@@ -58,7 +62,7 @@ func pack(dir string, files []string) error {
 	if err != nil {
 		return err
 	}
-	fmt.Printf("%-26s %5.1f MB\n", "packed", float64(info.Size())/1e6)
+	fmt.Printf("  compressed from %.1f to %.1f MB\n", float64(size)/1e6, float64(info.Size())/1e6)
 	// This file comes last, because it marks the bundle as complete.
-	return os.WriteFile(filepath.Join(dir, "programs.txt"), []byte(list.String()), 0o644)
+	return os.WriteFile(index, []byte(list.String()), 0o644)
 }
