@@ -21,13 +21,17 @@ COLD_LIBRARIES := github.com/moby/buildkit github.com/containerd/containerd/api 
 GOFLAGS += -gcflags=all=-dwarf=false $(foreach l,$(COLD_LIBRARIES),'-gcflags=$(l)/...=-dwarf=false -l')
 
 .DEFAULT_GOAL := help
+MAKEFLAGS += --no-print-directory
 
 .PHONY: help
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  %-14s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
+# $(call missing,PACKAGES) expands, in the shell, to the Debian packages that aren't installed.
+missing = $$(for p in $(1); do dpkg -s $$p >/dev/null 2>&1 || printf ' %s' $$p; done)
+
 # $(call apt,PACKAGES) installs the Debian packages that are missing.
-apt = missing=$$(for p in $(1); do dpkg -s $$p >/dev/null 2>&1 || printf ' %s' $$p; done); \
+apt = missing=$(call missing,$(1)); \
 	[ -z "$$missing" ] || { echo "installing$$missing"; apt-get update -qq && \
 	DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends $$missing >/dev/null; }
 
@@ -40,7 +44,7 @@ include cells/containerd/bundle/bundle.mk
 HELLO := node/cell/bundle/hello.tar
 
 # The app has no build ID, which go build needs to leave it alone, so the IDs of its packages are compared instead.
-$(HELLO): FORCE
+$(HELLO): FORCE | build/libraries
 	@mkdir -p $(@D) $(BUNDLE_BIN)
 	@ids=$$(GOARCH= $(GO) list -deps -export -f '{{.BuildID}}' ./examples/hello/...) || exit 1; \
 	  [ -e $@ ] && [ "$$ids" = "$$(cat $(BUNDLE_BIN)/hello.ids 2>/dev/null)" ] || { echo "building the sample app" && \
@@ -86,14 +90,15 @@ docs: ## write the reference of the commands to docs/reference, and api/openapi.
 	@rm -rf docs/reference && mv build/reference docs/reference
 
 # What the tests need from Debian: musl to look up names, a registry, nft to look at rules, a browser,
-# OpenSSH, and an image with a shell.
-TEST_PACKAGES := apparmor musl-tools docker-registry nftables iproute2 curl chromium nghttp2-client openssh-client busybox-static redis-server redis-tools skopeo rsyslog rsyslog-openssl
+# OpenSSH, an image with a shell, and real clients and servers to talk to.
+TEST_PACKAGES := apparmor musl-tools docker-registry nftables iproute2 curl openssl chromium nghttp2-client openssh-client \
+  busybox-static redis-server redis-tools skopeo rsyslog rsyslog-openssl shellcheck $(if $(shell command -v npm),,npm)
 
-# The same for the Vagrantfile, and for machines with systemd as init.
-TEST_PACKAGES += debootstrap systemd-container shellcheck vagrant vagrant-libvirt
+# The long tests also need Vagrant, and machines with systemd as init.
+LONG_TEST_PACKAGES := debootstrap systemd-container vagrant vagrant-libvirt
 
 # Built once for all checkouts, and linked to build/: the buildpacks lifecycle, an
-# accessibility checker from npm, a Debian with systemd, receivers for logs, and an
+# accessibility checker and Prettier from npm, a Debian with systemd, receivers for logs, and an
 # older lattice to upgrade from. None of them is distributed with lattice.
 CACHE     := $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/lattice-test
 LIFECYCLE := $(CACHE)/lifecycle-0.20.3
@@ -130,62 +135,120 @@ $(MACHINE):
 	  bookworm $@.new/tree >$@.new/log || { tail $@.new/log; exit 1; }
 	@mv $@.new $@
 
+need-revision = git cat-file -e '$(1)^{commit}' 2>/dev/null || { \
+	echo "This needs commit $(1) from Git's history, to build an older lattice, and the history isn't here."; \
+	echo "In a shallow clone, run: git fetch --unshallow. In place of an archive, use a clone."; exit 1; }
+
 $(CACHE)/base/%/bin/lattice:
 	@echo "building lattice as it was in revision $*"
 	@rm -rf $(CACHE)/base/$* && mkdir -p $(CACHE)/base/$*
+	@$(call need-revision,$*)
 	@git archive $* | tar -x -C $(CACHE)/base/$*
-	@PATH="$$($(GO) env GOROOT)/bin:$$PATH" $(MAKE) --no-print-directory -C $(CACHE)/base/$* build GO=go VERSION=$*
+	@PATH="$$($(GO) env GOROOT)/bin:$$PATH" $(MAKE) -C $(CACHE)/base/$* build GO=go VERSION=$*
+
+TEST_TOOLS      := $(AXE) $(PRETTIER) $(LIFECYCLE) $(COLLECTOR)
+LONG_TEST_TOOLS := $(MACHINE) $(OLDER)
+
+# $(call announce,PACKAGES,TOOLS) says what is about to be installed, and checks that we may.
+announce = packages=$(call missing,$(BUILD_PACKAGES) $(if $(shell command -v go),,golang-go ca-certificates) $(1)); \
+	tools='$(patsubst $(CACHE)/%,%,$(filter-out $(wildcard $(2)),$(2)))'; \
+	echo "make $@ will install what is missing:"; \
+	echo "  Debian packages:$${packages:- none}"; \
+	echo "  tools, in $(CACHE): $${tools:-none}"; \
+	echo "  Go modules, and Go itself if yours is too old, in Go's module cache"; \
+	[ "$$(id -u)" = 0 ] || { echo "It runs real containers, so it needs root. make test-fast doesn't."; exit 1; }
 
 .PHONY: test-deps
 test-deps: build-deps
 	@$(call apt,$(TEST_PACKAGES))
-	@$(MAKE) --no-print-directory $(LIFECYCLE) $(AXE) $(MACHINE) $(COLLECTOR) $(OLDER)
-	@mkdir -p build && rm -rf build/lifecycle build/axe build/machine build/collector build/base
-	@ln -s $(LIFECYCLE) build/lifecycle && ln -s $(AXE) build/axe && ln -s $(MACHINE) build/machine && ln -s $(COLLECTOR) build/collector && ln -s $(CACHE)/base build/base
+	@$(MAKE) --silent $(TEST_TOOLS)
+	@mkdir -p build && ln -sfn $(LIFECYCLE) build/lifecycle && ln -sfn $(AXE) build/axe && ln -sfn $(COLLECTOR) build/collector
+
+.PHONY: test-long-deps
+test-long-deps: test-deps
+	@$(call apt,$(LONG_TEST_PACKAGES))
+	@$(MAKE) --silent $(LONG_TEST_TOOLS)
+	@ln -sfn $(MACHINE) build/machine && ln -sfn $(CACHE)/base build/base
+
+# The end-to-end tests that test/e2e/long.txt matches run in test-long, and all others in test.
+LONG_TESTS = ^($(shell sed 's/\#.*//' test/e2e/long.txt | xargs | tr ' ' '|'))$$
+
+# Go's tools are faster if they collect garbage less often. The tests themselves keep the default.
+GO_TEST = GOGC=400 $(GO) test $(1) -exec 'env -u GOGC' -count=1 -vet=off
+
+# All packages but test/e2e. The slowest start first.
+UNIT_TESTS = $$($(GO) list ./router ./cli ./test/clustertest ./cells/containerd ./logs/drain ./... | grep -v /test/e2e)
 
 .PHONY: test
-test: test-deps build lint test-unit test-e2e ## run everything: lint, unit and end-to-end tests, with real containers
+test: ## lint, unit tests, and end-to-end tests of the main features with real containers
+	@$(call announce,$(TEST_PACKAGES),$(TEST_TOOLS))
+	@$(call timed,dependencies and build,$(MAKE) --jobs=2 test-deps build)
+	@$(MAKE) test-unit
+	@$(MAKE) --jobs=2 test-e2e lint NICE='nice -n 19'
+
+.PHONY: test-long
+test-long: ## the other tests: race detector, upgrades, machines with systemd, long faults, other systems
+	@$(call announce,$(TEST_PACKAGES) $(LONG_TEST_PACKAGES),$(TEST_TOOLS) $(LONG_TEST_TOOLS))
+	@[ -e $(OLDER) ] || $(call need-revision,$(OLDER:$(CACHE)/base/%/bin/lattice=%))
+	@$(call timed,dependencies and build,$(MAKE) --jobs=2 test-long-deps build)
+	@$(MAKE) test-e2e-long test-bundle test-clients test-race
 
 .PHONY: test-fast
 test-fast: ## vet and the tests that need neither root nor containers
 	@$(call timed,unit tests,$(GO) test -short ./...)
 
+# Many tests mostly wait, so more run at once than there may be cores. Some need root and real containers.
 .PHONY: test-unit
-test-unit: # some need root and real containers
-	@$(call timed,unit tests,$(GO) test -race -vet=off -timeout 30m $$($(GO) list ./... | grep -v /test/e2e))
+test-unit:
+	@$(call timed,unit tests,$(call GO_TEST) -p 4 -parallel 4 -timeout 20m $(UNIT_TESTS))
 
-# It runs in the package's folder, for only so its progress is shown at once. The
+.PHONY: test-race
+test-race:
+	@$(call timed,unit tests with the race detector,CGO_ENABLED=1 $(call GO_TEST) -race -timeout 30m $(UNIT_TESTS))
+
+.PHONY: test-bundle
+test-bundle: bundle
+	@$(call timed,unpacking the bundle,$(call GO_TEST) -tags 'bundle nomsgpack' -run '^TestUnpack' ./cells/containerd)
+
+.PHONY: test-clients
+test-clients:
+	@$(call timed,ltc for macOS and Windows,GOOS=darwin $(BUILD) -o /dev/null . && GOOS=windows $(BUILD) -o /dev/null .)
+
+# They run in the package's directory, because only then does go test show their progress. The
 # race detector would see nothing but the tests themselves.
 .PHONY: test-e2e
 test-e2e:
-	@$(call timed,end-to-end tests,$(GO) test -C test/e2e -vet=off -parallel 4 -timeout 60m)
+	@$(call timed,end-to-end tests,$(call GO_TEST,-C test/e2e) -parallel 6 -timeout 30m -skip '$(LONG_TESTS)')
 
+.PHONY: test-e2e-long
+test-e2e-long:
+	@$(call timed,long end-to-end tests,$(call GO_TEST,-C test/e2e) -parallel 4 -timeout 45m -run '$(LONG_TESTS)')
+
+gofmt    = $$($(GO) env GOROOT)/bin/gofmt $(1) $(wildcard *.go) $(filter-out bin/ build/ dist/,$(wildcard */))
 prettier = node $(PRETTIER)/package/bin/prettier.cjs --log-level warn $(1) web/static '!web/static/assets/vendor'
 
 .PHONY: fmt
 fmt: $(PRETTIER) ## format the Go code with gofmt and the dashboard with Prettier
-	$$($(GO) env GOROOT)/bin/gofmt -w $$(git ls-files '*.go')
-	$(call prettier,--write)
+	@$(call gofmt,-w)
+	@$(call prettier,--write)
 
 .PHONY: lint
-lint: ## gofmt, Prettier, go vet, staticcheck, and the client half for other systems
-	@$(call timed,lint,$(MAKE) --no-print-directory lint-all)
+lint: ## gofmt, Prettier, go vet and staticcheck
+	@$(call timed,lint,GOGC=400 $(NICE) $(MAKE) lint-all)
 
 .PHONY: lint-all
 lint-all: $(PRETTIER)
-	@bad=$$($$($(GO) env GOROOT)/bin/gofmt -l $$(git ls-files '*.go')); [ -z "$$bad" ] || { echo "run gofmt -w on these:"; echo "$$bad"; exit 1; }
+	@bad=$$($(call gofmt,-l)) && [ -z "$$bad" ] || { echo "$$bad"; echo "run make fmt"; exit 1; }
 	@$(call prettier,--check) || { echo "run make fmt"; exit 1; }
-	$(GO) vet ./...
-	$(GO) tool staticcheck ./...
-	GOOS=darwin $(GO) build -o /dev/null .
-	GOOS=windows $(GO) build -o /dev/null .
+	@$(GO) vet ./...
+	@$(GO) tool staticcheck ./...
 
 .PHONY: vulncheck
 vulncheck: ## look the dependencies up in Go's vulnerability database (needs internet)
 	$(GO) tool govulncheck ./...
 
 .PHONY: pictures
-pictures: test-deps build ## make the pictures of README and docs, in a quarter of an hour
+pictures: test-long-deps build ## make the pictures of README and docs, in a quarter of an hour
 	@mkdir -p docs/pictures
 	PICTURES=$(CURDIR)/docs/pictures $(GO) test -count=1 -timeout 40m -tags pictures,nomsgpack -run '^TestPictures$$' -v ./test/e2e
 
@@ -199,7 +262,7 @@ screenshots: test-deps build ## take a screenshot of every page of the dashboard
 VAGRANT_PACKAGES := libvirt-daemon-system libvirt-clients qemu-system-x86 qemu-utils dnsmasq-base openssh-client
 
 .PHONY: vagrant-test
-vagrant-test: test-deps build ## vagrant up on real virtual machines, without KVM; takes a quarter of an hour
+vagrant-test: test-long-deps build ## vagrant up on real virtual machines, without KVM; takes a quarter of an hour
 	@for p in $(VAGRANT_PACKAGES); do dpkg -s $$p >/dev/null 2>&1 && continue; \
 	  apt-get update -qq && RUNLEVEL=1 DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends $(VAGRANT_PACKAGES) || exit 1; break; done
 	vagrant/test.sh $(CURDIR)/build/vagrant

@@ -25,7 +25,7 @@ build/dist/ltc-%: FORCE
 ARM64 := build/arm64
 
 build/dist/lattice-linux-arm64: $(ARM64)/sysroot FORCE
-	@$(MAKE) --no-print-directory $(ARM64)/hello.tar $(ARM64)/bundle/programs.txt \
+	@$(MAKE) $(ARM64)/hello.tar $(ARM64)/bundle/programs.txt \
 	  GOARCH=arm64 BUNDLE=$(ARM64)/bundle/programs.txt BUNDLE_BIN=$(ARM64)/programs HELLO=$(ARM64)/hello.tar \
 	  CC=aarch64-linux-gnu-gcc PKG_CONFIG_SYSROOT_DIR=$(CURDIR)/$< PKG_CONFIG_LIBDIR=$(CURDIR)/$</usr/lib/aarch64-linux-gnu/pkgconfig
 	@printf '{"Replace": {"%s": "%s", "%s": "%s", "%s": "%s"}}' >$(ARM64)/overlay.json \

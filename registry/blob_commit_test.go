@@ -91,6 +91,7 @@ func TestDownloadedBlobsAreCommitted(t *testing.T) {
 
 // A layer with the wrong digest is deleted, and downloaded again at the next pull.
 func TestCorruptLayerIsNotCommitted(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	u, b, ctx := newTestRegistry(t), newBrain(t, dir), contextFor(t, time.Minute)
 	image, _, _ := u.push(t, "team/web:1", 300_000, 1)

@@ -63,6 +63,7 @@ func TestMirrors(t *testing.T) {
 // A registry that accepts connections but never responds causes a clear error, and such a
 // mirror times out early enough to fall back to its registry.
 func TestRegistryThatDoesNotAnswer(t *testing.T) {
+	t.Parallel()
 	silent, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

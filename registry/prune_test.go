@@ -40,6 +40,7 @@ func (s *stored) keep(all map[*stored]bool) {
 // TestPruneKeepsImagesWhole stores random graphs of images, of which some are in use: prune deletes
 // exactly what doesn't belong to an image that stays, however deep it is inside it.
 func TestPruneKeepsImagesWhole(t *testing.T) {
+	t.Parallel()
 	for seed := range uint64(5) {
 		r, b, ctx := rand.New(rand.NewPCG(seed, 0)), newBrain(t, t.TempDir()), contextFor(t, time.Minute)
 		rule := registry.PruneOptions{IncludePushed: seed%2 == 0}

@@ -33,6 +33,7 @@ import (
 // Whatever goes wrong in between, a pull succeeds, downloads each layer once, and works
 // again while the registry is down.
 func TestPullFromFaultyRegistry(t *testing.T) {
+	t.Parallel()
 	var n atomic.Int64 // spoiled answers so far
 	first := func(f func(http.ResponseWriter, *http.Request, http.Handler)) func(http.ResponseWriter, *http.Request, http.Handler) {
 		seen := sync.Map{}
@@ -314,6 +315,7 @@ func TestConcurrentPullsShareOneDownload(t *testing.T) {
 // If a registry dies during a pull, all waiting clients get an error and nothing is left
 // on disk.
 func TestRegistryDiesDuringPull(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	u, b, ctx := newTestRegistry(t), newBrain(t, dir), contextFor(t, time.Minute)
 	image, _, _ := u.push(t, "team/web:1", 500_000, 1)

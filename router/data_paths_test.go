@@ -20,8 +20,8 @@ const (
 	viaNetHTTP                   // HTTP/2 and what goes to it
 )
 
-// testedPath is the data path of routers in tests. Therefore the tests of this package
-// must not run in parallel.
+// testedPath is the data path of routers in tests. Tests that change it, or that TestNetHTTP
+// runs again, must not be parallel. Parallel tests start when all others have ended, and get the event loop.
 var testedPath dataPath
 
 func serveVia(ctx context.Context, w dataPath, r *router.Router, ln net.Listener, drain time.Duration) error {

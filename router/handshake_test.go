@@ -110,6 +110,7 @@ func TestCancelReachesTheAppOverTLS(t *testing.T) {
 // TestSlowHandshakesAreCutOff checks that clients can't keep connections open without
 // completing the handshake.
 func TestSlowHandshakesAreCutOff(t *testing.T) {
+	t.Parallel()
 	if testing.Short() {
 		t.Skip("waits for the handshake timeout")
 	}

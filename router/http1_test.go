@@ -264,6 +264,7 @@ func TestHTTP2WithoutTLS(t *testing.T) {
 
 // TestSlowRequestHeadIsCutOff has a client that never completes its header (slowloris).
 func TestSlowRequestHeadIsCutOff(t *testing.T) {
+	t.Parallel()
 	if testing.Short() {
 		t.Skip("waits for the header timeout of ten seconds")
 	}

@@ -143,6 +143,7 @@ func TestCurl(t *testing.T) {
 
 // TestH2Spec runs the conformance suite for HTTP/2 against both listeners.
 func TestH2Spec(t *testing.T) {
+	t.Parallel()
 	s := startInstance(t, "", func(w http.ResponseWriter, req *http.Request) {
 		io.Copy(io.Discard, req.Body)
 		io.WriteString(w, "answer")

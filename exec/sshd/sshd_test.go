@@ -175,6 +175,7 @@ func TestLoginThrottle(t *testing.T) {
 }
 
 func TestLoginWithKey(t *testing.T) {
+	t.Parallel()
 	p := startServer(t, echoRequest)
 	_, private, err := ed25519.GenerateKey(rand.Reader)
 	if err != nil {
@@ -353,6 +354,7 @@ func TestForwards(t *testing.T) {
 }
 
 func TestRevokedUserIsDisconnected(t *testing.T) {
+	t.Parallel()
 	p := startServer(t, echoRequest)
 	c := p.mustDial(t)
 	p.revoked.Store(true)

@@ -16,7 +16,7 @@ import (
 )
 
 // machineTree is a Debian with systemd, unless $LATTICE_E2E_MACHINE names
-// another; `make test-deps` makes it.
+// another; `make test-long-deps` makes it.
 const machineTree = "../../build/machine/tree"
 
 // A machine is a host of the lab with a Debian of its own, in which systemd is
@@ -40,7 +40,7 @@ func (h *host) boot() *machine {
 		h.t.Fatal(err)
 	}
 	if _, err := os.Stat(filepath.Join(tree, "lib/systemd/systemd")); err != nil {
-		h.t.Fatalf("%v: run `make test-deps` first", err)
+		h.t.Fatalf("%v: run `make test-long-deps` first, and list the test in long.txt", err)
 	}
 	m := &machine{host: h, base: filepath.Join(h.dir, h.name+"-machine")}
 	m.root, m.log = filepath.Join(m.base, "root"), filepath.Join(h.dir, h.name+"-console.log")

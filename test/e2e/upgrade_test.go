@@ -14,7 +14,7 @@ import (
 )
 
 // baseBinary is version 0.1.0, unless $LATTICE_E2E_BASE names another; `make
-// test-deps` builds it from git's history.
+// test-long-deps` builds it from git's history.
 const baseBinary = "../../build/base/fea1320/bin/lattice"
 
 // TestUpgradeFromAnOlderBuild installs a revision that people run, uses it, and
@@ -27,7 +27,7 @@ func TestUpgradeFromAnOlderBuild(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := os.Stat(base); err != nil {
-		t.Fatalf("%v: run `make test-deps` first", err)
+		t.Fatalf("%v: run `make test-long-deps` first, and list the test in long.txt", err)
 	}
 	lab := newLab(t, "m1", "m2", "client")
 	machines := make([]*machine, 2)
@@ -105,7 +105,7 @@ func TestUpgradeKeepsImageVolumes(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := os.Stat(base); err != nil {
-		t.Fatalf("%v: run `make test-deps` first", err)
+		t.Fatalf("%v: run `make test-long-deps` first, and list the test in long.txt", err)
 	}
 	l := newLab(t, "brain", "c1")
 	h, c := l.host("brain"), l.host("c1")

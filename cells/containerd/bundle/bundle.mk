@@ -5,29 +5,31 @@
 BUNDLE     := cells/containerd/bundle/out/programs.txt
 BUNDLE_BIN := build/bundle
 
+# runc is C in part.
+BUILD_PACKAGES := gcc libc6-dev libseccomp-dev pkg-config zstd
+
 .PHONY: bundle
-bundle: build-deps build/libraries
-	@echo "building the bundled programs"
-	@$(MAKE) --silent --jobs=2 $(BUNDLE)
+bundle: $(BUNDLE)
 
 # Fills Go's cache with the packages that don't need the bundle. All at once they keep every core
 # busy, and each compiler is most efficient with one thread.
-build/libraries: go.sum
+build/libraries: go.sum | build-deps
 	@echo "compiling libraries"
 	@all=$$($(GO) list -deps -f '{{if .DepOnly}}{{.ImportPath}} {{.Deps}}{{end}}' . ./cells/builder ./cells/netd) && \
 	  GOMAXPROCS=1 $(BUILD) -p $$(nproc) $$(echo "$$all" | grep -v lattice/cells/containerd | cut -d ' ' -f 1)
 	@mkdir -p $(@D) && touch $@
 
 .PHONY: build-deps
-build-deps: # runc is C in part
-	@$(call apt,gcc libc6-dev libseccomp-dev pkg-config zstd)
+build-deps:
+	@$(call apt,$(BUILD_PACKAGES))
+	@$(GO) version >/dev/null
 
 # Every step runs each time, and does nothing if its result is up to date: only go build knows what a program depends on.
 $(BUNDLE): $(addprefix $(BUNDLE_BIN)/,runc lattice-shim lattice-helper lattice-init lattice-netd lattice-builder)
 	@GOARCH= $(GO) run ./cells/containerd/bundle $(@D) $^
 
 # Static, so that it runs everywhere; without libpathrs, which is Rust.
-$(BUNDLE_BIN)/runc: FORCE | build-deps
+$(BUNDLE_BIN)/runc: FORCE | build/libraries build-deps
 	@CGO_ENABLED=1 $(BUILD) -tags "seccomp netgo osusergo runc_nocriu urfave_cli_no_docs" -ldflags "-s -w -extldflags -static" -o $@ github.com/opencontainers/runc
 
 $(BUNDLE_BIN)/lattice-init: cells/init/init.c | build-deps
@@ -37,5 +39,5 @@ $(BUNDLE_BIN)/lattice-init: cells/init/init.c | build-deps
 # As containerd builds it itself: without gRPC it is half as large.
 $(BUNDLE_BIN)/lattice-shim: TAGS = -tags no_grpc
 
-$(BUNDLE_BIN)/lattice-%: FORCE
+$(BUNDLE_BIN)/lattice-%: FORCE | build/libraries
 	@$(BUILD) $(TAGS) -ldflags "-s -w" -o $@ ./cells/$*
