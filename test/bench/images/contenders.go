@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"sync"
 	"time"
@@ -114,34 +113,20 @@ func (l *lattice) forget(string, int) error {
 
 // ctr is a containerd on each host, with its command line.
 type ctr struct {
-	dir   string
+	bin   string
 	hosts map[string]*lab.Host
 	pids  []int
 }
 
-const containerdVersion = "v2.4.2" // the one in go.mod
-
-func (*ctr) name() string                { return "ctr" }
-func (c *ctr) cell() int                 { return c.pids[0] }
-func (c *ctr) bin(name string) string    { return filepath.Join(c.dir, "bin", name) }
-func (c *ctr) socket(h *lab.Host) string { return filepath.Join(h.Data, "containerd.sock") }
+func (*ctr) name() string { return "ctr" }
+func (c *ctr) cell() int  { return c.pids[0] }
 
 func (c *ctr) up() error {
-	// go install builds them with containerd's own go.mod, not with ours.
-	install := exec.Command("go", "install", "github.com/containerd/containerd/v2/cmd/containerd@"+containerdVersion, "github.com/containerd/containerd/v2/cmd/ctr@"+containerdVersion)
-	// The Makefile's GOFLAGS would turn off inlining in their gRPC.
-	install.Env = append(os.Environ(), "GOFLAGS=", "CGO_ENABLED=0", "GOBIN="+filepath.Join(c.dir, "bin"))
-	if out, err := install.CombinedOutput(); err != nil {
-		return fmt.Errorf("build containerd and ctr: %w: %s", err, out)
+	if err := lab.BuildContainerd(c.bin); err != nil {
+		return err
 	}
 	for _, name := range cells {
-		h := c.hosts[name]
-		config := filepath.Join(h.Data, "containerd.toml")
-		text := fmt.Sprintf("version = 3\nroot = %q\nstate = %q\n[grpc]\naddress = %q\n", filepath.Join(h.Data, "ctr-root"), filepath.Join(h.Data, "ctr-state"), c.socket(h))
-		if err := os.WriteFile(config, []byte(text), 0o600); err != nil {
-			return err
-		}
-		pid, err := h.Start("containerd successfully booted", c.bin("containerd"), "-c", config)
+		pid, err := c.hosts[name].StartContainerd(c.bin)
 		if err != nil {
 			return err
 		}
@@ -156,7 +141,7 @@ func (c *ctr) all(hosts int, args ...string) error {
 	var wg sync.WaitGroup
 	for i := range hosts {
 		h := c.hosts[fmt.Sprint("c", i+1)]
-		wg.Go(func() { errs[i] = h.Run(c.bin("ctr"), append([]string{"-a", c.socket(h)}, args...)...) })
+		wg.Go(func() { errs[i] = h.Ctr(c.bin, args...) })
 	}
 	wg.Wait()
 	return errors.Join(errs...)

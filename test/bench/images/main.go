@@ -20,6 +20,7 @@ import (
 	"fmt"
 	"log"
 	"os"
+	"path/filepath"
 	"time"
 
 	"lattice/test/lab"
@@ -67,7 +68,7 @@ func bench(rounds int) (err error) {
 		return err
 	}
 	fmt.Println("building ctr and containerd, starting a brain and three cells")
-	ours, peer := &lattice{dir: l.Dir, hosts: hosts}, &ctr{dir: l.Dir, hosts: hosts}
+	ours, peer := &lattice{dir: l.Dir, hosts: hosts}, &ctr{bin: filepath.Join(l.Dir, "bin"), hosts: hosts}
 	for _, c := range []contender{ours, peer} {
 		if err := c.up(); err != nil {
 			return err

@@ -9,7 +9,6 @@ import (
 	"net"
 	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -161,31 +160,22 @@ func memory(pid int, field string) (float64, error) {
 // ctr is a containerd of its own with its command line.
 type ctr struct {
 	*lab.Host
-	dir string
+	bin string
 }
 
-const (
-	ctrImage           = "docker.io/lattice/hello:latest"
-	containerdCommands = "github.com/containerd/containerd/v2/cmd/"
-	containerdVersion  = "v2.4.2" // the one in go.mod
-)
-
-func (c *ctr) bin(name string) string { return filepath.Join(c.dir, "bin", name) }
-func (c *ctr) socket() string         { return filepath.Join(c.dir, "containerd.sock") }
+const ctrImage = "docker.io/lattice/hello:latest"
 
 func (c *ctr) up() (err error) {
-	os.Setenv("GOFLAGS", "-gcflags=all=-dwarf=false") // the Makefile's would turn off inlining in their gRPC
-	// go install builds them with containerd's own go.mod, not with ours.
-	install := exec.Command("go", "install", "-trimpath", containerdCommands+"containerd@"+containerdVersion, containerdCommands+"ctr@"+containerdVersion)
-	install.Env = append(os.Environ(), "CGO_ENABLED=0", "GOBIN="+filepath.Join(c.dir, "bin"))
-	if out, err := install.CombinedOutput(); err != nil {
-		return fmt.Errorf("build containerd and ctr: %w: %s", err, out)
-	}
-	// With the flags of containerd's releases.
-	if err := lab.Run("env", "CGO_ENABLED=0", "go", "build", "-trimpath", "-tags", "no_grpc", "-ldflags", "-s -w", "-o", c.bin("containerd-shim-runc-v2"), containerdCommands+"containerd-shim-runc-v2"); err != nil {
+	if err := lab.BuildContainerd(c.bin); err != nil {
 		return err
 	}
-	archive := filepath.Join(c.dir, "hello.tar")
+	// With the flags of containerd's releases.
+	const shim = "containerd-shim-runc-v2"
+	if err := lab.Run("env", "GOFLAGS=-trimpath -gcflags=all=-dwarf=false", "CGO_ENABLED=0", "go", "build", "-tags", "no_grpc",
+		"-ldflags", "-s -w", "-o", filepath.Join(c.bin, shim), "github.com/containerd/containerd/v2/cmd/"+shim); err != nil {
+		return err
+	}
+	archive := filepath.Join(c.bin, "hello.tar")
 	if err := lab.Run("go", "run", "-trimpath", "./examples/hello/image", "-o", archive); err != nil {
 		return err
 	}
@@ -193,20 +183,15 @@ func (c *ctr) up() (err error) {
 	if err != nil || len(helpers) != 1 {
 		return fmt.Errorf("lattice's runc: found %v %w", helpers, err)
 	}
-	config := filepath.Join(c.dir, "containerd.toml")
-	text := fmt.Sprintf("version = 3\nroot = %q\nstate = %q\n[grpc]\naddress = %q\n", filepath.Join(c.dir, "ctr-root"), filepath.Join(c.dir, "ctr-state"), c.socket())
-	if err := os.WriteFile(config, []byte(text), 0o600); err != nil {
-		return err
-	}
-	os.Setenv("PATH", c.bin("")+":"+filepath.Dir(helpers[0])+":"+os.Getenv("PATH"))
-	if _, err := c.Start("containerd successfully booted", c.bin("containerd"), "-c", config); err != nil {
+	os.Setenv("PATH", c.bin+":"+filepath.Dir(helpers[0])+":"+os.Getenv("PATH"))
+	if _, err := c.StartContainerd(c.bin); err != nil {
 		return err
 	}
 	return c.ctr("images", "import", archive)
 }
 
 func (c *ctr) ctr(args ...string) error {
-	return c.Run(c.bin("ctr"), append([]string{"-a", c.socket()}, args...)...)
+	return c.Ctr(c.bin, args...)
 }
 
 func (c *ctr) start(i int) (time.Duration, error) {

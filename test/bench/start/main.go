@@ -19,6 +19,7 @@ import (
 	"fmt"
 	"log"
 	"os"
+	"path/filepath"
 	"time"
 
 	"lattice/test/lab"
@@ -65,7 +66,7 @@ func bench(runs int, base string) (err error) {
 		return err
 	}
 	fmt.Println("building ctr, containerd and the image")
-	ours, peer := &lattice{Host: hosts["bench"], binary: "bin/lattice"}, &ctr{Host: hosts["bench"], dir: l.Dir}
+	ours, peer := &lattice{Host: hosts["bench"], binary: "bin/lattice"}, &ctr{Host: hosts["bench"], bin: filepath.Join(l.Dir, "bin")}
 	contenders := []contender{ours, peer}
 	older := &lattice{Host: hosts["base"], binary: base}
 	if base != "" {
