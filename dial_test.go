@@ -41,6 +41,7 @@ func mayDial() map[string]string {
 		"test/clustertest":                "for tests",
 		"test/e2e":                        "for tests",
 		"test/exectest":                   "for tests",
+		"test/lab":                        "for tests",
 	}
 }
 
