@@ -16,11 +16,6 @@ func (c *Client) CreateBuild(ctx context.Context, r app.BuildRequest) (app.Task,
 	return call[app.Task](ctx, c, http.MethodPost, "/builds", r)
 }
 
-// Builds returns all known builds, newest first.
-func (c *Client) Builds(ctx context.Context) ([]app.Task, error) {
-	return getJSON[[]app.Task](ctx, c, "/builds")
-}
-
 // UploadSource sends the source of a build, a gzipped tar stream. It returns
 // when the build has received it.
 func (c *Client) UploadSource(ctx context.Context, task string, source io.Reader) error {

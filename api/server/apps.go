@@ -186,11 +186,7 @@ func (s *server) removeApp(c *gin.Context) {
 	if err == nil {
 		err = s.cfg.Apps.Remove(c.Request.Context(), c.Param("name"), volumes)
 	}
-	if err != nil {
-		s.respondError(c, err)
-		return
-	}
-	c.Status(http.StatusNoContent)
+	s.respondNoContent(c, err)
 }
 
 // nonNil returns list, or an empty list for nil, so that its JSON is never
@@ -318,19 +314,11 @@ func (s *server) drainCell(c *gin.Context) {
 	if err == nil {
 		err = s.cfg.Cells.Drain(c.Request.Context(), c.Param("id"), r.MaxInFlight)
 	}
-	if err != nil {
-		s.respondError(c, err)
-		return
-	}
-	c.Status(http.StatusNoContent)
+	s.respondNoContent(c, err)
 }
 
 func (s *server) undrainCell(c *gin.Context) {
-	if err := s.cfg.Cells.Undrain(c.Request.Context(), c.Param("id")); err != nil {
-		s.respondError(c, err)
-		return
-	}
-	c.Status(http.StatusNoContent)
+	s.respondNoContent(c, s.cfg.Cells.Undrain(c.Request.Context(), c.Param("id")))
 }
 
 func (s *server) adoptStrays(c *gin.Context) { s.resolveStrays(c, s.cfg.Cells.Adopt) }

@@ -78,9 +78,5 @@ func (s *server) uploadSource(c *gin.Context) {
 	if errors.As(err, &big) {
 		err = api.Errorf(api.ErrTooLarge, "the compressed source is larger than %d MiB: exclude files in .dockerignore, or start the brain with a larger --max-build-source", most>>20)
 	}
-	if err != nil {
-		s.respondError(c, err)
-		return
-	}
-	c.Status(http.StatusNoContent)
+	s.respondNoContent(c, err)
 }

@@ -49,11 +49,7 @@ func (s *server) acceptRouterReport(c *gin.Context) {
 	if err == nil {
 		err = s.cfg.CellRouters.ReportRouter(r)
 	}
-	if err != nil {
-		s.respondError(c, err)
-		return
-	}
-	c.Status(http.StatusNoContent)
+	s.respondNoContent(c, err)
 }
 
 func (s *server) issueAppsCertificate(c *gin.Context) {

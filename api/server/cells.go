@@ -134,11 +134,7 @@ func (s *server) acceptReport(c *gin.Context) {
 	if err == nil {
 		err = s.cfg.Cells.Report(r)
 	}
-	if err != nil {
-		s.respondError(c, err)
-		return
-	}
-	c.Status(http.StatusNoContent)
+	s.respondNoContent(c, err)
 }
 
 func (s *server) logCursors(c *gin.Context) {
@@ -175,9 +171,5 @@ func (s *server) rebalance(c *gin.Context) {
 }
 
 func (s *server) stopRebalance(c *gin.Context) {
-	if err := s.cfg.Cells.StopRebalance(c.Request.Context()); err != nil {
-		s.respondError(c, err)
-		return
-	}
-	c.Status(http.StatusNoContent)
+	s.respondNoContent(c, s.cfg.Cells.StopRebalance(c.Request.Context()))
 }

@@ -123,9 +123,5 @@ func (s *server) createJoinToken(c *gin.Context) {
 }
 
 func (s *server) revokeJoinToken(c *gin.Context) {
-	if err := s.cfg.Enrollment.RevokeJoinToken(c.Param("id")); err != nil {
-		s.respondError(c, err)
-		return
-	}
-	c.Status(http.StatusNoContent)
+	s.respondNoContent(c, s.cfg.Enrollment.RevokeJoinToken(c.Param("id")))
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"io"
-	"net/http"
 	"path"
 	"slices"
 	"strconv"
@@ -144,9 +143,5 @@ func (s *server) appendLogs(c *gin.Context) {
 			err = api.Errorf(app.ErrUnavailable, "the brain can't store logs: %v", err)
 		}
 	}
-	if err != nil {
-		s.respondError(c, err)
-		return
-	}
-	c.Status(http.StatusNoContent)
+	s.respondNoContent(c, err)
 }

@@ -82,11 +82,7 @@ func (s *server) cancelTask(c *gin.Context) {
 }
 
 func (s *server) deleteTask(c *gin.Context) {
-	if err := s.cfg.Tasks.DeleteTask(c.Request.Context(), c.Param("name")); err != nil {
-		s.respondError(c, err)
-		return
-	}
-	c.Status(http.StatusNoContent)
+	s.respondNoContent(c, s.cfg.Tasks.DeleteTask(c.Request.Context(), c.Param("name")))
 }
 
 func (s *server) createSchedule(c *gin.Context) {
@@ -124,9 +120,5 @@ func (s *server) showSchedule(c *gin.Context) {
 }
 
 func (s *server) removeSchedule(c *gin.Context) {
-	if err := s.cfg.Tasks.RemoveSchedule(c.Request.Context(), c.Param("name")); err != nil {
-		s.respondError(c, err)
-		return
-	}
-	c.Status(http.StatusNoContent)
+	s.respondNoContent(c, s.cfg.Tasks.RemoveSchedule(c.Request.Context(), c.Param("name")))
 }

@@ -6,7 +6,6 @@ import (
 	"bytes"
 	"context"
 	"crypto/rand"
-	"errors"
 	"log/slog"
 	"slices"
 	"sync"
@@ -37,7 +36,7 @@ type Log struct {
 // New returns the Log of a node, and a logger that writes to it and to log.
 func New(node string, log *slog.Logger) (*Log, *slog.Logger) {
 	d := &Log{node: node, guid: "log." + rand.Text()[:12], wake: notify.NewSignal()}
-	return d, slog.New(teeHandler{log.Handler(), handler{to: d, attrs: func(h slog.Handler) slog.Handler { return h }}})
+	return d, slog.New(slog.NewMultiHandler(log.Handler(), handler{d, log.Handler(), func(h slog.Handler) slog.Handler { return h }}))
 }
 
 // add adds a line, and drops the oldest one if there are too many.
@@ -113,11 +112,12 @@ func (d *Log) deliver(ctx context.Context, to Sink) bool {
 // A handler adds each record as a line of text to a Log.
 type handler struct {
 	to    *Log
+	level slog.Handler                    // decides which levels are enabled
 	attrs func(slog.Handler) slog.Handler // adds the attributes and groups of the logger
 }
 
 // Enabled implements slog.Handler.
-func (h handler) Enabled(context.Context, slog.Level) bool { return true }
+func (h handler) Enabled(ctx context.Context, l slog.Level) bool { return h.level.Enabled(ctx, l) }
 
 // Handle implements slog.Handler.
 func (h handler) Handle(ctx context.Context, r slog.Record) error {
@@ -139,28 +139,10 @@ func dropBuiltinAttrs(groups []string, a slog.Attr) slog.Attr {
 
 // WithAttrs implements slog.Handler.
 func (h handler) WithAttrs(attrs []slog.Attr) slog.Handler {
-	return handler{h.to, func(rest slog.Handler) slog.Handler { return h.attrs(rest).WithAttrs(attrs) }}
+	return handler{h.to, h.level, func(rest slog.Handler) slog.Handler { return h.attrs(rest).WithAttrs(attrs) }}
 }
 
 // WithGroup implements slog.Handler.
 func (h handler) WithGroup(name string) slog.Handler {
-	return handler{h.to, func(rest slog.Handler) slog.Handler { return h.attrs(rest).WithGroup(name) }}
-}
-
-// A teeHandler passes records to two handlers. The first one decides which
-// levels are enabled.
-type teeHandler struct{ first, second slog.Handler }
-
-func (t teeHandler) Enabled(ctx context.Context, l slog.Level) bool { return t.first.Enabled(ctx, l) }
-
-func (t teeHandler) Handle(ctx context.Context, r slog.Record) error {
-	return errors.Join(t.first.Handle(ctx, r), t.second.Handle(ctx, r.Clone()))
-}
-
-func (t teeHandler) WithAttrs(as []slog.Attr) slog.Handler {
-	return teeHandler{t.first.WithAttrs(as), t.second.WithAttrs(as)}
-}
-
-func (t teeHandler) WithGroup(name string) slog.Handler {
-	return teeHandler{t.first.WithGroup(name), t.second.WithGroup(name)}
+	return handler{h.to, h.level, func(rest slog.Handler) slog.Handler { return h.attrs(rest).WithGroup(name) }}
 }

@@ -58,18 +58,9 @@ func (c *Cell) rejoin(ctx context.Context, s *auth.Credentials) error {
 	if c.cfg.Join != "" {
 		j.URL = "https://" + c.cfg.Join
 	}
-	client, err := client.New(client.Config{URL: j.URL, CAHash: j.CAHash, Certificate: s.Certificate, Timeout: joinTimeout})
-	if err != nil {
-		return err
-	}
-	defer client.Close()
-	enough := errors.New("enough")
-	err = client.WatchMembership(ctx, c.cfg.ID, func(m api.Membership) error {
-		j.Membership = m
-		return enough
-	})
+	err := fetchMembership(ctx, s, &j)
 	switch {
-	case errors.Is(err, enough):
+	case err == nil:
 		return s.Update(func(now *auth.CredentialsFile) { *now = j })
 	case errors.Is(err, app.ErrUnavailable):
 		c.log.Warn("the brain can't be reached, using its last known state", "err", err)
@@ -144,14 +135,25 @@ func Joined(ctx context.Context, c config.Common) (bool, error) {
 	if j.URL == "" {
 		return false, nil
 	}
-	client, err := client.New(client.Config{URL: j.URL, CAHash: j.CAHash, Certificate: s.Certificate, Timeout: joinTimeout})
+	return !errors.Is(fetchMembership(ctx, s, &j), app.ErrUnauthorized), nil
+}
+
+// fetchMembership sets j.Membership to what the brain at j.URL says now.
+func fetchMembership(ctx context.Context, s *auth.Credentials, j *auth.CredentialsFile) error {
+	brain, err := client.New(client.Config{URL: j.URL, CAHash: j.CAHash, Certificate: s.Certificate, Timeout: joinTimeout})
 	if err != nil {
-		return false, err
+		return err
 	}
-	defer client.Close()
+	defer brain.Close()
 	enough := errors.New("enough")
-	err = client.WatchMembership(ctx, j.Cell, func(api.Membership) error { return enough })
-	return !errors.Is(err, app.ErrUnauthorized), nil
+	err = brain.WatchMembership(ctx, j.Cell, func(m api.Membership) error {
+		j.Membership = m
+		return enough
+	})
+	if errors.Is(err, enough) {
+		return nil
+	}
+	return err
 }
 
 // AppPorts returns the first and last port at which routers on other nodes
