@@ -98,7 +98,7 @@ var importers = map[string]string{
 	"github.com/spf13/cobra":                "cli cli/cmdutil cli/apps cli/tasks cli/images cli/cluster cli/serve",
 	"github.com/caddyserver/certmagic":      "router/certs",
 	"github.com/netresearch/go-cron":        "scheduler",
-	"github.com/charmbracelet/":             "cli/tui",
+	"charm.land/":                           "cli/tui",
 	"github.com/chromedp/":                  "test/e2e",
 	"filippo.io/age":                        "node/backup",
 	"github.com/coder/websocket":            "api/client api/wsconn",

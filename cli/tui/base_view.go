@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	tea "github.com/charmbracelet/bubbletea"
+	tea "charm.land/bubbletea/v2"
 
 	"lattice/api"
 	"lattice/app"
@@ -44,55 +44,57 @@ func (b *baseView) update(msg tea.Msg) tea.Cmd {
 	case fatalMsg:
 		b.fatalErr = m.err
 		return tea.Quit
-	case tea.KeyMsg:
-		if m.String() == "ctrl+c" {
-			return tea.Quit
-		}
+	case tea.PasteMsg:
 		if b.filterFocused {
-			b.editFilter(m)
-			return nil
+			b.addToFilter(m.Content)
 		}
-		for _, k := range b.keys(m) {
-			if cmd := b.handleKey(k); cmd != nil {
-				return cmd
-			}
+	case tea.KeyPressMsg:
+		switch {
+		case m.String() == "ctrl+c":
+			return tea.Quit
+		case b.filterFocused:
+			b.editFilter(m)
+		default:
+			return b.handleKey(m.String())
 		}
 	}
 	return nil
 }
 
-// keys returns the keys of a message, unless they are for the filter. Keys that are
-// pressed quickly arrive in one message.
-func (b *baseView) keys(msg tea.Msg) []string {
-	m, ok := msg.(tea.KeyMsg)
-	switch {
-	case !ok || b.filterFocused:
-		return nil
-	case m.Type != tea.KeyRunes:
-		return []string{m.String()}
+// key returns the name of the key that was pressed, or "" if msg is something else or the key is for the filter.
+func (b *baseView) key(msg tea.Msg) string {
+	if m, ok := msg.(tea.KeyPressMsg); ok && !b.filterFocused {
+		return m.String()
 	}
-	return strings.Split(string(m.Runes), "")
+	return ""
 }
 
 // editFilter applies a key to the filter.
-func (b *baseView) editFilter(k tea.KeyMsg) {
-	switch k.Type {
+func (b *baseView) editFilter(k tea.KeyPressMsg) {
+	switch k.Code {
 	case tea.KeyEnter:
 		b.filterFocused = false
-	case tea.KeyEsc:
+	case tea.KeyEscape:
 		b.filterFocused, b.filter = false, ""
 	case tea.KeyBackspace:
-		if n := len(b.filter); n > 0 {
-			b.filter = b.filter[:n-1]
-		}
-	case tea.KeyRunes:
-		for _, r := range k.Runes {
-			if r > ' ' && r < 0x7f { // allowed in names of apps
-				b.filter += string(r)
-			}
+		b.filter = b.filter[:max(0, len(b.filter)-1)]
+	}
+	b.addToFilter(k.Text)
+}
+
+func (b *baseView) addToFilter(text string) {
+	for _, r := range text {
+		if r > ' ' && r < 0x7f { // allowed in names of apps
+			b.filter += string(r)
 		}
 	}
 	b.scroll = 0
+}
+
+func fullScreen(text string) tea.View {
+	v := tea.NewView(text)
+	v.AltScreen = true
+	return v
 }
 
 func (b *baseView) handleKey(k string) tea.Cmd {
@@ -107,7 +109,7 @@ func (b *baseView) handleKey(k string) tea.Cmd {
 		b.scroll++
 	case "up", "k":
 		b.scroll = max(0, b.scroll-1)
-	case "pgdown", " ":
+	case "pgdown", "space":
 		b.scroll += max(1, b.height-6)
 	case "pgup":
 		b.scroll = max(0, b.scroll-b.height+6)

@@ -6,8 +6,8 @@ import (
 	"io"
 	"strings"
 
-	tea "github.com/charmbracelet/bubbletea"
-	"github.com/charmbracelet/lipgloss"
+	tea "charm.land/bubbletea/v2"
+	"charm.land/lipgloss/v2"
 
 	"lattice/app"
 )
@@ -22,7 +22,7 @@ const (
 // Cluster shows the cells as boxes until the user quits or ctx ends. It returns an error
 // if the connection can't be restored.
 func Cluster(ctx context.Context, src Source, in io.Reader, out io.Writer) error {
-	return runView(ctx, src, &clusterView{baseView: baseView{styles: newStyles(out)}, boxWidth: defaultBox}, in, out)
+	return runView(ctx, src, &clusterView{baseView: baseView{styles: newStyles()}, boxWidth: defaultBox}, in, out)
 }
 
 // A clusterView shows each cell as a box.
@@ -34,18 +34,18 @@ type clusterView struct {
 func (v *clusterView) Init() tea.Cmd { return nil }
 
 func (v *clusterView) Update(msg tea.Msg) (tea.Model, tea.Cmd) {
-	for _, k := range v.keys(msg) {
-		switch k {
-		case "+", "=":
-			v.boxWidth = min(v.boxWidth+boxStep, max(minBox, v.width))
-		case "-":
-			v.boxWidth = max(v.boxWidth-boxStep, minBox)
-		}
+	switch v.key(msg) {
+	case "+", "=":
+		v.boxWidth = min(v.boxWidth+boxStep, max(minBox, v.width))
+	case "-":
+		v.boxWidth = max(v.boxWidth-boxStep, minBox)
 	}
 	return v, v.update(msg)
 }
 
-func (v *clusterView) View() string {
+func (v *clusterView) View() tea.View { return fullScreen(v.text()) }
+
+func (v *clusterView) text() string {
 	if v.width == 0 || !v.ready() {
 		return v.loading()
 	}
@@ -96,8 +96,8 @@ func (v *clusterView) drawBox(c cell, dotLines int) string {
 	for len(dots) < dotLines {
 		dots = append(dots, "")
 	}
-	return v.renderer.NewStyle().Border(lipgloss.RoundedBorder()).BorderForeground(edge.GetForeground()).
-		Padding(0, 1).Width(inner + 2).Render(strings.Join(append(lines, dots...), "\n"))
+	return lipgloss.NewStyle().Border(lipgloss.RoundedBorder()).BorderForeground(edge.GetForeground()).
+		Padding(0, 1).Width(inner + 4).Render(strings.Join(append(lines, dots...), "\n"))
 }
 
 // innerWidth is the width of a box without border and padding.

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	tea "github.com/charmbracelet/bubbletea"
+	tea "charm.land/bubbletea/v2"
 
 	"lattice/api"
 	"lattice/app"
@@ -34,7 +34,7 @@ type (
 // runView shows a view until the user quits or ctx ends.
 func runView(ctx context.Context, src Source, view tea.Model, in io.Reader, out io.Writer) error {
 	ctx, cancel := context.WithCancel(ctx)
-	p := tea.NewProgram(view, tea.WithContext(ctx), tea.WithInput(in), tea.WithOutput(out), tea.WithAltScreen(), tea.WithoutSignalHandler())
+	p := tea.NewProgram(view, tea.WithContext(ctx), tea.WithInput(in), tea.WithOutput(out), tea.WithoutSignalHandler())
 	var streams sync.WaitGroup
 	streams.Go(func() {
 		retryStream(ctx, p, func() error {

@@ -6,25 +6,21 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/charmbracelet/lipgloss"
+	"charm.land/lipgloss/v2"
 )
 
-// styles are the text styles for one terminal.
+// styles are the text styles. Bubble Tea reduces their colours to what the terminal has.
 type styles struct {
-	renderer *lipgloss.Renderer
-
 	bold, faint, good, warn, bad lipgloss.Style
 }
 
-func newStyles(out io.Writer) styles {
-	r := lipgloss.NewRenderer(out)
+func newStyles() styles {
 	return styles{
-		renderer: r,
-		bold:     r.NewStyle().Bold(true),
-		faint:    r.NewStyle().Foreground(lipgloss.Color("245")),
-		good:     r.NewStyle().Foreground(lipgloss.Color("35")),
-		warn:     r.NewStyle().Foreground(lipgloss.Color("214")),
-		bad:      r.NewStyle().Foreground(lipgloss.Color("203")),
+		bold:  lipgloss.NewStyle().Bold(true),
+		faint: lipgloss.NewStyle().Foreground(lipgloss.Color("245")),
+		good:  lipgloss.NewStyle().Foreground(lipgloss.Color("35")),
+		warn:  lipgloss.NewStyle().Foreground(lipgloss.Color("214")),
+		bad:   lipgloss.NewStyle().Foreground(lipgloss.Color("203")),
 	}
 }
 
@@ -39,7 +35,7 @@ func (s styles) appStyle(name string) lipgloss.Style {
 	h := fnv.New32a()
 	io.WriteString(h, name)
 	colours := palette()
-	return s.renderer.NewStyle().Foreground(lipgloss.Color(colours[h.Sum32()%uint32(len(colours))]))
+	return lipgloss.NewStyle().Foreground(lipgloss.Color(colours[h.Sum32()%uint32(len(colours))]))
 }
 
 // meter returns a bar of width characters, coloured by how full it is. share may exceed 1.

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	tea "github.com/charmbracelet/bubbletea"
-	"github.com/charmbracelet/lipgloss"
+	tea "charm.land/bubbletea/v2"
+	"charm.land/lipgloss/v2"
 
 	"lattice/app"
 )
@@ -18,7 +18,7 @@ import (
 // Top shows instances by resource usage, highest first, until the user quits or ctx ends.
 // It returns an error if the connection can't be restored. shows chooses the apps.
 func Top(ctx context.Context, src Source, by Order, shows func(app string) bool, in io.Reader, out io.Writer) error {
-	return runView(ctx, src, &topView{baseView: baseView{styles: newStyles(out)}, order: by, shows: shows}, in, out)
+	return runView(ctx, src, &topView{baseView: baseView{styles: newStyles()}, order: by, shows: shows}, in, out)
 }
 
 // An Order is the column by which instances are sorted.
@@ -46,24 +46,24 @@ type topView struct {
 func (v *topView) Init() tea.Cmd { return nil }
 
 func (v *topView) Update(msg tea.Msg) (tea.Model, tea.Cmd) {
-	for _, k := range v.keys(msg) {
-		switch k {
-		case "c":
-			v.order = ByCPU
-		case "m":
-			v.order = ByMemory
-		case "d":
-			v.order = ByDisk
-		case "x":
-			v.order = ByCrashes
-		case "n":
-			v.order = ByName
-		}
+	switch v.key(msg) {
+	case "c":
+		v.order = ByCPU
+	case "m":
+		v.order = ByMemory
+	case "d":
+		v.order = ByDisk
+	case "x":
+		v.order = ByCrashes
+	case "n":
+		v.order = ByName
 	}
 	return v, v.update(msg)
 }
 
-func (v *topView) View() string {
+func (v *topView) View() tea.View { return fullScreen(v.text()) }
+
+func (v *topView) text() string {
 	if v.width == 0 || !v.ready() {
 		return v.loading()
 	}
@@ -132,7 +132,7 @@ func (v *topView) row(in app.Instance) string {
 func (v *topView) stateStyle(in app.Instance) lipgloss.Style {
 	switch in.State {
 	case app.Running:
-		return v.renderer.NewStyle()
+		return lipgloss.NewStyle()
 	case app.Crashed:
 		return v.bad
 	}

@@ -1,13 +1,13 @@
 package tui
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"strings"
 	"testing"
 
-	tea "github.com/charmbracelet/bubbletea"
+	tea "charm.land/bubbletea/v2"
+	"github.com/charmbracelet/x/ansi"
 
 	"lattice/api"
 	"lattice/app"
@@ -37,7 +37,7 @@ func feed(m tea.Model, width, height int, msgs ...tea.Msg) string {
 	for _, msg := range msgs {
 		m.Update(msg)
 	}
-	return m.View()
+	return ansi.Strip(m.View().Content)
 }
 
 func sample() []tea.Msg {
@@ -53,13 +53,13 @@ func sample() []tea.Msg {
 
 func keys(text string) (all []tea.Msg) {
 	for _, r := range text {
-		all = append(all, tea.KeyMsg{Type: tea.KeyRunes, Runes: []rune{r}})
+		all = append(all, tea.KeyPressMsg{Code: r, Text: string(r)})
 	}
 	return all
 }
 
 func newCluster() *clusterView {
-	return &clusterView{baseView: baseView{styles: newStyles(&bytes.Buffer{})}, boxWidth: defaultBox}
+	return &clusterView{baseView: baseView{styles: newStyles()}, boxWidth: defaultBox}
 }
 
 func TestClusterShowsEachCellAndInstance(t *testing.T) {
@@ -96,7 +96,7 @@ func TestViewsFitTheTerminal(t *testing.T) {
 	}
 	for _, width := range []int{20, 33, 80, 121, 200} {
 		for _, height := range []int{16, 24, 60} {
-			for _, m := range []tea.Model{newCluster(), &topView{baseView: baseView{styles: newStyles(&bytes.Buffer{})}, order: ByCPU, shows: func(string) bool { return true }}} {
+			for _, m := range []tea.Model{newCluster(), &topView{baseView: baseView{styles: newStyles()}, order: ByCPU, shows: func(string) bool { return true }}} {
 				got := feed(m, width, height, apps, cells)
 				lines := strings.Split(got, "\n")
 				if _, top := m.(*topView); len(lines) > height && !(top && height < 24) {
@@ -119,11 +119,11 @@ func TestFilterAndScroll(t *testing.T) {
 	if !strings.Contains(got, "filter: we") || strings.Contains(got, "● api") || !strings.Contains(got, "● web 3/4") {
 		t.Errorf("while typing:\n%s", got)
 	}
-	got = feed(v, 80, 30, tea.KeyMsg{Type: tea.KeyEnter})
+	got = feed(v, 80, 30, tea.KeyPressMsg{Code: tea.KeyEnter})
 	if !strings.Contains(got, "only apps with “we”") {
 		t.Errorf("after enter:\n%s", got)
 	}
-	got = feed(v, 80, 30, tea.KeyMsg{Type: tea.KeyEsc})
+	got = feed(v, 80, 30, tea.KeyPressMsg{Code: tea.KeyEscape})
 	if !strings.Contains(got, "● api") {
 		t.Errorf("after esc:\n%s", got)
 	}
@@ -139,8 +139,7 @@ func TestZoomChangesBoxWidth(t *testing.T) {
 	if n := perLine(feed(v, 120, 30, sample()...)); n != 3 {
 		t.Errorf("%d boxes beside each other, want 3", n)
 	}
-	together := tea.KeyMsg{Type: tea.KeyRunes, Runes: []rune("++++++++")} // keys pressed quickly arrive in one message
-	if n := perLine(feed(v, 120, 30, together)); n != 1 {
+	if n := perLine(feed(v, 120, 30, keys("++++++++")...)); n != 1 {
 		t.Errorf("zoomed in: %d boxes beside each other, want 1", n)
 	}
 }
@@ -163,7 +162,7 @@ func TestDisconnectIsShown(t *testing.T) {
 func TestTopSorts(t *testing.T) {
 	busy := on("cell-2", app.Running)
 	busy.CPUPercent, busy.MemoryBytes = 180, 1<<20
-	v := &topView{baseView: baseView{styles: newStyles(&bytes.Buffer{})}, order: ByCPU, shows: func(string) bool { return true }}
+	v := &topView{baseView: baseView{styles: newStyles()}, order: ByCPU, shows: func(string) bool { return true }}
 	got := feed(v, 100, 30, appsMsg{status("idle", on("cell-2", app.Running)), status("worker", busy)}, cellsMsg{cellStatus("cell-2")})
 	if strings.Index(got, "worker/0") > strings.Index(got, "idle/0") {
 		t.Errorf("by cpu:\n%s", got)
