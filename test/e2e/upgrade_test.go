@@ -56,7 +56,9 @@ func TestUpgradeFromAnOlderBuild(t *testing.T) {
 		ltc user add ann --role viewer > /root/ann`)
 	state := func() []string {
 		out := brain.sh(`ltc export hello notes --show-env
-			for list in "revisions hello" schedules "user list" "target list"; do ltc $list -o json; done
+			for list in "revisions hello" schedules "user list" "target list"; do ltc $list -o json; done |
+				sed -e '/"effect"/d' -e 's/,$//' # a field that 0.1.0 doesn't have
+			ltc status notes -o json | grep guid
 			ltc volumes -o json | grep -E '"(app|name|index|id|cell|state|folder)"'
 			ltc cp notes:/data/note /root/back; cat /root/back; rm /root/back`)
 		return strings.Split(out, "\n")
