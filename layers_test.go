@@ -88,7 +88,7 @@ var importers = map[string]string{
 	"github.com/hashicorp/memberlist":       "cluster",
 	"github.com/containerd/":                "cells/containerd cells/builder cells/shim",
 	"github.com/moby/buildkit":              "cells/builder",
-	"github.com/moby/patternmatcher":        "cli/images",
+	"github.com/moby/patternmatcher":        "apply",
 	"github.com/opencontainers/runc":        "cells/containerd",
 	"tags.cncf.io/":                         "cells/containerd",
 	"github.com/vishvananda/netlink":        "cells/network cells/netd",

@@ -79,3 +79,9 @@ func (s Status) RunningCount() int {
 func (in Instance) IsDesired(a App) bool {
 	return !in.Stopping && !in.Draining && !in.Stray && in.Index < a.DesiredInstances()
 }
+
+// RunningRevision returns how many of the desired instances run a revision.
+func (s Status) RunningRevision(revision uint64) int {
+	s.Instances = slices.DeleteFunc(slices.Clone(s.Instances), func(in Instance) bool { return in.Revision != revision })
+	return s.RunningCount()
+}

@@ -279,3 +279,6 @@ func call[T any](ctx context.Context, c *Client, method, path string, in any) (o
 	err = c.callJSON(ctx, method, path, in, &out)
 	return out, err
 }
+
+// Token returns the token that c authenticates with.
+func (c *Client) Token() string { return c.token }

@@ -2,7 +2,6 @@ package apps
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -13,17 +12,15 @@ import (
 
 	"lattice/api/client"
 	"lattice/app"
+	"lattice/apply"
 	"lattice/apply/compose"
-	"lattice/apply/manifest"
 	"lattice/cli/cmdutil"
 )
 
 // A composeCmd has the options between 'compose' and its command.
 type composeCmd struct {
-	st       *cmdutil.Streams
-	files    []string
-	profiles []string
-	envFile  string
+	st    *cmdutil.Streams
+	files fileFlags
 }
 
 func newCompose(st *cmdutil.Streams) *cobra.Command {
@@ -47,9 +44,9 @@ command, -f means --file and -p means --project.`,
 		Args: cobra.ArbitraryArgs,
 	}
 	fl := cmd.PersistentFlags()
-	fl.StringArrayVar(&c.files, "file", nil, "Compose `FILE`; later ones override earlier ones; may be repeated")
-	fl.StringArrayVar(&c.profiles, "profile", nil, "also use the services of the profile `NAME`; may be repeated")
-	fl.StringVar(&c.envFile, "env-file", "", "read variables of the Compose file from `FILE`")
+	fl.StringArrayVar(&c.files.ComposeFiles, "file", nil, "Compose `FILE`; later ones override earlier ones; may be repeated")
+	fl.StringArrayVar(&c.files.Profiles, "profile", nil, "also use the services of the profile `NAME`; may be repeated")
+	fl.StringVar(&c.files.EnvFile, "env-file", "", "read variables of the Compose file from `FILE`")
 	cmd.AddCommand(c.up(), c.ps(), c.logs(), c.exec(), c.down())
 	return cmd
 }
@@ -98,137 +95,62 @@ always built.`,
 	cmd.Flags().StringArrayVar(&scale, "scale", nil, "run `SERVICE=N` instances; may be repeated")
 	cmd.Flags().Bool("build", false, "build images, which is always done")
 	cmd.RunE = func(cmd *cobra.Command, services []string) error {
-		ctx := cmd.Context()
-		if err := c.prepare(); err != nil {
-			return err
-		}
-		out := cmdutil.AsTable
-		a := applyCmd{st: c.st, files: fileFlags{project: c.files}, wait: cmdutil.WaitFlags{Timeout: cmdutil.DefaultRolloutTimeout}, pruneFlag: orphans, force: force, out: &out, build: true}
-		steps, err := a.plan(ctx)
-		if err != nil {
-			return err
-		}
-		if steps, err = withDependencies(steps, services); err != nil {
-			return err
-		}
-		instances, err := parseScales(steps, scale)
-		if err != nil {
-			return err
-		}
-		if err := a.checkPorts(ctx, steps); err != nil {
-			return err
-		}
-		if err := a.run(ctx, steps); err != nil {
-			return err
-		}
-		if err := c.start(ctx, a.brain, steps, instances); err != nil || detach {
-			return err
-		}
-		var names []string
-		for _, s := range steps {
-			if s.Action != actRemove {
-				names = append(names, s.App)
+		o := apply.Options{Prune: orphans, Services: services, Scale: map[string]int{}}
+		for _, text := range scale {
+			service, number, _ := strings.Cut(text, "=")
+			n, err := strconv.Atoi(number)
+			if o.Scale[service] = n; err != nil || n < 0 {
+				return cmdutil.Fail(cmdutil.ExitSyntax, fmt.Errorf("--scale %s: write SERVICE=N", text))
 			}
 		}
-		err = c.tail(ctx, a.brain, names, 0, true, true)
-		if ctx.Err() == nil {
+		a := applyCmd{st: c.st, files: c.files, force: force, out: new(cmdutil.AsTable)}
+		d, err := a.prepare(cmd.Context(), o)
+		if err != nil {
 			return err
 		}
-		return stopAll(c.st, a.brain, steps)
+		err = a.engine.Up(cmd.Context(), d)
+		if explainProject(c.st, d.Steps); err != nil || detach {
+			return err
+		}
+		return c.attach(cmd.Context(), a.engine, d)
 	}
 	return cmd
 }
 
-// withDependencies returns the steps of the services, and of all that they need. Without services it
-// returns all steps.
-func withDependencies(steps []applyStep, services []string) ([]applyStep, error) {
-	if len(services) == 0 {
-		return steps, nil
-	}
-	wanted := map[string]bool{}
-	for _, s := range services {
-		i := slices.IndexFunc(steps, func(step applyStep) bool { name, _ := app.SplitName(step.App); return name == compose.AppName(s) })
-		if i < 0 {
-			return nil, cmdutil.Fail(cmdutil.ExitSyntax, fmt.Errorf("there is no service %s in the files", s))
-		}
-		wanted[steps[i].App] = true
-	}
-	for _, s := range slices.Backward(steps) { // each comes after those it depends on
-		for _, d := range s.dependsOn {
-			wanted[d.App] = wanted[d.App] || wanted[s.App]
+// attach prints the output of the services until Ctrl-C, and then stops them.
+func (c *composeCmd) attach(ctx context.Context, e *apply.Engine, d *apply.Deployment) error {
+	var names []string
+	for _, s := range d.Steps {
+		if s.Action != apply.Remove {
+			names = append(names, s.App)
 		}
 	}
-	return slices.DeleteFunc(steps, func(s applyStep) bool { return !wanted[s.App] }), nil
-}
-
-// parseScales parses SERVICE=N. The result is by app.
-func parseScales(steps []applyStep, texts []string) (map[string]int, error) {
-	instances := map[string]int{}
-	for _, text := range texts {
-		service, number, _ := strings.Cut(text, "=")
-		n, err := strconv.Atoi(number)
-		if err != nil || n < 0 {
-			return nil, cmdutil.Fail(cmdutil.ExitSyntax, fmt.Errorf("--scale %s: write SERVICE=N", text))
-		}
-		i := slices.IndexFunc(steps, func(s applyStep) bool {
-			name, _ := app.SplitName(s.App)
-			return name == compose.AppName(service) && s.Action != actRun && s.Action != actRemove
-		})
-		if i < 0 {
-			return nil, cmdutil.Fail(cmdutil.ExitSyntax, fmt.Errorf("--scale %s: there is no such service", text))
-		}
-		instances[steps[i].App] = n
+	if err := c.tail(ctx, e.Brain, names, 0, true, true); ctx.Err() == nil {
+		return err
 	}
-	return instances, nil
-}
-
-// start starts the services that were stopped, and scales those with a number of instances.
-func (c *composeCmd) start(ctx context.Context, b *client.Client, steps []applyStep, instances map[string]int) error {
-	for _, s := range steps {
-		if s.Action == actRun || s.Action == actRemove {
-			continue
-		}
-		if n, given := instances[s.App]; given {
-			if _, err := b.Scale(ctx, s.App, n); err != nil {
-				return fmt.Errorf("scale %s: %w", s.App, err)
-			}
-			w := waiter{st: c.st, brain: b, app: s.App, timeout: cmdutil.DefaultTimeout}
-			if _, err := w.run(ctx); err != nil {
-				return err
-			}
-		}
-		if s.Action == actCreate {
-			continue
-		}
-		st, err := b.App(ctx, s.App)
-		if err != nil {
-			return fmt.Errorf("start %s: %w", s.App, err)
-		}
-		if st.App.Stopped {
-			run := stopStartCmd{st: c.st, brain: b, wait: cmdutil.WaitFlags{Timeout: cmdutil.DefaultTimeout}, printResult: resultPrinter(c.st, cmdutil.AsTable)}
-			if err := run.run(ctx, "start", s.App, false); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
-}
-
-// stopAll stops the apps of steps after Ctrl-C.
-func stopAll(st *cmdutil.Streams, b *client.Client, steps []applyStep) error {
-	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 30*time.Second)
 	defer cancel()
-	var errs []error
-	for _, s := range steps {
-		if s.Action == actRun || s.Action == actRemove {
-			continue
-		}
-		st.Info("Stopping %s", s.App)
-		if _, err := b.SetStopped(ctx, s.App, true); err != nil {
-			errs = append(errs, fmt.Errorf("stop %s: %w", s.App, err))
-		}
+	return e.Stop(ctx, d)
+}
+
+// connect returns the project's name and an engine.
+func (c *composeCmd) connect(ctx context.Context) (string, *apply.Engine, error) {
+	project, err := apply.ProjectName(ctx, c.files.source(c.st))
+	if err != nil {
+		return "", nil, err
 	}
-	return errors.Join(errs...)
+	b, err := cmdutil.Client()
+	return project, newEngine(c.st, b, cmdutil.WaitFlags{Timeout: cmdutil.DefaultTimeout}), err
+}
+
+// services returns the apps and tasks of the project, or only those with the given names.
+func (c *composeCmd) services(ctx context.Context, only []string) (*client.Client, []app.Status, []app.Task, error) {
+	project, e, err := c.connect(ctx)
+	if err != nil {
+		return nil, nil, nil, err
+	}
+	apps, tasks, err := e.Services(ctx, project, only)
+	return e.Brain, apps, tasks, err
 }
 
 func (c *composeCmd) ps() *cobra.Command {
@@ -300,7 +222,7 @@ func (c *composeCmd) exec() *cobra.Command {
 	index := cmd.Flags().Int("index", 1, "use instance `N`; the first is 1")
 	cmd.Flags().SetInterspersed(false) // all that follows SERVICE belongs to the command
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		project, err := c.project(cmd.Context())
+		project, err := apply.ProjectName(cmd.Context(), c.files.source(c.st))
 		if err != nil {
 			return err
 		}
@@ -332,29 +254,11 @@ func (c *composeCmd) down() *cobra.Command {
 	cmd.Flags().BoolVarP(&volumes, "volumes", "v", false, "also delete their volumes and all data in them")
 	cmd.Flags().Bool("remove-orphans", false, "also remove services that are no longer in the files, which is always done")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		ctx := cmd.Context()
-		b, apps, tasks, err := c.services(ctx, nil)
+		project, e, err := c.connect(cmd.Context())
 		if err != nil {
 			return err
 		}
-		var errs []error
-		for _, t := range tasks {
-			if err := b.DeleteTask(ctx, t.Name); err != nil && !errors.Is(err, app.ErrNotFound) {
-				errs = append(errs, fmt.Errorf("remove %s: %w", t.Name, err))
-				continue
-			}
-			c.st.Success(t.Name, "%s removed.", t.Name)
-		}
-		var names []string
-		gone := manifests{st: c.st}
-		for _, s := range apps {
-			names = append(names, s.App.Name)
-			gone.set, gone.specs = s.App.ApplySet, append(gone.specs, manifest.Spec{App: s.App})
-		}
-		r := removeCmd{Batch: cmdutil.Batch{St: c.st, Items: "apps", Done: "removed"}, brain: b, force: true, volumes: volumes}
-		errs = append(errs, r.run(ctx, names, cmdutil.WaitFlags{Timeout: cmdutil.DefaultTimeout}))
-		_, err = gone.putLogDrains(ctx, b, false) // with none, it removes those of the set
-		return errors.Join(append(errs, err)...)
+		return e.Down(cmd.Context(), project, volumes)
 	}
 	return cmd
 }

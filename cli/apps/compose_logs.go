@@ -61,7 +61,7 @@ func (c *composeCmd) tail(ctx context.Context, b *client.Client, names []string,
 	}
 	var mu sync.Mutex // guards the output
 	show := func(l app.LogLine) error {
-		if !fromApp(l) {
+		if l.Stream == app.Platform {
 			return nil
 		}
 		mu.Lock()

@@ -14,7 +14,9 @@ import (
 
 	"lattice/api/client"
 	"lattice/app"
+	"lattice/apply"
 	"lattice/cli/cmdutil"
+	"lattice/registry/archive"
 )
 
 // NewConfigFiles returns the command that shows the config files of an app.
@@ -39,7 +41,7 @@ that its files name.`,
 		if len(args) == 1 {
 			return cmdutil.PrintList(st, *out, s.App.ConfigFiles, func(f app.ConfigFile) string { return f.Path }, configFilesTable, s.App.Name+" has no config files.")
 		}
-		return printConfigFile(ctx, st, s.App, path.Clean(args[1]))
+		return printConfigFile(ctx, st, b, s.App, path.Clean(args[1]))
 	})
 	return cmd
 }
@@ -55,13 +57,13 @@ func configFilesTable(files []app.ConfigFile) *cmdutil.Table {
 
 // printConfigFile prints the file at a path in the containers of an app, or the names of those in a
 // folder.
-func printConfigFile(ctx context.Context, st *cmdutil.Streams, a app.App, wanted string) error {
+func printConfigFile(ctx context.Context, st *cmdutil.Streams, b *client.Client, a app.App, wanted string) error {
 	for _, f := range a.ConfigFiles {
 		rest, in := strings.CutPrefix(wanted+"/", strings.TrimSuffix(f.Path, "/")+"/")
 		if !in {
 			continue
 		}
-		content, err := cmdutil.OpenFiles(ctx, f.Digest)
+		content, err := archive.OpenFiles(ctx, apply.Registry(b), f.Digest)
 		if err != nil {
 			return fmt.Errorf("read %s of %s: %w", wanted, a.Name, err)
 		}

@@ -11,6 +11,7 @@ import (
 
 	"lattice/api/client"
 	"lattice/app"
+	"lattice/apply"
 	"lattice/cli/cmdutil"
 	"lattice/cli/images"
 )
@@ -61,7 +62,7 @@ and 'apply'.`,
 			return cmdutil.UsageError(cmd, "--builder needs --build DIR")
 		}
 		c := createCmd{st: st, wait: w, login: login, dryRun: *dry, out: *out}
-		if len(files.paths) > 0 {
+		if len(files.Paths) > 0 {
 			if err := cmdutil.OnlyWith(cmd, "file", "skip-unsupported", "timeout", "no-wait", "dry-run", "output"); err != nil {
 				return err
 			}
@@ -75,7 +76,7 @@ and 'apply'.`,
 		if err != nil {
 			return cmdutil.AsSyntaxError(err)
 		}
-		c.files = cmdutil.Uploads{St: st}
+		c.files = apply.Uploads{Warn: st.Warn}
 		if err := c.files.Pack(&a, "."); err != nil {
 			return err
 		}
@@ -106,7 +107,7 @@ type createCmd struct {
 	brain  *client.Client
 	wait   cmdutil.WaitFlags
 	login  cmdutil.LoginFlags
-	files  cmdutil.Uploads
+	files  apply.Uploads
 	dryRun bool
 	out    cmdutil.Format
 }
@@ -117,52 +118,14 @@ func (c createCmd) createAll(ctx context.Context, files fileFlags) (err error) {
 	if err != nil {
 		return err
 	}
-	for _, s := range d.specs {
-		if s.Task != nil {
-			return cmdutil.Fail(cmdutil.ExitSyntax, fmt.Errorf("%s is a task that others wait for: use '%s apply'", s.App.Name, c.st.Program))
-		}
-	}
 	if c.brain, err = cmdutil.Client(); err != nil {
 		return err
 	}
-	if err := d.dropReservedPorts(ctx, c.brain); err != nil {
-		return err
+	apps, err := newEngine(c.st, c.brain, c.wait).PrepareCreate(ctx, d, c.dryRun)
+	for i := 0; i < len(apps) && err == nil; i++ {
+		err = c.run(ctx, apps[i])
 	}
-	c.files = d.files
-	if err := images.BuildAll(ctx, c.st, d.specs); err != nil {
-		return err
-	}
-	for _, s := range d.specs {
-		if len(s.App.PortRoutes) == 0 {
-			continue
-		}
-		if _, err := c.brain.DryRunCreate(ctx, s.App); errors.Is(err, app.ErrPortInUse) {
-			return fmt.Errorf("create %s: %w", s.App.Name, err)
-		}
-	}
-	for _, s := range d.secrets {
-		content, err := readSecretOf(s)
-		if err != nil {
-			return err
-		}
-		if _, err := c.brain.SetSecret(ctx, s.Name, content, c.dryRun); err != nil {
-			return fmt.Errorf("set the secret %s: %w", s.Name, err)
-		}
-	}
-	if len(d.logDrains) > 0 {
-		if _, err := d.putLogDrains(ctx, c.brain, c.dryRun); err != nil {
-			return err
-		}
-	}
-	for _, s := range d.specs {
-		if err := resolveUnset(&s.App, s.UnsetEnv, app.App{}, environment()); err != nil {
-			return cmdutil.Fail(cmdutil.ExitSyntax, err)
-		}
-		if err := c.run(ctx, s.App); err != nil {
-			return err
-		}
-	}
-	return nil
+	return err
 }
 
 // run creates an app and waits until it is healthy. With --dry-run it only prints
@@ -181,7 +144,8 @@ func (c createCmd) run(ctx context.Context, a app.App) error {
 	if err != nil {
 		return err
 	}
-	if err := c.files.Push(ctx, a); err != nil {
+	e := newEngine(c.st, c.brain, c.wait)
+	if err := e.Upload(ctx, &c.files, a); err != nil {
 		return fmt.Errorf("create %s: %w", name, err)
 	}
 	a, err = c.brain.CreateApp(as, a)
@@ -195,9 +159,7 @@ func (c createCmd) run(ctx context.Context, a app.App) error {
 	if c.wait.NoWait {
 		return printBegun(ctx, c.brain, a.Name, resultPrinter(c.st, c.out))
 	}
-	unchecked := a.Check.Type == app.CheckNone || a.Check.Type == app.CheckCommand || len(a.Ports) > 1 // the check doesn't say that all ports are open
-	w := waiter{st: c.st, brain: c.brain, app: a.Name, timeout: c.wait.Timeout, createdAt: a.CreatedAt, condition: &readyCondition{newApp: true, listeners: unchecked}}
-	s, err := w.run(ctx)
+	s, err := e.AwaitCreated(ctx, a)
 	if err != nil {
 		return err
 	}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"slices"
 
+	"lattice/apply"
 	"lattice/cli/cmdutil"
 
 	"github.com/spf13/cobra"
@@ -23,25 +24,25 @@ environment variables are not shown.`,
 	}
 	a.files.register(cmd)
 	a.files.registerSet(cmd)
-	cmd.Flags().BoolVar(&a.pruneFlag, "prune", false, "also show what 'apply --prune' would remove")
+	cmd.Flags().BoolVar(&a.prune, "prune", false, "also show what 'apply --prune' would remove")
 	cmd.Flags().BoolVar(&code, "exit-code", false, "exit with 1 if there are differences")
 	a.out = cmdutil.FormatFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if err := a.files.check(cmd); err != nil {
 			return err
 		}
-		steps, err := a.plan(cmd.Context())
+		d, err := a.prepare(cmd.Context(), apply.Options{Prune: a.prune, Preview: true})
 		if err != nil {
 			return err
 		}
-		drains, err := a.read.putLogDrains(cmd.Context(), a.brain, true)
+		drains, err := a.engine.PreviewLogDrains(cmd.Context(), d)
 		if err != nil {
 			return err
 		}
-		steps = slices.DeleteFunc(steps, func(s applyStep) bool { return s.Action == actNone })
-		show := func(s []applyStep) error {
+		steps := slices.DeleteFunc(d.Steps, func(s apply.Step) bool { return s.Action == apply.Keep })
+		show := func(s []apply.Step) error {
 			for _, s := range s {
-				s.write(st)
+				writeStep(st, s)
 			}
 			return nil
 		}
@@ -50,8 +51,8 @@ environment variables are not shown.`,
 			none = "No differences of apps."
 		}
 		if *a.out != cmdutil.AsTable || len(steps) == 0 {
-			show = func(steps []applyStep) error {
-				return cmdutil.PrintList(st, *a.out, steps, func(s applyStep) string { return s.App }, nil, none)
+			show = func(steps []apply.Step) error {
+				return cmdutil.PrintList(st, *a.out, steps, func(s apply.Step) string { return s.App }, nil, none)
 			}
 		}
 		if err := show(steps); err != nil {

@@ -6,6 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"lattice/app"
+	"lattice/apply"
 	"lattice/cli/cmdutil"
 )
 
@@ -33,22 +34,7 @@ func printDryRun(st *cmdutil.Streams, as cmdutil.Format, r app.DryRun, changes .
 	} else {
 		writeDryRun(st.Out, r)
 	}
-	if len(r.Unplaceable) > 0 {
-		return noRoom(r)
-	}
-	return nil
-}
-
-// noRoom is the error of a dry run with instances that fit nowhere.
-func noRoom(r app.DryRun) *cmdutil.Failure {
-	var reasons []string
-	for _, u := range r.Unplaceable {
-		reasons = append(reasons, u.Reason)
-	}
-	return &cmdutil.Failure{
-		Code: cmdutil.ExitPlacement, Err: fmt.Errorf("no room for %d of %d instances of %s", len(r.Unplaceable), r.App.DesiredInstances(), r.App.Name),
-		Hint: placementHint(reasons) + "; nothing was changed",
-	}
+	return apply.CheckRoom(r)
 }
 
 func writeDryRun(w *cmdutil.Screen, r app.DryRun) {

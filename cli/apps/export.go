@@ -89,11 +89,11 @@ can't be supported are errors. 'export' then prints the app in Lattice's own for
 		if err := w.Check(cmd); err != nil {
 			return err
 		}
-		file, err := readFile(args[0])
+		text, err := cmdutil.ReadSmallFile(args[0])
 		if err != nil {
-			return err
+			return cmdutil.Fail(cmdutil.ExitFile, fmt.Errorf("read %s: %w", args[0], err))
 		}
-		spec, unused, err := manifest.ParseLRP(file.Content)
+		spec, unused, err := manifest.ParseLRP([]byte(text))
 		if err == nil {
 			spec.App.Name = st.FullName(spec.App.Name)
 			err = spec.App.Validate()

@@ -44,9 +44,9 @@ func newProgress(s *cmdutil.Screen, program string) *progress {
 	return &progress{program: program, StatusLine: cmdutil.StatusLine{Screen: s}, printed: map[instanceKey]string{}, printedAt: time.Now()}
 }
 
-// update prints what changed. Instances that run from the beginning are not reported,
+// Update prints what changed. Instances that run from the beginning are not reported,
 // unless the app is new.
-func (p *progress) update(s app.Status) {
+func (p *progress) Update(s app.Status) {
 	first := p.latest.App.Name == ""
 	p.showRevisions = p.showRevisions || rollingOut(s.App)
 	p.latest = s
@@ -111,11 +111,11 @@ func listensElsewhere(in app.Instance) bool {
 	return in.Cause == app.CauseStarting && slices.ContainsFunc(in.ClosedPorts, func(c app.ClosedPort) bool { return c.Instead != app.Listener{} })
 }
 
-// log prints a log line of the app.
-func (p *progress) log(l app.LogLine) { p.println(logText(p.Screen, l)) }
+// Log prints a log line of the app.
+func (p *progress) Log(l app.LogLine) { p.println(logText(p.Screen, l)) }
 
-// warn prints a warning.
-func (p *progress) warn(text string) {
+// Warn prints a warning.
+func (p *progress) Warn(text string) {
 	p.println(p.Screen.Paint(cmdutil.Yellow, "warning:") + " " + text)
 }
 
@@ -126,8 +126,8 @@ func (p *progress) println(text string) {
 	p.redraw()
 }
 
-// tick updates the spinner on a terminal. Elsewhere it prints a summary now and then.
-func (p *progress) tick(now time.Time) {
+// Tick updates the spinner on a terminal. Elsewhere it prints a summary now and then.
+func (p *progress) Tick(now time.Time) {
 	if p.latest.App.Name == "" {
 		return
 	}
@@ -174,7 +174,7 @@ func summary(s app.Status, now time.Time) string {
 	}
 	parts := []string{fmt.Sprintf("%s: %d of %d running", s.App.Name, s.RunningCount(), s.App.DesiredInstances())}
 	if r := s.App.Rollout; rollingOut(s.App) {
-		parts = append(parts, fmt.Sprintf("%d of %d on revision %d", runningRevision(s, r.To), s.App.DesiredInstances(), r.To))
+		parts = append(parts, fmt.Sprintf("%d of %d on revision %d", s.RunningRevision(r.To), s.App.DesiredInstances(), r.To))
 	}
 	for _, state := range []string{"unclaimed", "claimed", "crashed", "draining", "stopping"} {
 		if n := counts[state]; n > 0 {

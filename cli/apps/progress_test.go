@@ -32,10 +32,10 @@ func TestProgressOnATerminal(t *testing.T) {
 		{Index: 0, State: app.Running, Cell: "c1"},
 		{Index: 1, State: app.Claimed, Cell: "c1", Pull: &app.PullProgress{Done: 1 << 20, Total: 2 << 20}},
 	}}
-	p.update(s)
-	p.update(s) // says nothing new
-	p.tick(time.Now())
-	p.warn("careful")
+	p.Update(s)
+	p.Update(s) // says nothing new
+	p.Tick(time.Now())
+	p.Warn("careful")
 	p.Clear()
 	want := strings.Join([]string{
 		"web/1 CLAIMED on c1\n", "⠋", "⠙",
@@ -51,5 +51,43 @@ func TestProgressOnATerminal(t *testing.T) {
 	}
 	if g := strings.Join(got, "|"); g != want {
 		t.Errorf("got %q, want %q", g, want)
+	}
+}
+
+func TestStrategyOfAnAppWithAVolume(t *testing.T) {
+	var a app.App
+	a.Rollout, a.Volumes = &app.Rollout{}, []app.Volume{{Source: "data"}}
+	if got := strategyText(a); !strings.Contains(got, "stops first") {
+		t.Errorf("got %q, want that the old instance stops first", got)
+	}
+}
+
+// During a handover two instances have one index, and count once.
+func TestRunningCountsEachIndexOnce(t *testing.T) {
+	in := func(i int, change ...func(*app.Instance)) app.Instance {
+		in := app.Instance{Index: i, State: app.Running}
+		for _, f := range change {
+			f(&in)
+		}
+		return in
+	}
+	draining := func(in *app.Instance) { in.Draining = true }
+	stopping := func(in *app.Instance) { in.Stopping = true }
+	unready := func(in *app.Instance) { in.Unready = true }
+	for _, tt := range []struct {
+		instances []app.Instance
+		stopped   bool
+		want      string
+	}{
+		{[]app.Instance{in(0), in(1), in(1)}, false, "2/3"},
+		{[]app.Instance{in(0), in(0, draining), in(1, draining), in(2, stopping)}, false, "1/3"},
+		{[]app.Instance{in(0), in(1), in(2), in(3)}, false, "3/3"},
+		{[]app.Instance{in(0), in(0, unready), in(1, unready), in(2)}, false, "3/3, 1 not ready"},
+		{[]app.Instance{in(0)}, true, "stopped"},
+	} {
+		s := app.Status{App: app.App{Scale: app.Scale{Instances: 3}, AppStatus: app.AppStatus{Stopped: tt.stopped}}, Instances: tt.instances}
+		if got := instancesField(s, "").Text; got != tt.want {
+			t.Errorf("%+v: got %s, want %s", tt.instances, got, tt.want)
+		}
 	}
 }

@@ -1,7 +1,6 @@
 package apps
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -162,22 +161,4 @@ func parseCount(s string) (int, error) {
 		return 0, errors.New("must be a whole number")
 	}
 	return int(n), nil
-}
-
-// useDefaultLimits gives apps without a memory limit the one that the brain would, so that it doesn't
-// look like a difference from the files.
-func (d manifests) useDefaultLimits(ctx context.Context, c *client.Client) error {
-	projects, err := c.Projects(ctx)
-	if err != nil {
-		return fmt.Errorf("list the projects: %w", err)
-	}
-	for _, p := range projects {
-		for i := range d.specs {
-			a := &d.specs[i].App
-			if _, project := app.SplitName(a.Name); project == p.Name {
-				a.MemoryMB = cmp.Or(a.MemoryMB, p.DefaultLimitMB())
-			}
-		}
-	}
-	return nil
 }

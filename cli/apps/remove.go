@@ -4,13 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"lattice/api/client"
 	"lattice/app"
+	"lattice/apply"
 	"lattice/cli/cmdutil"
 )
 
@@ -49,8 +49,11 @@ confirmation; without a terminal, --force is needed.`,
 		if names, err = confirmPatterns(cmd.Context(), st, b, names, force); err != nil {
 			return err
 		}
-		r := removeCmd{Batch: cmdutil.Batch{St: st, Items: "apps", Done: "removed"}, brain: b, force: force, volumes: volumes}
-		return r.run(cmd.Context(), names, w)
+		deleted, err := newEngine(st, b, w).Remove(cmd.Context(), names, apply.RemoveOptions{Volumes: volumes, IgnoreMissing: force})
+		if w.NoWait && st.Quiet {
+			fmt.Fprintln(st.Out, strings.Join(deleted, "\n"))
+		}
+		return err
 	}
 	return cmd
 }
@@ -72,57 +75,4 @@ func confirmPatterns(ctx context.Context, st *cmdutil.Streams, b *client.Client,
 		return nil, cmdutil.Fail(cmdutil.ExitCommand, errors.New("no apps were removed"))
 	}
 	return found, nil
-}
-
-// A removeCmd is one run of remove.
-type removeCmd struct {
-	cmdutil.Batch
-	brain *client.Client
-	force bool // ignore apps that don't exist
-
-	volumes bool // delete the volumes, too
-}
-
-func (r *removeCmd) run(ctx context.Context, names []string, w cmdutil.WaitFlags) error {
-	ctx, stop := context.WithTimeout(ctx, w.Timeout)
-	defer stop()
-	leaving := r.Each(names, func(name string) error {
-		r.St.Info("Removing %s…", name)
-		if err := r.brain.RemoveApp(ctx, name, r.volumes); err != nil {
-			return fmt.Errorf("remove %s: %w", name, err)
-		}
-		return nil
-	})
-	if r.force {
-		r.Failed = slices.DeleteFunc(r.Failed, func(err error) bool { return errors.Is(err, app.ErrNotFound) })
-	}
-	switch {
-	case !w.NoWait:
-		r.Each(leaving, func(name string) error { return r.awaitGone(ctx, w, name) })
-	case r.St.Quiet:
-		fmt.Fprintln(r.St.Out, strings.Join(leaving, "\n"))
-	}
-	return r.Outcome(len(names))
-}
-
-// awaitGone waits until no instance of a deleted app is left. The brain reports the app
-// until then.
-func (r *removeCmd) awaitGone(ctx context.Context, w cmdutil.WaitFlags, name string) error {
-	left := 0
-	err := client.RetryStream(ctx, func(ctx context.Context) error {
-		return r.brain.WatchApp(ctx, name, func(s app.Status) error {
-			if left = len(s.Instances); left == 0 {
-				return client.ErrDone
-			}
-			return nil
-		})
-	}, func(error) {})
-	switch {
-	case errors.Is(err, client.ErrDone), errors.Is(err, app.ErrNotFound):
-		r.St.Success(name, "%s removed.", name)
-		return nil
-	case errors.Is(err, context.DeadlineExceeded):
-		return cmdutil.Fail(cmdutil.ExitCommand, fmt.Errorf("remove %s: %s still stopping after %v; Lattice keeps stopping them", name, app.InstancesText(left), w.Timeout))
-	}
-	return fmt.Errorf("remove %s: %w", name, err)
 }

@@ -93,10 +93,10 @@ func (r restartCmd) one(ctx context.Context, name string, index int) error {
 	if err != nil {
 		return fmt.Errorf("restart %s/%d: %w", name, index, err)
 	}
-	goal := &restartedCondition{}
+	var old []string
 	for _, in := range before.Instances {
 		if in.Index == index && in.ID != "" {
-			goal.old = append(goal.old, in.ID)
+			old = append(old, in.ID)
 		}
 	}
 	if _, err := r.brain.Restart(ctx, name, index); err != nil {
@@ -106,8 +106,7 @@ func (r restartCmd) one(ctx context.Context, name string, index int) error {
 	if r.wait.NoWait {
 		return printBegun(ctx, r.brain, name, r.printResult)
 	}
-	w := waiter{st: r.st, brain: r.brain, app: name, timeout: r.wait.Timeout, condition: goal}
-	s, err := w.run(ctx)
+	s, err := newEngine(r.st, r.brain, r.wait).AwaitReplaced(ctx, name, old)
 	if err != nil {
 		return err
 	}

@@ -34,8 +34,8 @@ func RunSample(ctx context.Context, st *cmdutil.Streams) error {
 	if _, err := b.CreateApp(ctx, a); err != nil && !errors.Is(err, app.ErrExists) {
 		return fmt.Errorf("create the sample app: %w", err)
 	}
-	w := waiter{st: st, brain: b, app: sampleName, timeout: cmdutil.DefaultTimeout}
-	s, err := w.run(ctx)
+	e := newEngine(st, b, cmdutil.WaitFlags{Timeout: cmdutil.DefaultTimeout})
+	s, err := e.AwaitReady(ctx, sampleName, app.Status{})
 	if err != nil {
 		return err
 	}

@@ -57,8 +57,7 @@ func newScale(st *cmdutil.Streams) *cobra.Command {
 		if w.NoWait {
 			return printBegun(cmd.Context(), b, a.Name, resultPrinter(st, *out))
 		}
-		wait := waiter{st: st, brain: b, app: a.Name, timeout: w.Timeout, before: before}
-		s, err := wait.run(cmd.Context())
+		s, err := newEngine(st, b, w).AwaitReady(cmd.Context(), a.Name, before)
 		if err != nil {
 			return err
 		}

@@ -88,7 +88,7 @@ func rolloutField(s app.Status, now time.Time) cmdutil.Field {
 	text := fmt.Sprintf("%s: revision %d → %d", r.State, r.From, r.To)
 	switch r.State {
 	case app.RolloutRunning:
-		text += fmt.Sprintf(" (%s), %d of %d updated", strategyText(s.App), runningRevision(s, r.To), s.App.DesiredInstances())
+		text += fmt.Sprintf(" (%s), %d of %d updated", strategyText(s.App), s.RunningRevision(r.To), s.App.DesiredInstances())
 		if !r.StartedAt.IsZero() {
 			text += " in " + app.AgeText(now.Sub(r.StartedAt))
 		}

@@ -68,18 +68,20 @@ func (c stopStartCmd) run(ctx context.Context, verb, name string, stop bool) err
 	if err != nil {
 		return fmt.Errorf("%s %s: %w", verb, name, err)
 	}
-	w := waiter{st: c.st, brain: c.brain, app: name, timeout: c.wait.Timeout}
 	if stop {
 		c.st.Info("Stopping %s", name)
-		w.condition = &stoppedCondition{}
 	} else {
-		w.before = app.Status{App: a} // no instances: the app was stopped
 		c.st.Info("Starting %s: %s", name, app.InstancesText(a.Instances))
 	}
 	if c.wait.NoWait {
 		return printBegun(ctx, c.brain, name, c.printResult)
 	}
-	s, err := w.run(ctx)
+	var s app.Status
+	if e := newEngine(c.st, c.brain, c.wait); stop {
+		s, err = e.AwaitStopped(ctx, name)
+	} else {
+		s, err = e.AwaitReady(ctx, name, app.Status{App: a}) // it had no instances
+	}
 	if err != nil {
 		return err
 	}

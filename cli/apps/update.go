@@ -10,6 +10,7 @@ import (
 
 	"lattice/api/client"
 	"lattice/app"
+	"lattice/apply"
 	"lattice/cli/cmdutil"
 )
 
@@ -114,7 +115,7 @@ func (u *updateCmd) run(cmd *cobra.Command, name string, command []string) error
 	if err != nil {
 		return cmdutil.AsSyntaxError(err)
 	}
-	files := cmdutil.Uploads{St: u.st}
+	files := apply.Uploads{Warn: u.st.Warn}
 	if err := files.Pack(&after, "."); err != nil {
 		return err
 	}
@@ -132,7 +133,7 @@ func (u *updateCmd) run(cmd *cobra.Command, name string, command []string) error
 	if err != nil {
 		return err
 	}
-	if err := files.Push(ctx, after); err != nil {
+	if err := u.st.Engine(u.brain).Upload(ctx, &files, after); err != nil {
 		return fmt.Errorf("update %s: %w", name, err)
 	}
 	a, err := u.brain.UpdateApp(as, after, u.options(), u.pull)
@@ -190,8 +191,7 @@ func (u *updateCmd) awaitReady(ctx context.Context, a app.App) error {
 	if u.wait.NoWait {
 		return printBegun(ctx, u.brain, a.Name, resultPrinter(u.st, *u.out))
 	}
-	w := waiter{st: u.st, brain: u.brain, app: a.Name, timeout: u.wait.Timeout}
-	s, err := w.run(ctx)
+	s, err := newEngine(u.st, u.brain, u.wait).AwaitReady(ctx, a.Name, app.Status{})
 	if err != nil {
 		return err
 	}
@@ -214,8 +214,7 @@ func awaitRollout(ctx context.Context, st *cmdutil.Streams, b *client.Client, a 
 	if wait.NoWait {
 		return printBegun(ctx, b, a.Name, done)
 	}
-	w := waiter{st: st, brain: b, app: a.Name, timeout: wait.Timeout, condition: &rolledOutCondition{revision: r.To}}
-	s, err := w.run(ctx)
+	s, err := newEngine(st, b, wait).AwaitRollout(ctx, a.Name, r.To)
 	if err != nil {
 		return err
 	}

@@ -37,8 +37,8 @@ func fullApp() app.App {
 	}.WithDefaults()
 }
 
-// apply returns what 'update' makes of a with the arguments.
-func apply(t *testing.T, a app.App, args ...string) (app.App, error) {
+// updated returns what 'update' makes of a with the arguments.
+func updated(t *testing.T, a app.App, args ...string) (app.App, error) {
 	t.Helper()
 	var f updateFlags
 	cmd := &cobra.Command{Use: "update", Args: cobra.ArbitraryArgs, RunE: func(*cobra.Command, []string) error { return nil }}
@@ -91,7 +91,7 @@ func TestEveryFlagOfCreateChangesAnApp(t *testing.T) {
 			return
 		}
 		before := fullApp()
-		after, err := apply(t, before, "--"+fl.Name+"="+sample[0])
+		after, err := updated(t, before, "--"+fl.Name+"="+sample[0])
 		var changed []string
 		for _, d := range app.Diff(before, after) {
 			changed = append(changed, d.What)
@@ -157,7 +157,7 @@ func TestUpdateFlags(t *testing.T) {
 		{of: standard, args: "--remove-config-file /etc/x", fail: "has none there"},
 		{of: standard, args: "-v x", fail: "use NAME:/PATH"},
 	} {
-		got, err := apply(t, tt.of, strings.Fields(tt.args)...)
+		got, err := updated(t, tt.of, strings.Fields(tt.args)...)
 		if tt.fail != "" {
 			if err == nil || !strings.Contains(err.Error(), tt.fail) {
 				t.Errorf("%s: got %v, want %q", tt.args, err, tt.fail)
@@ -225,7 +225,7 @@ func TestDifferencesCoverAllFields(t *testing.T) {
 // Default routes that are written out keep their hosts, and stay closed to other machines.
 func TestDefaultRoutesAreWrittenOut(t *testing.T) {
 	before := app.App{Name: "web.shop", Spec: app.Spec{Image: "nginx", Ports: []int{80, 81}}}.WithDefaults()
-	after, err := apply(t, before, "--tcp-route=127.0.0.1:8081:81", "--route-option=retries=1")
+	after, err := updated(t, before, "--tcp-route=127.0.0.1:8081:81", "--route-option=retries=1")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -12,6 +12,7 @@ import (
 
 	"lattice/api"
 	"lattice/app"
+	"lattice/apply"
 )
 
 // Exit codes of all commands.
@@ -41,11 +42,28 @@ func (f *Failure) Unwrap() error { return f.Err }
 // Fail returns err with an exit code.
 func Fail(code int, err error) error { return &Failure{Code: code, Err: err} }
 
+// failureOf returns the Failure in err, or one made from its apply.Failure, or nil.
+func failureOf(err error) *Failure {
+	if f, ok := errors.AsType[*Failure](err); ok {
+		return f
+	}
+	f, ok := errors.AsType[*apply.Failure](err)
+	if !ok {
+		return nil
+	}
+	code := map[apply.Kind]int{
+		apply.Failed: ExitCommand, apply.BadInput: ExitSyntax, apply.BadFile: ExitFile, apply.BadImage: ExitImage, apply.NoRoom: ExitPlacement,
+	}[f.Kind]
+	if len(f.Causes) > 0 {
+		code = ExitCode(f.Causes[0])
+	}
+	return &Failure{Code: code, Err: f.Err, Details: f.Details, Hint: f.Hint}
+}
+
 // ExitCode returns the program's exit code for err.
 func ExitCode(err error) int {
-	var f *Failure
-	switch {
-	case errors.As(err, &f):
+	switch f := failureOf(err); {
+	case f != nil:
 		return f.Code
 	case errors.Is(err, app.ErrQuota):
 		return ExitCommand
@@ -63,9 +81,8 @@ func ExitCode(err error) int {
 
 // HintFor returns what users of the program called name can do about err, or "".
 func HintFor(err error, name string) string {
-	var f *Failure
-	switch {
-	case errors.As(err, &f) && f.Hint != "":
+	switch f := failureOf(err); {
+	case f != nil && f.Hint != "":
 		return f.Hint
 	case errors.Is(err, ErrNoTarget):
 		return "set the brain to connect to: " + name + " target URL --token-file FILE --ca FILE"
@@ -89,13 +106,17 @@ func HintFor(err error, name string) string {
 
 // PrintError prints err with its details and hint.
 func (st *Streams) PrintError(err error) {
+	if f, ok := errors.AsType[*apply.Failure](err); ok {
+		for _, cause := range f.Causes {
+			st.PrintError(cause)
+		}
+	}
 	mark := st.Err.Paint(Red, "error:")
 	for line := range strings.SplitSeq(err.Error(), "\n") {
 		fmt.Fprintf(st.Err, "%s %s\n", mark, st.Err.Sanitize(line))
 		mark = "      "
 	}
-	var f *Failure
-	if errors.As(err, &f) {
+	if f := failureOf(err); f != nil {
 		for _, l := range f.Details {
 			fmt.Fprintf(st.Err, "  %s\n", st.Err.Sanitize(l))
 		}
@@ -254,8 +275,7 @@ func editDistance(a, b string) int {
 
 // AsSyntaxError gives err the exit code of invalid input, unless it already has one.
 func AsSyntaxError(err error) error {
-	var f *Failure
-	if errors.As(err, &f) {
+	if failureOf(err) != nil {
 		return err
 	}
 	return Fail(ExitSyntax, err)

@@ -3,6 +3,8 @@ package cmdutil
 import (
 	"time"
 
+	"lattice/apply"
+
 	"github.com/spf13/cobra"
 )
 
@@ -11,7 +13,7 @@ const DefaultTimeout = 2 * time.Minute
 
 // DefaultRolloutTimeout is longer than DefaultTimeout, because a rollout replaces
 // only a few instances at a time.
-const DefaultRolloutTimeout = 10 * time.Minute
+const DefaultRolloutTimeout = apply.DefaultTimeout
 
 // WaitFlags are the flags of commands that wait for their result.
 type WaitFlags struct {

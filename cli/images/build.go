@@ -2,25 +2,17 @@ package images
 
 import (
 	"cmp"
-	"context"
-	"encoding/json"
-	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
-	"reflect"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
-	"lattice/api/client"
 	"lattice/app"
-	"lattice/apply/manifest"
+	"lattice/apply"
 	"lattice/cli/cmdutil"
-	"lattice/cli/tasks"
 )
 
 // buildFlags are the flags that describe a build, before they are validated.
@@ -78,7 +70,7 @@ func (f *buildFlags) request(cmd *cobra.Command, name, dir, forApp string) (app.
 			Dockerfile: filepath.ToSlash(f.file), Target: f.target, Args: args, NoCache: f.noCache,
 			Builder: f.builder, Buildpacks: f.packs,
 		},
-		Project: buildProject(forApp), MemoryMB: int(f.memory), DiskMB: int(f.disk), CPUWeight: f.cpuWeight, Timeout: app.Duration(f.timeout),
+		Project: apply.BuildProject(forApp), MemoryMB: int(f.memory), DiskMB: int(f.disk), CPUWeight: f.cpuWeight, Timeout: app.Duration(f.timeout),
 	}
 	for _, text := range f.secrets {
 		name, id, _ := strings.Cut(text, ":")
@@ -91,14 +83,6 @@ func (f *buildFlags) request(cmd *cobra.Command, name, dir, forApp string) (app.
 		return r, cmdutil.AsSyntaxError(err)
 	}
 	return r, nil
-}
-
-// buildProject returns the project in which the image of an app is built.
-func buildProject(forApp string) string {
-	if _, project := app.SplitName(forApp); project != app.DefaultProject {
-		return project
-	}
-	return ""
 }
 
 func newBuild(st *cmdutil.Streams) *cobra.Command {
@@ -135,7 +119,7 @@ A build is a task that runs unprivileged in its own container: 'tasks --builds' 
 		if err != nil {
 			return err
 		}
-		made, err := buildImage(cmd.Context(), st, b, r, dir)
+		made, err := st.Engine(b).Build(cmd.Context(), r, dir)
 		if err != nil {
 			return err
 		}
@@ -163,158 +147,6 @@ func BuildForApp(st *cmdutil.Streams, cmd *cobra.Command, name, dir, builder str
 	if err != nil {
 		return "", err
 	}
-	made, err := buildImage(cmd.Context(), st, b, r, dir)
+	made, err := st.Engine(b).Build(cmd.Context(), r, dir)
 	return made.Image, err
-}
-
-// BuildAll builds the images of apps in files. It refers to them by digest, so that
-// a new image counts as a change. What several apps need is built once.
-func BuildAll(ctx context.Context, st *cmdutil.Streams, specs []manifest.Spec) error {
-	built := map[string]string{} // by name in the files
-	for i, s := range specs {
-		same := func(o manifest.Spec) bool { return reflect.DeepEqual(o.Build, s.Build) }
-		if s.Build == nil || slices.ContainsFunc(specs[:i], same) {
-			continue
-		}
-		b, err := cmdutil.Client()
-		if err != nil {
-			return err
-		}
-		if err := s.Build.Validate(); err != nil {
-			return cmdutil.AsSyntaxError(fmt.Errorf("%s: %w", s.App.Name, err))
-		}
-		made, err := buildImage(ctx, st, b, app.BuildRequest{Build: s.Build.Build, Project: buildProject(s.App.Name)}, s.Build.Dir)
-		if err != nil {
-			return err
-		}
-		built[s.Build.Image] = untagged(made.Image) + "@" + made.Digest
-	}
-	for i, s := range specs {
-		specs[i].App.Image = cmp.Or(built[s.App.Image], s.App.Image)
-	}
-	return nil
-}
-
-// UseLastBuild refers to the images that were built last, for commands that only
-// compare.
-func UseLastBuild(specs []manifest.Spec, apps []app.Status) {
-	for i, s := range specs {
-		for _, live := range apps {
-			if live.App.Name == s.App.Name && isBuildOf(live.App, untagged(s.App.Image)) {
-				specs[i].App.Image = live.App.Image
-			}
-		}
-	}
-}
-
-// isBuildOf reports whether an app runs an image with this name that was built for it. Those that users built
-// who are limited to projects begin with the project, see repoFor.
-func isBuildOf(a app.App, name string) bool {
-	if !strings.HasPrefix(name, app.ClusterImagePrefix) {
-		return false
-	}
-	_, project := app.SplitName(a.Name)
-	inProject := app.ClusterImagePrefix + repoFor(strings.TrimPrefix(name, app.ClusterImagePrefix), []string{project}, project)
-	return strings.HasPrefix(a.Image, name+"@") || strings.HasPrefix(a.Image, inProject+"@")
-}
-
-// untagged returns the name of an image in the cluster's registry without its tag.
-func untagged(image string) string {
-	name, _, _ := strings.Cut(image, ":")
-	return name
-}
-
-// build builds an image from a folder and prints the output of the build.
-func buildImage(ctx context.Context, st *cmdutil.Streams, b *client.Client, r app.BuildRequest, dir string) (made app.BuildResult, err error) {
-	src, err := openSource(dir, r.Build)
-	if err != nil {
-		return made, err
-	}
-	who, err := b.Session(ctx)
-	if err != nil {
-		return made, err
-	}
-	r.Image = app.ClusterImagePrefix + repoFor(strings.TrimPrefix(r.Image, app.ClusterImagePrefix), who.Projects, cmp.Or(r.Project, app.DefaultProject))
-	t, err := b.CreateBuild(ctx, r)
-	if err != nil {
-		return made, fmt.Errorf("build %s: %w", r.Image, err)
-	}
-	building, stop := context.WithCancelCause(ctx)
-	defer stop(nil)
-	sent := make(chan struct{})
-	go func() {
-		defer close(sent)
-		if err := uploadSource(building, st, b, t.Name, src); err != nil {
-			stop(err)
-		}
-	}()
-	run := tasks.TaskFollower{St: st, Brain: b, Name: t.Name, Out: cmdutil.AsJSON} // standard output is for the image's name
-	t, err = run.Wait(building)
-	ended := building.Err() == nil
-	stop(nil)
-	<-sent
-	if !ended {
-		cancelBuild(context.WithoutCancel(ctx), st, b, run.Name)
-		return made, fmt.Errorf("build %s: %w", r.Image, context.Cause(building))
-	}
-	if err != nil {
-		return made, fmt.Errorf("build %s: %w", r.Image, err)
-	}
-	return buildResult(st, r, t)
-}
-
-// outcome returns the image of a finished build, or why it failed.
-func buildResult(st *cmdutil.Streams, r app.BuildRequest, t app.Task) (made app.BuildResult, err error) {
-	if t.Result != "" {
-		if err := json.Unmarshal([]byte(t.Result), &made); err != nil {
-			return made, fmt.Errorf("read the result of the build: %w", err)
-		}
-	}
-	if !t.Failed && made.Digest != "" {
-		return made, nil
-	}
-	why := made.Error
-	if why == "" {
-		why = t.Reason
-	}
-	return made, &cmdutil.Failure{Code: cmdutil.ExitImage, Err: fmt.Errorf("%s was not built: %s", r.Image, why), Hint: fmt.Sprintf("'%s logs %s' shows the whole output", st.Program, t.Name)}
-}
-
-// upload sends the source once the build has a cell.
-func uploadSource(ctx context.Context, st *cmdutil.Streams, b *client.Client, name string, src *source) error {
-	total, err := src.size()
-	if err != nil {
-		return cmdutil.Fail(cmdutil.ExitFile, err)
-	}
-	show, last := st.TransferProgress("uploading the source"), time.Time{}
-	body := src.pack(func(done int64) {
-		if show != nil && time.Since(last) > 100*time.Millisecond {
-			last = time.Now()
-			show(min(done, total), total)
-		}
-	}, func(name, why string) { st.Warn("skipped %s: %s", name, why) })
-	defer body.Close()
-	err = b.UploadSource(ctx, name, body)
-	if show != nil {
-		io.WriteString(st.Err, "\r\x1b[K")
-	}
-	if errors.Is(err, app.ErrConflict) || ctx.Err() != nil { // the build ended, and reports why
-		return nil
-	}
-	return err
-}
-
-// cancelBuild cancels an abandoned build and waits until it has stopped.
-func cancelBuild(ctx context.Context, st *cmdutil.Streams, b *client.Client, name string) {
-	ctx, cancel := context.WithTimeout(ctx, tasks.CleanupTimeout)
-	defer cancel()
-	_, err := b.CancelTask(ctx, name)
-	if err == nil {
-		err = tasks.AwaitTaskStopped(ctx, b, name)
-	}
-	if err != nil && !errors.Is(err, app.ErrConflict) {
-		st.Warn("the build could not be cancelled: %v; '%s cancel-task %s' tries again", err, st.Program, name)
-		return
-	}
-	st.Info("Build %s cancelled.", name)
 }

@@ -72,7 +72,7 @@ select a Paketo buildpack.`,
 		if err != nil {
 			return err
 		}
-		if _, err := buildImage(cmd.Context(), st, b, r, dir); err != nil {
+		if _, err := st.Engine(b).Build(cmd.Context(), r, dir); err != nil {
 			return err
 		}
 		st.Success(args[0], "Build completed")

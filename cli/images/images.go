@@ -15,6 +15,7 @@ import (
 	"lattice/api"
 	"lattice/api/client"
 	"lattice/app"
+	"lattice/apply"
 	"lattice/cli/cmdutil"
 	"lattice/registry/archive"
 )
@@ -196,15 +197,6 @@ archive. Only missing layers are uploaded. Apps refer to the image as cluster/NA
 // errUnnamed is returned when neither the user nor the file names the image.
 var errUnnamed = errors.New("doesn't contain an image name: add NAME")
 
-// repoFor returns the repository for an image of a user who is limited to projects. Those of a
-// project begin with its name; without one, the image is in the current project.
-func repoFor(name string, projects []string, current string) string {
-	if len(projects) == 0 || slices.ContainsFunc(projects, func(p string) bool { return strings.HasPrefix(name, p+"/") }) {
-		return name
-	}
-	return current + "/" + strings.TrimSuffix(name, "."+current)
-}
-
 // PushImage pushes an image file and returns the image's name in the cluster: want,
 // else the name in the file, else fallback.
 func PushImage(ctx context.Context, st *cmdutil.Streams, file, want, other string) (string, error) {
@@ -230,7 +222,7 @@ func PushImage(ctx context.Context, st *cmdutil.Streams, file, want, other strin
 		return "", err
 	}
 	_, project := app.SplitName(st.FullName("any"))
-	want = repoFor(want, who.Projects, project)
+	want = apply.RepoFor(want, who.Projects, project)
 	base, via := c.RegistryEndpoint()
 	_, err = img.Push(ctx, archive.Remote{Host: base.Host, Repo: want, Token: t.Token, Transport: via, Progress: st.TransferProgress("pushing " + want)})
 	if err != nil {

@@ -10,6 +10,7 @@ import (
 
 	"lattice/api/client"
 	"lattice/app"
+	"lattice/apply"
 	"lattice/cli/cmdutil"
 )
 
@@ -24,7 +25,7 @@ func newCancelTask(st *cmdutil.Streams) *cobra.Command {
 		if _, err := b.CancelTask(ctx, name); err != nil || !wait {
 			return err
 		}
-		return AwaitTaskStopped(ctx, b, name)
+		return apply.AwaitTaskStopped(ctx, b, name)
 	})
 }
 
@@ -39,7 +40,7 @@ func newDeleteTask(st *cmdutil.Streams) *cobra.Command {
 		if wait {
 			_, err := b.CancelTask(ctx, name)
 			if err == nil {
-				err = AwaitTaskStopped(ctx, b, name)
+				err = apply.AwaitTaskStopped(ctx, b, name)
 			}
 			if err != nil && !errors.Is(err, app.ErrConflict) { // it had already ended
 				return err
@@ -81,20 +82,4 @@ func newTaskCommand(st *cmdutil.Streams, done string, cmd *cobra.Command, do fun
 		return all.Outcome(len(names))
 	}
 	return cmd
-}
-
-// AwaitTaskStopped waits until the container of a cancelled task is gone.
-func AwaitTaskStopped(ctx context.Context, b *client.Client, name string) error {
-	err := client.RetryStream(ctx, func(ctx context.Context) error {
-		return b.WatchTask(ctx, name, func(t app.Task) error {
-			if t.Instance == nil {
-				return client.ErrDone
-			}
-			return nil
-		})
-	}, func(error) {})
-	if errors.Is(err, client.ErrDone) || errors.Is(err, app.ErrNotFound) {
-		return nil
-	}
-	return err
 }

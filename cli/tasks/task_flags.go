@@ -9,6 +9,7 @@ import (
 
 	"lattice/api/client"
 	"lattice/app"
+	"lattice/apply"
 	"lattice/cli/cmdutil"
 )
 
@@ -54,13 +55,13 @@ func (f *taskFlags) prepare(cmd *cobra.Command, st *cmdutil.Streams, image strin
 	if err != nil {
 		return nil, nil, app.Task{}, cmdutil.AsSyntaxError(err)
 	}
-	files := cmdutil.Uploads{St: st}
+	files := apply.Uploads{Warn: st.Warn}
 	if err := files.Pack(&a, "."); err != nil {
 		return nil, nil, app.Task{}, err
 	}
 	b, err := cmdutil.Client()
 	if err == nil {
-		err = files.Push(cmd.Context(), a)
+		err = st.Engine(b).Upload(cmd.Context(), &files, a)
 	}
 	if err != nil {
 		return nil, nil, app.Task{}, err

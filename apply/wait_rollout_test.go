@@ -1,4 +1,4 @@
-package apps
+package apply
 
 import (
 	"strings"
@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"lattice/app"
-	"lattice/cli/cmdutil"
 )
 
 func TestRolledOutCondition(t *testing.T) {
@@ -29,7 +28,7 @@ func TestRolledOutCondition(t *testing.T) {
 		instances []app.Instance
 		wait      time.Duration // between a first look and the one that counts
 		done      bool
-		code      int
+		code      Kind
 		text      string // a part of the error
 	}{
 		{name: "on its way", state: app.RolloutRunning, instances: []app.Instance{on(2, 0), on(1, 1)}},
@@ -39,11 +38,11 @@ func TestRolledOutCondition(t *testing.T) {
 		{name: "crashes, which is not for us to judge", state: app.RolloutRunning, instances: []app.Instance{on(1, 0), on(2, 0, ill), on(1, 1)}},
 		{name: "canary", state: app.RolloutPaused, instances: []app.Instance{on(2, 0), on(1, 1)}, done: true},
 		{name: "failed, coming back", state: app.RolloutFailed, revision: 1, instances: []app.Instance{on(1, 0)}},
-		{name: "failed, back", state: app.RolloutFailed, revision: 1, instances: []app.Instance{on(1, 0), on(1, 1)}, code: cmdutil.ExitCommand, text: "revision 2 of web failed to start: it is bad"},
-		{name: "another change", state: app.RolloutRunning, to: 3, revision: 3, code: cmdutil.ExitCommand, text: "changed again in the meantime, to revision 3"},
+		{name: "failed, back", state: app.RolloutFailed, revision: 1, instances: []app.Instance{on(1, 0), on(1, 1)}, code: Failed, text: "revision 2 of web failed to start: it is bad"},
+		{name: "another change", state: app.RolloutRunning, to: 3, revision: 3, code: Failed, text: "changed again in the meantime, to revision 3"},
 		{name: "no room yet", state: app.RolloutRunning, instances: []app.Instance{on(1, 0, noRoom), on(1, 1)}},
-		{name: "no room", state: app.RolloutRunning, instances: []app.Instance{on(2, 0), on(1, 1, noRoom)}, wait: rolloutStallLimit, code: cmdutil.ExitPlacement, text: "no room for revision 2 of web: 1 of 2 instances updated"},
-		{name: "no room for a missing one", state: app.RolloutRunning, instances: []app.Instance{on(2, 0), unclaimed}, wait: rolloutStallLimit, code: cmdutil.ExitPlacement, text: "no room"},
+		{name: "no room", state: app.RolloutRunning, instances: []app.Instance{on(2, 0), on(1, 1, noRoom)}, wait: rolloutStallLimit, code: NoRoom, text: "no room for revision 2 of web: 1 of 2 instances updated"},
+		{name: "no room for a missing one", state: app.RolloutRunning, instances: []app.Instance{on(2, 0), unclaimed}, wait: rolloutStallLimit, code: NoRoom, text: "no room"},
 		{name: "slow, but there is room", state: app.RolloutRunning, instances: []app.Instance{on(2, 0), on(1, 1)}, wait: rolloutStallLimit},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
@@ -63,9 +62,9 @@ func TestRolledOutCondition(t *testing.T) {
 				}
 				done, err = c.check(s, now.Add(tt.wait))
 			}
-			code, text := 0, ""
+			code, text := Kind(0), ""
 			if err != nil {
-				code, text = cmdutil.ExitCode(err), err.Error()
+				code, text = err.(*Failure).Kind, err.Error()
 			}
 			if done != tt.done || code != tt.code || !strings.Contains(text, tt.text) {
 				t.Errorf("got done %v, code %d (%v), want %v, %d %q", done, code, err, tt.done, tt.code, tt.text)
@@ -113,43 +112,5 @@ func TestRestartedCondition(t *testing.T) {
 		if done != tt.done || (err != nil) != tt.fail {
 			t.Errorf("%s: got %v, %v, want %v, failed %v", tt.name, done, err, tt.done, tt.fail)
 		}
-	}
-}
-
-// During a handover two instances have one index, and count once.
-func TestRunningCountsEachIndexOnce(t *testing.T) {
-	in := func(i int, change ...func(*app.Instance)) app.Instance {
-		in := app.Instance{Index: i, State: app.Running}
-		for _, f := range change {
-			f(&in)
-		}
-		return in
-	}
-	draining := func(in *app.Instance) { in.Draining = true }
-	stopping := func(in *app.Instance) { in.Stopping = true }
-	unready := func(in *app.Instance) { in.Unready = true }
-	for _, tt := range []struct {
-		instances []app.Instance
-		stopped   bool
-		want      string
-	}{
-		{[]app.Instance{in(0), in(1), in(1)}, false, "2/3"},
-		{[]app.Instance{in(0), in(0, draining), in(1, draining), in(2, stopping)}, false, "1/3"},
-		{[]app.Instance{in(0), in(1), in(2), in(3)}, false, "3/3"},
-		{[]app.Instance{in(0), in(0, unready), in(1, unready), in(2)}, false, "3/3, 1 not ready"},
-		{[]app.Instance{in(0)}, true, "stopped"},
-	} {
-		s := app.Status{App: app.App{Scale: app.Scale{Instances: 3}, AppStatus: app.AppStatus{Stopped: tt.stopped}}, Instances: tt.instances}
-		if got := instancesField(s, "").Text; got != tt.want {
-			t.Errorf("%+v: got %s, want %s", tt.instances, got, tt.want)
-		}
-	}
-}
-
-func TestStrategyOfAnAppWithAVolume(t *testing.T) {
-	var a app.App
-	a.Rollout, a.Volumes = &app.Rollout{}, []app.Volume{{Source: "data"}}
-	if got := strategyText(a); !strings.Contains(got, "stops first") {
-		t.Errorf("got %q, want that the old instance stops first", got)
 	}
 }

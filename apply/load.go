@@ -1,4 +1,4 @@
-package apps
+package apply
 
 import (
 	"cmp"
@@ -11,126 +11,79 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/spf13/cobra"
-
-	"lattice/api/client"
 	"lattice/app"
 	"lattice/apply/compose"
 	"lattice/apply/manifest"
-	"lattice/cli/cmdutil"
 )
 
-// fileFlags select the files that describe apps.
-type fileFlags struct {
-	paths           []string
-	set             string
-	skipUnsupported bool
+// A Source says which files to load, and stands in for the working directory and environment of a process. Files may
+// name any others, which are read with the rights of this process.
+type Source struct {
+	Dir string            // where relative paths start; empty: the process's working directory
+	Env map[string]string // for variables in the files
 
-	project []string // Compose files of one project, in place of paths
+	// Paths are app files, Compose files and directories of them; "-" is Stdin. Without any, the source is a Compose project.
+	Paths []string
+	Stdin io.Reader
+
+	// ComposeFiles are the files of that project; later ones override earlier ones. Without any, they are those of the variable
+	// COMPOSE_FILE, or the usual ones in Dir or the nearest directory above it.
+	ComposeFiles []string
+	Profiles     []string // replace COMPOSE_PROFILES
+	EnvFile      string   // has variables that Env lacks
+
+	Project        string // for Compose services; empty: the Compose project's name
+	CurrentProject string // for the apps in app files whose names have none; empty: app.DefaultProject
+	Set            string // see app.App.ApplySet; empty: the name of the Compose project, file or directory
+	Host           string // the machine that has the files, for app.App.AppliedFrom
+
+	SkipUnsupported bool // ignore the parts of Compose files that aren't supported
 }
 
-func (f *fileFlags) register(cmd *cobra.Command) {
-	cmd.Flags().StringArrayVarP(&f.paths, "file", "f", nil, "read apps from `FILE`, a folder, or a Compose file; - is standard input; may be repeated")
-	cmd.Flags().BoolVar(&f.skipUnsupported, "skip-unsupported", false, "ignore parts of a Compose file that aren't supported")
-}
+// Files are apps, secrets and log drains as files describe them.
+type Files struct {
+	Warnings []string
+	Notes    []string // about what works differently here
 
-// registerSet adds the flag that names the set.
-func (f *fileFlags) registerSet(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&f.set, "set", "", "`NAME` of the set that the apps belong to [the Compose project, else the name of the file or folder]")
-}
-
-// check chooses the Compose file of the current folder if no file was given, and fails if there is none.
-func (f *fileFlags) check(cmd *cobra.Command) error {
-	if len(f.paths) > 0 {
-		return nil
-	}
-	if !slices.ContainsFunc(composeNames, isFile) {
-		return cmdutil.UsageError(cmd, "%s needs -f FILE, or a compose.yaml in this folder", cmd.Name())
-	}
-	var c composeCmd
-	err := c.prepare()
-	f.project = c.files
-	return err
-}
-
-// manifests are apps as files describe them.
-type manifests struct {
-	st          *cmdutil.Streams
-	set         string // name of the set that the apps belong to; empty: unnamed
+	source      Source
+	set         string // that the apps belong to; empty: unnamed
 	specs       []manifest.Spec
 	secrets     []compose.Secret // with unique names
-	logDrains   []app.LogDrain   // the same
-	notes       []string
-	warnings    []string
+	logDrains   []app.LogDrain   // with unique names
+	external    []externalMount
 	unsupported []string
-	routerPorts []int // of the brain; known after dropReservedPorts
-	files       cmdutil.Uploads
+	uploads     Uploads
 }
 
-// load reads the files, and prints notes about what works differently here.
-func (f *fileFlags) load(ctx context.Context, st *cmdutil.Streams) (manifests, error) {
-	d := manifests{st: st, files: cmdutil.Uploads{St: st}}
-	if len(f.project) > 0 {
-		if err := d.addComposeFiles(ctx, f.project); err != nil {
+// Load reads and validates the files of src. Even with an error, the result has the warnings and notes so far.
+func Load(ctx context.Context, src Source) (*Files, error) {
+	d := &Files{source: src}
+	d.uploads.Warn = func(format string, args ...any) { d.Warnings = append(d.Warnings, fmt.Sprintf(format, args...)) }
+	if len(src.Paths) == 0 {
+		if err := d.addComposeFiles(ctx); err != nil {
 			return d, err
 		}
 	}
-	for _, path := range f.paths {
+	for _, path := range src.Paths {
 		if err := d.add(ctx, path); err != nil {
 			return d, err
 		}
 	}
-	if f.set != "" {
-		d.set = f.set
-	}
-	for _, w := range d.warnings {
-		st.Warn("%s", w)
-	}
-	for _, n := range d.notes {
-		st.Info("note: %s", n)
-	}
-	if len(d.unsupported) > 0 && !f.skipUnsupported {
-		return d, &cmdutil.Failure{
-			Code: cmdutil.ExitSyntax, Err: errors.New("some parts are not supported"), Details: d.unsupported,
+	d.set = cmp.Or(src.Set, d.set)
+	if len(d.unsupported) > 0 && !src.SkipUnsupported {
+		return d, &Failure{
+			Kind: BadInput, Err: errors.New("some parts are not supported"), Details: d.unsupported,
 			Hint: "remove them from the file, or ignore them with --skip-unsupported",
 		}
 	}
 	for _, u := range d.unsupported {
-		st.Warn("ignored: %s", u)
+		d.Warnings = append(d.Warnings, "ignored: "+u)
 	}
 	return d, d.validate()
 }
 
-// dropReservedPorts removes the TCP and UDP routes of Compose services at ports that the brain
-// uses itself, apart from those of the router.
-func (d *manifests) dropReservedPorts(ctx context.Context, brain *client.Client) error {
-	published := func(s manifest.Spec) bool { return len(s.App.PortRoutes) > 0 }
-	if !slices.ContainsFunc(d.specs, published) {
-		return nil
-	}
-	info, err := brain.Info(ctx)
-	if err != nil {
-		return fmt.Errorf("ask for the brain's ports: %w", err)
-	}
-	d.routerPorts = info.RouterPorts
-	for i := range d.specs {
-		a := &d.specs[i].App
-		if a.AppliedFrom == "" {
-			continue
-		}
-		a.PortRoutes = slices.DeleteFunc(a.PortRoutes, func(r app.PortRoute) bool {
-			who := info.ReservedPorts[r.ExternalPort]
-			if who != "" {
-				d.st.Info("note: %s: port %d is not opened, because %s uses it: use another port", a.Name, r.ExternalPort, who)
-			}
-			return who != ""
-		})
-	}
-	return nil
-}
-
 // validate checks each app by itself, and that names are unique.
-func (d manifests) validate() error {
+func (d *Files) validate() error {
 	var problems []string
 	seen := map[string]bool{}
 	for _, s := range d.specs {
@@ -145,21 +98,24 @@ func (d manifests) validate() error {
 	if len(problems) == 0 {
 		return nil
 	}
-	return cmdutil.Fail(cmdutil.ExitSyntax, errors.New(strings.Join(problems, "\n")))
+	return fail(BadInput, errors.New(strings.Join(problems, "\n")))
 }
 
+const stdinName = "standard input"
+
 // add reads path: a file, all files in a folder, or standard input.
-func (d *manifests) add(ctx context.Context, path string) error {
-	if path == "-" {
-		data, err := io.ReadAll(io.LimitReader(d.st.In, manifest.MaxBytes+1))
+func (d *Files) add(ctx context.Context, path string) error {
+	if path == "-" && d.source.Stdin != nil {
+		data, err := io.ReadAll(io.LimitReader(d.source.Stdin, manifest.MaxBytes+1))
 		if err != nil {
-			return cmdutil.Fail(cmdutil.ExitFile, fmt.Errorf("read standard input: %w", err))
+			return fail(BadFile, fmt.Errorf("read standard input: %w", err))
 		}
-		return d.parse(ctx, ".", compose.File{Name: "standard input", Content: data})
+		return d.parse(ctx, absPath(".", d.source.Dir), compose.File{Name: stdinName, Content: data})
 	}
+	path = absPath(path, d.source.Dir)
 	info, err := os.Stat(path)
 	if err != nil {
-		return cmdutil.Fail(cmdutil.ExitFile, err)
+		return fail(BadFile, err)
 	}
 	if !info.IsDir() {
 		d.setDefaultName(strings.TrimSuffix(filepath.Base(path), filepath.Ext(path)))
@@ -172,15 +128,15 @@ func (d *manifests) add(ctx context.Context, path string) error {
 	return d.addFolder(ctx, path)
 }
 
-func (d *manifests) addFolder(ctx context.Context, path string) error {
+func (d *Files) addFolder(ctx context.Context, path string) error {
 	full, err := filepath.Abs(path)
 	if err != nil {
-		return cmdutil.Fail(cmdutil.ExitFile, err)
+		return fail(BadFile, err)
 	}
 	d.setDefaultName(filepath.Base(full))
 	entries, err := os.ReadDir(path)
 	if err != nil {
-		return cmdutil.Fail(cmdutil.ExitFile, err)
+		return fail(BadFile, err)
 	}
 	var project []compose.File // Compose files of a folder are merged into one project
 	found := false
@@ -202,7 +158,7 @@ func (d *manifests) addFolder(ctx context.Context, path string) error {
 		}
 	}
 	if !found {
-		return cmdutil.Fail(cmdutil.ExitFile, fmt.Errorf("%s contains no .yaml, .yml or .json file", path))
+		return fail(BadFile, fmt.Errorf("%s contains no .yaml, .yml or .json file", path))
 	}
 	if len(project) > 0 {
 		slices.SortFunc(project, func(a, b compose.File) int { return cmp.Compare(len(a.Name), len(b.Name)) }) // the override comes last
@@ -218,7 +174,7 @@ func isComposeName(name string) bool {
 }
 
 // setDefaultName derives the name of the set from a file or folder, if there is none.
-func (d *manifests) setDefaultName(text string) {
+func (d *Files) setDefaultName(text string) {
 	clean := strings.Map(func(r rune) rune {
 		switch {
 		case 'a' <= r && r <= 'z', '0' <= r && r <= '9', r == '-', r == '_':
@@ -231,32 +187,39 @@ func (d *manifests) setDefaultName(text string) {
 }
 
 // parse adds the apps of a file in either format.
-func (d *manifests) parse(ctx context.Context, dir string, file compose.File) error {
+func (d *Files) parse(ctx context.Context, dir string, file compose.File) error {
 	if manifest.IsCompose(file.Content) {
 		return d.addProject(ctx, dir, []compose.File{file})
 	}
 	specs, drains, err := manifest.Parse(file.Content)
 	if err != nil {
-		return cmdutil.Fail(cmdutil.ExitSyntax, fmt.Errorf("%s: %w", file.Name, err))
+		return fail(BadInput, fmt.Errorf("%s: %w", file.Name, err))
 	}
-	renameApps(specs, d.st.FullName)
-	renameLogDrains(drains, d.st.FullName)
+	inProject := func(typed string) string {
+		name, project := app.SplitName(typed)
+		if name == typed {
+			project = cmp.Or(d.source.CurrentProject, project)
+		}
+		return app.JoinName(name, project)
+	}
+	renameApps(specs, inProject)
+	renameLogDrains(drains, inProject)
 	d.logDrains = append(d.logDrains, drains...)
 	return d.addSpecs(specs, dir, sourceFiles(file))
 }
 
-// addProject adds the apps of Compose files. They are in the project of --project, else in one
+// addProject adds the apps of Compose files. They are in Source.Project, else in one
 // that is called like the Compose project.
-func (d *manifests) addProject(ctx context.Context, dir string, files []compose.File) error {
+func (d *Files) addProject(ctx context.Context, dir string, files []compose.File) error {
 	full, err := filepath.Abs(dir)
 	if err != nil {
-		return cmdutil.Fail(cmdutil.ExitFile, err)
+		return fail(BadFile, err)
 	}
-	p, err := compose.Load(ctx, full, files, environment())
+	p, err := compose.Load(ctx, full, files, d.source.Env)
 	if err != nil {
-		return cmdutil.Fail(cmdutil.ExitSyntax, fmt.Errorf("%s: %w", files[0].Name, err))
+		return fail(BadInput, fmt.Errorf("%s: %w", files[0].Name, err))
 	}
-	project := cmp.Or(d.st.Project, p.Name)
+	project := cmp.Or(d.source.Project, p.Name)
 	if project != app.DefaultProject {
 		renameNetworks(p.Specs, p.Name+"_", project+"_")
 		p.Name = project
@@ -264,27 +227,21 @@ func (d *manifests) addProject(ctx context.Context, dir string, files []compose.
 	if len(d.specs) == 0 && p.Name != "" {
 		d.set = p.Name
 	}
-	host, err := os.Hostname()
-	if err != nil {
-		return cmdutil.Fail(cmdutil.ExitFile, err)
-	}
-	if err := d.findExternalVolumes(ctx, p, project); err != nil {
-		return err
-	}
 	inProject := func(name string) string { return app.JoinName(name, project) }
 	renameApps(p.Specs, inProject)
 	renameSecrets(p.Secrets, inProject)
 	renameLogDrains(p.LogDrains, inProject)
+	d.external = append(d.external, externalMounts(p)...)
 	if project == app.DefaultProject && p.Name != "" {
 		keepVolumes(p.Specs, p.Name)
 	}
 	for i := range p.Specs {
-		p.Specs[i].App.AppliedFrom = host + ":" + full
+		p.Specs[i].App.AppliedFrom = d.source.Host + ":" + full
 	}
 	d.secrets = append(d.secrets, p.Secrets...)
 	d.logDrains = append(d.logDrains, p.LogDrains...)
-	d.notes = append(d.notes, p.Notes...)
-	d.warnings = append(d.warnings, p.Warnings...)
+	d.Notes = append(d.Notes, p.Notes...)
+	d.Warnings = append(d.Warnings, p.Warnings...)
 	d.unsupported = append(d.unsupported, p.Unsupported...)
 	return d.addSpecs(p.Specs, full, append(sourceFiles(files...), p.LocalFiles...))
 }
@@ -292,7 +249,7 @@ func (d *manifests) addProject(ctx context.Context, dir string, files []compose.
 // sourceFiles returns where files were read from: they may be links.
 func sourceFiles(files ...compose.File) (all []manifest.LocalFile) {
 	for _, f := range files {
-		if path, err := filepath.Abs(f.Name); err == nil {
+		if path, err := filepath.Abs(f.Name); err == nil && f.Name != stdinName {
 			all = append(all, manifest.LocalFile{Path: path, Use: "read for its apps"})
 		}
 	}
@@ -301,19 +258,19 @@ func sourceFiles(files ...compose.File) (all []manifest.LocalFile) {
 
 // addSpecs adds apps, whose files are in dir. First it names the files outside of dir that they need, or that are
 // among local: who applies somebody else's project must see that it takes ~/.ssh along.
-func (d *manifests) addSpecs(specs []manifest.Spec, dir string, local []manifest.LocalFile) error {
+func (d *Files) addSpecs(specs []manifest.Spec, dir string, local []manifest.LocalFile) error {
 	for _, s := range specs {
 		local = append(local, s.LocalFiles()...)
 	}
 	outside, err := manifest.Outside(dir, local)
 	if err != nil {
-		return cmdutil.Fail(cmdutil.ExitFile, err)
+		return fail(BadFile, err)
 	}
 	for _, f := range outside {
-		d.st.Warn("%s", f)
+		d.Warnings = append(d.Warnings, f.String())
 	}
 	for i := range specs {
-		if err := d.files.Pack(&specs[i].App, dir); err != nil {
+		if err := d.uploads.Pack(&specs[i].App, dir); err != nil {
 			return fmt.Errorf("%s: %w", specs[i].App.Name, err)
 		}
 	}
@@ -364,20 +321,19 @@ func keepVolumes(specs []manifest.Spec, project string) {
 	}
 }
 
-// environment returns the caller's environment variables.
-func environment() map[string]string {
-	env := map[string]string{}
-	for _, v := range os.Environ() {
-		name, value, _ := strings.Cut(v, "=")
-		env[name] = value
-	}
-	return env
-}
-
+// readFile reads a file of at most manifest.MaxBytes.
 func readFile(path string) (compose.File, error) {
-	text, err := cmdutil.ReadSmallFile(path)
-	if err != nil {
-		return compose.File{}, cmdutil.Fail(cmdutil.ExitFile, fmt.Errorf("read %s: %w", path, err))
+	var content []byte
+	f, err := os.Open(path)
+	if err == nil {
+		defer f.Close()
+		content, err = io.ReadAll(io.LimitReader(f, manifest.MaxBytes+1))
 	}
-	return compose.File{Name: path, Content: []byte(text)}, nil
+	if err == nil && len(content) > manifest.MaxBytes {
+		err = fmt.Errorf("is larger than %s", app.SizeText(manifest.MaxBytes))
+	}
+	if err != nil {
+		return compose.File{}, fail(BadFile, fmt.Errorf("read %s: %w", path, err))
+	}
+	return compose.File{Name: path, Content: content}, nil
 }

@@ -1,4 +1,4 @@
-package apps
+package apply
 
 import (
 	"context"
@@ -9,21 +9,49 @@ import (
 
 	"lattice/api/client"
 	"lattice/app"
-	"lattice/cli/cmdutil"
 )
 
 const (
-	shownLogLines    = 5   // log lines shown of a crashed instance
-	searchedLogLines = 100 // log lines searched for them
+	shownLogLines    = 5                      // log lines shown of a crashed instance
+	tickInterval     = 100 * time.Millisecond // for conditions that depend on time alone
+	searchedLogLines = 100                    // log lines searched for them
 )
+
+// AwaitReady waits until an app runs as requested, and returns its last status. With the status before the change, changes
+// that have happened since are reported, too; it may be zero.
+//
+// Like the other Await methods, it fails as soon as the app won't get there without help, and never rolls back or removes it.
+func (e *Engine) AwaitReady(ctx context.Context, name string, before app.Status) (app.Status, error) {
+	return (&waiter{Engine: e, app: name, before: before}).run(ctx)
+}
+
+// AwaitCreated waits for an app that was just created, as the brain returned it, until it is known where its instances listen.
+func (e *Engine) AwaitCreated(ctx context.Context, a app.App) (app.Status, error) {
+	unchecked := a.Check.Type == app.CheckNone || a.Check.Type == app.CheckCommand || len(a.Ports) > 1 // some ports may be closed
+	w := waiter{Engine: e, app: a.Name, createdAt: a.CreatedAt, condition: &readyCondition{newApp: true, listeners: unchecked}}
+	return w.run(ctx)
+}
+
+// AwaitRollout waits until an app has changed to a revision, or its canary waits for a decision.
+func (e *Engine) AwaitRollout(ctx context.Context, name string, revision uint64) (app.Status, error) {
+	return (&waiter{Engine: e, app: name, condition: &rolledOutCondition{revision: revision}}).run(ctx)
+}
+
+// AwaitReplaced waits until the instances with those placement IDs are gone, and the app is ready again.
+func (e *Engine) AwaitReplaced(ctx context.Context, name string, ids []string) (app.Status, error) {
+	return (&waiter{Engine: e, app: name, condition: &restartedCondition{old: ids}}).run(ctx)
+}
+
+// AwaitStopped waits until a stopped app has no instances.
+func (e *Engine) AwaitStopped(ctx context.Context, name string) (app.Status, error) {
+	return (&waiter{Engine: e, app: name, condition: &stoppedCondition{}}).run(ctx)
+}
 
 // A waiter waits until an app meets a condition, and shows the app's state changes and
 // logs meanwhile.
 type waiter struct {
-	st        *cmdutil.Streams
-	brain     *client.Client
+	*Engine
 	app       string
-	timeout   time.Duration
 	createdAt time.Time  // creation time of a new app; ignore what a deleted app of the same name did before
 	before    app.Status // status before the change, so that fast changes are reported; zero: unknown
 	condition condition  // what to wait for; nil: a readyCondition
@@ -36,14 +64,14 @@ type condition interface {
 	check(s app.Status, now time.Time) (done bool, err error)
 
 	// timeoutError returns the error to report if the condition was not met in time.
-	timeoutError(s app.Status, timeout time.Duration, now time.Time) *cmdutil.Failure
+	timeoutError(s app.Status, timeout time.Duration, now time.Time) *Failure
 
 	// crashedInstance returns the instance whose last log lines explain the failure, and a
 	// filter for them; nil accepts all.
 	crashedInstance(s app.Status) (in app.Instance, lines func(app.LogLine) bool, ok bool)
 
 	// addAdvice adds to a failure what happens to the app now, and what the user can do.
-	addAdvice(f *cmdutil.Failure, program, name string)
+	addAdvice(f *Failure, program, name string)
 
 	// interruptedText tells a user who pressed Ctrl-C what happens to the app now.
 	interruptedText(program, name string) string
@@ -52,14 +80,13 @@ type condition interface {
 // run waits for the condition and returns the app's last status. The app is never
 // rolled back or removed by this, whatever the result.
 func (w *waiter) run(ctx context.Context) (app.Status, error) {
-	during, stop := context.WithTimeout(ctx, w.timeout)
+	during, stop := context.WithTimeout(ctx, w.timeout())
 	statuses, lines, ended := make(chan app.Status), make(chan app.LogLine), make(chan error, 1)
 	warnings := make(chan string)
 	warn := func(format string, args ...any) { client.SendTo(during, warnings, fmt.Sprintf(format, args...)) }
-	p := newProgress(w.st.InfoOutput(), w.st.Program)
-	p.newApp = !w.createdAt.IsZero()
+	p := w.Progress.Watch(!w.createdAt.IsZero())
 	if w.before.App.Name != "" {
-		p.update(w.before)
+		p.Update(w.before)
 	}
 	var streams sync.WaitGroup
 	streams.Go(func() { ended <- w.watchStatus(during, statuses, warn) })
@@ -68,7 +95,7 @@ func (w *waiter) run(ctx context.Context) (app.Status, error) {
 	defer stop()
 	defer p.Clear()
 
-	tick := time.NewTicker(cmdutil.PollInterval)
+	tick := time.NewTicker(tickInterval)
 	defer tick.Stop()
 	if w.condition == nil {
 		w.condition = &readyCondition{newApp: !w.createdAt.IsZero()}
@@ -79,15 +106,15 @@ func (w *waiter) run(ctx context.Context) (app.Status, error) {
 		select {
 		case s = <-statuses:
 			known = true
-			p.update(s)
+			p.Update(s)
 		case l := <-lines:
-			p.log(l)
+			p.Log(l)
 			continue
 		case text := <-warnings:
-			p.warn(text)
+			p.Warn(text)
 			continue
 		case <-tick.C:
-			p.tick(time.Now())
+			p.Tick(time.Now())
 		case err := <-ended:
 			return s, w.watchError(ctx, s, err)
 		}
@@ -100,13 +127,13 @@ func (w *waiter) run(ctx context.Context) (app.Status, error) {
 	}
 }
 
-// watchStatus sends the app's status to to whenever it changes.
-func (w *waiter) watchStatus(ctx context.Context, to chan<- app.Status, warn func(string, ...any)) error {
+// watchStatus sends the app's status to out whenever it changes.
+func (w *waiter) watchStatus(ctx context.Context, out chan<- app.Status, warn func(string, ...any)) error {
 	told := false
 	return client.RetryStream(ctx, func(ctx context.Context) error {
-		return w.brain.WatchApp(ctx, w.app, func(s app.Status) error {
+		return w.Brain.WatchApp(ctx, w.app, func(s app.Status) error {
 			told = false
-			return client.SendTo(ctx, to, s)
+			return client.SendTo(ctx, out, s)
 		})
 	}, func(err error) {
 		if !told {
@@ -116,15 +143,15 @@ func (w *waiter) watchStatus(ctx context.Context, to chan<- app.Status, warn fun
 	})
 }
 
-// tailLogs sends the app's log lines to to. Errors don't stop the waiting.
-func (w *waiter) tailLogs(ctx context.Context, to chan<- app.LogLine, warn func(string, ...any)) {
+// tailLogs sends the app's log lines to out. Errors don't stop the waiting.
+func (w *waiter) tailLogs(ctx context.Context, out chan<- app.LogLine, warn func(string, ...any)) {
 	t := client.LogTail{
-		Logs: w.brain.Logs, App: w.app,
+		Logs: w.Brain.Logs, App: w.app,
 		Emit: func(l app.LogLine) error {
-			if !fromApp(l) {
+			if l.Stream == app.Platform {
 				return nil // state changes are reported from the status
 			}
-			return client.SendTo(ctx, to, l)
+			return client.SendTo(ctx, out, l)
 		},
 		Warn: func(string, ...any) {}, // watchStatus warns
 	}
@@ -141,29 +168,29 @@ func (w *waiter) tailLogs(ctx context.Context, to chan<- app.LogLine, warn func(
 func (w *waiter) watchError(ctx context.Context, s app.Status, err error) error {
 	switch {
 	case ctx.Err() != nil:
-		w.st.Info("\n%s", w.condition.interruptedText(w.st.Program, w.app))
+		w.Progress.Info("\n%s", w.condition.interruptedText(w.program(), w.app))
 		return ctx.Err()
 	case errors.Is(err, app.ErrNotFound):
-		return cmdutil.Fail(cmdutil.ExitCommand, fmt.Errorf("%s was removed in the meantime", w.app))
+		return fail(Failed, fmt.Errorf("%s was removed in the meantime", w.app))
 	case !errors.Is(err, context.DeadlineExceeded):
 		return fmt.Errorf("watch %s: %w", w.app, err)
 	case s.App.Name == "":
-		return cmdutil.Fail(cmdutil.ExitCommand, fmt.Errorf("got no status of %s within %v", w.app, w.timeout))
+		return fail(Failed, fmt.Errorf("got no status of %s within %v", w.app, w.timeout()))
 	}
-	return w.addCause(ctx, s, w.condition.timeoutError(s, w.timeout, time.Now()))
+	return w.addCause(ctx, s, w.condition.timeoutError(s, w.timeout(), time.Now()))
 }
 
 // addCause adds the last log lines of a crashed instance to a failure, and what happens to
 // the app now.
 func (w *waiter) addCause(ctx context.Context, s app.Status, err error) error {
-	var f *cmdutil.Failure
+	var f *Failure
 	if !errors.As(err, &f) {
 		return err
 	}
 	if in, lines, ok := w.condition.crashedInstance(s); ok {
 		f.Details = append(f.Details, w.lastLogLines(ctx, in, lines)...)
 	}
-	w.condition.addAdvice(f, w.st.Program, w.app)
+	w.condition.addAdvice(f, w.program(), w.app)
 	return f
 }
 
@@ -174,9 +201,9 @@ func (w *waiter) lastLogLines(ctx context.Context, in app.Instance, only func(ap
 	defer stop()
 	var words []string
 	t := client.LogTail{
-		Logs: w.brain.Logs, App: w.app, Filter: app.LogFilter{Indexes: []int{in.Index}}, Lines: searchedLogLines,
+		Logs: w.Brain.Logs, App: w.app, Filter: app.LogFilter{Indexes: []int{in.Index}}, Lines: searchedLogLines,
 		Emit: func(l app.LogLine) error {
-			if fromApp(l) && (only == nil || only(l)) {
+			if l.Stream != app.Platform && (only == nil || only(l)) {
 				words = append(words, "  "+l.Text)
 			}
 			return nil
@@ -192,6 +219,3 @@ func (w *waiter) lastLogLines(ctx context.Context, in app.Instance, only func(ap
 	words = words[max(0, len(words)-shownLogLines):]
 	return append([]string{fmt.Sprintf("last lines of %s/%d:", w.app, in.Index)}, words...)
 }
-
-// fromApp reports whether l was printed by the app itself.
-func fromApp(l app.LogLine) bool { return l.Stream != app.Platform }

@@ -1,4 +1,4 @@
-package apps
+package apply
 
 import (
 	"fmt"
@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"lattice/app"
-	"lattice/cli/cmdutil"
 )
 
 // rolloutStallLimit is how long a rollout may stand still for lack of room. It is
@@ -36,7 +35,7 @@ func (c *rolledOutCondition) check(s app.Status, now time.Time) (done bool, err 
 	c.recordContainers(s)
 	switch r := s.App.Rollout; {
 	case r == nil || r.To != c.revision:
-		return false, cmdutil.Fail(cmdutil.ExitCommand, fmt.Errorf("%s was changed again in the meantime, to revision %d", s.App.Name, s.App.Revision))
+		return false, fail(Failed, fmt.Errorf("%s was changed again in the meantime, to revision %d", s.App.Name, s.App.Revision))
 	case r.State == app.RolloutPaused:
 		return true, nil
 	case r.State == app.RolloutDone:
@@ -47,7 +46,7 @@ func (c *rolledOutCondition) check(s app.Status, now time.Time) (done bool, err 
 	if c.failedAt.IsZero() {
 		c.failedAt = now
 	}
-	if runningRevision(s, s.App.Revision) < s.App.DesiredInstances() && now.Sub(c.failedAt) < rollbackGrace {
+	if s.RunningRevision(s.App.Revision) < s.App.DesiredInstances() && now.Sub(c.failedAt) < rollbackGrace {
 		return false, nil
 	}
 	return false, c.rolloutError(s)
@@ -69,14 +68,14 @@ func (c *rolledOutCondition) recordContainers(s app.Status) {
 }
 
 // rolloutError returns the error of a new revision that did not start.
-func (c *rolledOutCondition) rolloutError(s app.Status) *cmdutil.Failure {
+func (c *rolledOutCondition) rolloutError(s app.Status) *Failure {
 	r := s.App.Rollout
-	up, want := runningRevision(s, s.App.Revision), s.App.DesiredInstances()
+	up, want := s.RunningRevision(s.App.Revision), s.App.DesiredInstances()
 	c.rollbackState = fmt.Sprintf("revision %d is running again with %s", s.App.Revision, app.InstancesText(want))
 	if up < want {
 		c.rollbackState = fmt.Sprintf("revision %d is not fully back yet: %d of %s running", s.App.Revision, up, app.InstancesText(want))
 	}
-	return &cmdutil.Failure{Code: cmdutil.ExitCommand, Err: fmt.Errorf("revision %d of %s failed to start: %s", r.To, s.App.Name, r.Reason)}
+	return &Failure{Kind: Failed, Err: fmt.Errorf("revision %d of %s failed to start: %s", r.To, s.App.Name, r.Reason)}
 }
 
 // stalled returns an error if the rollout made no progress for a while because
@@ -88,16 +87,17 @@ func (c *rolledOutCondition) stalled(s app.Status, now time.Time) error {
 			reasons = append(reasons, in.Reason)
 		}
 	}
-	moved := runningRevision(s, c.revision)
+	moved := s.RunningRevision(c.revision)
 	if len(reasons) == 0 || moved != c.updated || c.stalledSince.IsZero() || slices.ContainsFunc(s.Instances, app.Instance.WaitsForRequests) {
 		c.updated, c.stalledSince = moved, now
 	}
 	if now.Sub(c.stalledSince) < rolloutStallLimit {
 		return nil
 	}
-	return &cmdutil.Failure{
-		Code:    cmdutil.ExitPlacement,
-		Err:     fmt.Errorf("no room for revision %d of %s: %d of %s updated", c.revision, s.App.Name, moved, app.InstancesText(s.App.DesiredInstances())),
+	return &Failure{
+		Kind: NoRoom,
+		Err: fmt.Errorf("no room for revision %d of %s: %d of %s updated",
+			c.revision, s.App.Name, moved, app.InstancesText(s.App.DesiredInstances())),
 		Details: append(reasons, rolloutContinues),
 	}
 }
@@ -105,19 +105,14 @@ func (c *rolledOutCondition) stalled(s app.Status, now time.Time) error {
 // rolloutContinues tells the user that only the command stops waiting.
 const rolloutContinues = "The rollout continues."
 
-// runningRevision returns how many of the desired instances run a revision.
-func runningRevision(s app.Status, revision uint64) int {
-	s.Instances = slices.DeleteFunc(slices.Clone(s.Instances), func(in app.Instance) bool { return in.Revision != revision })
-	return s.RunningCount()
-}
-
-func (c *rolledOutCondition) timeoutError(s app.Status, timeout time.Duration, now time.Time) *cmdutil.Failure {
+func (c *rolledOutCondition) timeoutError(s app.Status, timeout time.Duration, now time.Time) *Failure {
 	if r := s.App.Rollout; r != nil && r.State == app.RolloutFailed {
 		return c.rolloutError(s)
 	}
-	return &cmdutil.Failure{
-		Code:    cmdutil.ExitCommand,
-		Err:     fmt.Errorf("%s did not change to revision %d within %v: %d of %s updated", s.App.Name, c.revision, timeout, runningRevision(s, c.revision), app.InstancesText(s.App.DesiredInstances())),
+	return &Failure{
+		Kind: Failed,
+		Err: fmt.Errorf("%s did not change to revision %d within %v: %d of %s updated",
+			s.App.Name, c.revision, timeout, s.RunningRevision(c.revision), app.InstancesText(s.App.DesiredInstances())),
 		Details: append(pendingInstances(s, now), rolloutContinues),
 	}
 }
@@ -135,7 +130,7 @@ func (c *rolledOutCondition) crashedInstance(s app.Status) (app.Instance, func(a
 	}, c.worstCrash.Crashes > 0
 }
 
-func (c *rolledOutCondition) addAdvice(f *cmdutil.Failure, program, name string) {
+func (c *rolledOutCondition) addAdvice(f *Failure, program, name string) {
 	if c.rollbackState != "" {
 		f.Details = append(f.Details, c.rollbackState)
 		f.Hint = fmt.Sprintf("'%[1]s explain %[2]s' and '%[1]s logs %[2]s' show details", program, name)
@@ -164,15 +159,15 @@ func (r *restartedCondition) check(s app.Status, now time.Time) (done bool, err 
 // A stoppedCondition is met when all instances of an app are gone.
 type stoppedCondition struct{ readyCondition }
 
-func (h *stoppedCondition) timeoutError(s app.Status, timeout time.Duration, now time.Time) *cmdutil.Failure {
-	return &cmdutil.Failure{
-		Code:    cmdutil.ExitCommand,
+func (h *stoppedCondition) timeoutError(s app.Status, timeout time.Duration, now time.Time) *Failure {
+	return &Failure{
+		Kind:    Failed,
 		Err:     fmt.Errorf("%s did not stop within %v: %s left", s.App.Name, timeout, app.InstancesText(len(s.Instances))),
 		Details: pendingInstances(s, now),
 	}
 }
 
-func (h *stoppedCondition) addAdvice(f *cmdutil.Failure, program, name string) {
+func (h *stoppedCondition) addAdvice(f *Failure, program, name string) {
 	f.Details = append(f.Details, "Lattice keeps stopping it.")
 	f.Hint = fmt.Sprintf("'%s status %s' shows the progress", program, name)
 }

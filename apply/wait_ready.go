@@ -1,4 +1,4 @@
-package apps
+package apply
 
 import (
 	"cmp"
@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"lattice/app"
-	"lattice/cli/cmdutil"
 )
 
 const (
@@ -90,7 +89,7 @@ func (j *readyCondition) stable(in app.Instance, a app.App, now time.Time) bool 
 func crashError(s app.Status) error {
 	for _, in := range s.Instances {
 		if in.State == app.Completed && !in.Succeeded() && in.IsDesired(s.App) && in.Revision == s.App.Revision {
-			return cmdutil.Fail(cmdutil.ExitCommand, fmt.Errorf("%s failed: %s", in.Name(), in.Reason))
+			return fail(Failed, fmt.Errorf("%s failed: %s", in.Name(), in.Reason))
 		}
 		if !in.IsDesired(s.App) || in.Crashes == 0 || in.State == app.Running || in.State == app.Completed {
 			continue // an instance that is restarting is judged by its last crash
@@ -98,16 +97,16 @@ func crashError(s app.Status) error {
 		who := in.Name()
 		switch reason := cmp.Or(in.Reason, "no reason known"); {
 		case in.Cause == app.CauseImage:
-			return cmdutil.Fail(cmdutil.ExitImage, fmt.Errorf("%s can't be started: %s", who, reason))
+			return fail(BadImage, fmt.Errorf("%s can't be started: %s", who, reason))
 		case in.Cause == app.CauseCommand:
-			return cmdutil.Fail(cmdutil.ExitCommand, fmt.Errorf("%s can't be started: %s", who, reason))
+			return fail(Failed, fmt.Errorf("%s can't be started: %s", who, reason))
 		case in.Crashes >= app.CrashLoop && in.Cause == app.CauseCompleted:
-			return &cmdutil.Failure{
-				Code: cmdutil.ExitCommand, Err: fmt.Errorf("%s ended %d times: %s", who, in.Crashes, reason),
+			return &Failure{
+				Kind: Failed, Err: fmt.Errorf("%s ended %d times: %s", who, in.Crashes, reason),
 				Hint: "'run' is for what ends by itself, and --restart on-failure lets an app end",
 			}
 		case in.Crashes >= app.CrashLoop:
-			return cmdutil.Fail(cmdutil.ExitCommand, fmt.Errorf("%s crashed %d times: %s", who, in.Crashes, reason))
+			return fail(Failed, fmt.Errorf("%s crashed %d times: %s", who, in.Crashes, reason))
 		}
 	}
 	return nil
@@ -135,8 +134,8 @@ func (j *readyCondition) placementError(s app.Status, now time.Time) error {
 	if now.Sub(j.refusedSince) < placementGrace {
 		return nil
 	}
-	return &cmdutil.Failure{
-		Code:    cmdutil.ExitPlacement,
+	return &Failure{
+		Kind:    NoRoom,
 		Err:     fmt.Errorf("no room for %d of %d instances of %s", n, s.App.DesiredInstances(), s.App.Name),
 		Details: reasons,
 		Hint:    placementHint(reasons),
@@ -159,9 +158,10 @@ func placementHint(reasons []string) string {
 }
 
 // timeoutError returns the error of an app that did not start in time.
-func (j *readyCondition) timeoutError(s app.Status, timeout time.Duration, now time.Time) *cmdutil.Failure {
-	text := fmt.Sprintf("%s is not ready after %v: %d of %d instances are running", s.App.Name, timeout, s.RunningCount(), s.App.DesiredInstances())
-	return &cmdutil.Failure{Code: cmdutil.ExitCommand, Err: errors.New(text), Details: pendingInstances(s, now)}
+func (j *readyCondition) timeoutError(s app.Status, timeout time.Duration, now time.Time) *Failure {
+	text := fmt.Sprintf("%s is not ready after %v: %d of %d instances are running",
+		s.App.Name, timeout, s.RunningCount(), s.App.DesiredInstances())
+	return &Failure{Kind: Failed, Err: errors.New(text), Details: pendingInstances(s, now)}
 }
 
 // crashedInstance returns the first instance that crashed.
@@ -175,7 +175,7 @@ func (j *readyCondition) crashedInstance(s app.Status) (app.Instance, func(app.L
 	return s.Instances[i], nil, true
 }
 
-func (j *readyCondition) addAdvice(f *cmdutil.Failure, program, name string) {
+func (j *readyCondition) addAdvice(f *Failure, program, name string) {
 	next := fmt.Sprintf("Lattice keeps trying to start %s.", name)
 	if j.newApp {
 		next += " You can also correct the command and run it again."
@@ -220,4 +220,46 @@ func pendingInstances(s app.Status, now time.Time) []string {
 		lines = append(lines[:most], fmt.Sprintf("and %d more", len(lines)-most))
 	}
 	return lines
+}
+
+// startedTime is how long an app that others wait for may take to become ready.
+const startedTime = 10 * time.Second
+
+// A startedCondition is met when an app is ready, or when its containers have been running for a
+// while. Others may then start, even if it isn't healthy.
+type startedCondition struct {
+	readyCondition
+	since time.Time // when all containers were first seen started
+}
+
+func (c *startedCondition) check(s app.Status, now time.Time) (done bool, err error) {
+	if done, err := c.readyCondition.check(s, now); done || err != nil {
+		return true, nil
+	}
+	for _, in := range s.Instances {
+		if in.IsDesired(s.App) && in.GUID == "" && in.Crashes == 0 && in.State != app.Completed {
+			c.since = time.Time{}
+			return false, nil
+		}
+	}
+	if c.since.IsZero() {
+		c.since = now
+	}
+	return now.Sub(c.since) >= startedTime, nil
+}
+
+// CheckRoom returns a Failure if a dry run has instances that fit on no cell, and otherwise nil.
+func CheckRoom(r app.DryRun) error {
+	if len(r.Unplaceable) == 0 {
+		return nil
+	}
+	var reasons []string
+	for _, u := range r.Unplaceable {
+		reasons = append(reasons, u.Reason)
+	}
+	return &Failure{
+		Kind: NoRoom,
+		Err:  fmt.Errorf("no room for %d of %d instances of %s", len(r.Unplaceable), r.App.DesiredInstances(), r.App.Name),
+		Hint: placementHint(reasons) + "; nothing was changed",
+	}
 }

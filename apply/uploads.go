@@ -1,16 +1,16 @@
-package cmdutil
+package apply
 
 import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 
+	"lattice/api/client"
 	"lattice/app"
 	"lattice/registry/archive"
 )
@@ -21,8 +21,7 @@ const maxUnasked = 100_000_000
 // Uploads are files of this machine that apps get a copy of. They are uploaded shortly before
 // an app needs them.
 type Uploads struct {
-	St  *Streams
-	Ask bool // before much is uploaded
+	Warn func(format string, args ...any) // required; told about files that are skipped, such as sockets
 
 	packed  map[string]upload // by digest
 	folders map[string]string // digests of the folders of volumes, which several apps may have, by path
@@ -44,7 +43,7 @@ func (u *Uploads) Pack(a *app.App, dir string) error {
 		}
 		var err error
 		if v.Files, err = u.packFolder(*v, dir); err != nil {
-			return Fail(ExitFile, fmt.Errorf("read the files for the volume %s: %w", v.Source, err))
+			return fail(BadFile, fmt.Errorf("read the files for the volume %s: %w", v.Source, err))
 		}
 		v.Folder = ""
 	}
@@ -59,7 +58,7 @@ func (u *Uploads) Pack(a *app.App, dir string) error {
 			packed, err = u.read(f.Source, dir, "")
 		}
 		if err != nil {
-			return Fail(ExitFile, fmt.Errorf("read the config file for %s: %w", f.Path, err))
+			return fail(BadFile, fmt.Errorf("read the config file for %s: %w", f.Path, err))
 		}
 		u.add(packed, f.Path)
 		f.Digest, f.Source, f.Content = packed.Digest, "", ""
@@ -119,15 +118,12 @@ func (u *Uploads) read(path, dir, without string) (archive.Files, error) {
 	if _, err := os.Stat(path); err != nil {
 		return archive.Files{}, err
 	}
-	return archive.PackFiles(path, without, func(name, why string) { u.St.Warn("skipped %s: %s", name, why) })
+	return archive.PackFiles(path, without, func(name, why string) { u.Warn("skipped %s: %s", name, why) })
 }
 
-// Push uploads the files that apps need and the cluster doesn't have. If that is much, it asks first.
-func (u *Uploads) Push(ctx context.Context, apps ...app.App) error {
-	to, err := registryEndpoint()
-	if err != nil {
-		return err
-	}
+// Upload uploads the files that apps need and the cluster doesn't have. If that is more than 100 MB, it asks first.
+func (e *Engine) Upload(ctx context.Context, u *Uploads, apps ...app.App) error {
+	to := Registry(e.Brain)
 	var missing []upload
 	var total int64
 	for _, a := range apps {
@@ -145,15 +141,14 @@ func (u *Uploads) Push(ctx context.Context, apps ...app.App) error {
 			}
 		}
 	}
-	if err := u.confirm(missing, total); err != nil {
+	if err := e.confirmUpload(missing, total); err != nil {
 		return err
 	}
 	for _, f := range missing {
-		to.Progress = u.St.TransferProgress("uploading the files of " + f.name)
+		var end func()
+		to.Progress, end = e.Progress.Transfer("uploading the files of " + f.name)
 		err := f.Push(ctx, to)
-		if u.St.Err.TTY {
-			io.WriteString(u.St.Err, "\r\x1b[K")
-		}
+		end()
 		if err != nil {
 			return fmt.Errorf("upload the files of %s; if they are changing, try again: %w", f.name, err)
 		}
@@ -161,8 +156,8 @@ func (u *Uploads) Push(ctx context.Context, apps ...app.App) error {
 	return nil
 }
 
-func (u *Uploads) confirm(missing []upload, total int64) error {
-	if total <= maxUnasked || !u.Ask {
+func (e *Engine) confirmUpload(missing []upload, total int64) error {
+	if total <= maxUnasked || e.Force {
 		return nil
 	}
 	var names []string
@@ -170,34 +165,17 @@ func (u *Uploads) confirm(missing []upload, total int64) error {
 		names = append(names, fmt.Sprintf("%s (%s)", f.name, app.SizeText(f.Bytes)))
 	}
 	what := fmt.Sprintf("%s of files for %s", app.SizeText(total), strings.Join(names, ", "))
-	if !u.St.CanPrompt() {
-		return &Failure{Code: ExitSyntax, Err: fmt.Errorf("%s would be uploaded", what), Hint: "allow that with --force"}
+	if e.Ask == nil {
+		return &Failure{Kind: BadInput, Err: fmt.Errorf("%s would be uploaded", what), Hint: "allow that with --force"}
 	}
-	if !u.St.Confirm("Upload " + what + "?") {
-		return Fail(ExitCommand, errors.New("nothing was changed"))
+	if !e.Ask("Upload " + what + "?") {
+		return fail(Failed, errors.New("nothing was changed"))
 	}
 	return nil
 }
 
-// registryEndpoint returns where the registry of the current target is, and the credentials.
-func registryEndpoint() (archive.Remote, error) {
-	t, err := CurrentTarget()
-	if err != nil {
-		return archive.Remote{}, err
-	}
-	c, err := Dial(t)
-	if err != nil {
-		return archive.Remote{}, err
-	}
+// Registry returns the cluster's registry, with the client's credentials.
+func Registry(c *client.Client) archive.Remote {
 	base, via := c.RegistryEndpoint()
-	return archive.Remote{Host: base.Host, Token: t.Token, Transport: via}, nil
-}
-
-// OpenFiles returns the files of an app with that digest, as a stream of tarball.WriteContent.
-func OpenFiles(ctx context.Context, digest string) (io.ReadCloser, error) {
-	from, err := registryEndpoint()
-	if err != nil {
-		return nil, err
-	}
-	return archive.OpenFiles(ctx, from, digest)
+	return archive.Remote{Host: base.Host, Token: c.Token(), Transport: via}
 }

@@ -1,4 +1,4 @@
-package apps
+package apply
 
 import (
 	"strings"
@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"lattice/app"
-	"lattice/cli/cmdutil"
 )
 
 func TestReadyCondition(t *testing.T) {
@@ -27,7 +26,7 @@ func TestReadyCondition(t *testing.T) {
 		fresh     bool
 		wait      time.Duration // between a first look and the one that counts
 		done      bool
-		code      int // 0: no error
+		code      Kind // 0: no error
 	}{
 		{name: "nothing yet", want: 1},
 		{name: "none wanted", want: 0, done: true},
@@ -45,15 +44,15 @@ func TestReadyCondition(t *testing.T) {
 		{name: "crashed before, stands", want: 1, instances: []app.Instance{with(up(0), func(in *app.Instance) { in.Crashes = 9 })}, wait: stableAfter, done: true},
 		{name: "up but not ready", want: 1, instances: []app.Instance{with(up(0), func(in *app.Instance) { in.Unready = true })}},
 		{name: "crashed twice", want: 1, instances: []app.Instance{crashed(2, "exited with code 1")}},
-		{name: "crash loop", want: 1, instances: []app.Instance{crashed(3, "exited with code 1")}, code: cmdutil.ExitCommand},
-		{name: "crash loop, on its next try", want: 1, instances: []app.Instance{with(crashed(3, "exited with code 1"), func(in *app.Instance) { in.State = app.Claimed })}, code: cmdutil.ExitCommand},
+		{name: "crash loop", want: 1, instances: []app.Instance{crashed(3, "exited with code 1")}, code: Failed},
+		{name: "crash loop, on its next try", want: 1, instances: []app.Instance{with(crashed(3, "exited with code 1"), func(in *app.Instance) { in.State = app.Claimed })}, code: Failed},
 		{name: "crash loop, up for a moment", want: 1, instances: []app.Instance{with(up(0), func(in *app.Instance) { in.Crashes, in.Since = 3, time.Unix(1_000_000, 0) })}, wait: stableAfter},
-		{name: "ends again and again", want: 1, instances: []app.Instance{with(crashed(3, "exited with code 0"), func(in *app.Instance) { in.Cause = app.CauseCompleted })}, code: cmdutil.ExitCommand},
+		{name: "ends again and again", want: 1, instances: []app.Instance{with(crashed(3, "exited with code 0"), func(in *app.Instance) { in.Cause = app.CauseCompleted })}, code: Failed},
 		{name: "crash loop of one that leaves", want: 1, instances: []app.Instance{up(0), with(crashed(3, "x"), func(in *app.Instance) { in.Index = 1 })}},
-		{name: "image", want: 1, instances: []app.Instance{with(crashed(1, "image nix: unknown"), func(in *app.Instance) { in.Cause = app.CauseImage })}, code: cmdutil.ExitImage},
-		{name: "command", want: 1, instances: []app.Instance{with(crashed(1, "start command: no such file"), func(in *app.Instance) { in.Cause = app.CauseCommand })}, code: cmdutil.ExitCommand},
+		{name: "image", want: 1, instances: []app.Instance{with(crashed(1, "image nix: unknown"), func(in *app.Instance) { in.Cause = app.CauseImage })}, code: BadImage},
+		{name: "command", want: 1, instances: []app.Instance{with(crashed(1, "start command: no such file"), func(in *app.Instance) { in.Cause = app.CauseCommand })}, code: Failed},
 		{name: "no room yet", want: 2, instances: []app.Instance{up(0), refused}},
-		{name: "no room", want: 2, instances: []app.Instance{up(0), refused}, wait: placementGrace, code: cmdutil.ExitPlacement},
+		{name: "no room", want: 2, instances: []app.Instance{up(0), refused}, wait: placementGrace, code: NoRoom},
 		{name: "unclaimed without a reason", want: 1, instances: []app.Instance{{State: app.Unclaimed, Revision: 1}}, wait: placementGrace},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
@@ -67,9 +66,9 @@ func TestReadyCondition(t *testing.T) {
 				}
 				done, err = j.check(s, now.Add(tt.wait))
 			}
-			code := 0
+			var code Kind
 			if err != nil {
-				code = cmdutil.ExitCode(err)
+				code = err.(*Failure).Kind
 			}
 			if done != tt.done || code != tt.code {
 				t.Errorf("got done %v, code %d (%v), want %v, %d", done, code, err, tt.done, tt.code)

@@ -1,4 +1,4 @@
-package images
+package apply
 
 import (
 	"bufio"
@@ -15,12 +15,11 @@ import (
 	"github.com/moby/patternmatcher/ignorefile"
 
 	"lattice/app"
-	"lattice/cli/cmdutil"
 	"lattice/internal/tarball"
 )
 
-// A source is a folder to build, without the files that are ignored.
-type source struct {
+// A buildSource is a folder to build, without the files that are ignored.
+type buildSource struct {
 	dir      string
 	ignore   *patternmatcher.PatternMatcher
 	included []string // files that are included regardless of ignore
@@ -28,15 +27,15 @@ type source struct {
 
 // openSource prepares a folder for upload. Dockerfile builds and buildpacks have
 // different ignore files.
-func openSource(dir string, b app.Build) (*source, error) {
+func openSource(dir string, b app.Build) (*buildSource, error) {
 	info, err := os.Stat(dir)
 	if err != nil {
-		return nil, cmdutil.Fail(cmdutil.ExitFile, fmt.Errorf("read the folder to build: %w", err))
+		return nil, fail(BadFile, fmt.Errorf("read the folder to build: %w", err))
 	}
 	if !info.IsDir() {
-		return nil, cmdutil.Fail(cmdutil.ExitFile, fmt.Errorf("%s is a file: pass the folder that contains it", dir))
+		return nil, fail(BadFile, fmt.Errorf("%s is a file: pass the folder that contains it", dir))
 	}
-	s := &source{dir: dir}
+	s := &buildSource{dir: dir}
 	var patterns []string
 	if b.Builder != "" {
 		patterns, err = s.readPatterns(gitPatterns, ".cfignore", ".gitignore")
@@ -44,7 +43,7 @@ func openSource(dir string, b app.Build) (*source, error) {
 	} else {
 		file := b.DockerfilePath()
 		if _, err := os.Stat(filepath.Join(dir, filepath.FromSlash(file))); err != nil && b.Inline == "" {
-			return nil, &cmdutil.Failure{Code: cmdutil.ExitFile, Err: fmt.Errorf("there is no %s in %s", file, dir),
+			return nil, &Failure{Kind: BadFile, Err: fmt.Errorf("there is no %s in %s", file, dir),
 				Hint: "choose another file with --file, or use buildpacks with --builder IMAGE"}
 		}
 		own := file + ".dockerignore"
@@ -55,13 +54,13 @@ func openSource(dir string, b app.Build) (*source, error) {
 		s.ignore, err = patternmatcher.New(patterns)
 	}
 	if err != nil {
-		return nil, cmdutil.Fail(cmdutil.ExitFile, fmt.Errorf("read the ignore file: %w", err))
+		return nil, fail(BadFile, fmt.Errorf("read the ignore file: %w", err))
 	}
 	return s, nil
 }
 
 // readPatterns reads the first of the files that exists.
-func (s *source) readPatterns(read func(io.Reader) ([]string, error), files ...string) ([]string, error) {
+func (s *buildSource) readPatterns(read func(io.Reader) ([]string, error), files ...string) ([]string, error) {
 	for _, name := range files {
 		f, err := os.Open(filepath.Join(s.dir, filepath.FromSlash(name)))
 		if errors.Is(err, fs.ErrNotExist) {
@@ -105,7 +104,7 @@ func gitPatterns(r io.Reader) (patterns []string, err error) {
 }
 
 // include is the filter for tarball.WriteFiltered.
-func (s *source) include(rel string, dir bool) (take, enter bool) {
+func (s *buildSource) include(rel string, dir bool) (take, enter bool) {
 	if rel == "." {
 		return true, true
 	}
@@ -122,7 +121,7 @@ func (s *source) include(rel string, dir bool) (take, enter bool) {
 }
 
 // size returns the total size of the included files in bytes.
-func (s *source) size() (total int64, err error) {
+func (s *buildSource) size() (total int64, err error) {
 	err = filepath.WalkDir(s.dir, func(p string, d fs.DirEntry, err error) error {
 		if err != nil {
 			return err
@@ -145,7 +144,7 @@ func (s *source) size() (total int64, err error) {
 
 // pack returns the source as a compressed tar stream. It reports to progress how many
 // bytes were read. Closing the stream early stops the packing.
-func (s *source) pack(told func(done int64), skipped func(name, why string)) io.ReadCloser {
+func (s *buildSource) pack(told func(done int64), skipped func(name, why string)) io.ReadCloser {
 	r, w := io.Pipe()
 	go func() {
 		z, err := gzip.NewWriterLevel(w, gzip.BestSpeed)

@@ -1,6 +1,7 @@
-package apps
+package apply
 
 import (
+	"cmp"
 	"strings"
 	"testing"
 
@@ -37,10 +38,11 @@ func TestPlanApply(t *testing.T) {
 		{"a variable goes", "s", []manifest.Spec{spec("a")}, []app.Status{live("a", "s", map[string]string{"X": "1"})}, false, "update a set=s n=3"},
 		{"no value", "s", []manifest.Spec{spec("a", "NIX")}, nil, false, "the variable NIX has no value"},
 	} {
-		steps, err := planApply(manifests{set: tt.set, specs: tt.specs}, tt.live, tt.prune, map[string]string{"HOME": "/h"})
+		f := &Files{set: tt.set, specs: tt.specs, source: Source{Env: map[string]string{"HOME": "/h"}}}
+		d, err := Plan(f, State{Apps: tt.live}, Options{Prune: tt.prune})
 		var got []string
-		for _, s := range steps {
-			got = append(got, string(s.Action)+" "+s.App+" set="+s.want.ApplySet+" n="+string(rune('0'+s.want.Instances)))
+		for _, s := range cmp.Or(d, &Deployment{}).Steps {
+			got = append(got, string(s.Action)+" "+s.App+" set="+s.Want.ApplySet+" n="+string(rune('0'+s.Want.Instances)))
 		}
 		if err != nil {
 			got = []string{err.Error()}
@@ -59,16 +61,16 @@ func TestReplaceTasks(t *testing.T) {
 		return all
 	}
 	for _, c := range []struct {
-		app  action
+		app  Action
 		want app.ReplacePolicy
-	}{{actNone, app.ReplaceChanged}, {actCreate, app.ReplaceFinished}, {actUpdate, app.ReplaceFinished}} {
-		steps := []applyStep{
-			{App: "seed", Action: actRun, task: &app.TaskOptions{}}, {App: "migrate", Action: actRun, task: &app.TaskOptions{}, dependsOn: waits("seed")},
-			{App: "web", Action: c.app, dependsOn: waits("migrate")}, {App: "other", Action: actUpdate},
+	}{{Keep, app.ReplaceChanged}, {Create, app.ReplaceFinished}, {Update, app.ReplaceFinished}} {
+		steps := []Step{
+			{App: "seed", Action: RunTask, Task: &app.TaskOptions{}}, {App: "migrate", Action: RunTask, Task: &app.TaskOptions{}, dependsOn: waits("seed")},
+			{App: "web", Action: c.app, dependsOn: waits("migrate")}, {App: "other", Action: Update},
 		}
 		replaceTasks(steps)
-		if steps[0].task.Replace != c.want || steps[1].task.Replace != c.want {
-			t.Errorf("%s: got %q and %q, want %q", c.app, steps[0].task.Replace, steps[1].task.Replace, c.want)
+		if steps[0].Task.Replace != c.want || steps[1].Task.Replace != c.want {
+			t.Errorf("%s: got %q and %q, want %q", c.app, steps[0].Task.Replace, steps[1].Task.Replace, c.want)
 		}
 	}
 }

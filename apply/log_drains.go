@@ -1,11 +1,10 @@
-package apps
+package apply
 
 import (
 	"context"
 	"fmt"
 	"slices"
 
-	"lattice/api/client"
 	"lattice/app"
 )
 
@@ -18,11 +17,16 @@ func renameLogDrains(drains []app.LogDrain, rename func(string) string) {
 	}
 }
 
+// PreviewLogDrains reports which log drains Run would set or remove, and returns their number.
+func (e *Engine) PreviewLogDrains(ctx context.Context, d *Deployment) (int, error) {
+	return e.putLogDrains(ctx, d.files, true)
+}
+
 // putLogDrains sets the log drains that the files describe, and removes those that the set had before. It returns how
 // many change. With dryRun, it only tells the user. Apps run without log drains, so that problems are warnings.
-func (d manifests) putLogDrains(ctx context.Context, b *client.Client, dryRun bool) (changed int, err error) {
-	all, err := b.LogDrains(ctx)
-	if err != nil && len(d.logDrains) > 0 { // an older brain has none
+func (e *Engine) putLogDrains(ctx context.Context, d *Files, dryRun bool) (changed int, err error) {
+	all, err := e.Brain.LogDrains(ctx)
+	if err != nil {
 		return 0, fmt.Errorf("list the log drains: %w", err)
 	}
 	done := map[bool]string{false: "is", true: "would be"}[dryRun]
@@ -33,36 +37,30 @@ func (d manifests) putLogDrains(ctx context.Context, b *client.Client, dryRun bo
 			case set == "":
 				want.ApplySet = "" // somebody has added it
 			case set != d.set && d.set != "":
-				d.st.Warn("the log drain %s belongs to the set %s: rename one of the two", want.Name, set)
+				e.Progress.Warn("the log drain %s belongs to the set %s: rename one of the two", want.Name, set)
 				continue
 			}
 		}
-		differs, err := b.PutLogDrain(ctx, want, dryRun)
+		differs, err := e.Brain.PutLogDrain(ctx, want, dryRun)
 		if err != nil {
-			d.st.Warn("logs aren't forwarded by %s: %v", want.Name, err)
+			e.Progress.Warn("logs aren't forwarded by %s: %v", want.Name, err)
 		} else if differs {
 			changed++
-			d.st.Info("The log drain %s %s set.", want.Name, done)
+			e.Progress.Info("The log drain %s %s set.", want.Name, done)
 		}
 	}
-	projects := map[string]bool{}
-	for _, s := range d.specs {
-		_, project := app.SplitName(s.App.Name)
-		projects[project] = true
-	}
 	for _, have := range all {
-		_, project := app.SplitName(have.Name)
 		kept := slices.ContainsFunc(d.logDrains, func(want app.LogDrain) bool { return want.Name == have.Name })
-		if kept || have.ApplySet == "" || have.ApplySet != d.set || !projects[project] {
+		if kept || !d.owns(have.Name, have.ApplySet) {
 			continue
 		}
 		if !dryRun {
-			if err := b.RemoveLogDrain(ctx, have.Name); err != nil {
+			if err := e.Brain.RemoveLogDrain(ctx, have.Name); err != nil {
 				return changed, fmt.Errorf("remove the log drain %s: %w", have.Name, err)
 			}
 		}
 		changed++
-		d.st.Info("The log drain %s %s removed.", have.Name, done)
+		e.Progress.Info("The log drain %s %s removed.", have.Name, done)
 	}
 	return changed, nil
 }

@@ -1,4 +1,4 @@
-package images
+package apply
 
 import (
 	"slices"
@@ -37,7 +37,7 @@ func TestRepositoriesOfLimitedUsers(t *testing.T) {
 		{"blog/web", "shop blog", "blog/web"},
 		{"team/web", "shop", "shop/team/web"},
 	} {
-		if got := repoFor(tt.name, strings.Fields(tt.projects), "shop"); got != tt.want {
+		if got := RepoFor(tt.name, strings.Fields(tt.projects), "shop"); got != tt.want {
 			t.Errorf("%s with access to %q: got %s, want %s", tt.name, tt.projects, got, tt.want)
 		}
 	}

@@ -1,0 +1,164 @@
+package apply
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+	"time"
+
+	"lattice/app"
+	"lattice/apply/manifest"
+)
+
+// buildAll builds the images of apps in files, each once, and returns State.Images. These have digests, so that a new
+// image counts as a change.
+func (e *Engine) buildAll(ctx context.Context, specs []manifest.Spec) (map[string]string, error) {
+	built := map[string]string{}
+	for i, s := range specs {
+		same := func(o manifest.Spec) bool { return reflect.DeepEqual(o.Build, s.Build) }
+		if s.Build == nil || slices.ContainsFunc(specs[:i], same) {
+			continue
+		}
+		if err := s.Build.Validate(); err != nil {
+			return nil, fail(BadInput, fmt.Errorf("%s: %w", s.App.Name, err))
+		}
+		made, err := e.Build(ctx, app.BuildRequest{Build: s.Build.Build, Project: BuildProject(s.App.Name)}, s.Build.Dir)
+		if err != nil {
+			return nil, err
+		}
+		built[s.Build.Image] = untagged(made.Image) + "@" + made.Digest
+	}
+	return built, nil
+}
+
+// Build builds an image from a directory, and passes the output to Progress. If ctx ends, it cancels the build.
+func (e *Engine) Build(ctx context.Context, r app.BuildRequest, dir string) (made app.BuildResult, err error) {
+	src, err := openSource(dir, r.Build)
+	if err != nil {
+		return made, err
+	}
+	who, err := e.Brain.Session(ctx)
+	if err != nil {
+		return made, err
+	}
+	repo := strings.TrimPrefix(r.Image, app.ClusterImagePrefix)
+	r.Image = app.ClusterImagePrefix + RepoFor(repo, who.Projects, cmp.Or(r.Project, app.DefaultProject))
+	t, err := e.Brain.CreateBuild(ctx, r)
+	if err != nil {
+		return made, fmt.Errorf("build %s: %w", r.Image, err)
+	}
+	building, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
+	name, sent := t.Name, make(chan struct{})
+	go func() {
+		defer close(sent)
+		if err := e.uploadSource(building, name, src); err != nil {
+			stop(err)
+		}
+	}()
+	t, err = e.FollowTask(building, name)
+	ended := building.Err() == nil
+	stop(nil)
+	<-sent
+	if !ended {
+		e.cancelBuild(context.WithoutCancel(ctx), name)
+		return made, fmt.Errorf("build %s: %w", r.Image, context.Cause(building))
+	}
+	if err != nil {
+		return made, fmt.Errorf("build %s: %w", r.Image, err)
+	}
+	return e.buildResult(r, t)
+}
+
+// buildResult returns the image of a finished build, or why it failed.
+func (e *Engine) buildResult(r app.BuildRequest, t app.Task) (made app.BuildResult, err error) {
+	if t.Result != "" {
+		if err := json.Unmarshal([]byte(t.Result), &made); err != nil {
+			return made, fmt.Errorf("read the result of the build: %w", err)
+		}
+	}
+	if !t.Failed && made.Digest != "" {
+		return made, nil
+	}
+	return made, &Failure{
+		Kind: BadImage, Err: fmt.Errorf("%s was not built: %s", r.Image, cmp.Or(made.Error, t.Reason)),
+		Hint: fmt.Sprintf("'%s logs %s' shows the whole output", e.program(), t.Name),
+	}
+}
+
+// uploadSource sends the source once the build has a cell.
+func (e *Engine) uploadSource(ctx context.Context, name string, src *buildSource) error {
+	total, err := src.size()
+	if err != nil {
+		return fail(BadFile, err)
+	}
+	show, end := e.Progress.Transfer("uploading the source")
+	var last time.Time
+	body := src.pack(func(done int64) {
+		if show != nil && time.Since(last) > 100*time.Millisecond {
+			last = time.Now()
+			show(min(done, total), total)
+		}
+	}, func(name, why string) { e.Progress.Warn("skipped %s: %s", name, why) })
+	defer body.Close()
+	err = e.Brain.UploadSource(ctx, name, body)
+	end()
+	if errors.Is(err, app.ErrConflict) || ctx.Err() != nil { // the build ended, and reports why
+		return nil
+	}
+	return err
+}
+
+// cancelBuild cancels an abandoned build and waits until it has stopped.
+func (e *Engine) cancelBuild(ctx context.Context, name string) {
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	defer cancel()
+	_, err := e.Brain.CancelTask(ctx, name)
+	if err == nil {
+		err = AwaitTaskStopped(ctx, e.Brain, name)
+	}
+	if err != nil && !errors.Is(err, app.ErrConflict) {
+		e.Progress.Warn("the build could not be cancelled: %v; '%s cancel-task %s' tries again", err, e.program(), name)
+		return
+	}
+	e.Progress.Info("Build %s cancelled.", name)
+}
+
+// BuildProject returns the project in which the image of an app is built.
+func BuildProject(forApp string) string {
+	if _, project := app.SplitName(forApp); project != app.DefaultProject {
+		return project
+	}
+	return ""
+}
+
+// isBuildOf reports whether an app runs an image with this name that was built for it. Those that users built
+// who are limited to projects begin with the project, see RepoFor.
+func isBuildOf(a app.App, name string) bool {
+	if !strings.HasPrefix(name, app.ClusterImagePrefix) {
+		return false
+	}
+	project := app.ProjectOf(a.Name)
+	inProject := app.ClusterImagePrefix + RepoFor(strings.TrimPrefix(name, app.ClusterImagePrefix), []string{project}, project)
+	return strings.HasPrefix(a.Image, name+"@") || strings.HasPrefix(a.Image, inProject+"@")
+}
+
+// untagged returns the name of an image in the cluster's registry without its tag.
+func untagged(image string) string {
+	name, _, _ := strings.Cut(image, ":")
+	return name
+}
+
+// RepoFor returns the repository for an image of a user who is limited to projects. Those of a
+// project begin with its name; without one, the image is in the current project.
+func RepoFor(name string, projects []string, current string) string {
+	if len(projects) == 0 || slices.ContainsFunc(projects, func(p string) bool { return strings.HasPrefix(name, p+"/") }) {
+		return name
+	}
+	return current + "/" + strings.TrimSuffix(name, "."+current)
+}

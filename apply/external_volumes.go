@@ -1,0 +1,68 @@
+package apply
+
+import (
+	"fmt"
+	"path"
+	"slices"
+
+	"lattice/app"
+	"lattice/apply/compose"
+)
+
+// An externalMount is where a Compose service mounts an external volume. Which volume that is depends on those that exist.
+type externalMount struct {
+	app, path    string
+	source, name string // in the project, and in Docker
+}
+
+func externalMounts(p compose.Project) (all []externalMount) {
+	for _, s := range p.Specs {
+		for _, v := range s.App.Volumes {
+			if name, external := p.ExternalVolumes[v.Source]; v.Shared && external {
+				all = append(all, externalMount{s.App.Name, v.Path, v.Source, name})
+			}
+		}
+	}
+	return all
+}
+
+// useExternalVolumes lets a mount its external volumes. Those that belong to no Compose project are in the default project,
+// where all find them.
+func useExternalVolumes(a *app.App, mounts []externalMount, volumes []app.VolumeStatus) (notes []string) {
+	project := app.ProjectOf(a.Name)
+	for _, m := range mounts {
+		i := slices.IndexFunc(a.Volumes, func(v app.Volume) bool { return v.Path == path.Clean(m.path) })
+		if m.app != a.Name || i < 0 {
+			continue
+		}
+		source, exists := externalVolume(volumes, m.source, m.name, project)
+		if source != m.source {
+			a.Volumes[i].Source = source
+		}
+		if !exists {
+			notes = append(notes, fmt.Sprintf("the external volume %s doesn't exist yet: it starts empty", m.name))
+		}
+	}
+	return notes
+}
+
+// externalVolume returns the source of the volume that is called name in Docker, for apps in a
+// project, and whether it exists. A volume of another project counts only with the project in its
+// name, because many have one called data. The project's own, called source, comes first.
+func externalVolume(all []app.VolumeStatus, source, name, project string) (of string, exists bool) {
+	has := func(project, name string) bool {
+		return slices.ContainsFunc(all, func(v app.VolumeStatus) bool { return v.Project == project && v.Name == name })
+	}
+	if has(project, source) {
+		return source, true
+	}
+	for _, v := range all {
+		if v.IsShared() && v.Project+"_"+v.Name == name {
+			return v.Name + "." + v.Project, true
+		}
+	}
+	if project == app.DefaultProject {
+		return source, false
+	}
+	return source + "." + app.DefaultProject, has(app.DefaultProject, source)
+}

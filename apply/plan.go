@@ -1,0 +1,296 @@
+package apply
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"lattice/app"
+	"lattice/apply/compose"
+	"lattice/apply/manifest"
+)
+
+// An Action is what a Step does.
+type Action string
+
+// Actions.
+const (
+	Create  Action = "create"
+	Update  Action = "update" // each of the changes says whether it needs new containers
+	Keep    Action = "keep"
+	Remove  Action = "remove"
+	RunTask Action = "run"
+)
+
+// A Step is what to do with one app or task.
+type Step struct {
+	App     string       `json:"app"`
+	Action  Action       `json:"action"`
+	Changes []app.Change `json:"changes,omitempty"` // of Update
+
+	Want app.App          `json:"-"` // the desired app, with the revision it was compared with
+	Task *app.TaskOptions `json:"-"` // of RunTask
+
+	Stored app.App `json:"-"` // set by Run: the app as the brain has stored it
+	Err    error   `json:"-"` // set by Run: why the step failed, or the app didn't become healthy
+
+	dependsOn  []manifest.Dependency
+	newSecret  bool // a secret that it uses changes
+	secretOnly bool // and nothing else does
+	scale      *int // the number of instances that Up sets afterwards
+
+	awaited bool // Err is final
+	started bool // its start was shown already
+}
+
+// NewRevision reports whether an Update that has run made a new revision.
+func (s Step) NewRevision() bool { return s.newSecret || s.Stored.Revision != s.Want.Revision }
+
+// isApp reports whether there is an app after the step.
+func (s Step) isApp() bool { return s.Action != RunTask && s.Action != Remove }
+
+// State is what Plan knows about the cluster.
+type State struct {
+	Apps     []app.Status
+	Projects []app.Project
+	Volumes  []app.VolumeStatus // only needed for external volumes
+
+	RouterPorts   []int          // the brain's router listens on them, and apps can share them
+	ReservedPorts map[int]string // the brain's other ports, with what uses them
+
+	// Images are the images that were just built, with their digests, by their names in the files. Nil: nothing is built,
+	// and apps keep their last build.
+	Images map[string]string
+
+	ChangedSecrets map[string][]string // the files' secrets that have other content, with the apps that use them
+}
+
+// Options choose what a deployment covers.
+type Options struct {
+	Prune    bool           // remove the set's apps that are in no file
+	Services []string       // only these Compose services, and those they depend on; empty: all
+	Scale    map[string]int // for Up: numbers of instances, by Compose service
+	Preview  bool           // Prepare changes and builds nothing, and the result must not be run
+}
+
+// A Deployment is a plan, and all that is needed to carry it out.
+type Deployment struct {
+	Steps []Step   // each comes after those it depends on
+	Notes []string // about what works differently than the files say
+
+	files   *Files
+	secrets []secretContent // that have changed
+}
+
+// Plan compares files with the state of the cluster. It is a pure function.
+func Plan(f *Files, state State, o Options) (*Deployment, error) {
+	if o.Prune && f.set == "" {
+		return nil, fail(BadInput, errors.New("--prune with standard input needs --set NAME, which says whose apps to remove"))
+	}
+	d, live := &Deployment{files: f}, liveApps(state.Apps)
+	var problems []string
+	for _, spec := range f.specs {
+		spec.App = d.resolve(spec.App, live[spec.App.Name], state)
+		s, err := planApp(spec, live, f.set, f.source.Env)
+		if err != nil {
+			problems = append(problems, err.Error())
+			continue
+		}
+		s.addSecretChanges(state.ChangedSecrets)
+		d.Steps = append(d.Steps, s)
+	}
+	if problems = append(problems, portConflicts(d.Steps, live, state.RouterPorts)...); len(problems) > 0 {
+		return nil, fail(BadInput, errors.New(strings.Join(problems, "\n")))
+	}
+	replaceTasks(d.Steps)
+	for _, name := range slices.Sorted(maps.Keys(live)) {
+		described := slices.ContainsFunc(f.specs, func(s manifest.Spec) bool { return s.App.Name == name })
+		if o.Prune && f.owns(name, live[name].ApplySet) && !described {
+			d.Steps = append(d.Steps, Step{App: name, Action: Remove})
+		}
+	}
+	return d, d.selectServices(o)
+}
+
+// planApp decides whether an app is created, updated or kept. An update recreates its containers if app.Diff finds a change
+// in a field of app.Spec.
+func planApp(spec manifest.Spec, live map[string]app.App, set string, env map[string]string) (Step, error) {
+	want := spec.App
+	have, there := live[want.Name]
+	if there && have.ApplySet != "" && set != "" && have.ApplySet != set {
+		return Step{}, fmt.Errorf("%s belongs to the set %s: use --set %s, or rename one of the two apps", want.Name, have.ApplySet, have.ApplySet)
+	}
+	if err := resolveUnset(&want, spec.UnsetEnv, have, env); err != nil {
+		return Step{}, err
+	}
+	s := Step{App: want.Name, Action: Create, dependsOn: spec.DependsOn}
+	want.ApplySet = set
+	if spec.Task != nil {
+		s.Action, s.Task, s.Want = RunTask, spec.Task, want
+		return s, nil
+	}
+	if there {
+		want.ApplySet, want.Revision = have.ApplySet, have.Revision
+		want.AppliedFrom = cmp.Or(want.AppliedFrom, have.AppliedFrom)
+		if want.Clients == nil {
+			want.Clients = have.Clients // `ltc connect` is not undone
+		}
+		if !spec.HasInstances {
+			want.Instances = have.Instances
+		}
+		s.Action = Keep
+		have.AppliedFrom = cmp.Or(have.AppliedFrom, want.AppliedFrom) // an app without one gets it with its next change
+		if s.Changes = app.Diff(have, want.Inherit(have)); len(s.Changes) > 0 {
+			s.Action = Update
+		}
+	}
+	s.Want = want
+	return s, nil
+}
+
+// resolve returns a copy of an app of the files, completed with what depends on the cluster. have is the app so far.
+func (d *Deployment) resolve(a, have app.App, state State) app.App {
+	a = a.WithDefaults()
+	if a.Image = cmp.Or(state.Images[a.Image], a.Image); state.Images == nil && isBuildOf(have, untagged(a.Image)) {
+		a.Image = have.Image
+	}
+	project := app.ProjectOf(a.Name)
+	if i := slices.IndexFunc(state.Projects, func(p app.Project) bool { return p.Name == project }); i >= 0 {
+		a.MemoryMB = cmp.Or(a.MemoryMB, state.Projects[i].DefaultLimitMB()) // as the brain would, so that it isn't a change
+	}
+	for _, note := range useExternalVolumes(&a, d.files.external, state.Volumes) {
+		if !slices.Contains(d.Notes, note) {
+			d.Notes = append(d.Notes, note)
+		}
+	}
+	a.PortRoutes = slices.DeleteFunc(a.PortRoutes, func(r app.PortRoute) bool {
+		who := state.ReservedPorts[r.ExternalPort]
+		if who == "" || a.AppliedFrom == "" { // only Compose files are written without Lattice in mind
+			return false
+		}
+		d.Notes = append(d.Notes, fmt.Sprintf("%s: port %d is not opened, because %s uses it: use another port", a.Name, r.ExternalPort, who))
+		return true
+	})
+	return a
+}
+
+// addSecretChanges makes s an update if its app uses a secret that changes.
+func (s *Step) addSecretChanges(changed map[string][]string) {
+	for _, secret := range slices.Sorted(maps.Keys(changed)) {
+		if s.isApp() && slices.Contains(changed[secret], s.App) {
+			name, _ := app.SplitName(secret)
+			s.secretOnly = s.secretOnly || s.Action == Keep
+			s.Action, s.newSecret, s.Changes = Update, true, append(s.Changes, app.SecretChange(name))
+		}
+	}
+}
+
+// owns reports whether an app or log drain of that set is managed by these files.
+func (f *Files) owns(name, set string) bool {
+	inProject := func(s manifest.Spec) bool { return app.ProjectOf(s.App.Name) == app.ProjectOf(name) }
+	return set != "" && set == f.set && slices.ContainsFunc(f.specs, inProject)
+}
+
+// selectServices applies o.Services and o.Scale.
+func (d *Deployment) selectServices(o Options) error {
+	find := func(service string) int {
+		return slices.IndexFunc(d.Steps, func(s Step) bool { name, _ := app.SplitName(s.App); return name == compose.AppName(service) })
+	}
+	wanted := map[string]bool{}
+	for _, service := range o.Services {
+		i := find(service)
+		if i < 0 {
+			return fail(BadInput, fmt.Errorf("there is no service %s in the files", service))
+		}
+		wanted[d.Steps[i].App] = true
+	}
+	for _, s := range slices.Backward(d.Steps) {
+		for _, before := range s.dependsOn {
+			wanted[before.App] = wanted[before.App] || wanted[s.App]
+		}
+	}
+	d.Steps = slices.DeleteFunc(d.Steps, func(s Step) bool { return len(o.Services) > 0 && !wanted[s.App] })
+	for service, n := range o.Scale {
+		i := find(service)
+		if i < 0 || !d.Steps[i].isApp() {
+			return fail(BadInput, fmt.Errorf("--scale %s=%d: there is no such service", service, n))
+		}
+		d.Steps[i].scale = &n
+	}
+	return nil
+}
+
+// liveApps returns apps by name.
+func liveApps(apps []app.Status) map[string]app.App {
+	live := map[string]app.App{}
+	for _, s := range apps {
+		if s.App.Image != "" { // else it was removed and is still stopping
+			live[s.App.Name] = s.App.WithDefaults()
+		}
+	}
+	return live
+}
+
+// portConflicts describes the TCP and UDP routes that can't be added because another app has the
+// port. Ports of the router can be shared.
+func portConflicts(steps []Step, live map[string]app.App, routerPorts []int) []string {
+	after := maps.Clone(live)
+	for _, s := range steps {
+		after[s.App] = s.Want
+	}
+	var problems []string
+	for _, s := range steps {
+		for _, r := range s.Want.PortRoutes {
+			if r.Protocol == app.TCP && slices.Contains(routerPorts, r.ExternalPort) {
+				continue
+			}
+			for _, name := range slices.Sorted(maps.Keys(after)) {
+				if name != s.App && r.ExternalPort != 0 && slices.ContainsFunc(after[name].PortRoutes, r.ConflictsWith) {
+					problems = append(problems, fmt.Sprintf("%s: port %d is used by %s: choose another port for one of them", s.App, r.ExternalPort, name))
+				}
+			}
+		}
+	}
+	return problems
+}
+
+// replaceTasks lets the tasks run that an app waits for which is created or changes. Other tasks only
+// run if they are new or have changed, or failed the last time. A step comes after those it depends on.
+func replaceTasks(steps []Step) {
+	needed := map[string]bool{}
+	for i := len(steps) - 1; i >= 0; i-- {
+		s := &steps[i]
+		if s.Action == RunTask {
+			options := *s.Task
+			if options.Replace = app.ReplaceChanged; needed[s.App] {
+				options.Replace = app.ReplaceFinished
+			}
+			s.Task = &options
+		}
+		for _, d := range s.dependsOn {
+			needed[d.App] = needed[d.App] || needed[s.App] || s.Action == Create || s.Action == Update
+		}
+	}
+}
+
+// resolveUnset fills in variables that a file names without a value: from the
+// existing app, else from the caller's environment.
+func resolveUnset(want *app.App, unset []string, have app.App, env map[string]string) error {
+	for _, name := range unset {
+		value, ok := have.Env[name]
+		if !ok {
+			value, ok = env[name]
+		}
+		if !ok {
+			return fmt.Errorf("%s: the variable %s has no value: set it in your environment or in the file", want.Name, name)
+		}
+		if want.Env == nil {
+			want.Env = map[string]string{}
+		}
+		want.Env[name] = value
+	}
+	return nil
+}

@@ -1,0 +1,147 @@
+package apply
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"lattice/app"
+	"lattice/apply/manifest"
+)
+
+// Prepare reads the cluster's state and returns the Plan for it. Unless o.Preview is set, it first builds the images, and sets
+// the secrets that those builds need.
+func (e *Engine) Prepare(ctx context.Context, f *Files, o Options) (*Deployment, error) {
+	state, err := e.readState(ctx, f)
+	if err != nil {
+		return nil, err
+	}
+	if _, err := Plan(f, state, o); err != nil { // before anything changes
+		return nil, err
+	}
+	if !o.Preview {
+		if err := e.confirmDirectory(f, liveApps(state.Apps)); err != nil {
+			return nil, err
+		}
+		if err := e.setBuildSecrets(ctx, f, &state); err != nil {
+			return nil, err
+		}
+		if state.Images, err = e.buildAll(ctx, f.specs); err != nil {
+			return nil, err
+		}
+	}
+	secrets, err := e.compareSecrets(ctx, f, &state)
+	if err != nil {
+		return nil, err
+	}
+	return e.plan(f, state, o, secrets)
+}
+
+// PrepareCreate is for callers that create the apps one by one, and must not change existing ones. It builds their images,
+// and unless dryRun is set, it uploads their files and sets their secrets and log drains. The apps belong to no set.
+func (e *Engine) PrepareCreate(ctx context.Context, f *Files, dryRun bool) (apps []app.App, err error) {
+	for _, s := range f.specs {
+		if s.Task != nil {
+			return nil, fail(BadInput, fmt.Errorf("%s is a task that others wait for: use '%s apply'", s.App.Name, e.program()))
+		}
+	}
+	state, err := e.readState(ctx, f)
+	if err == nil && !dryRun {
+		err = e.setBuildSecrets(ctx, f, &state)
+	}
+	if err == nil {
+		state.Images, err = e.buildAll(ctx, f.specs)
+	}
+	if err != nil {
+		return nil, err
+	}
+	secrets, err := e.compareSecrets(ctx, f, &state)
+	if err != nil {
+		return nil, err
+	}
+	state.Apps, state.ChangedSecrets = nil, nil // so that each step creates its app
+	d, err := e.plan(f, state, Options{}, secrets)
+	if err != nil {
+		return nil, err
+	}
+	for _, s := range d.Steps {
+		s.Want.ApplySet = ""
+		apps = append(apps, s.Want)
+	}
+	if err = e.checkPorts(ctx, d.Steps); err == nil && !dryRun {
+		err = e.provide(ctx, d)
+	}
+	if err == nil && len(f.logDrains) > 0 {
+		_, err = e.putLogDrains(ctx, f, dryRun)
+	}
+	return apps, err
+}
+
+// plan calls Plan and reports its notes.
+func (e *Engine) plan(f *Files, state State, o Options, secrets []secretContent) (*Deployment, error) {
+	d, err := Plan(f, state, o)
+	if err != nil {
+		return nil, err
+	}
+	for _, note := range d.Notes {
+		e.Progress.Info("note: %s", note)
+	}
+	d.secrets = secrets
+	return d, nil
+}
+
+// readState returns the state without Images and ChangedSecrets.
+func (e *Engine) readState(ctx context.Context, f *Files) (s State, err error) {
+	if s.Apps, err = e.Brain.Apps(ctx); err != nil {
+		return s, fmt.Errorf("list the apps: %w", err)
+	}
+	if s.Projects, err = e.Brain.Projects(ctx); err != nil {
+		return s, fmt.Errorf("list the projects: %w", err)
+	}
+	if len(f.external) > 0 {
+		if s.Volumes, err = e.Brain.Volumes(ctx); err != nil {
+			return s, fmt.Errorf("list the volumes: %w", err)
+		}
+	}
+	if slices.ContainsFunc(f.specs, func(s manifest.Spec) bool { return len(s.App.PortRoutes) > 0 }) {
+		info, err := e.Brain.Info(ctx)
+		if err != nil {
+			return s, fmt.Errorf("ask for the brain's ports: %w", err)
+		}
+		s.RouterPorts, s.ReservedPorts = info.RouterPorts, info.ReservedPorts
+	}
+	return s, nil
+}
+
+// confirmDirectory asks before the files change a project that was applied from another directory. An explicit
+// Source.Project skips the question.
+func (e *Engine) confirmDirectory(f *Files, live map[string]app.App) error {
+	switch project, dir := f.otherDirectory(live); {
+	case dir == "" || e.Force || f.source.Project != "":
+	case e.Ask == nil:
+		return &Failure{
+			Kind: BadInput, Err: fmt.Errorf("the project %s was applied from another folder, %s", project, dir),
+			Hint: "change it with --force, or make another project with --project NAME",
+		}
+	case !e.Ask(fmt.Sprintf("The project %s was applied from another folder, %s. Change it?", project, dir)):
+		return &Failure{Kind: Failed, Err: errors.New("nothing was changed"), Hint: "--project NAME makes another project"}
+	}
+	return nil
+}
+
+// otherDirectory returns a project that was applied from another directory than the Compose files are
+// in, and that directory. They are empty if there is none.
+func (d *Files) otherDirectory(live map[string]app.App) (project, dir string) {
+	for _, s := range d.specs {
+		project := app.ProjectOf(s.App.Name)
+		for _, a := range live {
+			in := app.ProjectOf(a.Name)
+			if in == project && a.ApplySet == d.set && s.App.AppliedFrom != "" && a.AppliedFrom != "" && a.AppliedFrom != s.App.AppliedFrom {
+				return cmp.Or(d.set, project), a.AppliedFrom
+			}
+		}
+	}
+	return "", ""
+}

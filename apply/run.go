@@ -1,0 +1,234 @@
+package apply
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"lattice/app"
+)
+
+// Run carries out the steps of d, and sets their results. A step that fails doesn't stop the others, except those of apps
+// that depend on it; but then nothing is pruned. ran is false if it gave up before the first step, or ctx has ended.
+func (e *Engine) Run(ctx context.Context, d *Deployment) (ran bool, err error) {
+	if err = e.checkPorts(ctx, d.Steps); err == nil {
+		err = e.provide(ctx, d)
+	}
+	if err == nil {
+		_, err = e.putLogDrains(ctx, d.files, false)
+	}
+	if err != nil {
+		return false, err
+	}
+	begun, failed := e.beginAll(ctx, d.Steps)
+	for _, s := range begun {
+		if !e.NoWait && !s.awaited && e.awaitStep(ctx, s) != nil {
+			failed = append(failed, s.Err)
+		}
+		if ctx.Err() != nil {
+			break
+		}
+	}
+	if ctx.Err() != nil {
+		return false, ctx.Err()
+	}
+	for _, s := range begun {
+		e.Progress.StepEnded(ctx, *s)
+	}
+	e.warnOfConflicts(ctx, begun)
+	if err := e.prune(ctx, d.Steps, len(failed) > 0); err != nil {
+		failed = append(failed, err)
+	}
+	return true, outcome(failed, len(d.Steps), "applied")
+}
+
+// DryRun asks the brain for the effect of a step, without secrets. Nil means that it has nothing to say.
+func (e *Engine) DryRun(ctx context.Context, s Step) (r *app.DryRun, err error) {
+	var found app.DryRun
+	if s.secretOnly {
+		return nil, nil // the brain would not notice that
+	}
+	switch s.Action {
+	case Create:
+		found, err = e.Brain.DryRunCreate(ctx, s.Want)
+	case Update:
+		found, err = e.Brain.DryRunUpdate(ctx, s.Want, app.RolloutOptions{})
+	default:
+		return nil, nil
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%s %s: %w", s.Action, s.App, err)
+	}
+	found.App = app.HideSecrets(found.App)
+	return &found, nil
+}
+
+// checkPorts returns an error if the brain would refuse a step because of a port, so that nothing
+// starts in vain.
+func (e *Engine) checkPorts(ctx context.Context, steps []Step) error {
+	var problems []error
+	for _, s := range steps {
+		if len(s.Want.PortRoutes) == 0 {
+			continue
+		}
+		if _, err := e.DryRun(ctx, s); errors.Is(err, app.ErrPortInUse) {
+			problems = append(problems, err)
+		}
+	}
+	return errors.Join(problems...)
+}
+
+// provide uploads the files and sets the secrets that the steps need.
+func (e *Engine) provide(ctx context.Context, d *Deployment) error {
+	var changed []app.App
+	for _, s := range d.Steps {
+		if s.Action != Keep {
+			changed = append(changed, s.Want)
+		}
+	}
+	d.files.uploads.Warn = e.Progress.Warn
+	if err := e.Upload(ctx, &d.files.uploads, changed...); err != nil {
+		return err
+	}
+	for _, s := range d.secrets {
+		if _, err := e.Brain.SetSecret(ctx, s.name, s.content, false); err != nil {
+			return fmt.Errorf("set the secret %s: %w", s.name, err)
+		}
+		e.Progress.Info("The secret %s is set.", s.name)
+	}
+	return nil
+}
+
+// beginAll creates and updates apps and runs tasks, each after its dependencies. It returns the steps that the brain accepted.
+func (e *Engine) beginAll(ctx context.Context, steps []Step) (begun []*Step, failed []error) {
+	byName := map[string]*Step{}
+	for i := range steps {
+		s := &steps[i]
+		if s.Action == Remove {
+			continue
+		}
+		byName[s.App] = s
+		if s.Err = e.awaitDependencies(ctx, s, byName); s.Err == nil {
+			s.Err = e.begin(ctx, s)
+		}
+		if s.Err == nil {
+			begun = append(begun, s)
+			continue
+		}
+		if failed = append(failed, s.Err); s.Action == RunTask || ctx.Err() != nil {
+			break // what comes after a task may need what it does
+		}
+	}
+	return begun, failed
+}
+
+// awaitDependencies waits until the apps that s depends on are healthy, or have started if that's enough.
+func (e *Engine) awaitDependencies(ctx context.Context, s *Step, byName map[string]*Step) error {
+	for _, d := range s.dependsOn {
+		skipped := fail(Failed, fmt.Errorf("%s was skipped because it depends on %s", s.App, d.App))
+		switch before := byName[d.App]; {
+		case before == nil:
+		case before.Err != nil:
+			return skipped
+		case e.NoWait || s.Action == Keep || before.awaited:
+		case d.Started: // whether it's healthy in the end is reported later
+			w := waiter{Engine: e, app: d.App, createdAt: before.Stored.CreatedAt, condition: &startedCondition{}}
+			if _, err := w.run(ctx); ctx.Err() != nil {
+				return err
+			}
+			before.started = true
+		case e.awaitStep(ctx, before) != nil:
+			return errors.Join(before.Err, skipped)
+		}
+	}
+	return nil
+}
+
+// begin sends the app of a step to the brain, or runs its task.
+func (e *Engine) begin(ctx context.Context, s *Step) (err error) {
+	switch s.Action {
+	case RunTask:
+		s.awaited = true
+		return e.runTask(ctx, s)
+	case Create:
+		e.Progress.StepBegins(*s)
+		s.Stored, err = e.Brain.CreateApp(ctx, s.Want)
+	case Update:
+		e.Progress.StepBegins(*s)
+		if s.newSecret { // continue with the revision that the brain has made for it
+			var now app.Status
+			now, err = e.Brain.App(ctx, s.App)
+			s.Stored, s.Want.Revision = now.App, now.App.Revision
+		}
+		if err == nil && !s.secretOnly {
+			s.Stored, err = e.Brain.UpdateApp(ctx, s.Want, app.RolloutOptions{}, false)
+		}
+	}
+	if err != nil {
+		return fmt.Errorf("%s %s: %w", s.Action, s.App, err)
+	}
+	return nil
+}
+
+// awaitStep waits until the app of a step runs as requested, and returns s.Err.
+func (e *Engine) awaitStep(ctx context.Context, s *Step) error {
+	w := waiter{Engine: e, app: s.App}
+	switch {
+	case s.Action == Create && s.started:
+		w.condition = &readyCondition{newApp: true}
+	case s.Action == Create:
+		w.createdAt = s.Stored.CreatedAt
+	case s.Action == Update && s.NewRevision() && s.Stored.Rollout != nil:
+		w.condition = &rolledOutCondition{revision: s.Stored.Rollout.To}
+	}
+	_, s.Err = w.run(ctx)
+	s.awaited = true
+	return s.Err
+}
+
+// warnOfConflicts names the files in volumes that were kept because the apps have changed them, too.
+func (e *Engine) warnOfConflicts(ctx context.Context, begun []*Step) {
+	users := map[string]bool{}
+	for _, s := range begun {
+		if slices.ContainsFunc(s.Want.Volumes, func(v app.Volume) bool { return v.Files != "" }) {
+			users[s.App] = true
+		}
+	}
+	if len(users) == 0 {
+		return
+	}
+	volumes, err := e.Brain.Volumes(ctx)
+	if err != nil {
+		e.Progress.Warn("conflicts in volumes are unknown: %v", err)
+		return
+	}
+	for _, v := range volumes {
+		if len(v.Conflicts) > 0 && slices.ContainsFunc(v.Apps, func(name string) bool { return users[name] }) {
+			e.Progress.Warn("volume %s: these files have changed here and in the volume, where they stay as they are: %s; '%s cp' copies yours",
+				v.VolumeKey, strings.Join(v.Conflicts, ", "), e.program())
+		}
+	}
+}
+
+// prune removes the apps that are in no file any more, if nothing has failed and the user agrees.
+func (e *Engine) prune(ctx context.Context, steps []Step, failed bool) error {
+	var names []string
+	for _, s := range steps {
+		if s.Action == Remove {
+			names = append(names, s.App)
+		}
+	}
+	switch {
+	case len(names) == 0:
+		return nil
+	case failed:
+		e.Progress.Warn("no apps were removed, because some steps failed")
+		return nil
+	case e.Ask != nil && !e.Force && !e.Ask(fmt.Sprintf("Remove %s: %s?", app.CountText(len(names), "app"), strings.Join(names, ", "))):
+		return fail(Failed, errors.New("no apps were removed"))
+	}
+	_, err := e.Remove(ctx, names, RemoveOptions{IgnoreMissing: true})
+	return err
+}

@@ -1,0 +1,145 @@
+package apply
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"lattice/api/client"
+	"lattice/app"
+	"lattice/internal/notify"
+)
+
+const (
+	lastLinesTimeout = 10 * time.Second // for the last log lines to arrive
+	logIdleTimeout   = time.Second      // without new log lines, if their number isn't known
+)
+
+// FollowTask passes a task's output to Progress, and returns the task when it has ended and all its output has arrived.
+func (e *Engine) FollowTask(ctx context.Context, name string) (app.Task, error) {
+	return (&taskFollower{Engine: e, name: name}).wait(ctx)
+}
+
+type taskFollower struct {
+	*Engine
+	name    string
+	newLine notify.Broadcast
+
+	mu         sync.Mutex        // guards what follows
+	seen       map[string]uint64 // by container GUID: the sequence number of the last line
+	lastLineAt time.Time
+}
+
+// wait returns the finished task after all its output was passed on.
+func (r *taskFollower) wait(ctx context.Context) (app.Task, error) {
+	r.seen, r.lastLineAt = map[string]uint64{}, time.Now()
+	lines, stopLines := context.WithCancel(ctx)
+	tailed := make(chan struct{})
+	go func() {
+		defer close(tailed)
+		t := client.LogTail{Logs: r.Brain.Logs, App: r.name, Lines: client.AllLines, Emit: r.printLine, Warn: r.Progress.Warn}
+		_ = t.Follow(lines) // watch reports errors
+	}()
+	t, err := r.watch(ctx)
+	if err == nil {
+		r.awaitLastLines(ctx, t)
+	}
+	stopLines()
+	<-tailed
+	return t, err
+}
+
+// watch returns the finished task, and prints what it is waiting for until then.
+func (r *taskFollower) watch(ctx context.Context) (t app.Task, err error) {
+	told := ""
+	err = client.RetryStream(ctx, func(ctx context.Context) error {
+		return r.Brain.WatchTask(ctx, r.name, func(now app.Task) error {
+			if t = now; t.State == app.Completed {
+				return client.ErrDone
+			}
+			if why := pendingReason(t); why != "" && why != told {
+				told = why
+				r.Progress.Info("%s %s", r.name, why)
+			}
+			return nil
+		})
+	}, func(err error) { r.Progress.Warn("connection lost, retrying: %v", err) })
+	if errors.Is(err, client.ErrDone) {
+		return t, nil
+	}
+	return t, err
+}
+
+// pendingReason returns what an unfinished task is waiting for, or "".
+func pendingReason(t app.Task) string {
+	switch {
+	case t.State == app.Pending && !t.RetryAt.IsZero():
+		return "is retried: " + t.Reason
+	case t.State == app.Pending && t.Reason != "":
+		return "is waiting for a cell: " + t.Reason
+	case t.Reason != "":
+		return "may be lost: " + t.Reason
+	case t.Instance != nil && t.Instance.Pull != nil:
+		return "is waiting for its image"
+	}
+	return ""
+}
+
+// printLine prints a log line of the task.
+func (r *taskFollower) printLine(l app.LogLine) error {
+	r.mu.Lock()
+	r.seen[l.GUID], r.lastLineAt = l.Seq, time.Now()
+	r.mu.Unlock()
+	r.newLine.Notify()
+	switch l.Source {
+	case app.SourceLog:
+		r.Progress.Warn("%s", l.Text)
+	case app.SourceApp:
+		return r.Progress.TaskOutput(l)
+	}
+	return nil
+}
+
+// awaitLastLines waits until all output of the task has arrived.
+func (r *taskFollower) awaitLastLines(ctx context.Context, t app.Task) {
+	ctx, cancel := context.WithTimeout(ctx, lastLinesTimeout)
+	defer cancel()
+	last := t.LastAttempt()
+	if last == nil || last.GUID == "" {
+		return // it never ran
+	}
+	for {
+		news := r.newLine.Changed()
+		r.mu.Lock()
+		seen, quiet := r.seen[last.GUID], time.Since(r.lastLineAt)
+		r.mu.Unlock()
+		known := last.LastLogSeq > 0 || last.ExitCode != nil
+		if known && seen >= last.LastLogSeq || !known && quiet >= logIdleTimeout {
+			return
+		}
+		select {
+		case <-news:
+		case <-time.After(logIdleTimeout):
+		case <-ctx.Done():
+			r.Progress.Warn("the last log lines have not arrived yet: '%s logs %s' shows them later", r.program(), r.name)
+			return
+		}
+	}
+}
+
+// AwaitTaskStopped waits until the container of a cancelled task is gone.
+func AwaitTaskStopped(ctx context.Context, b *client.Client, name string) error {
+	err := client.RetryStream(ctx, func(ctx context.Context) error {
+		return b.WatchTask(ctx, name, func(t app.Task) error {
+			if t.Instance == nil {
+				return client.ErrDone
+			}
+			return nil
+		})
+	}, func(error) {})
+	if errors.Is(err, client.ErrDone) || errors.Is(err, app.ErrNotFound) {
+		return nil
+	}
+	return err
+}

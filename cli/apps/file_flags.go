@@ -1,0 +1,62 @@
+package apps
+
+import (
+	"context"
+	"os"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"lattice/apply"
+	"lattice/cli/cmdutil"
+)
+
+// fileFlags select the files that describe apps.
+type fileFlags struct{ apply.Source }
+
+func (f *fileFlags) register(cmd *cobra.Command) {
+	cmd.Flags().StringArrayVarP(&f.Paths, "file", "f", nil,
+		"read apps from `FILE`, a folder, or a Compose file; - is standard input; may be repeated")
+	cmd.Flags().BoolVar(&f.SkipUnsupported, "skip-unsupported", false, "ignore parts of a Compose file that aren't supported")
+}
+
+// registerSet adds the flag that names the set.
+func (f *fileFlags) registerSet(cmd *cobra.Command) {
+	cmd.Flags().StringVar(&f.Set, "set", "",
+		"`NAME` of the set that the apps belong to [the Compose project, else the name of the file or folder]")
+}
+
+// check fails if no file was given, and the working directory has no Compose file.
+func (f *fileFlags) check(cmd *cobra.Command) error {
+	if len(f.Paths) == 0 && apply.ComposeFilesIn(".") == nil {
+		return cmdutil.UsageError(cmd, "%s needs -f FILE, or a compose.yaml in this folder", cmd.Name())
+	}
+	return nil
+}
+
+// source completes the flags with this process's environment, input and project.
+func (f *fileFlags) source(st *cmdutil.Streams) apply.Source {
+	src := f.Source
+	src.Env, src.Stdin, src.Project, src.CurrentProject = map[string]string{}, st.In, st.Project, st.CurrentProject()
+	for _, v := range os.Environ() {
+		name, value, _ := strings.Cut(v, "=")
+		src.Env[name] = value
+	}
+	return src
+}
+
+// load reads the files, and prints notes about what works differently here.
+func (f *fileFlags) load(ctx context.Context, st *cmdutil.Streams) (files *apply.Files, err error) {
+	src := f.source(st)
+	if src.Host, err = os.Hostname(); err != nil {
+		return nil, cmdutil.Fail(cmdutil.ExitFile, err)
+	}
+	files, err = apply.Load(ctx, src)
+	for _, w := range files.Warnings {
+		st.Warn("%s", w)
+	}
+	for _, n := range files.Notes {
+		st.Info("note: %s", n)
+	}
+	return files, err
+}

@@ -1,0 +1,73 @@
+package apps
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+
+	"lattice/api/client"
+	"lattice/app"
+	"lattice/apply"
+	"lattice/cli/cmdutil"
+)
+
+// newEngine returns a deploy engine that prints its progress, and asks no questions.
+func newEngine(st *cmdutil.Streams, b *client.Client, wait cmdutil.WaitFlags) *apply.Engine {
+	e := st.Engine(b)
+	e.Progress, e.Timeout, e.NoWait = reporter{Progress: cmdutil.Progress{Streams: st}, brain: b}, wait.Timeout, wait.NoWait
+	return e
+}
+
+// A reporter prints all that a deploy engine does.
+type reporter struct {
+	cmdutil.Progress
+	brain   *client.Client
+	encoded bool // standard output is reserved for JSON or YAML
+}
+
+func (r reporter) Success(name, format string, args ...any) {
+	if !r.encoded {
+		r.Streams.Success(name, format, args...)
+	}
+}
+
+func (r reporter) Watch(newApp bool) apply.Watcher {
+	p := newProgress(r.InfoOutput(), r.Program)
+	p.newApp = newApp
+	return p
+}
+
+func (r reporter) StepBegins(s apply.Step) {
+	if s.Action == apply.Create {
+		r.Info("Creating %s: %s of %s", s.App, app.InstancesText(s.Want.Instances), s.Want.Image)
+		noteOwnVolumes(r.Streams, s.Want)
+		return
+	}
+	r.Info("Updating %s:", s.App)
+	changesTable(s.Changes).Write(r.InfoOutput())
+}
+
+// StepEnded prints the result, the URLs of a changed app if it runs, and the ports that it opens to the network.
+func (r reporter) StepEnded(ctx context.Context, s apply.Step) {
+	done := map[apply.Action]string{apply.RunTask: "completed", apply.Create: "created", apply.Update: "updated"}[s.Action]
+	if s.Action == apply.Update && s.NewRevision() {
+		done += fmt.Sprintf(": revision %d", s.Stored.Revision)
+	}
+	if s.Err == nil {
+		r.Success(s.App, "%s %s.", s.App, cmp.Or(done, "unchanged"))
+	}
+	if s.Action != apply.Create && s.Action != apply.Update {
+		return
+	}
+	now, err := r.brain.App(ctx, s.App)
+	if err != nil {
+		r.Warn("the addresses of %s are unknown: %v", s.App, err)
+		return
+	}
+	if s.Err == nil {
+		for _, url := range now.URLs {
+			r.Info("%s is at %s", s.App, url)
+		}
+	}
+	printPorts(r.Streams, now)
+}

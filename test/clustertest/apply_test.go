@@ -1,0 +1,134 @@
+package clustertest_test
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"lattice/app"
+	"lattice/apply"
+	"lattice/test/clustertest"
+)
+
+// A stepLog records the steps that begin.
+type stepLog struct {
+	apply.Silent
+	begun []string
+}
+
+func (l *stepLog) StepBegins(s apply.Step) { l.begun = append(l.begun, s.App) }
+
+const shopCompose = `name: shop
+services:
+  web:
+    image: cluster/test
+    mem_limit: ${MEMORY}
+    depends_on: {db: {condition: service_started}, migrate: {condition: service_completed_successfully}}
+    configs: [{source: site, target: /etc/site.conf}]
+    secrets: [key]
+    expose: [8080]
+  db:
+    image: cluster/test
+    expose: [8080]
+  migrate:
+    image: cluster/test
+    command: [migrate]
+configs: {site: {file: site.conf}}
+secrets: {key: {environment: KEY}}
+`
+
+// The life of a Compose project, without the command line and outside of the working directory.
+func TestApplyDeploysAComposeProject(t *testing.T) {
+	t.Parallel()
+	c, dir, ctx := clustertest.New(t), t.TempDir(), t.Context()
+	c.AddCell("a")
+	c.Program("migrate", func(*clustertest.Process) int { return 0 })
+	write := func(name, text string) {
+		t.Helper()
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	write("compose.yaml", shopCompose)
+	write("site.conf", "one")
+	log := &stepLog{}
+	e := &apply.Engine{Brain: c.Client, Progress: log}
+	src := apply.Source{Dir: dir, Host: "brain", Env: map[string]string{"MEMORY": "200m", "KEY": "first"}}
+	up := func(o apply.Options, want string) {
+		t.Helper()
+		if got, err := composeUp(ctx, e, src, o); err != nil || got != want {
+			t.Fatalf("got %q, %v, want %q", got, err, want)
+		}
+	}
+	container := func(name string) string { return c.Status(name).Instances[0].GUID }
+
+	up(apply.Options{}, "run migrate.shop; create db.shop; create web.shop")
+	if !slices.Equal(log.begun, []string{"db.shop", "web.shop"}) {
+		t.Errorf("got the steps %v, want db before web", log.begun)
+	}
+	db, web := container("db.shop"), container("web.shop")
+
+	up(apply.Options{}, "run migrate.shop; keep db.shop; keep web.shop")
+	if container("web.shop") != web {
+		t.Error("web has a new container, although nothing has changed")
+	}
+
+	src.Env = map[string]string{"MEMORY": "201m", "KEY": "second"}
+	write("site.conf", "two")
+	up(apply.Options{}, "run migrate.shop; keep db.shop; update web.shop, Memory, Config file /etc/site.conf, Secret key")
+	if a := c.Status("web.shop").App; a.MemoryMB != 201 || container("web.shop") == web || container("db.shop") != db {
+		t.Errorf("got %d MiB, want 201, and a new container only for web", a.MemoryMB)
+	}
+
+	if _, err := c.SetStopped(ctx, "db.shop", true); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := e.AwaitStopped(ctx, "db.shop"); err != nil {
+		t.Fatal(err)
+	}
+	up(apply.Options{Services: []string{"db"}, Scale: map[string]int{"db": 2}}, "keep db.shop")
+	if n := c.Status("db.shop").RunningCount(); n != 2 {
+		t.Errorf("got %d instances of the stopped service, want 2", n)
+	}
+
+	write("compose.yaml", "name: shop\nservices: {db: {image: cluster/test, expose: [8080]}}")
+	e.Ask = func(string) bool { return false }
+	if _, err := composeUp(ctx, e, src, apply.Options{Prune: true}); err == nil || c.Status("web.shop").App.Image == "" {
+		t.Fatalf("got %v, want an error and web to stay when the user declines", err)
+	}
+	e.Ask = func(question string) bool { return strings.Contains(question, "web.shop") }
+	up(apply.Options{Prune: true}, "keep db.shop; remove web.shop")
+
+	if err := e.Down(ctx, "shop", false); err != nil {
+		t.Fatal(err)
+	}
+	apps, tasks, err := e.Services(ctx, "shop", nil)
+	if err != nil || len(tasks) > 0 || slices.ContainsFunc(apps, func(s app.Status) bool { return len(s.Instances) > 0 }) {
+		t.Errorf("after Down: got %v, %v, %v, want nothing", apps, tasks, err)
+	}
+}
+
+// composeUp deploys a project, and returns its steps as text.
+func composeUp(ctx context.Context, e *apply.Engine, src apply.Source, o apply.Options) (string, error) {
+	files, err := apply.Load(ctx, src)
+	if err != nil {
+		return "", err
+	}
+	d, err := e.Prepare(ctx, files, o)
+	if err != nil {
+		return "", err
+	}
+	var steps []string
+	for _, s := range d.Steps {
+		text := fmt.Sprint(s.Action, " ", s.App)
+		for _, change := range s.Changes {
+			text += ", " + change.What
+		}
+		steps = append(steps, text)
+	}
+	return strings.Join(steps, "; "), e.Up(ctx, d)
+}
