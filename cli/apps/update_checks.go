@@ -44,7 +44,7 @@ func (f *updateFlags) updateReadiness(given func(flag string) bool, a *app.App) 
 		return err
 	case f.NoReadiness:
 		c = &app.Check{Type: app.CheckNone}
-	case given("no-readiness") || c != nil && reflect.DeepEqual(*c, image):
+	case given("no-readiness") || a.Readiness == nil && c != nil && reflect.DeepEqual(*c, image):
 		c = nil
 	}
 	a.Readiness = c

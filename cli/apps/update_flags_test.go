@@ -138,6 +138,7 @@ func TestUpdateFlags(t *testing.T) {
 		{of: standard, args: "--readiness-command true --readiness-interval 9s", want: `Readiness check: the image's → command "true", timeout 1s, every 9s`},
 		{of: standard, args: "--readiness-interval 9s", fail: "has no effect without --readiness-url"},
 		{of: withImageCheck(standard), args: "--readiness-interval 9s", want: "Readiness check: the image's → the image's, every 9s"},
+		{of: app.App{Spec: app.Spec{Readiness: &app.Check{Type: app.CheckImage}}}.WithDefaults(), args: "-i 2", want: "Instances: 0 → 2"},
 		{of: withImageCheck(standard), args: "-m 256", want: "Memory: no limit → 256M"},
 		{of: fullApp(), args: "--no-readiness=false", want: "Readiness check: GET /ready at the primary port, timeout 1s → the image's"},
 		{of: standard, args: `--monitor-command ["/app","-check"]`, want: `Check: connect to the primary port, timeout 1s → program "/app -check", timeout 1s`},
