@@ -170,7 +170,8 @@ func (d *Files) addFolder(ctx context.Context, path string) error {
 // isComposeName reports whether Compose loads files with that name by default.
 func isComposeName(name string) bool {
 	base := strings.TrimSuffix(name, filepath.Ext(name))
-	return slices.Contains([]string{"compose", "docker-compose", "compose.override", "docker-compose.override"}, base) && filepath.Ext(name) != ".json"
+	return slices.Contains([]string{"compose", "docker-compose", "compose.override", "docker-compose.override"}, base) &&
+		filepath.Ext(name) != ".json"
 }
 
 // setDefaultName derives the name of the set from a file or folder, if there is none.

@@ -121,7 +121,8 @@ func planApp(spec manifest.Spec, live map[string]app.App, set string, env map[st
 	want := spec.App
 	have, there := live[want.Name]
 	if there && have.ApplySet != "" && set != "" && have.ApplySet != set {
-		return Step{}, fmt.Errorf("%s belongs to the set %s: use --set %s, or rename one of the two apps", want.Name, have.ApplySet, have.ApplySet)
+		return Step{}, fmt.Errorf("%s belongs to the set %s: use --set %s, or rename one of the two apps",
+			want.Name, have.ApplySet, have.ApplySet)
 	}
 	if err := resolveUnset(&want, spec.UnsetEnv, have, env); err != nil {
 		return Step{}, err
