@@ -2,7 +2,6 @@ package apps
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -140,21 +139,7 @@ func checkInstance(ctx context.Context, b *client.Client, name string, index int
 
 // logPrinter returns a function that prints log lines to st.out.
 func logPrinter(st *cmdutil.Streams, f cmdutil.Format) func(app.LogLine) error {
-	switch f {
-	case cmdutil.AsJSON: // one per line, for stream parsers
-		enc := json.NewEncoder(st.Out)
-		enc.SetEscapeHTML(false)
-		return func(l app.LogLine) error { return enc.Encode(l) }
-	case cmdutil.AsYAML:
-		return func(l app.LogLine) error {
-			io.WriteString(st.Out, "---\n")
-			return f.Encode(st.Out, l)
-		}
-	}
-	return func(l app.LogLine) error {
-		_, err := io.WriteString(st.Out, logText(st.Out, l)+"\n")
-		return err
-	}
+	return cmdutil.StreamPrinter(st.Out, f, func(l app.LogLine) string { return logText(st.Out, l) })
 }
 
 // logText formats l as MM/DD hh:mm:ss.cc [SOURCE|INSTANCE] message, in local time.

@@ -3,10 +3,8 @@ package cluster
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"slices"
 	"strings"
 
@@ -130,25 +128,12 @@ func followEvents(ctx context.Context, st *cmdutil.Streams, q app.EventQuery,
 
 // eventPrinter returns a function that prints events to st.out.
 func eventPrinter(st *cmdutil.Streams, f cmdutil.Format) func(app.Event) error {
-	switch f {
-	case cmdutil.AsJSON: // one per line, for stream parsers
-		enc := json.NewEncoder(st.Out)
-		enc.SetEscapeHTML(false)
-		return func(e app.Event) error { return enc.Encode(e) }
-	case cmdutil.AsYAML:
-		return func(e app.Event) error {
-			io.WriteString(st.Out, "---\n")
-			return f.Encode(st.Out, e)
-		}
-	}
-	return func(e app.Event) error {
-		text := eventText(st.Out, e)
+	return cmdutil.StreamPrinter(st.Out, f, func(e app.Event) string {
 		if st.Quiet {
-			text = strings.TrimSpace(e.Kind + " " + eventSubject(e))
+			return strings.TrimSpace(e.Kind + " " + eventSubject(e))
 		}
-		_, err := io.WriteString(st.Out, text+"\n")
-		return err
-	}
+		return eventText(st.Out, e)
+	})
 }
 
 // eventText formats e as MM/DD hh:mm:ss KIND SUBJECT: message, in local time.

@@ -78,3 +78,20 @@ func (f Format) Encode(w io.Writer, v any) error {
 	_, err := w.Write(b)
 	return err
 }
+
+// StreamPrinter returns a function that prints the items of a stream: as lines of JSON, as YAML documents, or as lines of text.
+func StreamPrinter[T any](w io.Writer, f Format, text func(T) string) func(T) error {
+	enc := json.NewEncoder(w)
+	enc.SetEscapeHTML(false)
+	return func(item T) error {
+		switch f {
+		case AsJSON:
+			return enc.Encode(item)
+		case AsYAML:
+			io.WriteString(w, "---\n")
+			return f.Encode(w, item)
+		}
+		_, err := io.WriteString(w, text(item)+"\n")
+		return err
+	}
+}
