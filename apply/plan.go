@@ -91,6 +91,12 @@ func Plan(f *Files, state State, o Options) (*Deployment, error) {
 		return nil, fail(BadInput, errors.New("--prune with standard input needs --set NAME, which says whose apps to remove"))
 	}
 	d, live := &Deployment{files: f}, liveApps(state.Apps)
+	if f.isInDefault(live) {
+		return nil, &Failure{
+			Kind: BadInput, Err: fmt.Errorf("the apps of %s are in the default project", f.set),
+			Hint: "update them with --project default, or create new ones with --project " + f.set,
+		}
+	}
 	var problems []string
 	for _, spec := range f.specs {
 		spec.App = d.resolve(spec.App, live[spec.App.Name], state)
@@ -113,6 +119,20 @@ func Plan(f *Files, state State, o Options) (*Deployment, error) {
 		}
 	}
 	return d, d.selectServices(o)
+}
+
+// isInDefault reports whether the apps of a Compose project exist only in the default project, although no project was chosen.
+// Version 0.1.0 went on updating them there. A second set of apps would share their volumes.
+func (d *Files) isInDefault(live map[string]app.App) (found bool) {
+	for _, s := range d.specs {
+		if _, exists := live[s.App.Name]; exists || d.source.Project != "" {
+			return false
+		}
+		name, _ := app.SplitName(s.App.Name)
+		old, exists := live[name]
+		found = found || exists && s.App.AppliedFrom != "" && old.ApplySet == d.set
+	}
+	return found
 }
 
 // planApp decides whether an app is created, updated or kept. An update recreates its containers if app.Diff finds a change

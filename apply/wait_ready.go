@@ -14,7 +14,7 @@ import (
 const (
 	placementGrace = 3 * time.Second // how long a placement may fail before giving up
 	stableAfter    = 3 * time.Second // how long an instance without a health check has to run
-	listenersAfter = 5 * time.Second // after which a running instance's cell is too old to report where it listens
+	listenersAfter = 5 * time.Second // how long to wait for a running instance's cell to report where it listens
 )
 
 // A readyCondition is met when an app runs as requested. It fails when that can't be

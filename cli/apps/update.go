@@ -208,7 +208,7 @@ func (u *updateCmd) awaitRollout(ctx context.Context, a app.App) error {
 func awaitRollout(ctx context.Context, st *cmdutil.Streams, b *client.Client, a app.App, wait cmdutil.WaitFlags, done func(app.Status, string) error) error {
 	r := a.Rollout
 	if r == nil {
-		return fmt.Errorf("%s has no rollout: the brain may be older than this %s", a.Name, st.Program)
+		return fmt.Errorf("the brain started no rollout of %s", a.Name)
 	}
 	st.Info("Changing %s from revision %d to %d: %s", a.Name, r.From, r.To, strategyText(a))
 	if wait.NoWait {
