@@ -3595,7 +3595,7 @@ components:
           description: 'size of /dev/shm in 1, part of `memory_mb`; 0: `memory_mb`.'
           type: integer
         tmpfs:
-          description: 'empty folders in memory: PATH or PATH:OPTIONS, such as /run:size=64m,mode=755.'
+          description: 'empty directories in memory: PATH or PATH:OPTIONS, such as /run:size=64m,mode=755.'
           type: array
           items: {type: string}
         ulimits:
@@ -3714,7 +3714,7 @@ components:
           description: '`set` names the set of apps managed by one `ltc apply`. A later apply of the same set may delete apps that are missing from its files. Empty: never pruned.'
           type: string
         applied_from:
-          description: '`applied_from` is the folder of the Compose project that describes the app, as HOST:PATH. Another folder changes the app only if the user agrees.'
+          description: '`applied_from` is the directory of the Compose project that describes the app, as HOST:PATH. Another directory changes the app only if the user agrees.'
           type: string
         revision:
           description: the revision all instances should run; see type `revision`.
@@ -4307,7 +4307,7 @@ components:
       type: string
       enum: [allow, forbid, replace, ""]
     ConfigFile:
-      description: A ConfigFile is a file or a folder of files of which each container gets a copy.
+      description: A ConfigFile is a file or a directory of files of which each container gets a copy.
       type: object
       properties:
         path:
@@ -4317,7 +4317,7 @@ components:
           description: '`digest` identifies the content in the cluster''s registry.'
           type: string
         source:
-          description: '`source` is the file or folder to copy on the user''s machine. If it is empty and there is no `digest`, the file contains the text in `content`. The client uploads them and sets the `digest` instead; the brain knows only that.'
+          description: '`source` is the file or directory to copy on the user''s machine. If it is empty and there is no `digest`, the file contains the text in `content`. The client uploads them and sets the `digest` instead; the brain knows only that.'
           type: string
         content:
           description: text of the file; only in app files.
@@ -4547,7 +4547,7 @@ components:
       type: object
       properties:
         paths:
-          description: folders, devices and files, each with what is in it; with :ro only for reading.
+          description: directories, devices and files, each with what is in it; with :ro only for reading.
           type: array
           items: {type: string}
         devices:
@@ -4967,7 +4967,7 @@ components:
           description: 'size of /dev/shm in 1, part of `memory_mb`; 0: `memory_mb`.'
           type: integer
         tmpfs:
-          description: 'empty folders in memory: PATH or PATH:OPTIONS, such as /run:size=64m,mode=755.'
+          description: 'empty directories in memory: PATH or PATH:OPTIONS, such as /run:size=64m,mode=755.'
           type: array
           items: {type: string}
         ulimits:
@@ -5086,7 +5086,7 @@ components:
           description: '`set` names the set of apps managed by one `ltc apply`. A later apply of the same set may delete apps that are missing from its files. Empty: never pruned.'
           type: string
         applied_from:
-          description: '`applied_from` is the folder of the Compose project that describes the app, as HOST:PATH. Another folder changes the app only if the user agrees.'
+          description: '`applied_from` is the directory of the Compose project that describes the app, as HOST:PATH. Another directory changes the app only if the user agrees.'
           type: string
         revision:
           description: the revision all instances should run; see type `revision`.
@@ -5636,7 +5636,7 @@ components:
         A Permission lets editors use something outside of their containers in a project. Admins need none.
 
         - `ports`: publish ports on the routers.
-        - `folders`: use folders of cells and of NFS servers.
+        - `folders`: mount directories of cells and NFS servers; ltc calls it "directories".
         - `devices`: use devices of cells.
         - `host-network`: use the network of cells.
         - `privileged`: run privileged containers.
@@ -7200,11 +7200,11 @@ components:
           type: string
           format: date-time
     Volume:
-      description: A Volume is a folder whose content survives its containers.
+      description: A Volume is a directory whose content survives its containers.
       type: object
       properties:
         source:
-          description: '`source` is a name, nfs://HOST[:PORT]/PATH, an absolute path, or `none`. With a name, each instance index gets a folder of its own on its cell''s disk, and the instance stays on that cell. An NFS folder is shared by all instances. A path is on a cell that allows apps to use it.'
+          description: '`source` is a name, nfs://HOST[:PORT]/PATH, an absolute path, or `none`. With a name, each instance index gets a directory of its own on its cell''s disk, and the instance stays on that cell. An NFS directory is shared by all instances. A path is on a cell that allows apps to use it.'
           type: string
         path:
           description: in the container.
@@ -7213,13 +7213,13 @@ components:
           description: containers can't write to it.
           type: boolean
         shared:
-          description: '`shared` makes a named volume belong to the project, as in Compose: all instances of all apps that name it use the same folder, on one cell. `source` may then be NAME.PROJECT for a volume of another project.'
+          description: '`shared` makes a named volume belong to the project, as in Compose: all instances of all apps that name it use the same directory, on one cell. `source` may then be NAME.PROJECT for a volume of another project.'
           type: boolean
         files:
           description: '`files` is the digest of the user''s files in the cluster''s registry. A new volume starts with them. If they change, the changed ones are copied, except those that the app has changed as well. Empty: it starts with what the image has at `path`.'
           type: string
-        folder:
-          description: '`folder` is the folder with the files on the user''s machine. The client uploads them and sets `files` instead; the brain knows only that.'
+        directory:
+          description: '`directory` is the directory with the files on the user''s machine. The client uploads them and sets `files` instead; the brain knows only that.'
           type: string
     VolumeBackup:
       description: 'A VolumeBackup is a copy of a volume outside of the cells: a tar archive compressed with zstd, and this description as JSON beside it.'
@@ -7392,7 +7392,7 @@ components:
           description: its cell doesn't respond.
           type: boolean
         folder:
-          description: on the cell, relative to its data folder.
+          description: on the cell, relative to its data directory.
           type: string
         conflicts:
           description: files that both the user and the app have changed.

@@ -40,8 +40,8 @@ type App struct {
 	// Empty: never pruned.
 	ApplySet string `json:"set,omitempty"`
 
-	// AppliedFrom is the folder of the Compose project that describes the app, as HOST:PATH.
-	// Another folder changes the app only if the user agrees.
+	// AppliedFrom is the directory of the Compose project that describes the app, as HOST:PATH.
+	// Another directory changes the app only if the user agrees.
 	AppliedFrom string `json:"applied_from,omitempty"`
 
 	AppStatus // set by the brain

@@ -112,7 +112,7 @@ func (b Build) Validate() error {
 	}
 	file := b.DockerfilePath()
 	if path.IsAbs(file) || file == ".." || strings.HasPrefix(file, "../") || strings.ContainsFunc(file, isControl) {
-		p.add("the Dockerfile %s must be inside the build folder", quote(b.Dockerfile))
+		p.add("the Dockerfile %s must be inside the build directory", quote(b.Dockerfile))
 	}
 	if len(b.Inline) > MaxInlineBytes || b.Inline != "" && (b.Dockerfile != "" || b.Builder != "") {
 		p.add("an inline Dockerfile can have %d bytes, and replaces a file and a builder: use one of them", MaxInlineBytes)

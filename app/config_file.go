@@ -11,14 +11,14 @@ import (
 // MaxConfigFiles is the maximum length of Spec.ConfigFiles.
 const MaxConfigFiles = 100
 
-// A ConfigFile is a file or a folder of files of which each container gets a copy.
+// A ConfigFile is a file or a directory of files of which each container gets a copy.
 type ConfigFile struct {
 	Path string `json:"path"` // in the container
 
 	// Digest identifies the content in the cluster's registry, see FilesImage.
 	Digest string `json:"digest,omitempty" secret:"digest"`
 
-	// Source is the file or folder to copy on the user's machine. If it is empty and there is
+	// Source is the file or directory to copy on the user's machine. If it is empty and there is
 	// no Digest, the file contains the text in Content. The client uploads them and sets the
 	// Digest instead; the brain knows only that.
 	Source  string `json:"source,omitempty"`
@@ -95,7 +95,7 @@ var sha256Digest = lazyRegexp(`^sha256:[0-9a-f]{64}$`)
 
 func (p *problems) configFiles(a App) {
 	if len(a.ConfigFiles) > MaxConfigFiles {
-		p.add("there are %d config files: the limit is %d; a folder counts as one", len(a.ConfigFiles), MaxConfigFiles)
+		p.add("there are %d config files: the limit is %d; a directory counts as one", len(a.ConfigFiles), MaxConfigFiles)
 		return
 	}
 	used := a.mountedPaths()

@@ -30,7 +30,7 @@ type ContainerOptions struct {
 	ExtraHosts map[string]string `json:"extra_hosts,omitempty"` // entries of /etc/hosts: from names to IP addresses or HostGateway
 	StopSignal string            `json:"stop_signal,omitempty"` // such as SIGINT; empty: the image's, or SIGTERM
 	ShmMB      int               `json:"shm_mb,omitempty"`      // size of /dev/shm in MiB, part of MemoryMB; 0: MemoryMB
-	Tmpfs      []string          `json:"tmpfs,omitempty"`       // empty folders in memory: PATH or PATH:OPTIONS, such as /run:size=64m,mode=755
+	Tmpfs      []string          `json:"tmpfs,omitempty"`       // empty directories in memory: PATH or PATH:OPTIONS, such as /run:size=64m,mode=755
 	Ulimits    map[string]Ulimit `json:"ulimits,omitempty"`     // by name, such as nofile
 	ReadOnly   bool              `json:"read_only,omitempty"`   // only volumes and Tmpfs are writable
 	Sysctls    map[string]string `json:"sysctls,omitempty"`     // kernel parameters that each container has for itself
@@ -234,7 +234,7 @@ func (p *problems) mountPath(what, at string) {
 	case !strings.HasPrefix(at, "/") || path.Clean(at) != at || len(at) > MaxPathBytes || strings.ContainsFunc(at, isControl):
 		p.add("%s is mounted at %s: use an absolute path such as /data", what, quote(at))
 	case at == "/" || slices.Contains([]string{"proc", "sys", "dev"}, top):
-		p.add("%s can't be mounted at %s: use a folder such as /data", what, quote(at))
+		p.add("%s can't be mounted at %s: use a directory such as /data", what, quote(at))
 	}
 }
 

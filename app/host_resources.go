@@ -9,7 +9,7 @@ import (
 
 // HostResources are what a cell lets apps use of its host.
 type HostResources struct {
-	Paths   []string `json:"paths,omitempty"`   // folders, devices and files, each with what is in it; with :ro only for reading
+	Paths   []string `json:"paths,omitempty"`   // directories, devices and files, each with what is in it; with :ro only for reading
 	Devices []string `json:"devices,omitempty"` // names of the Container Device Interface, such as nvidia.com/gpu=0
 	Network bool     `json:"network,omitempty"` // apps may run in the host's network
 }
@@ -50,7 +50,7 @@ const AllGPUs = -1
 
 // A Device is a device of the host that an app uses. One of Path, Name and GPUs is set.
 type Device struct {
-	Path   string // on the host: a device, or a folder with devices such as /dev/dri
+	Path   string // on the host: a device, or a directory with devices such as /dev/dri
 	Target string // in the container
 	Access string // any of r, w and m (mknod)
 

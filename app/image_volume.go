@@ -14,7 +14,7 @@ const NoVolume = "none"
 // MaxImageVolumes is the maximum length of Spec.ImageVolumes.
 const MaxImageVolumes = 64
 
-// temporaryPaths are folders that can be emptied at any time. An app doesn't have
+// temporaryPaths are directories that can be emptied at any time. An app doesn't have
 // to stay on its cell for them.
 var temporaryPaths = []string{"/tmp", "/var/tmp", "/run", "/var/run", "/var/cache"}
 

@@ -15,11 +15,27 @@ type Permission string
 // Permissions.
 const (
 	PermissionPorts       Permission = "ports"        // publish ports on the routers
-	PermissionFolders     Permission = "folders"      // use folders of cells and of NFS servers
+	PermissionFolders     Permission = "folders"      // mount directories of cells and NFS servers; ltc calls it "directories"
 	PermissionDevices     Permission = "devices"      // use devices of cells
 	PermissionHostNetwork Permission = "host-network" // use the network of cells
 	PermissionPrivileged  Permission = "privileged"   // run privileged containers
 )
+
+// String returns the name that people see and type. It differs from the stored one only for PermissionFolders.
+func (p Permission) String() string {
+	if p == PermissionFolders {
+		return "directories"
+	}
+	return string(p)
+}
+
+// ParsePermission is the opposite of String, and also accepts stored names. Project.Validate finds unknown ones.
+func ParsePermission(name string) Permission {
+	if name == PermissionFolders.String() {
+		return PermissionFolders
+	}
+	return Permission(name)
+}
 
 // Permissions returns all permissions.
 func Permissions() []Permission {
@@ -84,7 +100,7 @@ func (p Project) WithPermissions(allow, disallow []Permission) Project {
 func joinPermissions(all []Permission) string {
 	var names []string
 	for _, p := range all {
-		names = append(names, string(p))
+		names = append(names, p.String())
 	}
 	return strings.Join(names, ", ")
 }
@@ -116,7 +132,7 @@ func (a App) permissionsNeeded() map[string]Permission {
 		default:
 			what := v.Source // an NFS server, which trusts the cell and not the app
 			if v.IsHostPath() {
-				what = "the folder " + v.Source + " of cells"
+				what = "the directory " + v.Source + " of cells"
 			}
 			uses[what] = PermissionFolders
 			if !v.ReadOnly {

@@ -184,7 +184,7 @@ func (r SessionRequest) validateKind() error {
 	case SessionShell, SessionSFTP:
 	case SessionRead, SessionWrite:
 		if r.Path == "" {
-			return Invalid("no path: name a file or folder")
+			return Invalid("no path: name a file or directory")
 		}
 	case SessionDial, SessionListen:
 		least := 1

@@ -14,11 +14,11 @@ import (
 // MaxVolumes is the maximum length of App.Volumes.
 const MaxVolumes = 16
 
-// A Volume is a folder whose content survives its containers.
+// A Volume is a directory whose content survives its containers.
 type Volume struct {
 	// Source is a name, nfs://HOST[:PORT]/PATH, an absolute path, or NoVolume. With
-	// a name, each instance index gets a folder of its own on its cell's disk, and
-	// the instance stays on that cell. An NFS folder is shared by all instances. A
+	// a name, each instance index gets a directory of its own on its cell's disk, and
+	// the instance stays on that cell. An NFS directory is shared by all instances. A
 	// path is on a cell that allows apps to use it.
 	Source string `json:"source"`
 
@@ -26,7 +26,7 @@ type Volume struct {
 	ReadOnly bool   `json:"read_only,omitempty"` // containers can't write to it
 
 	// Shared makes a named volume belong to the project, as in Compose: all
-	// instances of all apps that name it use the same folder, on one cell.
+	// instances of all apps that name it use the same directory, on one cell.
 	// Source may then be NAME.PROJECT for a volume of another project.
 	Shared bool `json:"shared,omitempty"`
 
@@ -35,9 +35,9 @@ type Volume struct {
 	// the app has changed as well. Empty: it starts with what the image has at Path.
 	Files string `json:"files,omitempty" secret:"digest"`
 
-	// Folder is the folder with the files on the user's machine. The client uploads them and
+	// Folder is the directory with the files on the user's machine. The client uploads them and
 	// sets Files instead; the brain knows only that.
-	Folder string `json:"folder,omitempty"`
+	Folder string `json:"directory,omitempty" former:"folder"`
 }
 
 const nfsScheme = "nfs://"
@@ -86,10 +86,10 @@ func (v Volume) IsNamed() bool {
 	return v.Source != NoVolume && !strings.Contains(v.Source, "://") && !v.IsHostPath()
 }
 
-// IsHostPath reports whether v is a file or folder of the cell itself.
+// IsHostPath reports whether v is a file or directory of the cell itself.
 func (v Volume) IsHostPath() bool { return strings.HasPrefix(v.Source, "/") }
 
-// NFS returns the server, port and folder of an NFS volume. An empty port
+// NFS returns the server, port and directory of an NFS volume. An empty port
 // means the default. Errors are ErrInvalid.
 func (v Volume) NFS() (host, port, dir string, err error) {
 	rest, ok := strings.CutPrefix(v.Source, nfsScheme)
@@ -107,7 +107,7 @@ func (v Volume) NFS() (host, port, dir string, err error) {
 	case notIP != nil && !IsHostname(strings.ToLower(host)), port != "" && (notNumber != nil || number == 0):
 		err = Invalid("invalid NFS server in the volume %s: use nfs://HOST/PATH or nfs://HOST:PORT/PATH", quote(v.Source))
 	case len(dir) > MaxPathBytes || strings.ContainsFunc(dir, isControl):
-		err = Invalid("invalid NFS folder in the volume %s: it is too long or contains control characters", quote(v.Source))
+		err = Invalid("invalid NFS directory in the volume %s: it is too long or contains control characters", quote(v.Source))
 	}
 	return host, port, dir, err
 }
@@ -228,11 +228,11 @@ type VolumeStatus struct {
 	State           VolumeState `json:"state"`
 	Bytes           int64       `json:"bytes"`               // 0: unknown
 	CellUnavailable bool        `json:"away,omitempty"`      // its cell doesn't respond
-	Dir             string      `json:"folder,omitempty"`    // on the cell, relative to its data folder
+	Dir             string      `json:"folder,omitempty"`    // on the cell, relative to its data directory
 	Conflicts       []string    `json:"conflicts,omitempty"` // files that both the user and the app have changed
 }
 
-// VolumeDir returns the name of a volume's folder: APP.NAME.INDEX.ID, where APP
+// VolumeDir returns the name of a volume's directory: APP.NAME.INDEX.ID, where APP
 // may contain a dot, or PROJECT.NAME.ID.
 func VolumeDir(id string, k VolumeKey) string {
 	if k.IsShared() {

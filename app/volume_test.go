@@ -58,7 +58,7 @@ func TestVolumesInvalid(t *testing.T) {
 		"nfs://h;reboot/x:/data":    "invalid NFS server",
 		"nfs://-o/x:/data":          "invalid NFS server",
 		"nfs://h:0/x:/data":         "invalid NFS server",
-		"nfs://h/x\ny:/data":        "invalid NFS folder",
+		"nfs://h/x\ny:/data":        "invalid NFS directory",
 		"data:/a\x00b":              "use an absolute path",
 		"data:/data + data:/other":  "is listed twice",
 		"data:/data + other:/data/": "two volumes are mounted at",
@@ -140,7 +140,7 @@ func FuzzParseVolume(f *testing.F) {
 			t.Fatalf("%+v is written as %q, and that read as %+v, %v", v, v, again, err)
 		}
 		if host, _, dir, err := v.NFS(); !v.IsNamed() && (err != nil || host == "" || strings.HasPrefix(host, "-") || !strings.HasPrefix(dir, "/")) {
-			t.Fatalf("%+v: host %q, folder %q, %v", v, host, dir, err)
+			t.Fatalf("%+v: host %q, directory %q, %v", v, host, dir, err)
 		}
 	})
 }

@@ -30,10 +30,10 @@ type buildSource struct {
 func openSource(dir string, b app.Build) (*buildSource, error) {
 	info, err := os.Stat(dir)
 	if err != nil {
-		return nil, fail(BadFile, fmt.Errorf("read the folder to build: %w", err))
+		return nil, fail(BadFile, fmt.Errorf("read the directory to build: %w", err))
 	}
 	if !info.IsDir() {
-		return nil, fail(BadFile, fmt.Errorf("%s is a file: pass the folder that contains it", dir))
+		return nil, fail(BadFile, fmt.Errorf("%s is a file: pass the directory that contains it", dir))
 	}
 	s := &buildSource{dir: dir}
 	var patterns []string

@@ -110,7 +110,7 @@ func findComposeFiles(dir string) ([]string, error) {
 			return files, nil
 		}
 		if dir == filepath.Dir(dir) {
-			err = errors.New("there is no compose.yaml in this folder or above it: name a file with -f")
+			err = errors.New("there is no compose.yaml in this directory or above it: name a file with -f")
 		}
 	}
 	return nil, err

@@ -122,10 +122,10 @@ func (e *Engine) confirmDirectory(f *Files, live map[string]app.App) error {
 	case dir == "" || e.Force || f.source.Project != "":
 	case e.Ask == nil:
 		return &Failure{
-			Kind: BadInput, Err: fmt.Errorf("the project %s was applied from another folder, %s", project, dir),
+			Kind: BadInput, Err: fmt.Errorf("the project %s was applied from another directory, %s", project, dir),
 			Hint: "change it with --force, or make another project with --project NAME",
 		}
-	case !e.Ask(fmt.Sprintf("The project %s was applied from another folder, %s. Change it?", project, dir)):
+	case !e.Ask(fmt.Sprintf("The project %s was applied from another directory, %s. Change it?", project, dir)):
 		return &Failure{Kind: Failed, Err: errors.New("nothing was changed"), Hint: "--project NAME makes another project"}
 	}
 	return nil

@@ -51,7 +51,7 @@ func newRoot(st *cmdutil.Streams) *cobra.Command {
 	root := &cobra.Command{
 		Use:                   cmdutil.ProgramName(st.Program) + " COMMAND",
 		Annotations:           map[string]string{cobra.CommandDisplayNameAnnotation: st.Program},
-		Long:                  "Run container apps on one machine or a handful of them.",
+		Long:                  "Run containerized apps on one machine or a few.",
 		Version:               cmdutil.CurrentVersion(),
 		Args:                  cobra.ArbitraryArgs,
 		SilenceErrors:         true,
@@ -62,8 +62,7 @@ func newRoot(st *cmdutil.Streams) *cobra.Command {
 			if len(args) > 0 {
 				return cmdutil.UnknownCommand(cmd, args[0])
 			}
-			writeOverview(st, cmd)
-			return nil
+			return cmd.Help()
 		},
 	}
 	root.SetVersionTemplate("{{.Version}}\n")
@@ -72,18 +71,16 @@ func newRoot(st *cmdutil.Streams) *cobra.Command {
 	root.SetErr(st.Err)
 	root.SetHelpFunc(func(cmd *cobra.Command, _ []string) { writeHelp(st, cmd) })
 	root.SetFlagErrorFunc(cmdutil.FlagError)
-	root.PersistentFlags().BoolVarP(&st.Quiet, "quiet", "q", false, "print only names and errors: no progress, hints or tables")
-	root.PersistentFlags().StringVar(&st.Project, "project", "", "look up names without a project in `PROJECT` [the target's, else default]")
-	for _, g := range cmdutil.Groups() {
-		root.AddGroup(&cobra.Group{ID: g, Title: g})
-	}
+	root.PersistentFlags().BoolVarP(&st.Quiet, "quiet", "q", false, "print only names and errors")
+	root.PersistentFlags().StringVar(&st.Project, "project", "", "use `PROJECT` (default: the target's project)")
 	root.AddCommand(serve.Commands(st)...)
 	root.AddCommand(apps.Commands(st)...)
 	root.AddCommand(tasks.Commands(st)...)
 	root.AddCommand(images.Commands(st)...)
 	root.AddCommand(cluster.Commands(st)...)
 	root.AddCommand(newTarget(st), newLogin(st), newLogout(st), newSync(st), newDashboard(st), newVersion(st), newCompletion(st), newDocs(st))
-	root.SetHelpCommand(newHelp())
+	root.SetHelpCommand(newHelp(st))
+	addFormerNames(st, root)
 	completeNames(st, root)
 	cmdutil.ResolveNames(st, root)
 	return root

@@ -17,9 +17,8 @@ const completionTimeout = 700 * time.Millisecond
 func newCompletion(st *cmdutil.Streams) *cobra.Command {
 	name := cmdutil.ProgramName(st.Program)
 	return &cobra.Command{
-		Use:     "completion SHELL",
-		GroupID: cmdutil.GroupHelp,
-		Short:   "Generate shell completion scripts",
+		Use:   "completion SHELL",
+		Short: "Generate shell completion scripts",
 		Long: `Generate a completion script for commands, flags, and the names of apps, tasks and
 cells of the current target. SHELL is bash, zsh, fish or powershell.`,
 		Example: "source <(" + st.Program + " completion bash)\n" +

@@ -28,7 +28,6 @@ func newDashboard(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "dashboard",
 		Aliases: []string{"ui"},
-		GroupID: cmdutil.GroupSee,
 		Short:   "Open the dashboard in a browser, logged in",
 		Long: `Open the dashboard in a browser, logged in as the current user.
 

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -22,13 +23,12 @@ func newDocs(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "docs",
 		Hidden:  true,
-		GroupID: cmdutil.GroupHelp,
 		Short:   "Write the command reference as Markdown or man pages",
 		Example: st.Program + " docs --markdown docs/reference\n" + st.Program + " docs --man /usr/local/share/man/man1",
 		Args:    cmdutil.RangeArgs(0, 0, ""),
 	}
-	cmd.Flags().StringVar(&markdown, "markdown", "", "write Markdown files to the folder `DIR`")
-	cmd.Flags().StringVar(&man, "man", "", "write man pages to the folder `DIR`")
+	cmd.Flags().StringVar(&markdown, "markdown", "", "write Markdown files to the directory `DIR`")
+	cmd.Flags().StringVar(&man, "man", "", "write man pages to the directory `DIR`")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if markdown == "" && man == "" {
 			return cmdutil.UsageError(cmd, "docs needs --markdown DIR or --man DIR")
@@ -67,9 +67,8 @@ func writeManPages(dir string) error {
 	return os.WriteFile(filepath.Join(dir, "lattice.1"), []byte(".so man1/ltc.1\n"), 0o644)
 }
 
-func writeMarkdown(dir string) error {
-	pages, err := markdownPages()
-	for name, text := range pages {
+func writeMarkdown(dir string) (err error) {
+	for name, text := range markdownPages() {
 		err = errors.Join(err, os.WriteFile(filepath.Join(dir, name), text, 0o644))
 	}
 	return err
@@ -77,55 +76,53 @@ func writeMarkdown(dir string) error {
 
 // markdownPages returns Markdown by file name: one file per top-level command, and an
 // index.
-func markdownPages() (map[string][]byte, error) {
+func markdownPages() map[string][]byte {
 	root := documentedRoot()
 	root.InitDefaultHelpCmd()
 	files := map[string][]byte{}
 	var index bytes.Buffer
 	fmt.Fprintf(&index, "# Commands\n\n<!-- made by `make docs` -->\n\n%s\n\n`ltc` and `lattice` are the same program, and both names accept all commands.\n", root.Long)
-	for _, group := range root.Groups() {
-		fmt.Fprintf(&index, "\n## %s\n\n| Command | Alias | Description |\n|---|---|---|\n", group.ID)
-		for _, c := range root.Commands() {
-			if c.GroupID != group.ID || c.Hidden {
-				continue
-			}
+	for _, group := range topics {
+		fmt.Fprintf(&index, "\n## %s\n\n| Command | Alias | Description |\n|---|---|---|\n", group.title)
+		for _, c := range group.commands(root) {
 			fmt.Fprintf(&index, "| [%[1]s](%[1]s.md) | %[2]s | %[3]s |\n", c.Name(), strings.Join(c.Aliases, ", "), c.Short)
-			b := bytes.NewBufferString("<!-- made by `make docs` -->\n\n")
-			if err := appendMarkdown(b, c); err != nil {
-				return nil, err
-			}
+			b := bytes.NewBufferString("<!-- made by `make docs` -->\n")
+			appendMarkdown(b, c)
 			files[c.Name()+".md"] = b.Bytes()
 		}
 	}
-	fmt.Fprintf(&index, "\n## Global options\n\n```\n%s```\n\n## Exit codes\n\n| Code | Meaning |\n|---|---|\n", root.LocalFlags().FlagUsages())
+	index.WriteString("\n## All commands\n")
+	appendOptions(&index, root)
+	index.WriteString("\n### Exit codes\n\n| Code | Meaning |\n|---|---|\n")
 	for _, e := range exitMeanings() {
 		fmt.Fprintf(&index, "| %d | %s |\n", e.code, e.meaning)
 	}
 	files["README.md"] = index.Bytes()
-	return files, nil
+	return files
 }
 
 // appendMarkdown documents cmd and its subcommands.
-func appendMarkdown(b *bytes.Buffer, cmd *cobra.Command) error {
-	err := doc.GenMarkdownCustom(cmd, b, markdownLink)
-	for _, sub := range cmd.Commands() {
-		if sub.IsAvailableCommand() {
-			err = errors.Join(err, appendMarkdown(b, sub))
-		}
+func appendMarkdown(b *bytes.Buffer, cmd *cobra.Command) {
+	fmt.Fprintf(b, "\n## %s\n\n%s\n", cmd.CommandPath(), cmp.Or(cmd.Long, cmd.Short+"."))
+	appendCode(b, "Usage", cmd.UseLine())
+	appendCode(b, "Examples", cmd.Example)
+	appendOptions(b, cmd)
+	for _, sub := range visibleCommands(cmd) {
+		appendMarkdown(b, sub)
 	}
-	return err
 }
 
-// markdownLink converts cobra's link to a command, such as ltc_token_list.md.
-func markdownLink(file string) string {
-	names := strings.Split(strings.TrimSuffix(file, ".md"), "_")
-	switch len(names) {
-	case 1:
-		return "README.md"
-	case 2:
-		return names[1] + ".md"
+func appendOptions(b *bytes.Buffer, cmd *cobra.Command) {
+	sections := optionSections(cmd)
+	for _, s := range sections {
+		appendCode(b, s.title, formatRows(s.rows, termWidth(sections), maxTextWidth))
 	}
-	return names[1] + ".md#" + strings.Join(names, "-")
+}
+
+func appendCode(b *bytes.Buffer, title, code string) {
+	if code != "" {
+		fmt.Fprintf(b, "\n### %s\n\n```\n%s\n```\n", title, code)
+	}
 }
 
 // An exitMeaning explains an exit code.

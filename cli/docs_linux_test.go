@@ -14,10 +14,7 @@ import (
 // The reference is of the commands as they are on Linux, where all of them are.
 func TestReferenceIsUpToDate(t *testing.T) {
 	const dir = "../docs/reference"
-	want, err := markdownPages()
-	if err != nil {
-		t.Fatal(err)
-	}
+	want := markdownPages()
 	for name, text := range want {
 		have, err := os.ReadFile(filepath.Join(dir, name))
 		if err != nil || !bytes.Equal(have, text) {
@@ -52,9 +49,6 @@ func TestEveryCommandHasHelp(t *testing.T) {
 		}
 		if cmd.Example == "" {
 			t.Errorf("%s has no Example", name)
-		}
-		if cmd.Parent() == root && !root.ContainsGroup(cmd.GroupID) || cmd.GroupID == "" && cmd.Parent() == root {
-			t.Errorf("%s is in no group of the help", name)
 		}
 		for line := range strings.Lines(cmd.Example) {
 			if first, _, _ := strings.Cut(line, " "); first == "lattice" {

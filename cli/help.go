@@ -3,110 +3,217 @@ package cli
 import (
 	"cmp"
 	"fmt"
-	"lattice/cli/cmdutil"
+	"regexp"
 	"slices"
 	"strings"
 	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"lattice/cli/cmdutil"
 )
 
-func newHelp() *cobra.Command {
-	return &cobra.Command{
-		Use:     "help [COMMAND]",
-		Aliases: []string{"h"},
-		Short:   "Show all commands, or help for one",
-		GroupID: cmdutil.GroupHelp,
-		RunE: func(cmd *cobra.Command, args []string) error {
-			about, rest, err := cmd.Root().Find(args)
-			if err != nil || len(rest) > 0 {
-				return cmdutil.UnknownCommand(cmd, strings.Join(args, " "))
-			}
-			return about.Help()
-		},
+const (
+	maxTextWidth = 100 // columns beyond which text is hard to read
+	maxTermWidth = 28  // a longer command or option gets its own line
+)
+
+// A section is a part of the help with a heading and two columns.
+type section struct {
+	title string
+	rows  [][2]string
+}
+
+func newHelp(st *cmdutil.Streams) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:       "help [COMMAND | TOPIC | all]",
+		Aliases:   []string{"h"},
+		Short:     "Show help for a command or topic",
+		Example:   st.Program + " help create\n" + st.Program + " help network\n" + st.Program + " help all",
+		ValidArgs: []string{"all"},
 	}
-}
-
-// overviewCommands are the commands that new users need, in that order.
-func overviewCommands() []string {
-	return []string{"up", "target", "create", "apply", "list", "logs", "scale", "update", "explain", "ssh", "remove"}
-}
-
-// writeOverview prints the most important commands.
-func writeOverview(st *cmdutil.Streams, root *cobra.Command) {
-	fmt.Fprintf(st.Out, "%s\n\n", root.Long)
-	var t cmdutil.Table
-	for _, name := range overviewCommands() {
-		for _, c := range root.Commands() { // some exist only on Linux
-			if c.Name() == name {
-				use := c.Use
-				if i := strings.IndexAny(use, "[|"); i > 0 { // only what is always needed
-					use = strings.TrimSpace(use[:i])
-				}
-				t.Row("", cmdutil.Styled(st.Program+" "+use, cmdutil.Bold), c.Short)
-			}
+	for _, t := range topics {
+		cmd.ValidArgs = append(cmd.ValidArgs, t.topic)
+	}
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		typed := strings.Join(args, " ")
+		if wanted := slices.DeleteFunc(slices.Clone(topics), func(t group) bool { return typed != t.topic && typed != "all" }); len(wanted) > 0 {
+			writeSections(st, commandSections(cmd.Root(), wanted, true))
+			writeText(st, "Run '"+st.Program+" help COMMAND' for its options and examples.")
+			return nil
 		}
+		about, rest, err := cmd.Root().Find(args)
+		if err != nil || len(rest) > 0 {
+			return cmdutil.UnknownCommand(cmd, typed)
+		}
+		return about.Help()
 	}
-	t.Write(st.Out)
-	fmt.Fprintf(st.Out, "\n'%[1]s help' lists all commands, '%[1]s help COMMAND' explains one.\n", st.Program)
+	return cmd
 }
 
-// writeHelp prints help: for the root command a list of all commands, for others
-// their usage, examples and flags.
+// writeHelp prints a command's help. The root's has only the everyday commands and the topics, so that it fits on a screen.
 func writeHelp(st *cmdutil.Streams, cmd *cobra.Command) {
-	width, _ := st.Out.Size()
-	about := wrapText(cmp.Or(cmd.Long, cmd.Short), min(width, maxTextWidth))
-	fmt.Fprintf(st.Out, "%s\n\n%s\n  %s\n", about, st.Out.Paint(cmdutil.Bold, "USAGE"), cmd.UseLine())
+	writeText(st, cmp.Or(cmd.Long, cmd.Short)+"\n")
+	writeBlock(st, "Usage", cmd.UseLine())
 	if !cmd.HasParent() {
-		writeCommands(st, cmd)
-	}
-	if cmd.HasParent() && len(cmd.Commands()) > 0 {
-		var t cmdutil.Table
-		for _, below := range cmd.Commands() {
-			t.Row("", below.Name(), below.Short)
+		more := section{title: "More commands, by topic"}
+		for _, t := range topics {
+			more.rows = append(more.rows, [2]string{"help " + t.topic, t.title})
 		}
-		fmt.Fprintf(st.Out, "\n%s\n", st.Out.Paint(cmdutil.Bold, "COMMANDS"))
-		t.Write(st.Out)
+		writeSections(st, slices.Concat(commandSections(cmd, everydayCommands, false), []section{more}, optionSections(cmd)))
+		writeText(st, fmt.Sprintf("'%[1]s help COMMAND' explains a command, and '%[1]s help all' lists them all.", st.Program))
+		return
 	}
-	if len(cmd.Aliases) > 0 {
-		fmt.Fprintf(st.Out, "\n%s\n  %s\n", st.Out.Paint(cmdutil.Bold, "ALIASES"), strings.Join(cmd.Aliases, ", "))
+	below := section{title: "Commands"}
+	for _, c := range visibleCommands(cmd) {
+		below.rows = append(below.rows, [2]string{c.Name(), c.Short})
 	}
-	if cmd.Example != "" {
-		fmt.Fprintf(st.Out, "\n%s\n%s\n", st.Out.Paint(cmdutil.Bold, "EXAMPLES"), indent(cmd.Example))
+	writeSections(st, []section{below})
+	writeBlock(st, "Aliases", strings.Join(cmd.Aliases, ", "))
+	writeBlock(st, "Examples", cmd.Example)
+	writeSections(st, optionSections(cmd))
+}
+
+func visibleCommands(parent *cobra.Command) []*cobra.Command {
+	return slices.DeleteFunc(slices.Clone(parent.Commands()), func(c *cobra.Command) bool { return c.Hidden })
+}
+
+// commands returns the commands of g that this system has.
+func (g group) commands(root *cobra.Command) (all []*cobra.Command) {
+	for name := range strings.FieldsSeq(g.names) {
+		if c, _, err := root.Find([]string{name}); err == nil && c != root && !c.Hidden {
+			all = append(all, c)
+		}
 	}
+	return all
+}
+
+// commandSections lists the commands of groups, and if detailed is set, also their aliases and subcommands.
+func commandSections(root *cobra.Command, groups []group, detailed bool) (all []section) {
+	for _, g := range groups {
+		s := section{title: g.title}
+		for _, c := range g.commands(root) {
+			if !detailed {
+				s.rows = append(s.rows, [2]string{c.Name(), c.Short})
+				continue
+			}
+			s.rows = append(s.rows, [2]string{strings.Join(append([]string{c.Name()}, c.Aliases...), ", "), c.Short})
+			for _, below := range visibleCommands(c) {
+				s.rows = append(s.rows, [2]string{c.Name() + " " + below.Name(), below.Short})
+			}
+		}
+		all = append(all, s)
+	}
+	return all
+}
+
+// optionSections lists the options of cmd, including the global ones. The last section has those that are in no group.
+func optionSections(cmd *cobra.Command) (all []section) {
 	cmd.InitDefaultHelpFlag()
 	cmd.InitDefaultVersionFlag()
-	fmt.Fprintf(st.Out, "\n%s\n%s", st.Out.Paint(cmdutil.Bold, "OPTIONS"), flagUsages(st, allFlags(cmd)))
-	if !cmd.HasParent() {
-		fmt.Fprintf(st.Out, "\nRun '%s help COMMAND' for help on a command.\n", cmd.CommandPath())
+	var flags []*pflag.Flag
+	for _, set := range []*pflag.FlagSet{cmd.LocalFlags(), cmd.InheritedFlags()} {
+		set.VisitAll(func(f *pflag.Flag) {
+			if !f.Hidden {
+				flags = append(flags, f)
+			}
+		})
 	}
-}
-
-// writeCommands prints all commands by group, with their aliases and subcommands.
-func writeCommands(st *cmdutil.Streams, root *cobra.Command) {
-	for _, g := range root.Groups() {
-		var t cmdutil.Table
-		for _, c := range root.Commands() {
-			if c.GroupID == g.ID && !c.Hidden {
-				names := append([]string{c.Name()}, c.Aliases...)
-				t.Row("", strings.Join(names, ", "), c.Short)
-				for _, below := range c.Commands() {
-					if !below.Hidden {
-						t.Row("", c.Name()+" "+below.Name(), below.Short)
-					}
-				}
+	var groups []group
+	if len(flags) > maxUngroupedOptions {
+		if groups = appOptions; cmd.Flags().Lookup("data-dir") != nil {
+			groups = nodeOptions
+		}
+	}
+	for _, g := range groups {
+		s := section{title: g.title}
+		for name := range strings.FieldsSeq(g.names) {
+			if i := slices.IndexFunc(flags, func(f *pflag.Flag) bool { return f.Name == name }); i >= 0 {
+				s.rows = append(s.rows, optionRow(flags[i]))
+				flags = slices.Delete(flags, i, i+1)
 			}
 		}
-		if len(t.Rows) > 0 {
-			fmt.Fprintf(st.Out, "\n%s\n", st.Out.Paint(cmdutil.Bold, g.Title))
-			t.Write(st.Out)
-		}
+		all = append(all, s)
+	}
+	rest := section{title: "Options"}
+	for _, f := range flags {
+		rest.rows = append(rest.rows, optionRow(f))
+	}
+	return append(all, rest)
+}
+
+var zeroUnits = regexp.MustCompile(`^(\d+h)0m0s$|^(\d+m)0s$`)
+
+func optionRow(f *pflag.Flag) [2]string {
+	value, usage := pflag.UnquoteUsage(f)
+	term := "    --" + f.Name
+	if f.Shorthand != "" {
+		term = "-" + f.Shorthand + ", --" + f.Name
+	}
+	if value == strings.ToLower(value) {
+		value = strings.ToUpper(value)
+	}
+	if f.NoOptDefVal == "" {
+		term += " " + value
+	}
+	switch {
+	case f.Name == "help":
+		usage = "show this help"
+	case f.Name == "version":
+		usage = "print this program's version"
+	case !slices.Contains([]string{"", "0", "-1", "0s", "false", "[]"}, f.DefValue) && !strings.Contains(usage, "(default"):
+		usage += " (default: " + zeroUnits.ReplaceAllString(strings.Trim(f.DefValue, "[]"), "$1$2") + ")"
+	}
+	return [2]string{term, usage}
+}
+
+func textWidth(st *cmdutil.Streams) int {
+	width, _ := st.Out.Size()
+	return min(width, maxTextWidth)
+}
+
+func writeText(st *cmdutil.Streams, text string) { fmt.Fprintln(st.Out, wrapText(text, textWidth(st))) }
+
+// writeBlock prints text under a heading, unless it is empty.
+func writeBlock(st *cmdutil.Streams, title, text string) {
+	if text != "" {
+		fmt.Fprintf(st.Out, "%s\n  %s\n\n", st.Out.Paint(cmdutil.Bold, strings.ToUpper(title)), strings.ReplaceAll(text, "\n", "\n  "))
 	}
 }
 
-// maxTextWidth is the number of columns beyond which text is hard to read.
-const maxTextWidth = 100
+func writeSections(st *cmdutil.Streams, sections []section) {
+	for _, s := range sections {
+		writeBlock(st, s.title, formatRows(s.rows, termWidth(sections), textWidth(st)-2))
+	}
+}
+
+// termWidth returns the width of the first column.
+func termWidth(sections []section) (width int) {
+	for _, s := range sections {
+		for _, row := range s.rows {
+			if len(row[0]) <= maxTermWidth {
+				width = max(width, len(row[0]))
+			}
+		}
+	}
+	return width
+}
+
+// formatRows aligns rows in two columns, and wraps the second so that lines have at most width characters.
+func formatRows(rows [][2]string, first, width int) string {
+	var lines []string
+	for _, row := range rows {
+		term := row[0]
+		if len(term) > first {
+			lines, term = append(lines, term), ""
+		}
+		for line := range strings.SplitSeq(wrapText(row[1], max(width-first-2, 20)), "\n") {
+			lines, term = append(lines, fmt.Sprintf("%-*s  %s", first, term, line)), ""
+		}
+	}
+	return strings.Join(lines, "\n")
+}
 
 // wrapText wraps paragraphs to width columns. Indented lines stay as they are.
 func wrapText(text string, width int) string {
@@ -126,23 +233,4 @@ func wrapText(text string, width int) string {
 		}
 	}
 	return strings.Join(out, "\n")
-}
-
-// allFlags returns the flags of cmd, including the global ones.
-func allFlags(cmd *cobra.Command) *pflag.FlagSet {
-	all := pflag.NewFlagSet(cmd.Name(), pflag.ContinueOnError)
-	all.AddFlagSet(cmd.LocalFlags())
-	all.AddFlagSet(cmd.InheritedFlags())
-	return all
-}
-
-// flagUsages describes flags, wrapped to the terminal's width.
-func flagUsages(st *cmdutil.Streams, flags *pflag.FlagSet) string {
-	width, _ := st.Out.Size()
-	return flags.FlagUsagesWrapped(width)
-}
-
-func indent(text string) string {
-	lines := slices.Collect(strings.Lines(text))
-	return "  " + strings.Join(lines, "  ")
 }

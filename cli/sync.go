@@ -23,14 +23,13 @@ import (
 func newSync(st *cmdutil.Streams) *cobra.Command {
 	var to string
 	cmd := &cobra.Command{
-		Use:     "sync",
-		GroupID: cmdutil.GroupTarget,
-		Short:   "Update this program to the version of the brain",
-		Long: `Replace this program by the version that the brain runs. The download is verified with the
+		Use:   "sync",
+		Short: "Update this program to the brain's version",
+		Long: `Replace this program with the version that the brain runs. The download is verified with the
 brain's checksum first.
 
-A brain offers the program for its own system, and those that an administrator put into the
-clients folder of its data folder, named like lattice-darwin-arm64 or
+A brain offers the program for its own platform. For other platforms, an administrator can put
+binaries in the clients subdirectory of its data directory, with names such as lattice-darwin-arm64 or
 lattice-windows-amd64.exe.`,
 		Example: st.Program + " sync\n" + st.Program + " sync --to ./ltc",
 		Args:    cmdutil.RangeArgs(0, 0, ""),

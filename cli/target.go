@@ -29,16 +29,15 @@ func newTarget(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "target [URL]",
 		Aliases: []string{"ta"},
-		GroupID: cmdutil.GroupTarget,
 		Short:   "Show or set the brain to connect to",
 		Long: `Show or set the brain that commands connect to.
 
-Targets are stored in .lattice/config.json in your home folder, or in $LATTICE_CLI_HOME.
+Targets are stored in .lattice/config.json in your home directory, or in $LATTICE_CLI_HOME.
 The variables LATTICE_TARGET (a name or URL), LATTICE_TOKEN and LATTICE_CA (a file) take
 precedence.
 
-With --project, the target remembers a project: commands then look up names without one
-there. LATTICE_PROJECT and --project take precedence. 'target --project default' forgets it.`,
+With --project, the target remembers a project: commands then look up names in that project.
+LATTICE_PROJECT and --project take precedence. 'target --project default' forgets it.`,
 		Example: st.Program + " target\n" +
 			st.Program + " target https://10.0.0.5:7443 --token-file token --ca ca.pem\n" +
 			st.Program + " target --project shop\n" +
@@ -47,7 +46,7 @@ there. LATTICE_PROJECT and --project take precedence. 'target --project default'
 	}
 	cmd.AddCommand(targetCommands(st)...)
 	f.register(cmd)
-	cmd.Flags().BoolVarP(&f.domain, "domain", "d", false, "only print the domain of apps")
+	cmd.Flags().BoolVarP(&f.domain, "domain", "d", false, "only print the apps' domain")
 	out := cmdutil.FormatFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if len(args) == 0 {
@@ -231,7 +230,7 @@ func readToken(st *cmdutil.Streams, f targetFlags, old string) (string, error) {
 	}
 	token = strings.TrimSpace(token)
 	if token == "" || strings.ContainsFunc(token, func(r rune) bool { return r <= ' ' || r > '~' }) {
-		return "", &cmdutil.Failure{Code: cmdutil.ExitBadTarget, Err: errors.New("invalid token: it must be one word"), Hint: "the token is in the brain's data folder; pass it with --token-file FILE"}
+		return "", &cmdutil.Failure{Code: cmdutil.ExitBadTarget, Err: errors.New("invalid token: it must be one word"), Hint: "the token is in the brain's data directory; pass it with --token-file FILE"}
 	}
 	return token, nil
 }

@@ -154,9 +154,8 @@ func newTargetRemove(st *cmdutil.Streams) *cobra.Command {
 func newLogin(st *cmdutil.Streams) *cobra.Command {
 	var f targetFlags
 	cmd := &cobra.Command{
-		Use:     "login",
-		GroupID: cmdutil.GroupTarget,
-		Short:   "Log in to the current target",
+		Use:   "login",
+		Short: "Log in to the current target",
 		Long: `Log in to the current target with a token. It is read from the terminal without echo, from
 standard input or from a file, but never from the command line, where other users could see
 it. The brain verifies the token before it is saved.`,
@@ -195,7 +194,6 @@ it. The brain verifies the token before it is saved.`,
 func newLogout(st *cmdutil.Streams) *cobra.Command {
 	return &cobra.Command{
 		Use:     "logout",
-		GroupID: cmdutil.GroupTarget,
 		Short:   "Log out of the current target",
 		Long:    "Delete the saved token of the current target. The token stays valid on the brain.",
 		Example: st.Program + " logout",

@@ -14,7 +14,6 @@ func newVersion(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "version",
 		Aliases: []string{"vr"},
-		GroupID: cmdutil.GroupHelp,
 		Short:   "Show the versions of this program and the brain",
 		Example: st.Program + " version",
 		Args:    cmdutil.RangeArgs(0, 0, ""),

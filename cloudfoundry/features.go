@@ -95,7 +95,7 @@ func (c *call) features() (all []resource, setSSH func(bool) error, err error) {
 	a, err := c.pathApp()
 	all = []resource{
 		feature("ssh", "cf ssh works for the app", !a.NoSSH), feature("revisions", "earlier versions are kept", true),
-		feature("service-binding-k8s", "services are folders", false), feature("file-based-vcap-services", "VCAP_SERVICES is a file", false),
+		feature("service-binding-k8s", "services are directories", false), feature("file-based-vcap-services", "VCAP_SERVICES is a file", false),
 	}
 	return all, func(on bool) error { return c.edit(&a, func(rec *appRecord) { rec.NoSSH = !on }) }, err
 }

@@ -70,6 +70,6 @@ func TestBackupFilesAreComplete(t *testing.T) {
 		t.Errorf("moved along: %+v %v", all, err)
 	}
 	if none, err := registry.BackupFiles(t.TempDir(), true); err != nil || len(none) != 0 {
-		t.Errorf("of an empty folder: %v %v", none, err)
+		t.Errorf("of an empty directory: %v %v", none, err)
 	}
 }

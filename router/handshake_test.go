@@ -158,7 +158,7 @@ func TestErrorPages(t *testing.T) {
 		}
 	})
 	if _, err := router.ReadErrorPages(filepath.Join(dir, "none")); err == nil {
-		t.Error("a missing folder is not reported")
+		t.Error("a missing directory is not reported")
 	}
 }
 

@@ -83,7 +83,7 @@ var differences = []difference{
 	{".oom_kill_disable .oom_score_adj", "", "if memory runs out, it's treated like the others"},
 	{".device_cgroup_rules", "", "it can only use what is in devices"},
 	{".gpus.[].options .deploy.resources.reservations.devices.[].options", "", "devices have no options"},
-	{".volumes.[].bind.propagation", "private rprivate", "what is mounted in the folder later appears after a restart"},
+	{".volumes.[].bind.propagation", "private rprivate", "what is mounted in the directory later appears after a restart"},
 	{".volumes.[].volume.nocopy", "", "a new volume starts with the files of the image"},
 	{".dns_opt", "", "the name server of the cell needs no options"},
 	{".mac_address .networks.*.mac_address .networks.*.link_local_ips .networks.*.interface_name", "eth0", "it gets one network interface, eth0, with other addresses"},

@@ -77,17 +77,17 @@ func (c converter) bind(a *app.App, v types.ServiceVolumeConfig) {
 		a.Volumes = append(a.Volumes, app.Volume{Source: v.Source, Path: v.Target, ReadOnly: v.ReadOnly})
 		return
 	case err == nil && !info.Mode().IsRegular() && !info.IsDir():
-		c.addUnsupported("volumes %s: it is neither a file nor a folder", v.Source)
+		c.addUnsupported("volumes %s: it is neither a file nor a directory", v.Source)
 		return
 	case err != nil || info.IsDir() && (!v.ReadOnly || c.isWritten(v.Source)):
 		if err != nil && path.Ext(v.Source) != "" {
-			c.addNote("volumes %s: there is no such file, so the service gets an empty folder, as with Docker", v.Source)
+			c.addNote("volumes %s: there is no such file, so the service gets an empty directory, as with Docker", v.Source)
 		}
 		a.Volumes = append(a.Volumes, app.Volume{Source: c.folderVolume(v.Source), Path: path.Clean(v.Target), ReadOnly: v.ReadOnly, Shared: true, Folder: v.Source})
 		return
 	}
 	if f.Writable {
-		c.addNote("volumes %s: if the service changes the file, the change is deleted with its container; mount the folder to keep it, or append :ro", v.Source)
+		c.addNote("volumes %s: if the service changes the file, the change is deleted with its container; mount the directory to keep it, or append :ro", v.Source)
 	}
 	a.ConfigFiles = append(a.ConfigFiles, f)
 }

@@ -42,7 +42,7 @@ func TestFilesOfThisMachine(t *testing.T) {
 		"../other/x:/data:ro":                                          app.Volume{Source: "x", Path: "/data", ReadOnly: true, Shared: true, Folder: dir + "/other/x"},
 		"~/minecraft_data:/data":                                       app.Volume{Source: "minecraft_data", Path: "/data", Shared: true, Folder: home + "/minecraft_data"},
 		"/app/node_modules":                                            app.Volume{Source: "path_app_node-modules-82e5e9c8", Path: "/app/node_modules"},
-		"./nginx.config:/etc/a.cfg":                                    "so the service gets an empty folder",
+		"./nginx.config:/etc/a.cfg":                                    "so the service gets an empty directory",
 		"/srv/media/:/media":                                           app.Volume{Source: "/srv/media", Path: "/media"},
 		"./nginx.conf:/etc/nginx/nginx.conf":                           app.ConfigFile{Path: "/etc/nginx/nginx.conf", Source: project + "/nginx.conf", Writable: true},
 		"./nginx.conf:/etc/nginx/nginx.conf:readonly":                  app.ConfigFile{Path: "/etc/nginx/nginx.conf", Source: project + "/nginx.conf"},

@@ -46,7 +46,7 @@ volumes: {state: {}}
 		}
 	}
 	if v := apps["media"].Volumes; len(v) != 2 || v[0] != (app.Volume{Source: "/srv/media", Path: "/media", ReadOnly: true}) || v[1].ReadOnly {
-		t.Errorf("folders: %+v", v)
+		t.Errorf("directories: %+v", v)
 	}
 	for name, want := range map[string][]string{
 		"media": {"/dev/dri", "/dev/ttyUSB0:/dev/modem:rw", "acme.example/tuner=0"}, "model": {"gpu=2"}, "all": {"gpu=all"}, "video": {"/dev/dri"}, "chosen": {"nvidia.com/gpu=0", "acme.example/gpu=1"}, "old": {"nvidia.com/gpu=0", "nvidia.com/gpu=1"},

@@ -234,7 +234,7 @@ func (c converter) build(s *manifest.Spec, a *app.App) {
 		return
 	}
 	if info, err := os.Stat(b.Context); err != nil || !info.IsDir() {
-		c.addUnsupported("build: %s is not a folder", b.Context)
+		c.addUnsupported("build: %s is not a directory", b.Context)
 	}
 	var secrets map[string]string
 	for _, use := range b.Secrets {

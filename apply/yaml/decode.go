@@ -228,7 +228,7 @@ func (d decoder) decodeStruct(n *Node, v reflect.Value, what string) error {
 	}
 	for _, f := range Fields(n) {
 		known := JSONFields(v.Type())
-		i := slices.IndexFunc(known, func(k JSONField) bool { return k.Name == f.Key.Value })
+		i := slices.IndexFunc(known, func(k JSONField) bool { return k.Name == f.Key.Value || k.Former != "" && k.Former == f.Key.Value })
 		if i < 0 && d.lenient {
 			continue
 		}
@@ -297,8 +297,9 @@ func typeError(n *Node, what, kind string) error {
 
 // A JSONField is a field of a struct, or of a struct embedded in it.
 type JSONField struct {
-	Name  string
-	Index []int // for reflect.Value.FieldByIndex
+	Name   string
+	Former string // the name that it had in earlier versions, from the tag "former"; files may still use it
+	Index  []int  // for reflect.Value.FieldByIndex
 }
 
 // JSONFields returns the fields of t as encoding/json sees them.
@@ -306,7 +307,7 @@ func JSONFields(t reflect.Type) []JSONField {
 	var all []JSONField
 	for _, f := range reflect.VisibleFields(t) {
 		if name, _, _ := strings.Cut(f.Tag.Get("json"), ","); !f.Anonymous {
-			all = append(all, JSONField{name, f.Index})
+			all = append(all, JSONField{name, f.Tag.Get("former"), f.Index})
 		}
 	}
 	return all

@@ -85,7 +85,7 @@ func TestLostVolumeIsNotReplaced(t *testing.T) {
 	b.sendAndWait(appWork(time.Second, true))
 	dirs, err := filepath.Glob(filepath.Join(h.volumes, "*aaaaaaaa*"))
 	if err != nil || len(dirs) != 1 {
-		t.Fatalf("folders of the volume: %v %v", dirs, err)
+		t.Fatalf("directories of the volume: %v %v", dirs, err)
 	}
 	if err := os.Remove(dirs[0]); err != nil {
 		t.Fatal(err)

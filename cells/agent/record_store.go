@@ -122,7 +122,7 @@ type damagedRecord struct {
 // where they are.
 func (r recordStore) load() ([]record, error) {
 	if err := os.MkdirAll(r.dir, 0o700); err != nil {
-		return nil, fmt.Errorf("create the agent's folder: %w", err)
+		return nil, fmt.Errorf("create the agent's directory: %w", err)
 	}
 	files, err := os.ReadDir(r.dir)
 	if err != nil {

@@ -40,7 +40,7 @@ func TestDeleteAppRecordsKeepsTasks(t *testing.T) {
 		t.Error("no error for an unreadable record, though it may belong to a task")
 	}
 	if err := DeleteAppRecords(filepath.Join(dir, "nothing")); err != nil {
-		t.Errorf("without a folder: %v", err)
+		t.Errorf("without a directory: %v", err)
 	}
 }
 

@@ -32,9 +32,9 @@ func TestBuildSpec(t *testing.T) {
 		{"the user's arguments replace the image's", app.App{Spec: app.Spec{Args: []string{"-q"}}}, img, func(s cells.Spec) any { return s.Args }, []string{"/run", "-q"}},
 		{"a command with arguments", app.App{Spec: app.Spec{Command: []string{"sh"}, Args: []string{"-c", "ls"}}}, img, func(s cells.Spec) any { return s.Args }, []string{"sh", "-c", "ls"}},
 		{"arguments alone", app.App{Spec: app.Spec{Args: []string{"ls"}}}, cells.Image{}, func(s cells.Spec) any { return s.Args }, []string{"ls"}},
-		{"the image's user and folder", app.App{}, img, func(s cells.Spec) any { return s.User + s.Dir }, "web/srv"},
-		{"the user's user and folder", app.App{Spec: app.Spec{User: "7", Dir: "/x"}}, img, func(s cells.Spec) any { return s.User + s.Dir }, "7/x"},
-		{"the root folder", app.App{}, cells.Image{Cmd: []string{"a"}}, func(s cells.Spec) any { return s.Dir }, "/"},
+		{"the image's user and directory", app.App{}, img, func(s cells.Spec) any { return s.User + s.Dir }, "web/srv"},
+		{"the user's user and directory", app.App{Spec: app.Spec{User: "7", Dir: "/x"}}, img, func(s cells.Spec) any { return s.User + s.Dir }, "7/x"},
+		{"the root directory", app.App{}, cells.Image{Cmd: []string{"a"}}, func(s cells.Spec) any { return s.Dir }, "/"},
 		{"the image's stop signal", app.App{}, img, func(s cells.Spec) any { return s.StopSignal }, "SIGQUIT"},
 		{"the user's stop signal", app.App{Spec: app.Spec{ContainerOptions: app.ContainerOptions{StopSignal: "SIGINT"}}}, img, func(s cells.Spec) any { return s.StopSignal }, "SIGINT"},
 		{"the cell's address", app.App{Spec: app.Spec{ContainerOptions: app.ContainerOptions{ExtraHosts: map[string]string{"cell": app.HostGateway, "db": "10.0.0.1"}}}}, img,
@@ -108,7 +108,7 @@ func TestAppPorts(t *testing.T) {
 func TestDamagedRecordsAreSkipped(t *testing.T) {
 	r := recordStore{dir: filepath.Join(t.TempDir(), "instances")}
 	if recs, err := r.load(); err != nil || len(recs) != 0 {
-		t.Fatalf("new folder: %v, %v", recs, err)
+		t.Fatalf("new directory: %v, %v", recs, err)
 	}
 	want := record{Store: "s", Assignment: app.Assignment{ID: "p1"}, GUID: "g", crashCounter: crashCounter{Crashes: 2, FailedStarts: 1},
 		Lease: cells.Lease{GUID: "g", IP: netip.MustParseAddr("172.30.0.5"), Ports: []app.PortMapping{{Container: 80, Host: 61000}}}}

@@ -224,7 +224,7 @@ func (in *instance) openVolume(ctx context.Context, v app.Volume) (dir string, e
 	}
 	dir, err = in.agent.cfg.Volumes.Open(as.Volumes[i].ID, key, as.Volumes[i].MustExist)
 	if errors.Is(err, app.ErrNotFound) {
-		return "", fmt.Errorf("volume %s is missing on cell %s: restore its folder (docs/volumes.md), or start with an empty one: ltc stop %s, ltc volumes remove %s, ltc start %s", key, in.agent.cfg.ID, as.App.Name, key, as.App.Name)
+		return "", fmt.Errorf("volume %s is missing on cell %s: restore its directory (docs/volumes.md), or start with an empty one: ltc stop %s, ltc volumes remove %s, ltc start %s", key, in.agent.cfg.ID, as.App.Name, key, as.App.Name)
 	}
 	return dir, err
 }

@@ -44,7 +44,7 @@ func TestUnpack(t *testing.T) {
 		"no order": {[]byte("none"), "read the build order"},
 		"bad":      {sent(t, "[]", nil), "read the build order"},
 		"unpacked": {[]byte(order + "\nfiles"), "not compressed with gzip"},
-		"outside":  {sent(t, order, map[string]string{"../x": ""}), "outside of the folder"},
+		"outside":  {sent(t, order, map[string]string{"../x": ""}), "outside of the directory"},
 		"too much": {sent(t, order, map[string]string{"x": strings.Repeat("x", 2<<20)}), "larger than 1 MiB"},
 	} {
 		dir := filepath.Join(t.TempDir(), "source")
@@ -68,7 +68,7 @@ func FuzzUnpack(f *testing.F) {
 		top := t.TempDir()
 		_, _ = unpack(bytes.NewReader(data), filepath.Join(top, "source"), Owner{}) // must not panic
 		if entries, err := os.ReadDir(top); err != nil || len(entries) > 1 {
-			t.Fatalf("files outside of the folder: %v %v", entries, err)
+			t.Fatalf("files outside of the directory: %v %v", entries, err)
 		}
 	})
 }

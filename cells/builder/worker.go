@@ -101,7 +101,7 @@ func openStore(ctx context.Context, dir, runc string, hosts docker.RegistryHosts
 // otherwise native, which copies all files for each layer.
 func snapshotter(dir string) (name string, s snapshots.Snapshotter, err error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return "", nil, fmt.Errorf("create the folder of the build cache: %w", err)
+		return "", nil, fmt.Errorf("create the directory of the build cache: %w", err)
 	}
 	if err := overlayutils.Supported(dir); err == nil {
 		s, err := overlay.NewSnapshotter(filepath.Join(dir, "overlayfs", "snapshots"))

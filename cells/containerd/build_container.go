@@ -84,7 +84,7 @@ func (r *Runtime) prepareBuild(s cells.Spec, spec *specs.Spec, base uint32) erro
 		err = errors.Join(dir.Lchown(".", int(base), int(base)), dir.Close())
 	}
 	if err != nil {
-		return fmt.Errorf("create the folder of the build cache: %w", err)
+		return fmt.Errorf("create the directory of the build cache: %w", err)
 	}
 	// The whole folder is mounted, because runc needs to find itself in it.
 	spec.Mounts = append(spec.Mounts,

@@ -80,7 +80,7 @@ func unpackVersion(dir string, wanted func(program) bool) (bin string, err error
 	}
 	bin = filepath.Join(dir, version)
 	if err := os.MkdirAll(bin, 0o755); err != nil {
-		return "", fmt.Errorf("create folder for bundled programs: %w", err)
+		return "", fmt.Errorf("create directory for bundled programs: %w", err)
 	}
 	if err := unpack(bin, slices.DeleteFunc(slices.Clone(all), func(p program) bool { return !wanted(p) }), all); err != nil {
 		return "", err

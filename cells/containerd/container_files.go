@@ -33,7 +33,7 @@ type volume struct {
 func (r *Runtime) writeEtcFiles(s cells.Spec, uidBase uint32) error {
 	dir, err := safefs.Make(r.containerDir(s.GUID), 0o711)
 	if err != nil {
-		return fmt.Errorf("create the container's folder: %w", err)
+		return fmt.Errorf("create the container's directory: %w", err)
 	}
 	defer dir.Close()
 	if s.Lease.NetworkOf != "" {

@@ -172,14 +172,14 @@ func (r *Runtime) prepareFolders() error {
 	temp := filepath.Join(r.cfg.Root, "mounts")
 	for _, dir := range []string{filepath.Join(r.cfg.Root, "containers"), temp, r.cfg.LogRoot} {
 		if err := os.MkdirAll(dir, 0o700); err != nil {
-			return fmt.Errorf("create folder for containers: %w", err)
+			return fmt.Errorf("create directory for containers: %w", err)
 		}
 	}
 	if err := mount.SetTempMountLocation(temp); err != nil {
-		return fmt.Errorf("set folder for mounts: %w", err)
+		return fmt.Errorf("set directory for mounts: %w", err)
 	}
 	if err := r.removeHostMounts(""); err != nil {
-		return fmt.Errorf("remove old mounts of the host's folders: %w", err)
+		return fmt.Errorf("remove old mounts of the host's directories: %w", err)
 	}
 	warnings, err := mount.CleanupTempMounts(0)
 	if err = errors.Join(append(warnings, err)...); err != nil {

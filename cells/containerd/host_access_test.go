@@ -69,7 +69,7 @@ func TestHostFolders(t *testing.T) {
 	fails("read-only", mount("1000", media, true), "write", "/mnt/more", "x")
 	err := tryStart(t, r, "link", mount("0", filepath.Join(media, "link"), true), "cat", "/mnt")
 	if err == nil || !strings.Contains(err.Error(), "leads out of") {
-		t.Errorf("a link that leads out of the folder: %v", err)
+		t.Errorf("a link that leads out of the directory: %v", err)
 	}
 	if left, _ := filepath.Glob(cfg.State + "/mounts/*"); len(left) > 0 {
 		t.Errorf("still mounted: %v", left)

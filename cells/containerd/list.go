@@ -115,7 +115,7 @@ func (r *Runtime) restoreContainers(ctx context.Context, exits map[string]cells.
 	}
 	folders, err := os.ReadDir(filepath.Join(r.cfg.Root, "containers"))
 	if err != nil {
-		return fmt.Errorf("list folders of containers: %w", err)
+		return fmt.Errorf("list directories of containers: %w", err)
 	}
 	for _, f := range folders {
 		if !known[f.Name()] {

@@ -63,7 +63,7 @@ type server struct {
 // listens for their events.
 func startServer(ctx context.Context, root, state string, log *slog.Logger) (_ *server, err error) {
 	if err := os.MkdirAll(root, 0o700); err != nil {
-		return nil, fmt.Errorf("create containerd's folder: %w", err)
+		return nil, fmt.Errorf("create containerd's directory: %w", err)
 	}
 	if err := openToUsers(state, sharedState); err != nil {
 		return nil, fmt.Errorf("prepare the state directory: %w", err)
@@ -82,7 +82,7 @@ func startServer(ctx context.Context, root, state string, log *slog.Logger) (_ *
 		}
 	}()
 	if len(s.shimSockets) > maxSocketDir {
-		return nil, fmt.Errorf("the path of folder %s is too long for the sockets in it: use one with at most %d characters", state, maxSocketDir-2)
+		return nil, fmt.Errorf("the path of directory %s is too long for the sockets in it: use one with at most %d characters", state, maxSocketDir-2)
 	}
 	// Without a timeout, a second process with the same folders would wait
 	// forever.
@@ -180,7 +180,7 @@ func (s *server) init(ctx context.Context, reg plugin.Registration, root, state 
 	case reg.Type == plugins.SnapshotPlugin || plugin.IsSkipPlugin(err):
 		return nil // one snapshotter is enough, see pickSnapshotter
 	case errors.Is(err, os.ErrDeadlineExceeded) || err.Error() == "timeout":
-		return fmt.Errorf("start containerd in %s: another process is using this folder", root)
+		return fmt.Errorf("start containerd in %s: another process is using this directory", root)
 	default:
 		return fmt.Errorf("start containerd's %s: %w", uri, err)
 	}

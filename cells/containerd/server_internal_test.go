@@ -35,6 +35,6 @@ func TestUsersCanTraverseStateFolder(t *testing.T) {
 	}
 	err = openToUsers(filepath.Join(top, "private", "state"), own)
 	if err == nil || !strings.Contains(err.Error(), "chmod o+x "+top+"/private") || mode("private") != 0o700 {
-		t.Errorf("got %v and mode %v, want advice and no change to a folder that isn't ours", err, mode("private"))
+		t.Errorf("got %v and mode %v, want advice and no change to a directory that isn't ours", err, mode("private"))
 	}
 }

@@ -75,7 +75,7 @@ func (r *Runtime) Start(ctx context.Context, s cells.Spec) (err error) {
 	}
 	defer func() {
 		if err := r.removeHostMounts(s.GUID); err != nil {
-			r.cfg.Log.Warn("a folder of the host is still mounted", "guid", s.GUID, "err", err)
+			r.cfg.Log.Warn("a directory of the host is still mounted", "guid", s.GUID, "err", err)
 		}
 	}()
 	var users userNamespace

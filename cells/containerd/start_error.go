@@ -30,14 +30,14 @@ func newStartError(s cells.Spec, err error) error {
 	case isExecError(text, "no such file or directory"):
 		why = fmt.Sprintf("%q is not in the image; check the path", name)
 	case isExecError(text, "is a directory"):
-		why, err = fmt.Sprintf("%q is a folder, not a program", name), errors.Join(cells.ErrNotExecutable, err)
+		why, err = fmt.Sprintf("%q is a directory, not a program", name), errors.Join(cells.ErrNotExecutable, err)
 	case isExecError(text, "permission denied"):
 		why = fmt.Sprintf("%q is not executable for user %q; set its x bits in the image, or use another user", name, s.User)
 		err = errors.Join(cells.ErrNotExecutable, err)
 	case isExecError(text, "exec format error"):
 		why = fmt.Sprintf("%q can't run on this platform; build the image for it, and start scripts with #!", name)
 	case strings.Contains(text, "not a directory") && (strings.Contains(text, "cwd") || strings.Contains(text, s.Dir) && s.Dir != ""):
-		why = fmt.Sprintf("working directory %q is not a folder in the image", s.Dir)
+		why = fmt.Sprintf("working directory %q is not a directory in the image", s.Dir)
 	case strings.Contains(text, "chdir to cwd"):
 		why = fmt.Sprintf("user %[2]q can't access working directory %[1]q", s.Dir, s.User)
 	default:

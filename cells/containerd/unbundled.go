@@ -20,7 +20,7 @@ func Unpack(dir string) (bin string, err error) {
 	}
 	bin = filepath.Join(dir, "found")
 	if err := os.MkdirAll(bin, 0o755); err != nil {
-		return "", fmt.Errorf("create folder for programs: %w", err)
+		return "", fmt.Errorf("create directory for programs: %w", err)
 	}
 	var missing []string
 	for _, name := range []string{runcName, shimName, helperName, initName, netdName} {

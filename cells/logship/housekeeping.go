@@ -53,7 +53,7 @@ func (s *shipperState) checkDir(name string) {
 	r, err := OpenReader(dir, 0)
 	if err != nil {
 		if !s.unknownDirs[name] && !errors.Is(err, fs.ErrNotExist) {
-			s.Log.Warn("folder is not a log", "err", err)
+			s.Log.Warn("directory is not a log", "err", err)
 		}
 		s.unknownDirs[name] = true // its meta file may be created later
 		return
@@ -111,7 +111,7 @@ func (s *shipperState) pruneLogs(now time.Time) {
 	}
 	for name := range s.unknownDirs {
 		if err := removeUnknownDir(filepath.Join(s.Root, name), now); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			s.Log.Warn("can't delete an unknown folder among the logs", "err", err)
+			s.Log.Warn("can't delete an unknown directory among the logs", "err", err)
 		}
 	}
 }

@@ -66,7 +66,7 @@ func (m meta) write(dir string) error {
 // another log.
 func (m meta) ensure(dir string) error {
 	if m.GUID != filepath.Base(dir) {
-		return app.Invalid("open log: the folder of %q must have the same name, not %s", m.GUID, dir)
+		return app.Invalid("open log: the directory of %q must have the same name, not %s", m.GUID, dir)
 	}
 	switch have, err := readMeta(dir); {
 	case err == nil && have.ID != m.ID:

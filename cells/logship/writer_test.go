@@ -150,7 +150,7 @@ func TestOneOwner(t *testing.T) {
 		t.Errorf("log of another app: got %v, want ErrConflict", err)
 	}
 	if _, err := logship.Open(dir, testID("other"), 0); !errors.Is(err, app.ErrInvalid) {
-		t.Errorf("folder of another GUID: got %v, want ErrInvalid", err)
+		t.Errorf("directory of another GUID: got %v, want ErrInvalid", err)
 	}
 	open(t, dir, 0)
 }

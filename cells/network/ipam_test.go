@@ -79,7 +79,7 @@ func TestOpenRefusesBadConfig(t *testing.T) {
 		want string
 	}{
 		{Config{Name: "x", Dir: "d"}, "8 hexadecimal digits"},
-		{Config{Name: testName}, "state folder"},
+		{Config{Name: testName}, "state directory"},
 		{Config{Name: testName, Dir: "d", FirstPort: 65000}, "host ports 65000 to 64999"},
 		{Config{Name: testName, Dir: "d", Subnet: prefixOf("fd00::/64")}, "subnet fd00::/64"},
 		{Config{Name: testName, Dir: "d", Subnet: prefixOf("10.0.0.0/30")}, "subnet 10.0.0.0/30"},

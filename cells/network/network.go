@@ -99,7 +99,7 @@ func Open(cfg Config) (*Network, error) {
 		return nil, err
 	}
 	if err := os.MkdirAll(cfg.Dir, 0o700); err != nil {
-		return nil, fmt.Errorf("create network state folder: %w", err)
+		return nil, fmt.Errorf("create network state directory: %w", err)
 	}
 	home, err := os.Stat("/proc/thread-self/ns/net")
 	if err != nil {
@@ -131,7 +131,7 @@ func (c Config) validate() error {
 	case !validName.MatchString(c.Name):
 		return fmt.Errorf("network name %q: must be 8 hexadecimal digits in lower case", c.Name)
 	case c.Dir == "":
-		return errors.New("network state folder: must be set")
+		return errors.New("network state directory: must be set")
 	case c.FirstPort < 1 || c.LastPort > 65535 || c.FirstPort > c.LastPort:
 		return fmt.Errorf("host ports %d to %d: must be a range within 1 to 65535", c.FirstPort, c.LastPort)
 	case c.Subnet != netip.Prefix{} && !validSubnet(c.Subnet):

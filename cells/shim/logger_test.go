@@ -112,12 +112,12 @@ func TestOpenLoggerRefuses(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "g")
 	defer start(t, dir).end(t)
 	for name, uri := range map[string]string{
-		"no log":         "",
-		"another scheme": "binary://" + t.TempDir() + "/g?app=web&index=1",
-		"no index":       "lattice://" + t.TempDir() + "/g?app=web",
-		"wrong folder":   "lattice://" + t.TempDir() + "/other?app=web&index=1",
-		"not a folder":   "lattice:///dev/null/g?app=web&index=1",
-		"already open":   "lattice://" + dir + "?app=web&index=1",
+		"no log":          "",
+		"another scheme":  "binary://" + t.TempDir() + "/g?app=web&index=1",
+		"no index":        "lattice://" + t.TempDir() + "/g?app=web",
+		"wrong directory": "lattice://" + t.TempDir() + "/other?app=web&index=1",
+		"not a directory": "lattice:///dev/null/g?app=web&index=1",
+		"already open":    "lattice://" + dir + "?app=web&index=1",
 	} {
 		if _, err := openLogger("g", uri); err == nil {
 			t.Errorf("%s: no error", name)

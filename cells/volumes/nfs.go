@@ -132,7 +132,7 @@ func explainMountError(host, dir, output string, late bool, err error) error {
 	case has("access denied", "permission denied", "not permitted"):
 		return fmt.Errorf("the NFS server %s denies access to %s: does it exist, and is it exported to the cell's address? (%s)", host, dir, firstLine(output, err))
 	case has("no such file or directory", "does not exist"):
-		return fmt.Errorf("the NFS server %s has no folder %s (%s)", host, dir, firstLine(output, err))
+		return fmt.Errorf("the NFS server %s has no directory %s (%s)", host, dir, firstLine(output, err))
 	}
 	return fmt.Errorf("mount.nfs failed: %s", firstLine(output, err))
 }

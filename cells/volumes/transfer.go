@@ -34,7 +34,7 @@ func (v *Volumes) Pack(id string, w io.Writer, progress func(int64)) error {
 	}
 	i := slices.IndexFunc(all, func(r app.ReportedVolume) bool { return r.ID == id })
 	if i < 0 {
-		return fmt.Errorf("the folder of the volume is %w", app.ErrNotFound)
+		return fmt.Errorf("the directory of the volume is %w", app.ErrNotFound)
 	}
 	dir := filepath.Join(v.dir, app.VolumeDir(id, all[i].VolumeKey))
 	if err := writeRecord(w, dir); err != nil {

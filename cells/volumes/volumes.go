@@ -42,7 +42,7 @@ type Volumes struct {
 func Open(dir, state string) (*Volumes, error) {
 	root, err := safefs.Make(dir, 0o700)
 	if err != nil {
-		return nil, fmt.Errorf("create the folder for volumes: %w", err)
+		return nil, fmt.Errorf("create the directory for volumes: %w", err)
 	}
 	defer root.Close()
 	entries, err := root.ReadDir(0)
@@ -94,7 +94,7 @@ func (v *Volumes) Open(id string, k app.VolumeKey, must bool) (string, error) {
 		}
 		return dir, nil
 	case must:
-		return "", fmt.Errorf("the folder of volume %s is %w", k, app.ErrNotFound)
+		return "", fmt.Errorf("the directory of volume %s is %w", k, app.ErrNotFound)
 	}
 	if err := root.Mkdir(name, 0o755); err != nil {
 		return "", fmt.Errorf("create volume %s: %w", k, err)

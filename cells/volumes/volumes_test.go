@@ -125,7 +125,7 @@ func TestMountsAreSharedAndReleased(t *testing.T) {
 		t.Errorf("all: %v, mounted: %v", err, isMount(at))
 	}
 	if _, err := os.Stat(at); !errors.Is(err, os.ErrNotExist) {
-		t.Errorf("the folder: %v", err)
+		t.Errorf("the directory: %v", err)
 	}
 }
 
@@ -136,7 +136,7 @@ func TestMountFailuresAreExplained(t *testing.T) {
 		"mount.nfs: Connection timed out for 10.0.0.1:/export on /x":                                     "the NFS server 10.0.0.1 does not respond",
 		"mount.nfs: No route to host for 10.0.0.1:/export on /x":                                         "the NFS server 10.0.0.1 does not respond",
 		"mount.nfs: access denied by server while mounting 10.0.0.1:/export":                             "denies access to /export",
-		"mount.nfs: mounting 10.0.0.1:/export failed, reason given by server: No such file or directory": "has no folder /export",
+		"mount.nfs: mounting 10.0.0.1:/export failed, reason given by server: No such file or directory": "has no directory /export",
 		"mount.nfs: something else\nand more":                                                            "mount.nfs failed: something else",
 		"":                                                                                               "mount.nfs failed: exit status 32",
 	} {

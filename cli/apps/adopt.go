@@ -16,19 +16,20 @@ import (
 func newAdopt(st *cmdutil.Streams) *cobra.Command {
 	var discard, yes bool
 	cmd := &cobra.Command{
-		Use:     "adopt [APP]",
-		GroupID: cmdutil.GroupApps,
-		Short:   "Adopt or stop instances that the brain doesn't know",
-		Long: `Adopt stray instances: containers that run on a cell but that the brain doesn't
-know, for example because it lost its data. Their app is created again from what
-the cells know of it, and they keep running. 'list --strays' shows them.
+		Use:   "adopt [APP]",
+		Short: "Adopt or stop instances that the brain doesn't know",
+		Long: `Adopt stray instances: running containers that the brain doesn't know, for example because
+it lost its data. Their app is recreated from the cells' records, and they keep running. 'list
+--strays' shows them.
 
 With --discard they are stopped instead.`,
 		Example: st.Program + " adopt\n" + st.Program + " adopt web\n" + st.Program + " adopt --discard web",
 		Args:    cmdutil.RangeArgs(0, 1, "only one APP"),
 	}
 	cmd.Flags().BoolVar(&discard, "discard", false, "stop the strays instead")
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "don't ask for confirmation")
+	cmd.Flags().BoolVarP(&yes, "force", "f", false, "don't ask for confirmation")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "the former name of --force")
+	cmd.Flag("yes").Hidden = true
 	out := cmdutil.FormatFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		name := ""
@@ -44,7 +45,7 @@ With --discard they are stopped instead.`,
 			return do.adopt(cmd.Context(), name)
 		}
 		if !yes && !st.CanPrompt() {
-			return cmdutil.UsageError(cmd, "adopt --discard stops running instances: without a terminal, confirm it with --yes")
+			return cmdutil.UsageError(cmd, "adopt --discard stops running instances: without a terminal, confirm it with --force")
 		}
 		return do.discard(cmd.Context(), name, yes)
 	}

@@ -16,11 +16,10 @@ func newApply(st *cmdutil.Streams) *cobra.Command {
 	a := applyCmd{st: st}
 	var dry bool
 	cmd := &cobra.Command{
-		Use:     "apply [-f FILE]",
-		GroupID: cmdutil.GroupApps,
-		Short:   "Create, update and optionally delete apps to match files",
+		Use:   "apply [-f FILE]",
+		Short: "Create and update apps to match files",
 		Long: `Create and update apps to match files, and wait until they run. Without -f, the
-Compose file in the current folder is used.
+Compose file in the current directory is used.
 
 A file has one app per document, with the fields that 'export' prints, or it is a
 Compose file, whose services become apps. New apps are created, changed ones are
@@ -28,8 +27,8 @@ updated without downtime, and the rest is left alone. If a file doesn't set the
 number of instances, the current number is kept. A variable without a value keeps
 its current value, or is copied from your environment.
 
-The apps of a Compose file are in a project of its own, which is called like the Compose project:
-the file's name, else the folder's. --project chooses another one.
+A Compose file's apps get their own project, named after the name in the file, or else after its
+directory. Use --project to choose another one.
 
 Apps created by apply belong to a set. --prune removes the apps that an earlier
 apply of the same set created and that are no longer in any file.`,
@@ -43,7 +42,7 @@ apply of the same set created and that are no longer in any file.`,
 	a.files.registerSet(cmd)
 	a.wait.RegisterFor(cmd, cmdutil.DefaultRolloutTimeout)
 	cmd.Flags().BoolVar(&a.prune, "prune", false, "remove apps of the set that are no longer in any file")
-	cmd.Flags().BoolVar(&a.force, "force", false, "don't ask before removing apps, changing a project that was applied from another folder, or uploading more than 100 MB of files")
+	cmd.Flags().BoolVar(&a.force, "force", false, "don't ask before removing apps, changing a project that was applied from another directory, or uploading more than 100 MB of files")
 	cmd.Flags().BoolVar(&dry, "dry-run", false, "show what would change and where instances would run, without doing it")
 	a.out = cmdutil.FormatFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {

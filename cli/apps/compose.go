@@ -26,13 +26,12 @@ type composeCmd struct {
 func newCompose(st *cmdutil.Streams) *cobra.Command {
 	c := &composeCmd{st: st}
 	cmd := &cobra.Command{
-		Use:     "compose",
-		GroupID: cmdutil.GroupApps,
-		Short:   "Run a Compose project with the commands of Docker Compose",
+		Use:   "compose",
+		Short: "Run a Compose project with Docker Compose's commands",
 		Long: `Run a Compose project with the commands that you know from Docker Compose. They do the same as
 'apply', 'list', 'logs', 'exec' and 'remove' for the apps of one project.
 
-Without --file, the Compose file is the one in this folder or the nearest one above it. Before the
+Without --file, the Compose file is looked up in the current directory and its parents. Before the
 command, -f means --file and -p means --project.`,
 		Example: st.Program + " compose up -d\n" + st.Program + " compose -f prod.yaml -p shop ps\n" + st.Program + " compose logs -f web",
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -45,8 +44,8 @@ command, -f means --file and -p means --project.`,
 	}
 	fl := cmd.PersistentFlags()
 	fl.StringArrayVar(&c.files.ComposeFiles, "file", nil, "Compose `FILE`; later ones override earlier ones; may be repeated")
-	fl.StringArrayVar(&c.files.Profiles, "profile", nil, "also use the services of the profile `NAME`; may be repeated")
-	fl.StringVar(&c.files.EnvFile, "env-file", "", "read variables of the Compose file from `FILE`")
+	fl.StringArrayVar(&c.files.Profiles, "profile", nil, "also use the services in profile `NAME`; may be repeated")
+	fl.StringVar(&c.files.EnvFile, "env-file", "", "read the Compose file's variables from `FILE`")
 	cmd.AddCommand(c.up(), c.ps(), c.logs(), c.exec(), c.down())
 	return cmd
 }
@@ -89,11 +88,11 @@ always built.`,
 		Example: c.st.Program + " compose up -d\n" + c.st.Program + " compose up web --scale web=3",
 		Args:    cobra.ArbitraryArgs,
 	}
-	cmd.Flags().BoolVarP(&detach, "detach", "d", false, "don't show their output, and let them run")
+	cmd.Flags().BoolVarP(&detach, "detach", "d", false, "run in the background, without showing their output")
 	cmd.Flags().BoolVar(&orphans, "remove-orphans", false, "remove services that are no longer in the files")
-	cmd.Flags().BoolVar(&force, "force", false, "don't ask before removing services, changing a project that was applied from another folder, or uploading more than 100 MB of files")
-	cmd.Flags().StringArrayVar(&scale, "scale", nil, "run `SERVICE=N` instances; may be repeated")
-	cmd.Flags().Bool("build", false, "build images, which is always done")
+	cmd.Flags().BoolVar(&force, "force", false, "don't ask before removing services, changing a project that was applied from another directory, or uploading more than 100 MB of files")
+	cmd.Flags().StringArrayVar(&scale, "scale", nil, "run N instances of a service: `SERVICE=N`; may be repeated")
+	cmd.Flags().Bool("build", false, "no effect; images are always built")
 	cmd.RunE = func(cmd *cobra.Command, services []string) error {
 		o := apply.Options{Prune: orphans, Services: services, Scale: map[string]int{}}
 		for _, text := range scale {
@@ -163,7 +162,7 @@ func (c *composeCmd) ps() *cobra.Command {
 		Args:    cobra.ArbitraryArgs,
 	}
 	cmd.Flags().BoolVar(&names, "services", false, "print only their names")
-	cmd.Flags().BoolP("all", "a", false, "also list stopped services, which is always done")
+	cmd.Flags().BoolP("all", "a", false, "no effect; stopped services are always listed")
 	out := cmdutil.FormatFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, only []string) error {
 		_, apps, tasks, err := c.services(cmd.Context(), only)
@@ -209,16 +208,17 @@ func (c *composeCmd) exec() *cobra.Command {
 	var tty ttyFlags
 	r := app.SessionRequest{Kind: app.SessionExec}
 	cmd := &cobra.Command{
-		Use:                   "exec SERVICE COMMAND ARGS…",
-		Short:                 "Run a command in a service",
-		Long:                  "Run a command in the first running instance of a service, or in the one that --index names. The exit code is that of the command.",
+		Use:   "exec SERVICE COMMAND ARGS…",
+		Short: "Run a command in a service",
+		Long: "Run a command in a service's first running instance, or in the one given by --index, and exit with the " +
+			"command's exit code.",
 		Example:               c.st.Program + " compose exec web sh\n" + c.st.Program + " compose exec -u root -w /var/www web ls -l\n" + c.st.Program + " compose exec -T db pg_dump app > dump.sql",
 		Args:                  cmdutil.RangeArgs(2, -1, "SERVICE and a command"),
 		DisableFlagsInUseLine: true,
 	}
 	tty.register(cmd)
 	execFlags(cmd, &r)
-	cmd.Flags().BoolP("interactive", "i", true, "keep standard input open, which is always done")
+	cmd.Flags().BoolP("interactive", "i", true, "no effect; standard input is always kept open")
 	index := cmd.Flags().Int("index", 1, "use instance `N`; the first is 1")
 	cmd.Flags().SetInterspersed(false) // all that follows SERVICE belongs to the command
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -252,7 +252,7 @@ func (c *composeCmd) down() *cobra.Command {
 		Args:    cmdutil.RangeArgs(0, 0, ""),
 	}
 	cmd.Flags().BoolVarP(&volumes, "volumes", "v", false, "also delete their volumes and all data in them")
-	cmd.Flags().Bool("remove-orphans", false, "also remove services that are no longer in the files, which is always done")
+	cmd.Flags().Bool("remove-orphans", false, "no effect; services that are no longer in the files are always removed")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		project, e, err := c.connect(cmd.Context())
 		if err != nil {

@@ -21,11 +21,11 @@ func (c *composeCmd) logs() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "logs [SERVICE…]",
 		Short:   "Print the output of the services",
-		Long:    "Print the output of the services, or of all of them.",
+		Long:    "Print the output of the given services, or of all services.",
 		Example: c.st.Program + " compose logs -f web\n" + c.st.Program + " compose logs --tail 20",
 		Args:    cobra.ArbitraryArgs,
 	}
-	cmd.Flags().BoolVarP(&follow, "follow", "f", false, "go on until Ctrl-C")
+	cmd.Flags().BoolVarP(&follow, "follow", "f", false, "keep printing new lines until Ctrl-C")
 	cmd.Flags().StringVarP(&lines, "tail", "n", "all", "start with the last `N` lines of each service")
 	cmd.Flags().BoolVar(&noPrefix, "no-log-prefix", false, "don't print which service a line is from")
 	cmd.RunE = func(cmd *cobra.Command, only []string) error {

@@ -22,14 +22,14 @@ import (
 // NewConfigFiles returns the command that shows the config files of an app.
 func NewConfigFiles(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "files APP [PATH]",
-		Short: "List the config files of an app, or print one",
-		Long: `List the config files of an app, or print the one at PATH in its containers. Viewers can't
+		Use:   "config-files APP [PATH]",
+		Short: "List an app's config files, or print one",
+		Long: `List an app's config files, or print the one at PATH in its containers. Viewers can't
 read them.
 
-'create', 'update' and 'run' copy files to an app with --config-file, and 'apply' copies those
-that its files name.`,
-		Example: st.Program + " config files web\n" + st.Program + " config files web /etc/nginx/nginx.conf",
+'create', 'update' and 'run' copy files to an app with --config-file, and 'apply' copies the ones
+listed in app files.`,
+		Example: st.Program + " config-files web\n" + st.Program + " config-files web /etc/nginx/nginx.conf",
 		Args:    cmdutil.RangeArgs(1, 2, "APP and PATH"),
 	}
 	out := cmdutil.FormatFlag(cmd)

@@ -15,17 +15,17 @@ import (
 
 func newConnect(st *cmdutil.Streams) *cobra.Command {
 	cmd := connectCommand(st, "to", true)
-	cmd.Use, cmd.Short = "connect APP", "Let an app reach one of another project"
-	cmd.Long = `Let an app reach one of another project in the private network, at its full name. Apps of
-the same project always reach each other. 'connections' lists what is connected.`
+	cmd.Use, cmd.Short = "connect APP", "Let an app reach an app in another project"
+	cmd.Long = `Let an app reach an app in another project by its full name,
+		over the private network. Apps in the same project can always reach each other. 'connections' lists the connected apps.`
 	cmd.Example = st.Program + " connect web.shop --to db.reports"
 	return cmd
 }
 
 func newDisconnect(st *cmdutil.Streams) *cobra.Command {
 	cmd := connectCommand(st, "from", false)
-	cmd.Use, cmd.Short = "disconnect APP", "Undo connect"
-	cmd.Long = "Undo connect: an app no longer reaches one of another project. Open connections end."
+	cmd.Use, cmd.Short = "disconnect APP", "Disconnect an app from an app in another project"
+	cmd.Long = "Stop an app from reaching an app in another project. Open connections are closed."
 	cmd.Example = st.Program + " disconnect web.shop --from db.reports"
 	return cmd
 }
@@ -33,8 +33,8 @@ func newDisconnect(st *cmdutil.Streams) *cobra.Command {
 // connectCommand returns a command that sets whether an app may connect to the one that a
 // flag names.
 func connectCommand(st *cmdutil.Streams, flag string, connect bool) *cobra.Command {
-	cmd := &cobra.Command{GroupID: cmdutil.GroupApps, Args: cmdutil.RangeArgs(1, 1, "APP")}
-	other := cmd.Flags().String(flag, "", "`APP` of another project")
+	cmd := &cobra.Command{Args: cmdutil.RangeArgs(1, 1, "APP")}
+	other := cmd.Flags().String(flag, "", "the `APP` in the other project")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if *other == "" {
 			return cmdutil.UsageError(cmd, "%s needs --%s APP", cmd.Name(), flag)
@@ -71,10 +71,8 @@ type connection struct {
 func newConnections(st *cmdutil.Streams) *cobra.Command {
 	return cmdutil.ListCommand(st, &cobra.Command{
 		Use:     "connections",
-		GroupID: cmdutil.GroupSee,
-		Short:   "List apps that reach those of other projects",
-		Long: `List apps that reach those of other projects in the private network, because of 'connect' or
-because both are in a shared network.`,
+		Short:   "List connections between projects",
+		Long:    `List the apps that can reach apps in other projects, either because of 'connect' or because they share a network.`,
 		Example: st.Program + " connections",
 	}, cmdutil.List[connection]{
 		Items: "connections", Table: connectionsTable,

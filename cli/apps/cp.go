@@ -21,13 +21,12 @@ import (
 func newCp(st *cmdutil.Streams) *cobra.Command {
 	var archive bool
 	cmd := &cobra.Command{
-		Use:     "cp SOURCE DESTINATION",
-		GroupID: cmdutil.GroupSSH,
-		Short:   "Copy files to or from an instance",
-		Long: `Copy a file or folder to or from an instance of an app or a task. Write the remote
-side as APP:PATH or APP/INDEX:PATH. If the destination is a folder, the source is
-copied into it. If the source ends with /. only its content is copied. A - stands for
-a tar stream on standard input or output. The image needs neither a shell nor tar.
+		Use:   "cp SOURCE DESTINATION",
+		Short: "Copy files to or from an instance",
+		Long: `Copy a file or directory to or from an instance of an app or a task. Write the remote
+side as APP:PATH or APP/INDEX:PATH. If the destination is a directory, the source is
+copied into it. If the source ends with /. only its content is copied. Use - for a tar stream on
+standard input or output. The image needs neither a shell nor tar.
 
 Copied files belong to the app's user in the container, and to you locally; --archive
 preserves numeric owners.`,

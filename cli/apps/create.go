@@ -25,19 +25,18 @@ func newCreate(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "create APP IMAGE [-- COMMAND ARGS…]",
 		Aliases: []string{"cr"},
-		GroupID: cmdutil.GroupApps,
 		Short:   "Run an image as an app",
 		Long: `Run an image as an app, and wait until it is healthy.
 
-IMAGE is an image reference as in Docker, or a bundled image such as lattice/hello. A
-command after -- replaces the image's own.
+IMAGE is an image reference as in Docker, or a bundled image such as lattice/hello. A command after
+-- replaces the image's command.
 
-Instead of naming an IMAGE, --image-file pushes a file that 'docker save' wrote,
---build builds a folder, and -f reads everything from a file. See also 'push', 'build'
+Instead of an IMAGE, you can use --image-file with a file from 'docker save', --build with a
+directory, or -f with an app file. See also 'push', 'build'
 and 'apply'.`,
 		Example: st.Program + " create hello lattice/hello\n" +
 			st.Program + " create web nginx -i 3 -m 256M -p 80 -R www.example.com -R web/static:80\n" +
-			st.Program + " create worker registry:5000/me/worker:v2 --no-monitor --no-routes -e QUEUE=jobs -- worker --fast\n" +
+			st.Program + " create worker registry:5000/me/worker:v2 --no-check --no-routes -e QUEUE=jobs -- worker --fast\n" +
 			"pass show registry | " + st.Program + " create shop registry.lan:5000/shop --registry-username me --registry-password-stdin\n" +
 			st.Program + " create web --image-file web.tar\n" +
 			st.Program + " create web --build ./web\n" +
@@ -50,7 +49,7 @@ and 'apply'.`,
 	files.register(cmd)
 	login.Register(cmd)
 	cmd.Flags().StringVar(&imageFile, "image-file", "", "push the image in `FILE` and run it")
-	cmd.Flags().StringVar(&buildDir, "build", "", "build the folder `DIR` and run the resulting image")
+	cmd.Flags().StringVar(&buildDir, "build", "", "build the directory `DIR` and run the resulting image")
 	cmd.Flags().StringVar(&builder, "builder", "", "build with the buildpacks in `IMAGE` instead of a Dockerfile")
 	dry, out := dryRunFlag(cmd), cmdutil.FormatFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {

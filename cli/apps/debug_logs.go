@@ -22,10 +22,9 @@ func newDebugLogs(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "debug-logs",
 		Aliases: []string{"dl"},
-		GroupID: cmdutil.GroupLogs,
-		Short:   "Stream the logs of Lattice itself from all nodes",
-		Long: `Stream the logs of Lattice itself, from the brain and all cells, until you press
-Ctrl-C. The --log-level of each node decides how much it logs.`,
+		Short:   "Stream Lattice's own logs from all nodes",
+		Long: `Stream Lattice's own logs from the brain and all cells, until you press
+Ctrl-C. Each node's --log-level decides how much it logs.`,
 		Example: st.Program + " debug-logs\n" + st.Program + " debug-logs --cell cell-2 -n 1000 --no-follow",
 		Args:    cmdutil.RangeArgs(0, 0, ""),
 	}

@@ -14,9 +14,8 @@ func newDiff(st *cmdutil.Streams) *cobra.Command {
 	a := applyCmd{st: st}
 	var code bool
 	cmd := &cobra.Command{
-		Use:     "diff [-f FILE]",
-		GroupID: cmdutil.GroupApps,
-		Short:   "Show what 'apply' would change",
+		Use:   "diff [-f FILE]",
+		Short: "Show what 'apply' would change",
 		Long: `Show how apps differ from files, which is what 'apply' would change. Values of
 environment variables are not shown.`,
 		Example: st.Program + " diff -f web.yaml\n" + st.Program + " diff -f apps/ --prune --exit-code",

@@ -19,23 +19,23 @@ func newProjectsEgress(st *cmdutil.Streams) *cobra.Command {
 	var logRefused bool
 	cmd := &cobra.Command{
 		Use:   "egress PROJECT [RULE…]",
-		Short: "Limit where the apps of a project may connect to",
-		Long: `Limit where the apps of a project may connect to outside of the private network. The rules replace
-the earlier ones and apply at once. Without any, print them.
+		Short: "Restrict a project's outgoing connections",
+		Long: `Restrict a project's connections to addresses outside the private network. The rules
+replace the existing ones and apply immediately. Without a RULE, print the current rules.
 
 RULE is TO[:PORTS][/PROTOCOL], where TO is an IPv4 address, a network such as 10.0.0.0/8, or
 
   any      every address; on its own, it removes the limit
   public   the internet: all but private and link-local addresses
 
-and PROTOCOL is tcp, udp or icmp. The rule dns is any:53, and none on its own allows nothing. The
-default security groups of Cloud Foundry are public and dns.`,
+and PROTOCOL is tcp, udp or icmp. The rule dns is any:53, and none on its own allows nothing. Cloud
+Foundry's default security groups correspond to public and dns.`,
 		Example: st.Program + " projects egress shop public dns\n" +
 			st.Program + " projects egress shop public:443 192.168.1.10:5432/tcp --log\n" +
 			st.Program + " projects egress shop any",
 		Args: cmdutil.RangeArgs(1, -1, "PROJECT"),
 	}
-	cmd.Flags().BoolVar(&logRefused, "log", false, "add refused TCP and UDP connections to the logs of the apps")
+	cmd.Flags().BoolVar(&logRefused, "log", false, "write refused TCP and UDP connections to the apps' logs")
 	cmd.RunE = cmdutil.WithClient(func(ctx context.Context, c *client.Client, args []string) error {
 		project, rules := args[0], args[1:]
 		if len(rules) == 0 {

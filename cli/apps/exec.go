@@ -11,13 +11,12 @@ func newExec(st *cmdutil.Streams) *cobra.Command {
 	var tty ttyFlags
 	r := app.SessionRequest{Kind: app.SessionExec}
 	cmd := &cobra.Command{
-		Use:     "exec APP|TASK -- COMMAND ARGS…",
-		GroupID: cmdutil.GroupSSH,
-		Short:   "Run a command in an instance",
+		Use:   "exec APP|TASK -- COMMAND ARGS…",
+		Short: "Run a command in an instance",
 		Long: `Run a command in an instance of an app, or in a task, within its limits. It runs without a shell, so it works in images that have none. Standard input
 and output are connected to the command.
 
-The exit code is that of the command: 128+N if signal N ended it, 127 if the image has
+The exit code is the command's own, or 128+N if signal N ended it, 127 if the image has
 no such program, 255 if the session broke.`,
 		Example: st.Program + " exec web -- nginx -t\n" +
 			st.Program + " exec web -i 2 -- cat /etc/hosts\n" +
@@ -48,7 +47,7 @@ no such program, 255 if the session broke.`,
 
 // execFlags adds the flags that say how a command runs.
 func execFlags(cmd *cobra.Command, r *app.SessionRequest) {
-	cmd.Flags().StringArrayVarP(&r.Env, "env", "e", nil, "set the variable `NAME=value`; may be repeated")
-	cmd.Flags().StringVarP(&r.User, "user", "u", "", "run as `USER`, by name or number [the app's]")
-	cmd.Flags().StringVarP(&r.Dir, "workdir", "w", "", "run in the folder `DIR` [the app's]")
+	cmd.Flags().StringArrayVarP(&r.Env, "env", "e", nil, "set the variable `NAME=VALUE`; may be repeated")
+	cmd.Flags().StringVarP(&r.User, "user", "u", "", "run as `USER`, by name or number (default: the app's user)")
+	cmd.Flags().StringVarP(&r.Dir, "workdir", "w", "", "run in the directory `DIR` (default: the app's working directory)")
 }

@@ -15,12 +15,11 @@ import (
 func newExport(st *cmdutil.Streams) *cobra.Command {
 	var env bool
 	cmd := &cobra.Command{
-		Use:     "export APP…",
-		GroupID: cmdutil.GroupApps,
-		Short:   "Print apps as files for 'apply' and 'create -f'",
+		Use:   "export APP…",
+		Short: "Print apps as files for 'apply' and 'create -f'",
 		Long: `Print apps as files for 'apply' and 'create -f'. Default values are omitted.
 
-So are the values of environment variables, because they may be secret. Applying such
+The values of environment variables are omitted too, because they may be secret. Applying such
 a file to the same app keeps its values. --show-env includes them.`,
 		Example: st.Program + " export web > web.yaml\n" +
 			st.Program + " export '*' > all.yaml\n" +
@@ -75,11 +74,10 @@ func newSubmitLRP(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "submit-lrp FILE",
 		Aliases: []string{"sl"},
-		GroupID: cmdutil.GroupApps,
-		Short:   "Create an app from a Diego DesiredLRPCreateRequest in JSON",
+		Short:   "Create an app from Diego's DesiredLRP JSON",
 		Long: `Create an app from a DesiredLRPCreateRequest in JSON, as Diego's Receptor accepted it,
-and wait until it is healthy. Fields without a meaning here are listed; those that
-can't be supported are errors. 'export' then prints the app in Lattice's own format.`,
+and wait until it is healthy. Ignored fields are listed, and fields that can't be ignored safely
+are errors. 'export' then prints the app in Lattice's own format.`,
 		Example: st.Program + " submit-lrp web.json\n" + st.Program + " submit-lrp web.json --dry-run",
 		Args:    cmdutil.RangeArgs(1, 1, "FILE"),
 	}

@@ -16,20 +16,20 @@ type fileFlags struct{ apply.Source }
 
 func (f *fileFlags) register(cmd *cobra.Command) {
 	cmd.Flags().StringArrayVarP(&f.Paths, "file", "f", nil,
-		"read apps from `FILE`, a folder, or a Compose file; - is standard input; may be repeated")
+		"read apps from `FILE`, a directory, or a Compose file; - is standard input; may be repeated")
 	cmd.Flags().BoolVar(&f.SkipUnsupported, "skip-unsupported", false, "ignore parts of a Compose file that aren't supported")
 }
 
 // registerSet adds the flag that names the set.
 func (f *fileFlags) registerSet(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&f.Set, "set", "",
-		"`NAME` of the set that the apps belong to [the Compose project, else the name of the file or folder]")
+		"put the apps in the set `NAME` (default: the Compose project, or the name of the file or directory)")
 }
 
 // check fails if no file was given, and the working directory has no Compose file.
 func (f *fileFlags) check(cmd *cobra.Command) error {
 	if len(f.Paths) == 0 && apply.ComposeFilesIn(".") == nil {
-		return cmdutil.UsageError(cmd, "%s needs -f FILE, or a compose.yaml in this folder", cmd.Name())
+		return cmdutil.UsageError(cmd, "%s needs -f FILE, or a compose.yaml in this directory", cmd.Name())
 	}
 	return nil
 }

@@ -15,7 +15,7 @@ func newLaunchDroplet(st *cmdutil.Streams) *cobra.Command {
 	cmd := newCreate(st)
 	run := cmd.RunE
 	cmd.Args = cmdutil.ImageArgs(2, "APP and DROPLET")
-	cmd.GroupID, cmd.Use, cmd.Aliases = cmdutil.GroupDrops, "launch-droplet APP DROPLET [-- COMMAND ARGS…]", []string{"ld"}
+	cmd.Use, cmd.Aliases = "launch-droplet APP DROPLET [-- COMMAND ARGS…]", []string{"ld"}
 	cmd.Short = "Run a built image as an app, like 'create'"
 	cmd.Long = "Run the image cluster/DROPLET as an app. It accepts the options of 'create'."
 	cmd.Example = st.Program + " launch-droplet web web -i 3"

@@ -18,7 +18,6 @@ func newList(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "list",
 		Aliases: []string{"ls"},
-		GroupID: cmdutil.GroupSee,
 		Short:   "List apps",
 		Example: st.Program + " list\n" + st.Program + " list -q\n" + st.Program + " list --strays",
 		Args:    cmdutil.RangeArgs(0, 0, ""),

@@ -22,12 +22,11 @@ func newLogDrain(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "log-drain",
 		Aliases: []string{"log-drains"},
-		GroupID: cmdutil.GroupLogs,
 		Short:   "Forward logs to syslog, OpenTelemetry, Loki or a URL",
 		Long: `Forward logs to syslog, OpenTelemetry, Loki or a URL.
 
-A log drain belongs to a project, and forwards the logs of its apps and tasks. While the receiver can't
-be reached, lines wait on the brain's disk.`,
+A log drain belongs to a project, and forwards that project's logs. While the receiver is
+unreachable, lines are queued on the brain's disk.`,
 		Example: st.Program + " log-drain add central syslog-tls://logs.example.com\n" +
 			st.Program + " log-drains",
 	}
@@ -36,7 +35,7 @@ be reached, lines wait on the brain's disk.`,
 			Use: "remove DRAIN…", Aliases: []string{"rm", "delete"}, Short: "Remove log drains", Example: st.Program + " log-drain remove central",
 			Args: cmdutil.RangeArgs(1, -1, "at least one DRAIN"), RunE: cmdutil.RemoveEach(st, "log drains", (*client.Client).RemoveLogDrain, "%s removed."),
 		},
-		cmdutil.ListCommand(st, &cobra.Command{Use: "list", Aliases: []string{"ls"}, Short: "List log drains, and whether lines wait or were dropped", Example: st.Program + " log-drain list"}, list))
+		cmdutil.ListCommand(st, &cobra.Command{Use: "list", Aliases: []string{"ls"}, Short: "List log drains and their backlog", Example: st.Program + " log-drain list"}, list))
 	return cmdutil.ListCommand(st, cmd, list)
 }
 
@@ -77,15 +76,15 @@ func newLogDrainAdd(st *cmdutil.Streams) *cobra.Command {
 
 URL is one of
 
-  syslog://HOST[:PORT]            syslog by TCP (RFC 5424)
-  syslog-tls://HOST[:PORT]        the same, encrypted
-  syslog-udp://HOST[:PORT]        by UDP, which can lose lines
+  syslog://HOST[:PORT]            syslog over TCP (RFC 5424)
+  syslog-tls://HOST[:PORT]        syslog over TLS
+  syslog-udp://HOST[:PORT]        syslog over UDP, which can lose lines
   https://HOST/v1/logs            OpenTelemetry (OTLP)
   https://HOST/loki/api/v1/push   Loki
   https://HOST/PATH               lines of JSON, as 'logs --output json' prints them
 
-Without URL, it is read from standard input or asked for, so that a password in it isn't in the list of
-processes. Everything but scheme and host is stored encrypted and never shown.`,
+If you omit the URL, it is read from standard input or a prompt, which keeps its password out of
+the process list. Everything except the scheme and host is stored encrypted and never shown.`,
 		Example: st.Program + " log-drain add central syslog-tls://logs.example.com --ca ca.pem --all-projects\n" +
 			st.Program + " log-drain add loki http://loki.lan:3100/loki/api/v1/push --app web\n" +
 			"pass show logs-url | " + st.Program + " log-drain add vendor",
@@ -94,8 +93,10 @@ processes. Everything but scheme and host is stored encrypted and never shown.`,
 	fl := cmd.Flags()
 	fl.StringArrayVar(&d.Apps, "app", nil, "only forward the logs of `APP`; may be repeated")
 	fl.BoolVar(&d.AllProjects, "all-projects", false, "forward the logs of all projects")
-	fl.StringVar(&format, "format", "", "`FORMAT`, if the URL doesn't tell: syslog, syslog-newline (without octet counting), otlp, loki or json")
-	fl.StringArrayVar(&headers, "header", nil, "add the `HEADER` 'NAME: VALUE' to requests, or those in @FILE; may be repeated")
+	fl.StringVar(&format, "format", "",
+		"`FORMAT`, if the URL doesn't imply one: syslog, syslog-newline (without octet counting), otlp, loki or json")
+	fl.StringArrayVar(&headers, "header", nil,
+		"add a `HEADER` to requests: 'NAME: VALUE', or @FILE for the headers in a file; may be repeated")
 	fl.StringVar(&ca, "ca", "", "trust the CA certificates in `FILE` (PEM)")
 	fl.StringVar(&cert, "client-cert", "", "use the client certificate and key in `FILE` (PEM)")
 	fl.BoolVar(&d.Insecure, "insecure", false, "don't verify the receiver's certificate")

@@ -21,8 +21,6 @@ func logFilterFlags(cmd *cobra.Command) func(now time.Time) (app.LogFilter, erro
 	until := f.String("until", "", "only lines before this `TIME`; implies --no-follow")
 	grep := f.String("grep", "", "only lines that match this `REGEXP`; begin it with (?i) to ignore case")
 	indexes := f.StringSliceP("index", "i", nil, "only the instance with this `INDEX`; may be repeated")
-	instances := f.StringSlice("instance", nil, "the former name of --index")
-	f.Lookup("instance").Hidden = true
 	sources := f.StringSlice("source", nil, "only this `SOURCE`: APP, RTR, CELL, HEALTH or LOG; may be repeated")
 	streams := f.StringSlice("stream", nil, "only this `STREAM`: stdout, stderr or event; may be repeated")
 	where := f.StringArray("where", nil, "only JSON lines that meet a `CONDITION` like level=error or 'http.status>=500'; may be repeated")
@@ -32,7 +30,7 @@ func logFilterFlags(cmd *cobra.Command) func(now time.Time) (app.LogFilter, erro
 				return app.LogFilter{}, fmt.Errorf("--source %s: use APP, RTR, CELL, HEALTH or LOG", s)
 			}
 		}
-		v := url.Values{"grep": {*grep}, "index": append(*indexes, *instances...), "source": *sources, "stream": *streams, "where": *where}
+		v := url.Values{"grep": {*grep}, "index": *indexes, "source": *sources, "stream": *streams, "where": *where}
 		for name, text := range map[string]string{"since": *since, "until": *until} {
 			if text == "" {
 				continue

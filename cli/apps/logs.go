@@ -23,12 +23,11 @@ func newLogs(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "logs [APP|TASK]…",
 		Aliases: []string{"lg"},
-		GroupID: cmdutil.GroupLogs,
 		Short:   "Search and stream the logs of apps and tasks",
-		Long: `Print the logs of apps and tasks in order of time, and then new lines until you
-press Ctrl-C. Without a name, print those of the whole --project.
+		Long: `Print the logs of apps and tasks in chronological order, then follow new lines until you
+press Ctrl-C. Without a name, print the whole project's logs.
 
-A TIME is how long ago (90s, 15m, 2h, 3d), or a local time: 14:30, 2026-12-24,
+TIME is either relative (90s, 15m, 2h or 3d ago) or a local time: 14:30, 2026-12-24,
 "2026-12-24 14:30". RFC 3339 works too.`,
 		Example: strings.ReplaceAll(`ltc logs hello
 ltc logs web api --since 2d --grep '(?i)timeout' --no-follow
@@ -38,7 +37,7 @@ ltc logs --project shop --where level=error`, "ltc", st.Program),
 	}
 	cmd.Flags().IntVarP(&t.Lines, "lines", "n", 100, "start with the last `N` matching lines; -1 for all, the default with --since")
 	cmd.Flags().BoolVar(&once, "no-follow", false, "print the existing lines and exit")
-	cmd.Flags().BoolVarP(&follow, "follow", "f", true, "go on with new lines")
+	cmd.Flags().BoolVarP(&follow, "follow", "f", true, "keep printing new lines")
 	filter := logFilterFlags(cmd)
 	out := cmdutil.FormatFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, names []string) (err error) {

@@ -18,13 +18,12 @@ import (
 func newProjectsAddDomain(st *cmdutil.Streams) *cobra.Command {
 	return &cobra.Command{
 		Use:   "add-domain PROJECT DOMAIN…",
-		Short: "Let a project's editors use the host names of a domain",
-		Long: `Let a project's editors add routes for a domain and all names below it. Without one, users who
+		Short: "Let a project's editors add routes in a domain",
+		Long: `Let a project's editors add routes for a domain and all names below it. Without a domain, users who
 are limited to projects only get hosts such as NAME-PROJECT in the cluster's domain.
 
-Several projects can have the same domain. Each host then belongs to the first that uses it. If
-you name the cluster's own domain, the project can also use hosts there that don't end with the
-name of a project.`,
+Several projects can have the same domain. Each host then belongs to the first project that uses it. If
+you name the cluster's own domain, the project can also use hosts there that don't end in a project's name.`,
 		Example: st.Program + " projects add-domain shop example.com",
 		Args:    cmdutil.RangeArgs(2, -1, "PROJECT and at least one DOMAIN"),
 		RunE: cmdutil.WithClient(func(ctx context.Context, c *client.Client, args []string) error {
@@ -38,9 +37,10 @@ name of a project.`,
 
 func newProjectsRemoveDomain(st *cmdutil.Streams) *cobra.Command {
 	return &cobra.Command{
-		Use:     "remove-domain PROJECT DOMAIN…",
-		Short:   "Undo add-domain",
-		Long:    "Undo add-domain. Apps keep the routes that they have, and '" + st.Program + " doctor' lists them.",
+		Use:   "remove-domain PROJECT DOMAIN…",
+		Short: "Stop a project's editors from adding routes in a domain",
+		Long: "Stop a project's editors from adding routes in a domain. Apps keep their existing routes, and '" + st.Program +
+			" doctor' lists them.",
 		Example: st.Program + " projects remove-domain shop example.com",
 		Args:    cmdutil.RangeArgs(2, -1, "PROJECT and at least one DOMAIN"),
 		RunE: cmdutil.WithClient(func(ctx context.Context, c *client.Client, args []string) error {

@@ -28,14 +28,13 @@ type project struct {
 
 func newProjects(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:     "projects",
-		GroupID: cmdutil.GroupSee,
-		Short:   "List projects and their apps",
+		Use:   "projects",
+		Short: "List projects and their apps",
 		Long: `List projects and their apps. A project is a set of apps that find each other by name,
-such as those of a Compose file. The app db of the project shop is called db.shop; an app in
-the project default is only called by its name.
+such as the services in a Compose file. The app db in the project shop is called db.shop. Apps in the
+default project have no suffix.
 
---project chooses the one in which names are looked up, and 'target --project' remembers it.`,
+Use --project to choose where names are looked up, and 'target --project' to make that choice permanent.`,
 		Example: st.Program + " projects\n" + st.Program + " --project shop logs db\n" + st.Program + " logs db.shop\n" + st.Program + " projects allow shop ports",
 	}
 	cmd.AddCommand(newProjectsAllow(st), newProjectsDisallow(st), newProjectsEgress(st), newProjectsQuota(st))
@@ -97,29 +96,29 @@ func projectsTable(all []project) *cmdutil.Table {
 func permissionsText(all []app.Permission) string {
 	names := make([]string, len(all))
 	for i, p := range all {
-		names[i] = string(p)
+		names[i] = p.String()
 	}
 	return strings.Join(names, ", ")
 }
 
 func newProjectsAllow(st *cmdutil.Streams) *cobra.Command {
 	cmd := permissionsCommand(st, "allow", func(given []app.Permission) api.ProjectChange { return api.ProjectChange{Allow: given} })
-	cmd.Short = "Allow editors to use ports or folders of machines in a project"
-	cmd.Long = `Allow editors to use more than containers and URLs in a project. Admins can use everything
-anyway. PERMISSION is
+	cmd.Short = "Grant a project's editors access to host resources"
+	cmd.Long = `Grant a project's editors access to host resources. Admins don't need permissions.
+PERMISSION is one of:
 
   ports         publish ports on the routers
-  folders       use folders of cells, if the cells allow it
-  devices       use devices of cells
-  host-network  use the network of cells, if the cells allow it
-  privileged    run privileged containers, if the cells allow it: root on the cell`
+  directories   mount host directories, if the cell allows it, and NFS shares
+  devices       use host devices
+  host-network  use the host's network, if the cell allows it
+  privileged    run containers as root on the host, if the cell allows it`
 	return cmd
 }
 
 func newProjectsDisallow(st *cmdutil.Streams) *cobra.Command {
 	cmd := permissionsCommand(st, "disallow", func(given []app.Permission) api.ProjectChange { return api.ProjectChange{Disallow: given} })
-	cmd.Short = "Undo allow"
-	cmd.Long = "Undo allow. Apps keep what they use already."
+	cmd.Short = "Revoke permissions from a project's editors"
+	cmd.Long = "Revoke permissions from a project's editors. Existing apps keep what they already use."
 	return cmd
 }
 
@@ -132,7 +131,7 @@ func permissionsCommand(st *cmdutil.Streams, verb string, change func(given []ap
 		RunE: cmdutil.WithClient(func(ctx context.Context, c *client.Client, args []string) error {
 			var given []app.Permission
 			for _, name := range args[1:] {
-				given = append(given, app.Permission(name))
+				given = append(given, app.ParsePermission(name))
 			}
 			if err := (app.Project{Name: args[0], Allowed: given}).Validate(); err != nil {
 				return cmdutil.AsSyntaxError(err)

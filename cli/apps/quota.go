@@ -27,25 +27,26 @@ type projectQuota struct {
 func newProjectsQuota(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "quota [PROJECT]",
-		Short: "Show or limit the memory, instances and volumes of a project",
-		Long: `Show or limit the memory, instances and volumes of a project. Without flags, print the quota and
-what is used; without PROJECT, do that for all projects. The value none removes a limit.
+		Short: "Show or set a project's quota",
+		Long: `Show or set a project's quota for memory, instances and volumes. Without flags, print the
+quota and current usage; without PROJECT, do that for all projects. The value none removes a limit.
 
-Instances are those of apps that aren't stopped, and tasks and builds that haven't ended. Memory is the sum
+The instances of running apps count, and so do unfinished tasks and builds. Memory is the sum
 of their limits. Under a memory quota, apps and tasks without a limit get the default one.
 
-A quota refuses what would exceed it, for admins too. Lowering it stops nothing.`,
+Changes that would exceed a quota are refused, even for admins. Lowering a quota doesn't stop
+running instances.`,
 		Example: st.Program + " projects quota shop --memory 4G --instances 20 --volumes 5\n" +
 			st.Program + " projects quota shop --instances none\n" +
 			st.Program + " projects quota",
 		Args: cmdutil.RangeArgs(0, 1, "PROJECT"),
 	}
 	var change api.QuotaChange
-	cmd.Flags().Var(limitFlag{&change.MemoryMB, cmdutil.ParseMegabytes}, "memory", "total `SIZE` of the memory limits, like 512M or 4G")
+	cmd.Flags().Var(limitFlag{&change.MemoryMB, cmdutil.ParseMegabytes}, "memory", "total `SIZE` of all memory limits, such as 512M or 4G")
 	cmd.Flags().Var(limitFlag{&change.Instances, parseCount}, "instances", "at most `N` instances, tasks and builds")
 	cmd.Flags().Var(limitFlag{&change.Volumes, parseCount}, "volumes", "at most `N` named volumes")
 	cmd.Flags().Var(limitFlag{&change.DefaultMemoryMB, cmdutil.ParseMegabytes}, "default-memory",
-		fmt.Sprintf("memory limit, as a `SIZE`, for apps and tasks that have none; %dM unless set", app.DefaultMemoryMB))
+		fmt.Sprintf("memory limit `SIZE` for apps and tasks that have none (default: %dM)", app.DefaultMemoryMB))
 	out := cmdutil.FormatFlag(cmd)
 	cmd.RunE = cmdutil.WithClient(func(ctx context.Context, c *client.Client, args []string) error {
 		changes := change != api.QuotaChange{}

@@ -20,11 +20,10 @@ func newRemove(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "remove APP…",
 		Aliases: []string{"rm", "delete"},
-		GroupID: cmdutil.GroupApps,
 		Short:   "Remove apps",
 		Long: `Remove apps and wait until their instances have stopped. Their volumes are kept for a
-future app of the same name, unless --volumes is given. A volume that several apps of a project
-share is deleted with the last of them.
+future app of the same name, unless --volumes is given. A shared volume is deleted with the last
+app that uses it.
 
 APP may be a quoted pattern with * and ?. Apps that match a pattern are only removed after
 confirmation; without a terminal, --force is needed.`,

@@ -19,7 +19,6 @@ func newRestart(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "restart APP[/INDEX]…",
 		Aliases: []string{"rs"},
-		GroupID: cmdutil.GroupApps,
 		Short:   "Restart apps or single instances without downtime",
 		Long: `Restart apps or single instances without downtime: each old container keeps running until
 its replacement is healthy.`,
@@ -27,11 +26,11 @@ its replacement is healthy.`,
 		Args:    cmdutil.RangeArgs(1, -1, "APP or APP/INDEX"),
 	}
 	w.RegisterFor(cmd, cmdutil.DefaultRolloutTimeout)
-	cmd.Flags().IntVarP(&only, "instance", "i", cmdutil.EveryInstance, "only the instance with this `INDEX`")
+	cmd.Flags().IntVarP(&only, "index", "i", cmdutil.EveryInstance, "only restart the instance with this `INDEX`")
 	out := cmdutil.FormatFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, names []string) error {
-		if cmd.Flags().Changed("instance") && only < 0 {
-			return cmdutil.UsageError(cmd, "--instance %d: the first instance is 0", only)
+		if cmd.Flags().Changed("index") && only < 0 {
+			return cmdutil.UsageError(cmd, "--index %d: the first instance is 0", only)
 		}
 		for _, name := range names {
 			if _, _, err := parseInstance(name); err != nil {

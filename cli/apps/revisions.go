@@ -18,9 +18,8 @@ func newRevisions(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "revisions APP",
 		Aliases: []string{"rev"},
-		GroupID: cmdutil.GroupSee,
-		Short:   "List the revisions of an app",
-		Long: `List the revisions of an app and what changed in each. Changes that need new containers
+		Short:   "List an app's revisions",
+		Long: `List an app's revisions and what changed in each. Changes that need new containers
 make a new revision. 'rollback' returns to an earlier one.`,
 		Example: st.Program + " revisions web",
 		Args:    cmdutil.RangeArgs(1, 1, "APP"),

@@ -17,9 +17,8 @@ func newRollback(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "rollback APP [REVISION]",
 		Aliases: []string{"rb"},
-		GroupID: cmdutil.GroupApps,
-		Short:   "Return to an earlier revision of an app",
-		Long: `Return to an earlier revision of an app without downtime, by default to the previous one.
+		Short:   "Roll an app back to an earlier revision",
+		Long: `Roll an app back to an earlier revision without downtime, by default to the previous one.
 Routes and the number of instances don't change.`,
 		Example: st.Program + " rollback web\n" + st.Program + " rollback web 3",
 		Args:    cmdutil.RangeArgs(1, 2, "APP and REVISION"),

@@ -18,12 +18,11 @@ import (
 
 func newRoutes(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:     "routes [APP]",
-		GroupID: cmdutil.GroupSee,
-		Short:   "List routes and the instances behind them",
+		Use:   "routes [APP]",
+		Short: "List routes and the instances behind them",
 		Long: `List the current routes of all apps or one, and the healthy instances behind each: their
 address, their open requests and connections, and whether the router has ejected them
-because they were unreachable. Traffic through the routers of cells is included.`,
+because they were unreachable. Traffic through the cells' routers is included.`,
 		Example: st.Program + " routes\n" + st.Program + " routes web\n" + st.Program + " routes -o json",
 		Args:    cmdutil.RangeArgs(0, 1, "APP"),
 	}

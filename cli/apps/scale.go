@@ -15,9 +15,8 @@ func newScale(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "scale APP N",
 		Aliases: []string{"sc"},
-		GroupID: cmdutil.GroupApps,
-		Short:   "Change the number of instances of an app",
-		Long:    "Change the number of instances of an app and wait until they run. 0 stops all of them but keeps the app.",
+		Short:   "Change an app's number of instances",
+		Long:    "Change an app's number of instances and wait until they run. Scaling to 0 stops all instances but keeps the app.",
 		Example: st.Program + " scale hello 3\n" + st.Program + " scale hello 30 --dry-run",
 		Args:    cmdutil.RangeArgs(2, 2, "APP and N"),
 	}

@@ -25,9 +25,8 @@ func newSecret(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "secret",
 		Aliases: []string{"secrets"},
-		GroupID: cmdutil.GroupApps,
-		Short:   "List and change passwords and keys for apps",
-		Long: `List and change passwords and keys that apps read from files.
+		Short:   "Manage passwords and keys for apps",
+		Long: `Manage passwords and keys that apps read from files.
 
 A secret belongs to a project. Its apps find it at /run/secrets/SECRET if they were created with
 --secret SECRET. It is stored encrypted, and only their containers can read it.`,
@@ -54,9 +53,9 @@ func newSecretSet(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "set SECRET",
 		Short: "Add or change a secret",
-		Long: `Add or change a secret. Its content is read from standard input, or asked for on a terminal.
+		Long: `Add or change a secret. Its content is read from standard input, or from a prompt on a terminal.
 Apps that use it get new containers, a few at a time, as with 'update'. If they don't start with the
-new content, they go back to the old one.`,
+new content, they are rolled back.`,
 		Example: st.Program + " secret set tls-key < key.pem\n" + st.Program + " secret set db-password.shop",
 		Args:    cmdutil.RangeArgs(1, 1, "SECRET"),
 	}
@@ -130,8 +129,8 @@ func newSecretRemove(st *cmdutil.Streams) *cobra.Command {
 	return &cobra.Command{
 		Use:     "remove SECRET…",
 		Aliases: []string{"rm", "delete"},
-		Short:   "Delete secrets that nothing uses",
-		Long:    "Delete secrets that no app, task or schedule uses.",
+		Short:   "Remove unused secrets",
+		Long:    "Remove secrets that no app, task or schedule uses.",
 		Example: st.Program + " secret remove db-password.shop",
 		Args:    cmdutil.RangeArgs(1, -1, "at least one SECRET"),
 		RunE:    cmdutil.RemoveEach(st, "secrets", (*client.Client).RemoveSecret, "%s removed."),

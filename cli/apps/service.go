@@ -27,7 +27,6 @@ func newService(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "service",
 		Aliases: []string{"services"},
-		GroupID: cmdutil.GroupApps,
 		Short:   "Give apps the address and password of a database",
 		Long: `Give apps the address and password of a database, or of another service.
 
@@ -38,7 +37,7 @@ variable VCAP_SERVICES, as in Cloud Foundry.`,
 	cmd.AddCommand(newServiceCreate(st), newServiceUpdate(st), newServiceBind(st), newServiceUnbind(st), &cobra.Command{
 		Use:     "remove SERVICE…",
 		Aliases: []string{"rm", "delete"},
-		Short:   "Delete services that nothing is bound to",
+		Short:   "Remove services that no app is bound to",
 		Example: st.Program + " service remove db",
 		Args:    cmdutil.RangeArgs(1, -1, "at least one SERVICE"),
 		RunE:    cmdutil.RemoveEach(st, "services", (*client.Client).RemoveService, "%s removed."),
@@ -70,7 +69,7 @@ func (f *serviceFlags) register(cmd *cobra.Command) {
 	fl.StringVar(&f.file, "credentials", "", "`file` with a JSON object, or - for standard input")
 	fl.StringVar(&f.App, "app", "", "`name` of the app that is the service; adds its host and port to the credentials")
 	fl.IntVar(&f.Port, "port", 0, "`port` of that app (default: its primary port)")
-	fl.StringSliceVar(&f.Tags, "tag", nil, "`word` by which libraries find the service; can be repeated")
+	fl.StringSliceVar(&f.Tags, "tag", nil, "`tag` that libraries use to find the service; may be repeated")
 }
 
 // applyTo sets what the user has named.
@@ -118,7 +117,8 @@ func newServiceCreate(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "create SERVICE",
 		Short: "Add a service",
-		Long: `Add a service. With --app it is an app of the project, and its credentials get a host name that stays
+		Long: `Add a service. With --app, the service is an app in the project, and its credentials
+include a host name that stays
 the same wherever that app runs.`,
 		Example: st.Program + " service create mail --credentials mail.json\n" + st.Program + " service create db --app postgres --credentials - < login.json",
 		Args:    cmdutil.RangeArgs(1, 1, "SERVICE"),
@@ -155,7 +155,7 @@ func newServiceUpdate(st *cmdutil.Streams) *cobra.Command {
 		Use:   "update SERVICE",
 		Short: "Change a service",
 		Long: `Change a service. Apps that are bound to it get new containers, a few at a time. If they don't
-start with the new credentials, they go back to the old ones.`,
+start with the new credentials, they are rolled back.`,
 		Example: st.Program + " service update db --credentials db.json",
 		Args:    cmdutil.RangeArgs(1, 1, "SERVICE"),
 	}
@@ -208,9 +208,9 @@ func newServiceBind(st *cmdutil.Streams) *cobra.Command {
 		}
 		return err
 	})
-	cmd.Flags().StringVar(&as, "as", "", "`name` under which the app finds the service (default: its own)")
+	cmd.Flags().StringVar(&as, "as", "", "`name` under which the app finds the service (default: the service's name)")
 	cmd.Use, cmd.Short = "bind APP NAME", "Give an app the credentials of a service"
-	cmd.Long = `Give an app the credentials of a service of its project. The app gets new containers, a few at a
+	cmd.Long = `Give an app the credentials of a service in its project. The app gets new containers, a few at a
 time. NAME can also be another app, which then becomes a service with its host name and port.`
 	cmd.Example = st.Program + " service bind web db\n" + st.Program + " service bind web redis --as cache"
 	return cmd
@@ -224,8 +224,8 @@ func newServiceUnbind(st *cmdutil.Streams) *cobra.Command {
 		}
 		return nil
 	})
-	cmd.Use, cmd.Short = "unbind APP NAME", "Undo bind"
-	cmd.Long = "Undo bind. The app gets new containers, a few at a time."
+	cmd.Use, cmd.Short = "unbind APP NAME", "Remove a service's credentials from an app"
+	cmd.Long = "Remove a service's credentials from an app. The app gets new containers, a few at a time."
 	cmd.Example = st.Program + " service unbind web db"
 	return cmd
 }

@@ -50,7 +50,7 @@ func (in execTarget) String() string {
 
 // indexFlag adds the flag --index to cmd.
 func indexFlag(cmd *cobra.Command) *int {
-	return cmd.Flags().IntP("index", "i", app.NoIndex, "use instance `N` [the first running one]")
+	return cmd.Flags().IntP("index", "i", app.NoIndex, "use instance `N` (default: the first running instance)")
 }
 
 // findExecTarget parses APP, APP/INDEX or the name of a task. Without an index it picks

@@ -27,19 +27,18 @@ type sshFlags struct {
 func newSSH(st *cmdutil.Streams) *cobra.Command {
 	var f sshFlags
 	cmd := &cobra.Command{
-		Use:     "ssh APP|TASK [-- COMMAND…]",
-		GroupID: cmdutil.GroupSSH,
-		Short:   "Open a shell in an instance, run a command, or forward ports",
+		Use:   "ssh APP|TASK [-- COMMAND…]",
+		Short: "Open a shell in an instance, or forward ports",
 		Long: `Open a shell in an instance of an app or in a task, or run a shell command there, as the
-app's user and within its limits. The exit code is that of the command: 128+N if signal N
+app's user and within its limits. The exit code is the command's own, or 128+N if signal N
 ended it, 127 if there is no such program, 255 if the session broke.
 
 -L listens on this machine and connects from inside the instance; -R listens inside the
 instance and connects from this machine. Both can be repeated and carry any number of
 connections. Add -N to only forward ports.
 
-OpenSSH's ssh, scp and sftp also work, on the SSH port of the brain: the user name is APP or
-APP/INDEX, the password is your token, or add a key with 'ssh-key add'. --fingerprint prints
+OpenSSH's ssh, scp and sftp also work, on the brain's SSH port. The user name is APP or APP/INDEX.
+Use your token as the password, or add a key with 'ssh-key add'. --fingerprint prints
 the port's host key.`,
 		Example: st.Program + " ssh web\n" +
 			st.Program + " ssh web -i 2 -- 'ps aux | head'\n" +
@@ -56,9 +55,10 @@ the port's host key.`,
 	}
 	index := indexFlag(cmd)
 	cmd.Flags().StringArrayVarP(&f.local, "local", "L", nil, "forward a local port to the instance: `[LISTEN:]PORT:HOST:PORT`; may be repeated")
-	cmd.Flags().StringArrayVarP(&f.remote, "remote", "R", nil, "forward a port of the instance to this machine: `[LISTEN:]PORT:HOST:PORT`; may be repeated")
-	cmd.Flags().BoolVarP(&f.forwardOnly, "nothing", "N", false, "only forward ports, without a shell")
-	cmd.Flags().BoolVar(&f.fingerprint, "fingerprint", false, "print address and host key of the brain's SSH port")
+	cmd.Flags().StringArrayVarP(&f.remote, "remote", "R", nil,
+		"forward a port in the instance to this machine: `[LISTEN:]PORT:HOST:PORT`; may be repeated")
+	cmd.Flags().BoolVarP(&f.forwardOnly, "no-shell", "N", false, "only forward ports, without a shell")
+	cmd.Flags().BoolVar(&f.fingerprint, "fingerprint", false, "print the address and host key of the brain's SSH port")
 	f.tty.register(cmd)
 	f.out = cmdutil.FormatFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {

@@ -12,10 +12,9 @@ import (
 
 func newSSHKey(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:     "ssh-key",
-		GroupID: cmdutil.GroupSSH,
-		Short:   "Manage the public keys for the brain's SSH port",
-		Long: `Manage the public keys for the brain's SSH port, which replace the token as password. A
+		Use:   "ssh-key",
+		Short: "Manage the public keys for the brain's SSH port",
+		Long: `Manage the public keys for the brain's SSH port, which you can use instead of a token. A
 key belongs to the user who added it, and is removed with that user.`,
 		Example: st.Program + " ssh-key add ~/.ssh/id_ed25519.pub\n" + st.Program + " ssh-key list\n" + st.Program + " ssh-key remove ann@laptop",
 		Args:    cmdutil.OnlySubcommands,
@@ -33,7 +32,7 @@ func newSSHKeyAdd(st *cmdutil.Streams) *cobra.Command {
 		Example: st.Program + " ssh-key add ~/.ssh/id_ed25519.pub\nssh-add -L | head -1 | " + st.Program + " ssh-key add - --name laptop",
 		Args:    cmdutil.RangeArgs(1, 1, "FILE"),
 	}
-	cmd.Flags().StringVar(&name, "name", "", "`NAME` of the key [its comment]")
+	cmd.Flags().StringVar(&name, "name", "", "`NAME` of the key (default: its comment)")
 	out := cmdutil.FormatFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		var text string

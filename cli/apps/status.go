@@ -17,7 +17,6 @@ func newStatus(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "status APP",
 		Aliases: []string{"st"},
-		GroupID: cmdutil.GroupSee,
 		Short:   "Show an app and its instances",
 		Example: st.Program + " status hello\n" + st.Program + " status hello --rate 1s",
 		Args:    cmdutil.RangeArgs(1, 1, "APP"),

@@ -24,7 +24,7 @@ func newStop(st *cmdutil.Streams) *cobra.Command {
 	return newSetStopped(st, true, &cobra.Command{
 		Use:     "stop APP…",
 		Short:   "Stop apps without removing them",
-		Long:    "Stop all instances of apps and wait until they are gone. 'start' runs the same number again.",
+		Long:    "Stop apps and wait until their instances are gone. 'start' brings back the same number of instances.",
 		Example: st.Program + " stop web\n" + st.Program + " stop 'test-*'",
 	})
 }
@@ -32,7 +32,7 @@ func newStop(st *cmdutil.Streams) *cobra.Command {
 // newSetStopped completes the command that starts or stops apps.
 func newSetStopped(st *cmdutil.Streams, stop bool, cmd *cobra.Command) *cobra.Command {
 	var w cmdutil.WaitFlags
-	cmd.GroupID, cmd.Args = cmdutil.GroupApps, cmdutil.RangeArgs(1, -1, "the name of at least one APP")
+	cmd.Args = cmdutil.RangeArgs(1, -1, "the name of at least one APP")
 	w.RegisterFor(cmd, cmdutil.DefaultRolloutTimeout) // instances that leave may take minutes
 	out := cmdutil.FormatFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {

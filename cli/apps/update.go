@@ -20,11 +20,10 @@ func newUpdate(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "update APP [-- COMMAND ARGS…]",
 		Aliases: []string{"upd"},
-		GroupID: cmdutil.GroupApps,
 		Short:   "Update an app without downtime",
 		Long: `Update an app without downtime, and wait until all instances are updated.
 
-Only settings for which a flag is given change. If the change needs new containers, it makes a
+Only the settings that you pass are changed. If the change needs new containers, it makes a
 new revision, and Lattice replaces a few instances at a time: each old one keeps running until
 its replacement is healthy. If the new revision fails to start, Lattice rolls back
 automatically.`,

@@ -9,12 +9,12 @@ import (
 
 // updateChecks applies the given flags to the health checks of a.
 func (f *updateFlags) updateChecks(given func(flag string) bool, a *app.App) error {
-	c, err := f.Monitor.Update(given, &a.Check)
+	c, err := f.Check.Update(given, &a.Check)
 	if err != nil {
 		return err
 	}
 	a.Check = *c
-	if f.NoMonitor {
+	if f.NoCheck {
 		a.Check = app.Check{Type: app.CheckNone, Timeout: c.Timeout, Interval: c.Interval, Failures: c.Failures}
 	}
 	if a.Startup, err = f.Startup.Update(given, a.Startup); err != nil {
@@ -26,7 +26,7 @@ func (f *updateFlags) updateChecks(given func(flag string) bool, a *app.App) err
 	if f.noStartup {
 		a.Startup = nil
 	}
-	if a.Startup != nil && (given("monitor-timeout") || a.Startup.Timeout == 0) {
+	if a.Startup != nil && (given("check-timeout") || a.Startup.Timeout == 0) {
 		a.Startup.Timeout = a.Check.Timeout
 	}
 	return f.updateStatuses(given, a)
@@ -53,7 +53,7 @@ func (f *updateFlags) updateReadiness(given func(flag string) bool, a *app.App) 
 
 // updateStatuses sets the accepted status codes of all HTTP checks if the flag was given.
 func (f *updateFlags) updateStatuses(given func(flag string) bool, a *app.App) error {
-	if !given("monitor-statuses") {
+	if !given("check-statuses") {
 		return nil
 	}
 	used := false
@@ -63,7 +63,7 @@ func (f *updateFlags) updateStatuses(given func(flag string) bool, a *app.App) e
 		}
 	}
 	if !used {
-		return errors.New("--monitor-statuses has no effect: " + a.Name + " has no HTTP check")
+		return errors.New("--check-statuses has no effect: " + a.Name + " has no HTTP check")
 	}
 	return nil
 }

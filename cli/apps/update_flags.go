@@ -41,19 +41,20 @@ func (f *updateFlags) register(cmd *cobra.Command) {
 	fl := cmd.Flags()
 	fl.StringVar(&f.image, "image", "", "change the image to `IMAGE`")
 	fl.BoolVar(&f.pull, "pull", false, "resolve the image's tag again, to get a newer image")
-	fl.BoolVar(&f.imageCommand, "image-command", false, "return to the command of the image")
+	fl.BoolVar(&f.imageCommand, "image-command", false, "restore the image's command")
 	fl.StringArrayVar(&f.unsetEnv, "unset-env", nil, "remove the variable `NAME`; may be repeated")
 	fl.StringArrayVar(&f.addRoutes, "add-route", nil, "add the route `HOST[/PATH][:PORT]`; may be repeated")
 	fl.StringArrayVar(&f.removeRoutes, "remove-route", nil, "remove the route `HOST[/PATH]`; may be repeated")
-	fl.BoolVar(&f.defaultRoutes, "default-routes", false, "return to the default route APP.DOMAIN")
+	fl.BoolVar(&f.defaultRoutes, "default-routes", false, "restore the default route APP.DOMAIN")
 	fl.BoolVar(&f.noTCPRoutes, "no-tcp-routes", false, "remove all TCP routes")
 	fl.BoolVar(&f.noUDPRoutes, "no-udp-routes", false, "remove all UDP routes")
 	fl.BoolVar(&f.noVolumes, "no-volumes", false, "unmount all volumes; their data is kept")
 	fl.BoolVar(&f.noSecrets, "no-secrets", false, "remove all secrets from the containers")
 	fl.StringArrayVar(&f.removeFiles, "remove-config-file", nil, "remove the config file at `PATH`; may be repeated")
 	fl.BoolVar(&f.noStartup, "no-startup", false, "remove the startup check")
-	fl.StringVar(&f.strategy, "strategy", "", "rollout `STRATEGY`: rolling (start new before stopping old), recreate (stop old first) or canary (update one, then wait for --promote) [rolling]")
-	fl.IntVar(&f.maxInFlight, "max-in-flight", 0, "update `N` instances at a time [a quarter of them]")
+	fl.StringVar(&f.strategy, "strategy", "", "rollout `STRATEGY`: rolling (start new before stopping old), recreate (stop old first) "+
+		"or canary (update one, then wait for --promote) (default: rolling)")
+	fl.IntVar(&f.maxInFlight, "max-in-flight", 0, "update `N` instances at a time (default: a quarter of them)")
 	f.AppFlags.Register(cmd)
 	fl.VisitAll(func(fl *pflag.Flag) {
 		if t := fl.Value.Type(); t == "int" || t == "duration" || t == "MB" {
@@ -61,11 +62,11 @@ func (f *updateFlags) register(cmd *cobra.Command) {
 		}
 	})
 	fl.Lookup("env").Usage = "set the variable `NAME=VALUE` and keep the others; NAME alone copies it from your environment; may be repeated"
-	fl.Lookup("config-file").Usage += "; others stay"
+	fl.Lookup("config-file").Usage += "; other config files are kept"
 	for _, name := range []string{"tcp-route", "udp-route", "volume", "network", "ip", "secret"} {
 		fl.Lookup(name).Usage += "; replaces all existing ones"
 	}
-	fl.Lookup("no-readiness").Usage += "; --no-readiness=false returns to it"
+	fl.Lookup("no-readiness").Usage += "; --no-readiness=false restores it"
 	fl.Lookup("http-route").Usage = "route `HOST[/PATH][:PORT]` to the app, replacing all existing routes; may be repeated"
 }
 
@@ -196,7 +197,7 @@ func (f *updateFlags) changeFiles(a *app.App, files []app.ConfigFile) error {
 		n := len(a.ConfigFiles)
 		a.ConfigFiles = slices.DeleteFunc(a.ConfigFiles, func(have app.ConfigFile) bool { return have.Path == path })
 		if len(a.ConfigFiles) == n {
-			return fmt.Errorf("--remove-config-file %s: %s has none there; '%s' lists them", path, a.Name, "ltc config files "+a.Name)
+			return fmt.Errorf("--remove-config-file %s: %s has none there; '%s' lists them", path, a.Name, "ltc config-files "+a.Name)
 		}
 	}
 	return nil

@@ -12,9 +12,8 @@ import (
 
 func newCA(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:     "ca",
-		GroupID: cmdutil.GroupTarget,
-		Short:   "Print the CA certificate of the apps, for trusted HTTPS",
+		Use:   "ca",
+		Short: "Print the CA certificate for HTTPS to apps",
 		Long: `Print the certificate of the CA that signs the HTTPS certificates of apps under the
 cluster's domain.
 

@@ -18,7 +18,6 @@ func newCells(st *cmdutil.Streams) *cobra.Command {
 	return cmdutil.ListCommand(st, &cobra.Command{
 		Use:     "cells",
 		Aliases: []string{"ce"},
-		GroupID: cmdutil.GroupSee,
 		Short:   "List cells and their free capacity",
 		Example: st.Program + " cells\n" + st.Program + " cells -o json",
 	}, cmdutil.List[api.CellStatus]{

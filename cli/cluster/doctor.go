@@ -23,10 +23,9 @@ func newDoctor(st *cmdutil.Streams) *cobra.Command {
 	var host bool
 	var h hostFlags
 	cmd := &cobra.Command{
-		Use:     "doctor",
-		GroupID: cmdutil.GroupHelp,
-		Short:   "Diagnose problems of the cluster or of this machine",
-		Long: `Diagnose problems of the cluster: certificates, versions, clocks, disks, cells, apps
+		Use:   "doctor",
+		Short: "Diagnose problems in the cluster or on this machine",
+		Long: `Diagnose problems in the cluster: certificates, versions, clocks, disks, cells, apps
 and the router. Each problem comes with a suggested fix.
 
 With --host, or when no target is set, it checks this machine instead: kernel

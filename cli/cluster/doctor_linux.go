@@ -16,8 +16,8 @@ import (
 type hostFlags struct{ dataDir, file string }
 
 func (h *hostFlags) register(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&h.dataDir, "data-dir", "", "with --host: data `FOLDER` of Lattice [the same as for 'up']")
-	cmd.Flags().StringVar(&h.file, "config", "", "with --host: configuration `FILE` of Lattice")
+	cmd.Flags().StringVar(&h.dataDir, "data-dir", "", "with --host: Lattice's data `DIR` (default: the same as for 'up')")
+	cmd.Flags().StringVar(&h.file, "config", "", "with --host: Lattice's configuration `FILE`")
 }
 
 // config returns the ports and folders that Lattice uses. A host with only a cell's

@@ -12,15 +12,14 @@ import (
 
 func newDomain(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:     "domain",
-		GroupID: cmdutil.GroupServe,
-		Short:   "Let apps reach each other by the names of your own domains",
-		Long: `Let apps reach each other by the names of your own domains. Inside containers, all names below the
-cluster's domain lead to the routers. So do names in a domain that you add, but only those for which
-an app has a route. All others are resolved as on the host. A route that a user who is limited to
-projects has added only counts in its own project.
+		Use:   "domain",
+		Short: "Let apps reach each other through your own domains",
+		Long: `Let apps reach each other through your own domains. Inside containers, all names under the
+cluster's domain resolve to the routers. Names in a domain that you add do too, if an app has a
+route for them. All other names resolve as they do on the host. If a user who is limited to
+projects adds a route, it only affects name resolution in that project.
 
-This doesn't let such users add routes in the domain: 'projects add-domain' does.`,
+To let such users add routes in the domain, use 'projects add-domain'.`,
 		Example: st.Program + " domain add example.com\n" + st.Program + " domain list",
 		Args:    cmdutil.OnlySubcommands,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return cmd.Help() },

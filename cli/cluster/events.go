@@ -21,7 +21,6 @@ func newEvents(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "events [APP]",
 		Aliases: []string{"ev"},
-		GroupID: cmdutil.GroupLogs,
 		Short:   "List events in the cluster",
 		Long: `List events in the cluster, oldest first: changes and who made them, where instances
 were placed and why, crashes, and cells that joined or left. The brain keeps the last
@@ -32,8 +31,8 @@ were placed and why, crashes, and cells that joined or left. The brain keeps the
 			st.Program + " events --kind instance.crashed,cell -o json",
 		Args: cmdutil.RangeArgs(0, 1, "APP"),
 	}
-	cmd.Flags().StringVar(&q.Cell, "cell", "", "only show events of this `CELL`")
-	cmd.Flags().StringVar(&q.Task, "task", "", "only show events of this `TASK`")
+	cmd.Flags().StringVar(&q.Cell, "cell", "", "only show events for `CELL`")
+	cmd.Flags().StringVar(&q.Task, "task", "", "only show events for `TASK`")
 	cmd.Flags().StringVar(&q.Kind, "kind", "", "only show these `KINDS`, separated by commas, such as instance.crashed or cell")
 	cmd.Flags().IntVarP(&q.Limit, "lines", "n", 100, "start with the last `N` events; -1 for all")
 	cmd.Flags().BoolVarP(&follow, "follow", "f", false, "keep printing new events until Ctrl-C")

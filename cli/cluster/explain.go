@@ -27,8 +27,7 @@ func newExplain(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "explain APP[/INDEX] | TASK | CELL",
 		Aliases: []string{"why"},
-		GroupID: cmdutil.GroupHelp,
-		Short:   "Explain the state of an app, task or cell and suggest what to do",
+		Short:   "Explain the state of an app, task or cell",
 		Long: `Explain why an app, a task or a cell is in its current state: what was requested, where
 it was placed and why, what happened since, what blocks it now, and which command to
 run next. For an app it picks the instance with the most trouble, unless you name

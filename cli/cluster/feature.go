@@ -14,12 +14,11 @@ import (
 
 func newFeature(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:     "feature",
-		GroupID: cmdutil.GroupImages,
-		Short:   "Enable or disable features of the cluster",
+		Use:   "feature",
+		Short: "Enable or disable cluster features",
 		Long: `Enable or disable features for all users. Only admins can do this.
 
-Without docker-images nothing runs that needs an image from another registry: new apps
+While docker-images is disabled, images from external registries can't run: new apps
 and tasks are rejected, and running instances stop until the feature is enabled again.
 Tasks that were already submitted still run. Bundled images and images pushed to the
 cluster or built in it are not affected.`,

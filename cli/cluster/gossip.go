@@ -15,7 +15,6 @@ import (
 func newGossip(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "gossip rotate",
-		GroupID: cmdutil.GroupServe,
 		Short:   "Rotate the gossip encryption key",
 		Example: st.Program + " gossip rotate",
 		Args:    cmdutil.OnlySubcommands,

@@ -11,13 +11,12 @@ import (
 
 func newRebalance(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:     "rebalance",
-		GroupID: cmdutil.GroupApps,
-		Short:   "Rebalance instances across cells",
+		Use:   "rebalance",
+		Short: "Rebalance instances across cells",
 		Long: `Rebalance instances across cells. This continues after the command has exited.
 
-It first moves instances that violate the placement rules of their app, then those of
-apps that could be spread better over zones and cells, then some from the fullest cells
+It first moves instances that violate their app's placement rules. Then it spreads apps more evenly
+across zones and cells, and finally it moves instances from the fullest cells
 to the emptiest. Each replacement is healthy before the old instance stops, so no
 request fails.
 

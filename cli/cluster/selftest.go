@@ -22,7 +22,6 @@ func newTest(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "test",
 		Aliases: []string{"te"},
-		GroupID: cmdutil.GroupHelp,
 		Short:   "Run an end-to-end test of the cluster",
 		Long: "Run an end-to-end test of the cluster with a temporary app, which is deleted afterwards.\n" +
 			"It takes about half a minute, works offline, and needs room for four instances with 64 MiB each.",
@@ -30,7 +29,9 @@ func newTest(st *cmdutil.Streams) *cobra.Command {
 		Args:    cmdutil.RangeArgs(0, 0, ""),
 	}
 	cmd.Flags().DurationVarP(&timeout, "timeout", "t", timeout, "stop after `DURATION`")
-	cmd.Flags().StringVar(&router, "router", "", "test the router at `HOST:PORT` [the brain's]")
+	cmd.Flags().BoolP("verbose", "v", false, "no effect; the ltc of 2015 had it")
+	cmd.Flag("verbose").Hidden = true
+	cmd.Flags().StringVar(&router, "router", "", "test the router at `HOST:PORT` (default: the brain's router)")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if timeout <= 0 {
 			return cmdutil.UsageError(cmd, "--timeout %v: must be more than 0", timeout)

@@ -24,9 +24,8 @@ type simulateCmd struct {
 func newSimulate(st *cmdutil.Streams) *cobra.Command {
 	var s simulateCmd
 	cmd := &cobra.Command{
-		Use:     "simulate [FILE]",
-		GroupID: cmdutil.GroupHelp,
-		Short:   "Simulate where apps would run, without changing anything",
+		Use:   "simulate [FILE]",
+		Short: "Simulate where apps would run",
 		Long: `Simulate where apps would run, without changing anything.
 
 A scenario is a YAML file with cells, apps, tasks and events, such as the loss of a cell or
@@ -43,9 +42,9 @@ fails if something doesn't fit in the end.`,
 	}
 	fl := cmd.Flags()
 	fl.BoolVar(&s.live, "live", false, "start from the current state of the cluster")
-	fl.StringArrayVar(&s.lose, "lose", nil, "finally lose `CELL`; may be repeated")
-	fl.StringArrayVar(&s.loseZones, "lose-zone", nil, "finally lose all cells in `ZONE`; may be repeated")
-	fl.BoolVar(&s.rebalance, "rebalance", false, "finally rebalance instances across cells")
+	fl.StringArrayVar(&s.lose, "lose", nil, "simulate the loss of `CELL` at the end; may be repeated")
+	fl.StringArrayVar(&s.loseZones, "lose-zone", nil, "simulate the loss of all cells in `ZONE` at the end; may be repeated")
+	fl.BoolVar(&s.rebalance, "rebalance", false, "rebalance instances across cells at the end")
 	fl.StringVar(&s.svg, "svg", "", "write a picture of the cells to `FILE`")
 	out := cmdutil.FormatFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {

@@ -29,19 +29,18 @@ func newSupportBundle(st *cmdutil.Streams) *cobra.Command {
 	var file string
 	var h hostFlags
 	cmd := &cobra.Command{
-		Use:     "support-bundle",
-		GroupID: cmdutil.GroupHelp,
-		Short:   "Collect diagnostics in one file to attach to a bug report",
+		Use:   "support-bundle",
+		Short: "Collect diagnostics for a bug report",
 		Long: `Collect diagnostics in one file to attach to a bug report: the results of 'doctor' for the
 cluster and this machine, settings, the state of apps, tasks and cells, events, and the
 brain's log and goroutines. What can't be collected is listed in errors.txt.
 
 Tokens, passwords, keys and values of environment variables are removed from all files.
-Logs of apps are not included.`,
+App logs are not included.`,
 		Example: st.Program + " support-bundle\n" + st.Program + " support-bundle -o /tmp/lattice.tar.gz",
 		Args:    cmdutil.RangeArgs(0, 0, ""),
 	}
-	cmd.Flags().StringVarP(&file, "output", "o", "", "write to `FILE`, which must not exist yet [lattice-support-DATE.tar.gz]")
+	cmd.Flags().StringVarP(&file, "output", "o", "", "write to `FILE`, which must not exist yet (default: lattice-support-DATE.tar.gz)")
 	h.register(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		now := time.Now()

@@ -15,9 +15,9 @@ import (
 
 func newToken(st *cmdutil.Streams) *cobra.Command {
 	cmd := newTokenCreate(st)
-	cmd.Use, cmd.GroupID, cmd.Args = "token", cmdutil.GroupServe, cmdutil.OnlySubcommands
-	cmd.Short = "Create, list and revoke the tokens with which cells join"
-	cmd.Long = `Create a token with which cells join the cluster, and print it.
+	cmd.Use, cmd.Args = "token", cmdutil.OnlySubcommands
+	cmd.Short = "Manage the join tokens for new cells"
+	cmd.Long = `Create a token that lets cells join the cluster, and print it.
 
 It is only shown once, because Lattice stores just a hash. A cell needs it only to join, and
 then has its own certificate. A token expires after 24 hours unless --ttl is given.`
@@ -39,7 +39,7 @@ func newTokenCreate(st *cmdutil.Streams) *cobra.Command {
 		Args:    cmdutil.RangeArgs(0, 0, ""),
 	}
 	cmd.Flags().DurationVar(&ttl, "ttl", api.DefaultJoinTokenTTL, "let the token expire after `DURATION`, such as 30m or 24h")
-	cmd.Flags().IntVar(&uses, "uses", 0, "allow at most `N` cells to join [any number]")
+	cmd.Flags().IntVar(&uses, "uses", 0, "allow at most `N` cells to join (default: any number)")
 	out := cmdutil.FormatFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if ttl <= 0 {
@@ -96,7 +96,7 @@ func tokenTable(tokens []api.JoinTokenStatus) *cmdutil.Table {
 func newTokenRevoke(st *cmdutil.Streams) *cobra.Command {
 	return &cobra.Command{
 		Use:     "revoke ID…",
-		Short:   "Revoke join tokens; cells that already joined are unaffected",
+		Short:   "Revoke join tokens, without affecting joined cells",
 		Example: st.Program + " token revoke ID",
 		Args:    cmdutil.RangeArgs(1, -1, "the ID of at least one token"),
 		RunE:    cmdutil.RemoveEach(st, "tokens", (*client.Client).RevokeJoinToken, "Token %s revoked."),

@@ -15,9 +15,8 @@ func newTop(st *cmdutil.Streams) *cobra.Command {
 	order := string(tui.ByCPU)
 	lines := 0
 	cmd := &cobra.Command{
-		Use:     "top",
-		GroupID: cmdutil.GroupSee,
-		Short:   "Show the resource usage of instances, highest first",
+		Use:   "top",
+		Short: "Show the resource usage of instances, highest first",
 		Long: "Show the resource usage of instances, highest first, and keep it updated. It is printed once if the output\n" +
 			"is not a terminal, or with --output or --lines.",
 		Example: st.Program + " top\n" + st.Program + " top --sort memory --lines 10\n" + st.Program + " top --output json",

@@ -18,14 +18,13 @@ import (
 
 func newUser(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:     "user",
-		GroupID: cmdutil.GroupTarget,
-		Short:   "Manage users",
+		Use:   "user",
+		Short: "Manage users",
 		Long: `Manage the users of the cluster. The admin token works independently of them.
 
 An admin can do everything. An editor can change apps, tasks and volumes, but nothing that
 concerns the whole cluster. A viewer can see everything except secrets, and change nothing.
-Editors and viewers can be limited to projects; they then see nothing of the others.
+Editors and viewers can be limited to projects; they then can't see other projects.
 
 Each user has a token for 'target' and the dashboard. A password is only for the dashboard.`,
 		Example: st.Program + " user add ann --project shop\n" +
@@ -54,7 +53,7 @@ With --password-stdin the user can also log in to the dashboard with name and pa
 			"pass show lattice | " + st.Program + " user add bob --role admin --password-stdin",
 		Args: cmdutil.RangeArgs(1, 1, "NAME"),
 	}
-	f.register(cmd, "[viewer, with --project editor]")
+	f.register(cmd, "[viewer, or editor with --project]")
 	cmd.Flags().BoolVar(&stdin, "password-stdin", false, "also set a password for the dashboard, read from standard input")
 	out := cmdutil.FormatFlag(cmd)
 	cmd.RunE = cmdutil.WithClient(func(ctx context.Context, c *client.Client, args []string) error {
@@ -84,8 +83,8 @@ type rightsFlags struct {
 }
 
 func (f *rightsFlags) register(cmd *cobra.Command, byDefault string) {
-	cmd.Flags().StringVar(&f.role, "role", "", "`ROLE` of the user: admin, editor or viewer "+byDefault)
-	cmd.Flags().StringArrayVar(&f.projects, "project", nil, "limit the user to `PROJECT`; repeat it for more, '*' is all")
+	cmd.Flags().StringVar(&f.role, "role", "", "the user's `ROLE`: admin, editor or viewer "+byDefault)
+	cmd.Flags().StringArrayVar(&f.projects, "project", nil, "limit the user to `PROJECT`; may be repeated; '*' means all projects")
 }
 
 // rights returns what the flags say. Projects is nil if there are none, and empty for all.
@@ -114,8 +113,8 @@ func newUserUpdate(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "update NAME",
 		Short: "Change a user's role and projects",
-		Long: `Change the role of a user, or the projects that the user is limited to. The token and the
-password stay the same. What the user has open ends at once.`,
+		Long: `Change a user's role, or the projects they are limited to. Their token and password stay the same,
+			but their open sessions end immediately.`,
 		Example: st.Program + " user update ann --role viewer\n" + st.Program + " user update ann --project shop --project blog\n" + st.Program + " user update ann --project '*'",
 		Args:    cmdutil.RangeArgs(1, 1, "NAME"),
 	}

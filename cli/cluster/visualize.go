@@ -25,9 +25,8 @@ func newVisualize(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "visualize",
 		Aliases: []string{"vz"},
-		GroupID: cmdutil.GroupSee,
-		Short:   "Show how instances are distributed over the cells",
-		Long: "Show how instances are distributed over the cells, one dot per instance: green is running, yellow starting, red crashed.\n" +
+		Short:   "Show how instances are spread across cells",
+		Long: "Show how instances are spread across cells, one dot per instance: green is running, yellow starting, red crashed.\n" +
 			"--graphical shows the cells as boxes on the whole terminal and keeps them updated.",
 		Example: st.Program + " visualize\n" + st.Program + " visualize --rate 1s\n" + st.Program + " visualize --graphical",
 		Args:    cmdutil.RangeArgs(0, 0, ""),

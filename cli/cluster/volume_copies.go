@@ -20,20 +20,20 @@ func newVolumesBackup(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "backup VOLUME…",
 		Short: "Back up volumes, now or on a schedule",
-		Long: `Save a copy of each volume where the brain keeps backups: in its data folder, or at
---volume-backups, which can also be in S3. VOLUME is as in 'volumes remove'.
+		Long: `Back up volumes to the brain's data directory, or to the directory or S3 bucket in its
+--volume-backups. VOLUME is as in 'volumes remove'.
 
-The instances that use a volume are paused until it is read: requests to them wait. Programs
-that keep data in memory for long need --stop, which stops them properly and starts them again.
+The instances that use a volume are paused while it is read, and requests to them wait. For
+programs that keep unsaved data in memory, use --stop, which shuts them down cleanly and starts them again.
 
-With --every the brain makes a backup at those times, until --every off. Times are in UTC.`,
+With --every, the brain makes backups on that schedule until you pass --every off. Times are in UTC.`,
 		Example: st.Program + " volumes backup db/data/0\n" + st.Program + " volumes backup db --stop\n" +
 			st.Program + " volumes backup db --every '30 3 * * *' --keep 7",
 		Args: cmdutil.RangeArgs(1, -1, "at least one VOLUME"),
 	}
 	cmd.Flags().BoolVar(&r.Stop, "stop", false, "stop the instances that use it instead of pausing them")
 	cmd.Flags().StringVar(&p.Cron, "every", "", "back up regularly: `CRON` as for 'schedule', or off")
-	cmd.Flags().IntVar(&p.Keep, "keep", 0, "with --every: delete all but the newest `NUMBER` of backups [keep all]")
+	cmd.Flags().IntVar(&p.Keep, "keep", 0, "with --every: keep only the newest `N` backups (default: all)")
 	cmd.RunE = func(cmd *cobra.Command, names []string) error {
 		if p.Keep != 0 && p.Cron == "" {
 			return cmdutil.UsageError(cmd, "--keep needs --every")
@@ -71,13 +71,14 @@ func newVolumesMove(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "move VOLUME… --to CELL",
 		Short: "Move volumes to another cell",
-		Long: `Move volumes to another cell, with the instances that use them, which are stopped meanwhile.
-VOLUME is as in 'volumes remove'. If it is interrupted, the volume stays where it was. Move all
-volumes of an instance, because it runs only where all of them are.`,
+		Long: `Move volumes to another cell, along with the instances that use them, which are stopped
+during the move.
+VOLUME is as in 'volumes remove'. If the move is interrupted, the volume stays where it was. An
+instance's volumes must all be on one cell, so move them together.`,
 		Example: st.Program + " volumes move db/data/0 --to cell-2\n" + st.Program + " volumes move db --to cell-2",
 		Args:    cmdutil.RangeArgs(1, -1, "at least one VOLUME"),
 	}
-	cmd.Flags().StringVar(&r.Cell, "to", "", "the `CELL` that gets them")
+	cmd.Flags().StringVar(&r.Cell, "to", "", "move them to `CELL`")
 	cmd.RunE = func(cmd *cobra.Command, names []string) error {
 		if r.Cell == "" {
 			return cmdutil.UsageError(cmd, "move needs --to CELL")
@@ -104,15 +105,14 @@ func newVolumesRestore(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "restore BACKUP",
 		Short: "Restore a volume from a backup",
-		Long: `Make a volume from a backup that 'volumes backups' lists. It replaces the volume that was
-backed up, or the one of --as, if there is one; the instances that use it are restarted. If it is
-interrupted, the volume stays as it was.`,
+		Long: `Restore a backup that 'volumes backups' lists. This replaces the volume that was backed up, or the one given by --as,
+			and restarts the instances that use it. If the restore is interrupted, the volume is unchanged.`,
 		Example: st.Program + " volumes restore db.data.0.20261224t033000000z\n" +
 			st.Program + " volumes restore db.data.0.20261224t033000000z --as copy/data/0 --cell cell-2",
 		Args: cmdutil.RangeArgs(1, 1, "a BACKUP"),
 	}
-	cmd.Flags().StringVar(&r.Volume, "as", "", "make this `VOLUME`: APP/NAME/INDEX or NAME.PROJECT")
-	cmd.Flags().StringVar(&r.Cell, "cell", "", "put it on this `CELL` [where the volume is, or was]")
+	cmd.Flags().StringVar(&r.Volume, "as", "", "restore to `VOLUME`: APP/NAME/INDEX or NAME.PROJECT")
+	cmd.Flags().StringVar(&r.Cell, "cell", "", "put it on this `CELL` (default: the volume's current or last cell)")
 	cmd.Flags().BoolVarP(&force, "force", "f", false, "don't ask before replacing a volume")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		c, err := cmdutil.Client()
@@ -169,11 +169,12 @@ func confirmRestore(st *cmdutil.Streams, cmd *cobra.Command, c *client.Client, b
 
 func newVolumesBackups(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "backups", Short: "List backups of volumes",
-		Long:    "List the backups of volumes, the newest first. They are tar archives, compressed with zstd.",
+		Use: "backups", Short: "List volume backups",
+		Long:    "List volume backups, newest first. They are tar archives, compressed with zstd.",
 		Example: st.Program + " volumes backups\n" + st.Program + " volumes backups remove db.data.0.20261224t033000000z",
 	}
-	remove := &cobra.Command{Use: "remove BACKUP…", Aliases: []string{"rm", "delete"}, Short: "Delete backups of volumes", Args: cmdutil.RangeArgs(1, -1, "at least one BACKUP"),
+	remove := &cobra.Command{Use: "remove BACKUP…", Aliases: []string{"rm", "delete"}, Short: "Delete volume backups",
+		Args:    cmdutil.RangeArgs(1, -1, "at least one BACKUP"),
 		Example: st.Program + " volumes backups remove db.data.0.20261224t033000000z"}
 	remove.RunE = cmdutil.RemoveEach(st, "backups", (*client.Client).RemoveVolumeBackup, "%s deleted.")
 	cmd.AddCommand(remove)

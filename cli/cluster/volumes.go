@@ -17,13 +17,12 @@ func newVolumes(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "volumes",
 		Aliases: []string{"volume"},
-		GroupID: cmdutil.GroupApps,
 		Short:   "List persistent volumes",
 		Long: `List the persistent volumes of apps and tasks. A volume is on the disk of one cell, and the
-instances that use it stay there. Volumes of an app are called APP/NAME/INDEX: each instance has
-its own. Volumes of a project, as in Compose files, are called NAME.PROJECT: all instances of all
-apps that name one share it. Volumes outlive instances, updates and the app. An ORPHAN belongs to
-no app any more; a new app of the same name gets it again.`,
+instances that use it stay there. An app's volumes are called APP/NAME/INDEX, and each instance has
+its own. A project's volumes, as in Compose files, are called NAME.PROJECT, and are shared by all
+apps that mount them. Volumes outlive instances, updates and the app. An ORPHAN's app was removed;
+a new app with the same name reuses it.`,
 		Example: st.Program + " volumes\n" + st.Program + " volumes -o json\n" + st.Program + " volumes remove redis/data/0",
 	}
 	list := cmdutil.List[app.VolumeStatus]{
@@ -71,8 +70,8 @@ func newVolumesRemove(st *cmdutil.Streams) *cobra.Command {
 		Use:     "remove VOLUME…",
 		Aliases: []string{"rm", "delete"},
 		Short:   "Delete volumes and all data in them",
-		Long: `Delete volumes and all data in them. VOLUME is a name or an ID from 'volumes', APP/NAME for
-the volumes of all indexes, or APP for all volumes of an app. A volume that is in use can't be
+		Long: `Delete volumes and all data in them. VOLUME is a name or an ID from 'volumes', APP/NAME
+for that volume of every instance, or APP for all of an app's volumes. A volume that is in use can't be
 deleted: stop the app or scale it down first. On a cell that is offline, a volume is deleted when
 the cell returns.`,
 		Example: st.Program + " volumes remove redis/data/0\n" + st.Program + " volumes remove redis --force\n" +

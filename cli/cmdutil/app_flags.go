@@ -25,9 +25,9 @@ type AppFlags struct {
 	env     []string
 	envFile string
 
-	Monitor, Startup, Readiness checkFlags
-	NoMonitor, NoReadiness      bool
-	Statuses                    string
+	Check, Startup, Readiness checkFlags
+	NoCheck, NoReadiness      bool
+	Statuses                  string
 
 	routes, tcpRoutes, udpRoutes []string
 	RouteOptions                 []string
@@ -42,8 +42,11 @@ func (f *AppFlags) Register(cmd *cobra.Command) {
 	f.registerChecks(fl)
 	fl.StringArrayVarP(&f.routes, "http-route", "R", nil, "route `HOST[/PATH][:PORT]` to the app instead of APP.DOMAIN; may be repeated")
 	fl.StringArrayVar(&f.RouteOptions, "route-option", nil, routeOptionHelp+strings.Join(app.RouteOptionKeys(), ", "))
-	fl.StringArrayVarP(&f.tcpRoutes, "tcp-route", "T", nil, "forward TCP port `[ADDRESS:]EXTERNAL[:PORT]` of the router to the app; auto picks a free one; append ,sni=NAME ,proxy-protocol or ,idle-timeout=TIME for options; may be repeated")
-	fl.StringArrayVar(&f.udpRoutes, "udp-route", nil, "forward UDP port `[ADDRESS:]EXTERNAL[:PORT]` of the router to the app; append ,idle-timeout=TIME to change when a client is forgotten; may be repeated")
+	fl.StringArrayVarP(&f.tcpRoutes, "tcp-route", "T", nil, "forward a TCP port from the router to the app: "+
+		"`[ADDRESS:]EXTERNAL[:PORT]`; auto picks a free port; append ,sni=NAME ,proxy-protocol or ,idle-timeout=TIME for options; may "+
+		"be repeated")
+	fl.StringArrayVar(&f.udpRoutes, "udp-route", nil, "forward a UDP port from the router to the app: `[ADDRESS:]EXTERNAL[:PORT]`; "+
+		"append ,idle-timeout=TIME to change when idle sessions expire; may be repeated")
 	fl.BoolVar(&f.values.NoRoutes, "no-routes", false, "don't route HTTP requests to the app")
 	fl.BoolVarP(&f.Root, "run-as-root", "r", false, "")
 	fl.Lookup("run-as-root").Hidden = true
@@ -66,32 +69,35 @@ func (f *AppFlags) RegisterFields(fl *pflag.FlagSet, only ...string) {
 
 // registerChecks adds the flags for health checks.
 func (f *AppFlags) registerChecks(fl *pflag.FlagSet) {
-	m, r := &f.Monitor, &f.Readiness
-	m.prefix = "monitor"
-	fl.IntVarP(&m.port, "monitor-port", "M", 0, "healthy if `PORT` accepts connections [the primary port]")
-	fl.StringVarP(&m.url, "monitor-url", "U", "", "healthy if GET `PORT:/PATH` returns 2xx or 3xx; a whole URL also sets the host, or HTTPS")
-	fl.StringVar(&m.command, "monitor-command", "", "healthy if `COMMAND` exits with 0 inside the instance; a JSON list of words runs without a shell")
-	fl.BoolVar(&f.NoMonitor, "no-monitor", false, "don't check: healthy as long as the process runs")
-	fl.DurationVar(&m.timeout, "monitor-timeout", app.DefaultCheckTimeout, "fail a check after `DURATION`")
-	fl.DurationVar(&m.interval, "monitor-interval", 0, "check a healthy instance every `DURATION` [5s]")
-	fl.IntVar(&m.failures, "monitor-failures", 0, "restart an instance after `N` failed checks in a row [3]")
-	fl.StringVar(&f.Statuses, "monitor-statuses", "", "HTTP status `CODES` that count as healthy in all checks, like 200-299,401 [200-399]")
+	m, r := &f.Check, &f.Readiness
+	m.prefix = "check"
+	fl.IntVarP(&m.port, "check-port", "M", 0, "healthy if `PORT` accepts connections (default: the primary port)")
+	fl.StringVarP(&m.url, "check-url", "U", "",
+		"healthy if GET `PORT:/PATH` returns 2xx or 3xx; a full URL can also set the host and HTTPS")
+	fl.StringVar(&m.command, "check-command", "",
+		"healthy if `COMMAND` exits with 0 inside the instance; a JSON array runs without a shell")
+	fl.BoolVar(&f.NoCheck, "no-check", false, "disable the health check; an instance is healthy while its process runs")
+	fl.DurationVar(&m.timeout, "check-timeout", app.DefaultCheckTimeout, "fail a check after `DURATION`")
+	fl.DurationVar(&m.interval, "check-interval", 0, "check a healthy instance every `DURATION` (default: 5s)")
+	fl.IntVar(&m.failures, "check-failures", 0, "restart an instance after `N` failed checks in a row (default: 3)")
+	fl.StringVar(&f.Statuses, "check-statuses", "",
+		"HTTP status `CODES` that count as healthy in all checks, such as 200-299,401 (default: 200-399)")
 
-	f.Startup.register(fl, "startup", "started once")
-	fl.DurationVar(&f.Startup.interval, "startup-interval", 0, "check a starting instance every `DURATION` [250ms]")
-	r.register(fl, "readiness", "gets requests while")
-	fl.BoolVar(&f.NoReadiness, "no-readiness", false, "don't check readiness, and ignore the HEALTHCHECK of the image")
-	fl.DurationVar(&r.timeout, "readiness-timeout", 0, "fail a readiness check after `DURATION` [1s]")
-	fl.DurationVar(&r.interval, "readiness-interval", 0, "check readiness every `DURATION` [5s]")
-	fl.IntVar(&r.failures, "readiness-failures", 0, "stop sending requests after `N` failed readiness checks in a row [3]")
+	f.Startup.register(fl, "startup", "an instance has started once")
+	fl.DurationVar(&f.Startup.interval, "startup-interval", 0, "check a starting instance every `DURATION` (default: 250ms)")
+	r.register(fl, "readiness", "send requests only while")
+	fl.BoolVar(&f.NoReadiness, "no-readiness", false, "don't check readiness, and ignore the image's HEALTHCHECK")
+	fl.DurationVar(&r.timeout, "readiness-timeout", 0, "fail a readiness check after `DURATION` (default: 1s)")
+	fl.DurationVar(&r.interval, "readiness-interval", 0, "check readiness every `DURATION` (default: 5s)")
+	fl.IntVar(&r.failures, "readiness-failures", 0, "stop sending requests after `N` failed readiness checks in a row (default: 3)")
 }
 
 // Conflict returns an error if flags contradict each other.
 func (f *AppFlags) Conflict(cmd *cobra.Command) error {
 	return cmp.Or(
-		f.Monitor.Conflict(cmd, "no-monitor"),
-		MutuallyExclusive(cmd, "no-monitor", "monitor-interval"),
-		MutuallyExclusive(cmd, "no-monitor", "monitor-failures"),
+		f.Check.Conflict(cmd, "no-check"),
+		MutuallyExclusive(cmd, "no-check", "check-interval"),
+		MutuallyExclusive(cmd, "no-check", "check-failures"),
 		f.Startup.Conflict(cmd),
 		f.Readiness.Conflict(cmd, "no-readiness"),
 		MutuallyExclusive(cmd, "http-route", "no-routes"),

@@ -111,20 +111,20 @@ func (f *checkFlags) optional() (*app.Check, error) {
 // checks sets the health checks of a.
 func (f *AppFlags) checks(a *app.App) error {
 	var errs [3]error
-	a.Check, errs[0] = f.Monitor.check()
+	a.Check, errs[0] = f.Check.check()
 	a.Startup, errs[1] = f.Startup.optional()
 	a.Readiness, errs[2] = f.Readiness.optional()
 	if err := cmp.Or(errs[:]...); err != nil {
 		return err
 	}
-	if f.NoMonitor {
+	if f.NoCheck {
 		a.Check.Type = app.CheckNone
 	}
 	if f.NoReadiness {
 		a.Readiness = &app.Check{Type: app.CheckNone}
 	}
 	if a.Startup != nil {
-		a.Startup.Timeout = app.Duration(f.Monitor.timeout)
+		a.Startup.Timeout = app.Duration(f.Check.timeout)
 	}
 	return f.setStatuses(a)
 }
@@ -138,7 +138,7 @@ func (f *AppFlags) setStatuses(a *app.App) error {
 		}
 	}
 	if !used {
-		return errors.New("--monitor-statuses has no effect without --monitor-url, --startup-url or --readiness-url")
+		return errors.New("--check-statuses has no effect without --check-url, --startup-url or --readiness-url")
 	}
 	return nil
 }

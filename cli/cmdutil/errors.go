@@ -186,7 +186,7 @@ func UnknownCommand(cmd *cobra.Command, name string) error {
 		}
 	}
 	f := &Failure{Code: ExitFailed, Err: fmt.Errorf("%q is not a command of %s", name, root.Name())}
-	f.Hint = "'" + root.CommandPath() + " help' lists the commands"
+	f.Hint = "'" + root.CommandPath() + " help all' lists the commands"
 	if near := closestMatch(name, names); near != "" {
 		f.Hint = "did you mean '" + root.CommandPath() + " " + near + "'?"
 	}

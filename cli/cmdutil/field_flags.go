@@ -128,7 +128,7 @@ func parseVolume(text string) (app.Volume, error) {
 		return v, err
 	}
 	if info, err := os.Stat(v.Source); err != nil || !info.IsDir() {
-		return v, app.Invalid("there is no folder %s for the volume at %s: create it, or use NAME:/PATH for an empty volume", v.Source, v.Path)
+		return v, app.Invalid("there is no directory %s for the volume at %s: create it, or use NAME:/PATH for an empty volume", v.Source, v.Path)
 	}
 	v.Folder, err = filepath.Abs(v.Source)
 	v.Source = compose.FolderVolumeName(filepath.Dir(v.Folder), v.Folder)

@@ -16,7 +16,7 @@ type LoginFlags struct {
 }
 
 func (f *LoginFlags) Register(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&f.username, "registry-username", "", "pull this image as `USER`; 'registry login' saves a login for all")
+	cmd.Flags().StringVar(&f.username, "registry-username", "", "pull this image as `USER`; 'registry login' saves a login for all apps")
 	cmd.Flags().BoolVar(&f.stdin, "registry-password-stdin", false, "read the password from standard input instead of prompting")
 }
 

@@ -146,14 +146,14 @@ func isProjectName(kinds []string) bool {
 }
 
 // ArgKinds returns what argument i of cmd can be according to its usage line, such as APP
-// and TASK. The last argument may be repeated. NAME is a schedule in commands for tasks.
+// and TASK. The last argument may be repeated. NAME is a schedule in the commands for schedules.
 func ArgKinds(cmd *cobra.Command, i int) []string {
 	words := strings.Fields(strings.ReplaceAll(cmd.Use, " | ", "|"))[1:]
 	if len(words) == 0 || i >= len(words) && !strings.HasSuffix(words[len(words)-1], "…") {
 		return nil
 	}
 	kinds := strings.FieldsFunc(words[min(i, len(words)-1)], func(r rune) bool { return r < 'A' || r > 'Z' })
-	if cmd.GroupID == GroupTasks && slices.Equal(kinds, []string{"NAME"}) {
+	if strings.Contains(cmd.Name(), "schedule") && slices.Equal(kinds, []string{"NAME"}) {
 		return []string{"SCHEDULE"}
 	}
 	if cmd.HasParent() && cmd.Parent().Name() == "compose" { // its services are those of a Compose file

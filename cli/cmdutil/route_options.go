@@ -9,7 +9,8 @@ import (
 )
 
 // routeOptionHelp describes --route-option of create and update.
-const routeOptionHelp = "set a route option: `[HOST[/PATH]:]KEY=VALUE`, without HOST for all routes; an empty VALUE removes it; may be repeated; KEYs are "
+const routeOptionHelp = "set a route option: `[HOST[/PATH]:]KEY=VALUE`, for all routes if HOST is omitted; an empty VALUE removes it; " +
+	"may be repeated; KEY is one of "
 
 // SetRouteOptions applies --route-option flags to the routes of a. If it has the default
 // routes, defaults returns them written out. same compares two routes.

@@ -52,7 +52,7 @@ func TargetPath() (string, error) {
 	if home == "" {
 		var err error
 		if home, err = os.UserHomeDir(); err != nil {
-			return "", &Failure{Code: ExitFile, Err: err, Hint: "set LATTICE_CLI_HOME to the folder for .lattice/config.json"}
+			return "", &Failure{Code: ExitFile, Err: err, Hint: "set LATTICE_CLI_HOME to the directory for .lattice/config.json"}
 		}
 	}
 	return filepath.Join(home, ".lattice", "config.json"), nil

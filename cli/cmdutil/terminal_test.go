@@ -66,7 +66,7 @@ func TestTexts(t *testing.T) {
 }
 
 func TestClosestMatch(t *testing.T) {
-	names := []string{"create", "cr", "scale", "status", "list", "ls", "logs", "memory-mb", "monitor-port"}
+	names := []string{"create", "cr", "scale", "status", "list", "ls", "logs", "memory-mb", "check-port"}
 	for typed, want := range map[string]string{
 		"creat": "create", "craete": "create", "statsu": "status", "lgos": "logs", "memory": "memory-mb", "memry-mb": "memory-mb", "memry": "memory-mb",
 		"xyzzy": "", "l": "ls", "deploy": "",

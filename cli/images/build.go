@@ -34,18 +34,20 @@ type buildFlags struct {
 func (f *buildFlags) register(cmd *cobra.Command) {
 	f.memory, f.disk = app.DefaultBuildMemoryMB, app.DefaultBuildDiskMB
 	fl := cmd.Flags()
-	fl.StringVarP(&f.file, "file", "f", "", "`PATH` of the Dockerfile inside DIR [Dockerfile]")
+	fl.StringVarP(&f.file, "file", "f", "", "`PATH` of the Dockerfile inside DIR (default: Dockerfile)")
 	fl.StringArrayVar(&f.args, "build-arg", nil, "set the build argument `NAME=VALUE`; NAME alone copies it from your environment; may be repeated")
-	fl.StringVar(&f.target, "target", "", "build up to `STAGE` of the Dockerfile [the last]")
+	fl.StringVar(&f.target, "target", "", "build up to `STAGE` of the Dockerfile (default: the last stage)")
 	fl.StringVar(&f.builder, "builder", "", "build with the buildpacks in `IMAGE` instead of a Dockerfile")
-	fl.StringArrayVar(&f.packs, "buildpack", nil, "use the buildpack `ID[@VERSION]` of the builder; may be repeated [detected]")
+	fl.StringArrayVar(&f.packs, "buildpack", nil,
+		"use the builder's buildpack `ID[@VERSION]`; may be repeated (default: detected automatically)")
 	fl.StringArrayVarP(&f.env, "env", "e", nil, "set the variable `NAME=VALUE` for buildpacks; NAME alone copies it from your environment; may be repeated")
-	fl.StringArrayVar(&f.secrets, "secret", nil, "let RUN --mount=type=secret,id=ID use a secret of the project: `NAME[:ID]`; may be repeated")
+	fl.StringArrayVar(&f.secrets, "secret", nil,
+		"let RUN --mount=type=secret,id=ID use one of the project's secrets: `NAME[:ID]`; may be repeated")
 	fl.BoolVar(&f.noCache, "no-cache", false, "ignore the build cache")
-	fl.VarP(&f.memory, "memory-mb", "m", "memory limit of the build, in MiB or like 512M or 2G")
-	fl.VarP(&f.disk, "disk-mb", "d", "disk limit of the build, in MiB or like 512M or 10G")
+	fl.VarP(&f.memory, "memory-mb", "m", "memory limit of the build, in MiB or with a unit, such as 512M or 2G")
+	fl.VarP(&f.disk, "disk-mb", "d", "disk limit of the build, in MiB or with a unit, such as 512M or 10G")
 	fl.IntVarP(&f.cpuWeight, "cpu-weight", "c", app.DefaultCPUWeight, "relative `WEIGHT` for CPU time, 1 to 100")
-	fl.DurationVar(&f.timeout, "timeout", app.DefaultBuildTimeout, "cancel the build after `DURATION`")
+	fl.DurationVarP(&f.timeout, "timeout", "t", app.DefaultBuildTimeout, "cancel the build after `DURATION`")
 }
 
 // request returns a request to build dir as the flags say, in the project of an app.
@@ -88,13 +90,12 @@ func (f *buildFlags) request(cmd *cobra.Command, name, dir, forApp string) (app.
 func newBuild(st *cmdutil.Streams) *cobra.Command {
 	var f buildFlags
 	cmd := &cobra.Command{
-		Use:     "build NAME[:TAG] [DIR]",
-		GroupID: cmdutil.GroupImages,
-		Short:   "Build an image from a folder on a cell",
-		Long: `Build an image from a folder on a cell and store it in the cluster's registry as
-cluster/NAME. The folder needs a Dockerfile; --builder uses Cloud Native
-Buildpacks instead. Files listed in .dockerignore are not uploaded; for buildpacks
-that is .cfignore, or .gitignore if there is none. Base images are pulled through
+		Use:   "build NAME[:TAG] [DIR]",
+		Short: "Build an image from a local directory",
+		Long: `Build an image from a local directory. The build runs on a cell, and the image is stored
+in the cluster's registry as cluster/NAME. The directory needs a Dockerfile; --builder uses Cloud Native
+Buildpacks instead. Files listed in .dockerignore are not uploaded; buildpacks use .cfignore
+instead, or .gitignore if there is none. Base images are pulled through
 the cluster's registry.
 
 A build is a task that runs unprivileged in its own container: 'tasks --builds' lists it and

@@ -33,9 +33,8 @@ func knownBuilders() []builder {
 
 func newBuilders(st *cmdutil.Streams) *cobra.Command {
 	return cmdutil.ListCommand(st, &cobra.Command{
-		Use:     "builders",
-		GroupID: cmdutil.GroupImages,
-		Short:   "List buildpack builders for 'build --builder'",
+		Use:   "builders",
+		Short: "List buildpack builders for 'build --builder'",
 		Long: `List buildpack builders for 'build --builder': popular public ones, and those that
 built an image in the cluster. Any other builder works, too. A builder that isn't in
 the cluster's registry yet is pulled with the first build.`,

@@ -19,11 +19,7 @@ import (
 // dropletCommands returns the commands by which the Lattice of 2015 built images. A
 // droplet NAME is the image cluster/NAME.
 func dropletCommands(st *cmdutil.Streams) []*cobra.Command {
-	all := []*cobra.Command{newBuildDroplet(st), newListDroplets(st), newRemoveDroplet(st), newExportDroplet(st), newImportDroplet(st)}
-	for _, cmd := range all {
-		cmd.GroupID = cmdutil.GroupDrops
-	}
-	return all
+	return []*cobra.Command{newBuildDroplet(st), newListDroplets(st), newRemoveDroplet(st), newExportDroplet(st), newImportDroplet(st)}
 }
 
 // paketo is the builder for the buildpacks that Lattice of 2015 had names for.
@@ -44,10 +40,10 @@ func newBuildDroplet(st *cmdutil.Streams) *cobra.Command {
 		Use:     "build-droplet DROPLET BUILDER",
 		Aliases: []string{"bd"},
 		Short:   "Build an image with buildpacks, like 'build --builder'",
-		Long: `Build the image cluster/DROPLET from a folder with buildpacks, like 'build --builder'.
+		Long: `Build the image cluster/DROPLET from a directory with buildpacks, like 'build --builder'.
 
-BUILDER is an image with buildpacks ('builders' lists some) or one of the names known
-from Lattice: go, java, python, ruby, nodejs, php, binary and staticfile, which
+BUILDER is an image with buildpacks ('builders' lists some) or one of these names: go, java,
+python, ruby, nodejs, php, binary and staticfile, which
 select a Paketo buildpack.`,
 		Example: st.Program + " build-droplet web go -p ./web\n" + st.Program + " launch-droplet web web",
 		Args:    cmdutil.RangeArgs(2, 2, "DROPLET and BUILDER"),
@@ -56,7 +52,7 @@ select a Paketo buildpack.`,
 	for _, name := range []string{"builder", "file", "build-arg", "target"} {
 		cmd.Flags().Lookup(name).Hidden = true
 	}
-	cmd.Flags().StringVarP(&dir, "path", "p", ".", "build the folder `DIR`")
+	cmd.Flags().StringVarP(&dir, "path", "p", ".", "build the directory `DIR`")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if f.builder = args[1]; strings.Contains(f.builder, "://") {
 			return cmdutil.UsageError(cmd, "%s is a Cloud Foundry buildpack, which isn't supported: use an image with Cloud Native Buildpacks; '%s builders' lists some", f.builder, st.Program)
@@ -146,7 +142,7 @@ func newExportDroplet(st *cmdutil.Streams) *cobra.Command {
 		Use:     "export-droplet DROPLET",
 		Aliases: []string{"ed"},
 		Short:   "Save a built image to a file, like 'docker save'",
-		Long:    "Save the image cluster/DROPLET to DROPLET.tar in the current folder, like 'docker save'.",
+		Long:    "Save the image cluster/DROPLET to DROPLET.tar in the current directory, like 'docker save'.",
 		Example: st.Program + " export-droplet web",
 		Args:    cmdutil.RangeArgs(1, 1, "DROPLET"),
 		RunE: func(cmd *cobra.Command, args []string) error {

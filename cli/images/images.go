@@ -23,10 +23,8 @@ import (
 func newImages(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "images",
-		GroupID: cmdutil.GroupImages,
 		Short:   "List images in the cluster's registry",
-		Long: `List images in the cluster's registry: those pushed to it or built, and cached images
-from other registries.`,
+		Long:    `List images in the cluster's registry: images that were pushed or built, and cached images from external registries.`,
 		Example: st.Program + " images\n" + st.Program + " images remove cluster/web\n" + st.Program + " images prune --unused 24h",
 	}
 	cmd.AddCommand(newImagesPrune(st), newImagesRemove(st))
@@ -82,8 +80,7 @@ func newImagesPrune(st *cmdutil.Streams) *cobra.Command {
 		Long: `Delete unused images from the brain and cells.
 
 On the brain, images that an app runs or can roll back to are kept, and so are tagged
-images that were pushed, unless --pushed is given. On a cell, images of its current
-instances are kept.
+images that were pushed, unless --pushed is given. Each cell keeps the images that its instances use.
 
 This also happens automatically for images that were unused for --image-age (30 days),
 and sooner when the disk is fuller than --image-disk (85 %).`,
@@ -166,9 +163,8 @@ func removeImage(c *client.Client, ctx context.Context, ref string) error {
 
 func newPush(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:     "push FILE [NAME[:TAG]]",
-		GroupID: cmdutil.GroupImages,
-		Short:   "Push an image file to the cluster's registry",
+		Use:   "push FILE [NAME[:TAG]]",
+		Short: "Push an image file to the cluster's registry",
 		Long: `Push an image file to the cluster's registry: one that 'docker save' wrote, or an OCI
 archive. Only missing layers are uploaded. Apps refer to the image as cluster/NAME.
 'docker push' and skopeo work as well, with your token as the password.`,

@@ -16,10 +16,9 @@ import (
 
 func newRegistry(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:     "registry",
-		GroupID: cmdutil.GroupImages,
-		Short:   "Manage registries and which images may run",
-		Long: `Manage other registries and which images may run.
+		Use:   "registry",
+		Short: "Manage registries and which images may run",
+		Long: `Manage external registries and which images may run.
 
 The brain pulls images for all cells, so nothing needs to be configured on them. Passwords
 are stored encrypted and never shown.`,
@@ -50,8 +49,8 @@ func newRegistryAdd(st *cmdutil.Streams, verb, short string) *cobra.Command {
 		Long: short + `.
 
 HOST is the first part of image names; docker.io is Docker Hub. The connection is tested
-first, unless --no-check is given. Changing a known registry keeps the settings for which
-no flag is given; an empty value removes a setting. The password is kept as long as user
+first, unless --no-check is given. Changing a known registry keeps the settings that you don't
+pass; an empty value removes a setting. The password is kept as long as user
 and mirror stay the same.`,
 		Example: "pass show hub | " + st.Program + " registry " + verb + " docker.io --username me --password-stdin",
 		Args:    cmdutil.RangeArgs(1, 1, "HOST"),
@@ -179,7 +178,7 @@ func newAllowChange(st *cmdutil.Streams, use, short string, change func(now, giv
 		Long: short + `.
 
 In a pattern, * matches anything except a slash, and ** at the end matches anything. As
-soon as there is a pattern, only matching images may run, and bundled ones. Running
+soon as there is a pattern, only matching and bundled images may run. Running
 instances are not affected.`,
 		Example: st.Program + " registry " + use + " 'registry.lan:5000/team/*' 'cluster/**'",
 		Args:    cmdutil.RangeArgs(1, -1, "PATTERN"),

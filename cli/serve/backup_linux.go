@@ -21,8 +21,8 @@ import (
 type nodeFlags struct{ file, dataDir string }
 
 func (f *nodeFlags) register(fs *pflag.FlagSet) {
-	fs.StringVar(&f.file, "config", "", "configuration `FILE` that Lattice was started with ["+install.ConfigFile+" if it exists]")
-	fs.StringVar(&f.dataDir, "data-dir", "", "data `FOLDER` of Lattice, if it isn't the default one")
+	fs.StringVar(&f.file, "config", "", "configuration `FILE` that Lattice was started with (default: "+install.ConfigFile+" if it exists)")
+	fs.StringVar(&f.dataDir, "data-dir", "", "Lattice's data `DIR`, if it isn't the default one")
 }
 
 // read returns the settings of that installation.
@@ -69,7 +69,7 @@ func newBackup(st *cmdutil.Streams) *cobra.Command {
 	var noImages bool
 	var passphraseFile string
 	cmd := &cobra.Command{
-		Use: "backup FILE", GroupID: cmdutil.GroupServe,
+		Use:   "backup FILE",
 		Short: "Back up the brain to a file",
 		Long: `Back up the brain of this machine to a file: apps and their revisions, tasks,
 placements, certificates, tokens, users, events, secrets and registry logins with
@@ -77,8 +77,8 @@ their encryption key, and the images that were pushed or built here, which exist
 else. The brain may keep running; the backup is a consistent snapshot. Cached
 images of other registries, logs and container files are not included.
 
-The file contains every secret of the cluster, so it's encrypted with a passphrase. Keep
-that somewhere else: you can't restore the backup without it. The format is that of age.
+The file contains every secret of the cluster, so it's encrypted with a passphrase. Store the
+passphrase separately: you can't restore the backup without it. The file is in age format.
 '` + st.Program + ` restore' restores it.`,
 		Example: "sudo " + st.Program + " backup /root/lattice.backup\n" +
 			"sudo " + st.Program + " backup --passphrase-file /root/passphrase /root/lattice-$(date +%F).backup",
@@ -125,7 +125,7 @@ func newRestore(st *cmdutil.Streams) *cobra.Command {
 	var force bool
 	var passphraseFile string
 	cmd := &cobra.Command{
-		Use: "restore FILE", GroupID: cmdutil.GroupServe,
+		Use:   "restore FILE",
 		Short: "Restore the brain from a backup",
 		Long: `Restore the brain from a file that '` + st.Program + ` backup' wrote, on this machine or on
 another one that takes over its address. Stop Lattice first. Running instances are

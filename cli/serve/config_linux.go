@@ -4,27 +4,23 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"lattice/cli/apps"
 	"lattice/cli/cmdutil"
 	"lattice/node/config"
 )
 
 func newConfig(st *cmdutil.Streams) *cobra.Command {
 	cmd := newConfigOf(st, "up", "a brain and cell in one", config.AddUpFlags, upSettings)
-	cmd.Use, cmd.GroupID, cmd.Hidden = "config", cmdutil.GroupServe, false
-	cmd.Short = "Show the settings of this machine and where they come from"
-	cmd.Long = `Show the settings that 'up', 'brain' or 'cell' would use on this machine and where
-each comes from. Flags win over environment variables (LATTICE_…), then come the
-configuration file and the defaults. Pass the same flags and environment as to the
-real command. Secrets are masked. Without a name it shows the settings of 'up'.
-
-'config files' shows the config files of apps.`
+	cmd.Use, cmd.Hidden = "config", false
+	cmd.Short = "Show this machine's configuration"
+	cmd.Long = `Show the configuration that 'up', 'brain' or 'cell' would use on this machine, and
+where each setting comes from. Flags take precedence, followed by environment variables
+(LATTICE_…), the configuration file and the defaults. Pass the same flags and environment as to the
+real command. Secrets are masked. Use 'config brain' or 'config cell' for those roles; the default is 'up'.`
 	cmd.Example = st.Program + " config\n" + st.Program + " config brain --config lattice.yaml\n" + "LATTICE_ZONE=z2 " + st.Program + " config cell -o json"
 	cmd.AddCommand(
 		newConfigOf(st, "up", "a brain and cell in one", config.AddUpFlags, upSettings),
 		newConfigOf(st, "brain", "a brain", config.AddBrainFlags, brainSettings),
 		newConfigOf(st, "cell", "a cell", config.AddCellFlags, cellSettings),
-		apps.NewConfigFiles(st),
 	)
 	return cmd
 }

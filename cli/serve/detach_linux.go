@@ -35,7 +35,7 @@ func detach(ctx context.Context, st *cmdutil.Streams, c config.Common, drop ...s
 		return err
 	}
 	if err := os.MkdirAll(c.DataDir, 0o700); err != nil {
-		return cmdutil.Fail(cmdutil.ExitFile, fmt.Errorf("create the data folder: %w", err))
+		return cmdutil.Fail(cmdutil.ExitFile, fmt.Errorf("create the data directory: %w", err))
 	}
 	path := filepath.Join(c.DataDir, "lattice.log")
 	log, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)

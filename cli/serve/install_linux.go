@@ -27,8 +27,8 @@ import (
 
 func newInstall(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "install", GroupID: cmdutil.GroupServe,
-		Short: "Install Lattice as a service of this machine, or upgrade it",
+		Use:   "install",
+		Short: "Install Lattice as a systemd service, or upgrade it",
 		Long: `Install Lattice as a systemd service on this machine: the program as
 ` + install.Binary + `, a hardened unit, and the settings in
 ` + install.ConfigFile + `. Flags are saved there.
@@ -61,8 +61,10 @@ type installFlags struct {
 func (f *installFlags) register(fs *pflag.FlagSet) {
 	fs.BoolVar(&f.dryRun, "dry-run", false, "print the files that would be written, without changing anything")
 	fs.BoolVar(&f.firewall, "firewall", false, "close all ports except those that Lattice needs, in a separate nftables table")
-	fs.IntSliceVar(&f.open, "open", []int{22}, "with --firewall: keep `PORT` open, for TCP and UDP, such as those of TCP and UDP routes; may be repeated")
-	fs.StringSliceVar(&f.nodes, "nodes", nil, "with --firewall: only accept cluster traffic from `RANGE`, such as 10.0.0.0/24; may be repeated [anywhere]")
+	fs.IntSliceVar(&f.open, "open", []int{22},
+		"with --firewall: keep `PORT` open for TCP and UDP, for example for a TCP or UDP route; may be repeated")
+	fs.StringSliceVar(&f.nodes, "nodes", nil,
+		"with --firewall: only accept cluster traffic from `RANGE`, such as 10.0.0.0/24; may be repeated (default: anywhere)")
 }
 
 func newInstallOf(st *cmdutil.Streams, role, short string, flags func(*pflag.FlagSet)) *cobra.Command {

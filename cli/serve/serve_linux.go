@@ -41,8 +41,8 @@ func newUp(st *cmdutil.Streams) *cobra.Command {
 	var f serveFlags
 	var sample bool
 	cmd := &cobra.Command{
-		Use: "up", GroupID: cmdutil.GroupServe,
-		Short: "Start Lattice on this machine: a brain and a cell in one process",
+		Use:   "up",
+		Short: "Start Lattice on this machine",
 		Long: `Start Lattice on this machine: a brain and a cell in one process.
 
 Containers keep running when the process stops, and it picks them up again when it restarts.
@@ -52,7 +52,7 @@ Containers keep running when the process stops, and it picks them up again when 
 	}
 	config.AddUpFlags(cmd.Flags())
 	f.register(cmd.Flags())
-	cmd.Flags().BoolVar(&sample, "sample", false, "then run a sample app and show its response")
+	cmd.Flags().BoolVar(&sample, "sample", false, "also run a sample app and show its response")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		cfg, err := config.Up(cmd.Flags(), f.file)
 		if err != nil {
@@ -72,8 +72,8 @@ Containers keep running when the process stops, and it picks them up again when 
 func newBrain(st *cmdutil.Streams) *cobra.Command {
 	var f serveFlags
 	cmd := &cobra.Command{
-		Use: "brain", GroupID: cmdutil.GroupServe,
-		Short:   "Start a brain: scheduler, router, logs and API, without containers",
+		Use:     "brain",
+		Short:   "Start only a brain: scheduler, router, logs and API",
 		Example: st.Program + " brain --detach --domain apps.example.com",
 		Args:    cmdutil.RangeArgs(0, 0, ""),
 	}
@@ -99,8 +99,8 @@ func newBrain(st *cmdutil.Streams) *cobra.Command {
 func newCell(st *cmdutil.Streams) *cobra.Command {
 	var f serveFlags
 	cmd := &cobra.Command{
-		Use: "cell", GroupID: cmdutil.GroupServe,
-		Short: "Start a cell, which runs containers for a brain on another machine",
+		Use:   "cell",
+		Short: "Start a cell, or drain or revoke one",
 		Long: `Start a cell, which runs containers for a brain on another machine.
 
 To join the cluster, it needs the brain's address and a join token, which '` + st.Program + ` token' prints
@@ -214,7 +214,7 @@ func newDown(st *cmdutil.Streams) *cobra.Command {
 	var file string
 	var deleteData bool
 	cmd := &cobra.Command{
-		Use: "down", GroupID: cmdutil.GroupServe,
+		Use:   "down",
 		Short: "Stop Lattice and all its containers on this machine",
 		Long: `Stop Lattice on this machine and remove its containers, mounts and networks. Apps are
 remembered, and '` + st.Program + ` up' starts them again, unless --delete-data is given.`,

@@ -5,7 +5,6 @@ package serve
 import (
 	"github.com/spf13/cobra"
 
-	"lattice/cli/apps"
 	"lattice/cli/cluster"
 	"lattice/cli/cmdutil"
 )
@@ -14,18 +13,11 @@ import (
 // cells run on Linux.
 func Commands(st *cmdutil.Streams) []*cobra.Command {
 	cell := &cobra.Command{
-		Use: "cell", GroupID: cmdutil.GroupSee,
+		Use:   "cell",
 		Short: "Manage cells",
 		Args:  cmdutil.OnlySubcommands,
 		RunE:  func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	cell.AddCommand(cluster.CellCommands(st)...)
-	config := &cobra.Command{
-		Use: "config", GroupID: cmdutil.GroupApps,
-		Short: "Show the config files of apps",
-		Args:  cmdutil.OnlySubcommands,
-		RunE:  func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
-	}
-	config.AddCommand(apps.NewConfigFiles(st))
-	return []*cobra.Command{cell, config}
+	return []*cobra.Command{cell}
 }

@@ -20,7 +20,7 @@ import (
 func newUninstall(st *cmdutil.Streams) *cobra.Command {
 	var deleteData bool
 	cmd := &cobra.Command{
-		Use: "uninstall", GroupID: cmdutil.GroupServe,
+		Use:   "uninstall",
 		Short: "Uninstall Lattice and stop all its containers",
 		Long: `Remove what '` + st.Program + ` install' installed on this machine: service, settings, firewall and
 program, and all containers with their network. Data is kept for a later installation unless

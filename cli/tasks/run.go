@@ -23,9 +23,8 @@ func newRun(st *cmdutil.Streams) *cobra.Command {
 	var f taskFlags
 	var detach, remove bool
 	cmd := &cobra.Command{
-		Use:     "run IMAGE [-- COMMAND ARGS…]",
-		GroupID: cmdutil.GroupTasks,
-		Short:   "Run an image once as a task",
+		Use:   "run IMAGE [-- COMMAND ARGS…]",
+		Short: "Run an image once as a task",
 		Long: `Run an image once as a task: print its output and exit with its exit code, or with 125 if
 it failed without one, for example because of a timeout or a lost cell.
 
@@ -38,7 +37,7 @@ keeps running, unless you use --rm.`,
 		Args:                  cmdutil.ImageArgs(1, "IMAGE"),
 	}
 	f.register(cmd)
-	cmd.Flags().StringVar(&f.name, "name", "", "`NAME` of the task [derived from the image]")
+	cmd.Flags().StringVar(&f.name, "name", "", "`NAME` of the task (default: derived from the image)")
 	cmd.Flags().BoolVar(&detach, "detach", false, "print the task's name and exit without waiting")
 	cmd.Flags().BoolVar(&remove, "rm", false, "delete the task when it ends, and cancel it on Ctrl-C")
 	out := cmdutil.FormatFlag(cmd)

@@ -23,18 +23,17 @@ func newSchedule(st *cmdutil.Streams) *cobra.Command {
 	var remove bool
 	concurrency := string(app.AllowConcurrent)
 	cmd := &cobra.Command{
-		Use:     `schedule NAME "CRON" IMAGE [-- COMMAND ARGS…]`,
-		GroupID: cmdutil.GroupTasks,
-		Short:   "Run an image as a task on a schedule",
+		Use:   `schedule NAME "CRON" IMAGE [-- COMMAND ARGS…]`,
+		Short: "Run an image as a task on a schedule",
 		Long: `Run an image as a task on a schedule. The tasks are called NAME-1, NAME-2 and so on.
 
 CRON is "MINUTE HOUR DAY MONTH WEEKDAY" as in crontab, optionally with SECOND in front, or
 @hourly, @daily, @weekly, @monthly, @yearly or @every DURATION.
 
-What is due at a time of the day runs once a day, also when clocks change: a time that they skip
-counts as soon as they have skipped it, and of two equal times the first counts.
+A daily task runs exactly once when daylight saving time changes. If its time is skipped, it runs
+right after the change, and if its time occurs twice, it runs the first time.
 
-Runs that were missed while the brain was down are made up for by a single task. Tasks may
+If runs were missed while the brain was down, a single task catches up. Tasks may
 overlap unless --concurrency says otherwise.`,
 		Example: st.Program + ` schedule backup "30 3 * * *" team/backup --time-zone Europe/Berlin --timeout 1h -- backup --all` + "\n" +
 			st.Program + ` schedule tick "@every 10m" lattice/hello --concurrency forbid -- /bin/hello task` + "\n" +
@@ -49,7 +48,7 @@ overlap unless --concurrency says otherwise.`,
 	}
 	f.register(cmd)
 	fl := cmd.Flags()
-	fl.StringVar(&zone, "time-zone", "", "time `ZONE`, such as Europe/Berlin [UTC]")
+	fl.StringVar(&zone, "time-zone", "", "time `ZONE`, such as Europe/Berlin (default: UTC)")
 	fl.StringVar(&concurrency, "concurrency", concurrency, "`POLICY` if the previous task is still running: allow, forbid (skip this run) or replace (cancel it)")
 	fl.IntVar(&keep, "keep", app.DefaultKeepTasks, "keep the last `N` finished tasks")
 	fl.BoolVar(&remove, "remove", false, "delete the schedule; its tasks are kept")
@@ -83,7 +82,6 @@ overlap unless --concurrency says otherwise.`,
 func newUnschedule(st *cmdutil.Streams) *cobra.Command {
 	return &cobra.Command{
 		Use:     "unschedule NAME…",
-		GroupID: cmdutil.GroupTasks,
 		Short:   "Delete schedules",
 		Long:    "Delete schedules. Their tasks are kept, including running ones.",
 		Example: st.Program + " unschedule backup",
@@ -111,8 +109,7 @@ func unschedule(cmd *cobra.Command, st *cmdutil.Streams, names []string) error {
 func newSchedules(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "schedules [NAME]",
-		GroupID: cmdutil.GroupTasks,
-		Short:   "List schedules, or the past runs of one",
+		Short:   "List schedules, or a schedule's past runs",
 		Example: st.Program + " schedules\n" + st.Program + " schedules backup",
 		Args:    cmdutil.RangeArgs(0, 1, "one NAME"),
 	}

@@ -20,10 +20,9 @@ func newSubmitTask(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "submit-task FILE",
 		Aliases: []string{"su"},
-		GroupID: cmdutil.GroupTasks,
 		Short:   "Submit a task from a JSON file",
 		Long: `Submit a task from a JSON file, without waiting for it. FILE may be - for standard input.
-The format is that of 'task -o json' without the fields that Lattice sets:
+The format is the same as in 'task -o json', without the fields that Lattice sets:
 
   {"name": "migrate", "spec": {"image": "team/migrate:v7", "command": ["migrate",
   "--all"], "memory_mb": 256}, "timeout": "10m"}

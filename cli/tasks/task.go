@@ -18,9 +18,8 @@ func newTask(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "task TASK",
 		Aliases: []string{"tk"},
-		GroupID: cmdutil.GroupTasks,
 		Short:   "Show a task and its result",
-		Long:    "Show the state of a task, its exit code, its result and all attempts.",
+		Long:    "Show a task's state, exit code, result and attempts.",
 		Example: st.Program + " task migrate\n" + st.Program + " task migrate -o json",
 		Args:    cmdutil.RangeArgs(1, 1, "TASK"),
 	}

@@ -33,7 +33,7 @@ func newDeleteTask(st *cmdutil.Streams) *cobra.Command {
 	return newTaskCommand(st, "deleted", &cobra.Command{
 		Use:     "delete-task TASK…",
 		Aliases: []string{"dt"},
-		Short:   "Delete tasks, cancelling those that run",
+		Short:   "Delete tasks, cancelling any that are running",
 		Long:    "Delete tasks and their results. Pending and running ones are cancelled first.",
 		Example: st.Program + " delete-task migrate backup-17",
 	}, func(ctx context.Context, b *client.Client, name string, wait bool) error {
@@ -54,7 +54,7 @@ func newDeleteTask(st *cmdutil.Streams) *cobra.Command {
 // after a failure. done is a past participle.
 func newTaskCommand(st *cmdutil.Streams, done string, cmd *cobra.Command, do func(ctx context.Context, b *client.Client, name string, wait bool) error) *cobra.Command {
 	var w cmdutil.WaitFlags
-	cmd.GroupID, cmd.Args = cmdutil.GroupTasks, cmdutil.RangeArgs(1, -1, "the name of at least one TASK")
+	cmd.Args = cmdutil.RangeArgs(1, -1, "the name of at least one TASK")
 	w.Register(cmd)
 	cmd.RunE = func(cmd *cobra.Command, names []string) error {
 		if err := w.Check(cmd); err != nil {

@@ -37,7 +37,7 @@ func (f *taskFlags) register(cmd *cobra.Command) {
 		fl.Lookup(name).Usage = strings.Replace(fl.Lookup(name).Usage, " per instance", "", 1)
 	}
 	fl.Lookup("stop-grace").Usage = "kill the task `DURATION` after the stop signal"
-	fl.DurationVar(&f.timeout, "timeout", 0, "fail the task after `DURATION` [never]")
+	fl.DurationVar(&f.timeout, "timeout", 0, "fail the task after `DURATION` (default: never)")
 	fl.IntVar(&f.retries, "retries", 0, "retry up to `N` times if it fails")
 	fl.StringVar(&f.result, "result-file", "", "save the content of `FILE` in the container, up to 20 KiB, as the result")
 	fl.StringVar(&f.callback, "callback", "", "webhook: POST the task to `URL` when it ends")

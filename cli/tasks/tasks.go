@@ -15,15 +15,14 @@ import (
 
 func newTasks(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:     "tasks",
-		GroupID: cmdutil.GroupTasks,
-		Short:   "List tasks, newest first",
+		Use:   "tasks",
+		Short: "List tasks, newest first",
 		Long: `List pending, running and finished tasks, newest first. Finished tasks are deleted after a while.
 
-Builds of images are tasks, too, but only --builds lists them.`,
+Image builds are tasks too, but only --builds lists them.`,
 		Example: st.Program + " tasks\n" + st.Program + " tasks --builds\n" + st.Program + " tasks -o json",
 	}
-	builds := cmd.Flags().Bool("builds", false, "list builds of images instead")
+	builds := cmd.Flags().Bool("builds", false, "list image builds instead")
 	return cmdutil.ListCommand(st, cmd, cmdutil.List[app.Task]{
 		Items: "tasks", Table: taskTable,
 		Fetch: func(c *client.Client, ctx context.Context) ([]app.Task, error) {

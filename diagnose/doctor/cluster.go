@@ -129,7 +129,7 @@ func (f ClusterInput) checkCellHosts() []app.Finding {
 		}
 		found := []app.Finding{
 			Clock("clock of "+c.ID, "the cell's clock", time.Duration(v.ClockSkew)),
-			Disk("disk of "+c.ID, "the disk with its data folder", v.DiskFreeMB, v.DiskTotalMB, v.InodesFree),
+			Disk("disk of "+c.ID, "the disk with its data directory", v.DiskFreeMB, v.DiskTotalMB, v.InodesFree),
 			f.checkCertificate(c),
 		}
 		for _, w := range v.Warnings {

@@ -38,9 +38,9 @@ func BrainHost(dataDir string) []app.Finding {
 
 func checkLattice(cfg HostConfig) app.Finding {
 	if cfg.PID == 0 {
-		return ok("lattice", "is not running with the data folder %s", cfg.DataDir)
+		return ok("lattice", "is not running with the data directory %s", cfg.DataDir)
 	}
-	return ok("lattice", "is running as process %d with the data folder %s", cfg.PID, cfg.DataDir)
+	return ok("lattice", "is running as process %d with the data directory %s", cfg.PID, cfg.DataDir)
 }
 
 func checkUser() app.Finding {

@@ -19,14 +19,14 @@ import (
 
 // checkOverlay mounts an overlay in a mount namespace of its own.
 func checkOverlay(dataDir string) app.Finding {
-	const fix = "load the module (modprobe overlay), and put the data folder on ext4, xfs or btrfs"
+	const fix = "load the module (modprobe overlay), and put the data directory on ext4, xfs or btrfs"
 	if os.Geteuid() != 0 {
 		return unknown("overlayfs", "only root can check it")
 	}
 	base := existingParent(dataDir)
 	dir, err := os.MkdirTemp(base, ".lattice-doctor-")
 	if err != nil {
-		return unknown("overlayfs", "can't create a folder in %s to check it: %v", base, err)
+		return unknown("overlayfs", "can't create a directory in %s to check it: %v", base, err)
 	}
 	defer os.RemoveAll(dir)
 	if err := inMountNamespace(func() error { return mountOverlay(dir) }); err != nil {

@@ -158,7 +158,7 @@ func (t appContext) suggestCheck(logs Suggestion) []Suggestion {
 		c = *a.Startup
 	}
 	update := func(flag, why string) Suggestion { return Suggestion{t.command("update %s %s", a.Name, flag), why} }
-	none := update("--no-monitor", "treats it as healthy while its process is running")
+	none := update("--no-check", "treats it as healthy while its process is running")
 	switch c.Type {
 	case app.CheckPort:
 		if c.Port != 0 {

@@ -38,7 +38,7 @@ func Extract(r io.Reader, dest string, o Options) error {
 		return err
 	}
 	if strings.HasSuffix(filepath.ToSlash(dest), "/") {
-		return fmt.Errorf("%s is not an existing folder", dest)
+		return fmt.Errorf("%s is not an existing directory", dest)
 	}
 	parent, name := filepath.Split(filepath.Clean(dest))
 	return safefs.In(cmp.Or(parent, "."), func(dir *safefs.Dir) error { return ExtractAs(r, dir, name, o) })
@@ -118,7 +118,7 @@ func (x *extractor) destination(name string) (string, error) {
 	case clean == x.top:
 		return x.as, nil
 	}
-	return "", fmt.Errorf("the stream contains the path %.200q, which is outside of the folder or file being copied: stopped unpacking", name)
+	return "", fmt.Errorf("the stream contains the path %.200q, which is outside of the directory or file being copied: stopped unpacking", name)
 }
 
 // begin looks at the first entry of a stream with one file or directory. A directory becomes the root,
@@ -284,7 +284,7 @@ func (x *extractor) removeExisting(name string) error {
 		return nil
 	}
 	if err == nil && info.IsDir() {
-		return fmt.Errorf("%s is a folder and can't be replaced by a file", name)
+		return fmt.Errorf("%s is a directory and can't be replaced by a file", name)
 	}
 	return x.root.Remove(name)
 }

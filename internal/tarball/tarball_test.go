@@ -70,7 +70,7 @@ func TestCopyFolder(t *testing.T) {
 		t.Fatal(err)
 	}
 	if b, err := os.ReadFile(filepath.Join(into, "sub/run")); string(b) != "two" || err != nil {
-		t.Errorf("content of the folder only: %q %v", b, err)
+		t.Errorf("content of the directory only: %q %v", b, err)
 	}
 }
 
@@ -215,11 +215,11 @@ func TestExtractLeavesNeighboursAlone(t *testing.T) {
 		return tar.Header{Name: name, Typeflag: tar.TypeSymlink, Linkname: target}
 	}
 	for name, entries := range map[string][]tar.Header{
-		"top is a link":       {link("a", "."), {Name: "a/marker"}},
-		"link, then a folder": {link("a", "."), dir, {Name: "a/marker"}},
-		"link to the parent":  {dir, link("a/up", ".."), {Name: "a/up/marker"}},
-		"second name":         {dir, {Name: "marker"}},
-		"hard link":           {dir, {Name: "a/h", Typeflag: tar.TypeLink, Linkname: "marker"}},
+		"top is a link":          {link("a", "."), {Name: "a/marker"}},
+		"link, then a directory": {link("a", "."), dir, {Name: "a/marker"}},
+		"link to the parent":     {dir, link("a/up", ".."), {Name: "a/up/marker"}},
+		"second name":            {dir, {Name: "marker"}},
+		"hard link":              {dir, {Name: "a/h", Typeflag: tar.TypeLink, Linkname: "marker"}},
 	} {
 		for to, only := range map[string]string{"new": "", ".": "a"} {
 			top := t.TempDir()

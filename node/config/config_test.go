@@ -137,7 +137,7 @@ func TestStateDirFollowsDataDir(t *testing.T) {
 		t.Fatal(err)
 	}
 	if a.Brain.StateDir == b.Brain.StateDir {
-		t.Errorf("both have %s, want one for each data folder", a.Brain.StateDir)
+		t.Errorf("both have %s, want one for each data directory", a.Brain.StateDir)
 	}
 }
 
@@ -194,7 +194,7 @@ func TestBadValues(t *testing.T) {
 		{"no containers", "--join b --token t --max-containers 0", "must be at least 1"},
 		{"level", "--join b --token t --log-level loud", `"loud" is not debug, info, warn or error`},
 		{"format", "--join b --token t --log-format xml", `"xml" is not text or json`},
-		{"no data folder", "--join b --token t --data-dir=", "must not be empty"},
+		{"no data directory", "--join b --token t --data-dir=", "must not be empty"},
 	} {
 		_, err := config.Cell(parsed(t, config.AddCellFlags, strings.Fields(c.args)...), "")
 		if !errors.Is(err, app.ErrInvalid) || !strings.Contains(err.Error(), c.want) {

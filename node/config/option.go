@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -50,62 +51,79 @@ func mainOptions() []option {
 	return []option{
 		{key: "data-dir", roles: roleAll, defaultValue: "/var/lib/lattice", usage: "`directory` for persistent data"},
 		{key: "state-dir", roles: roleAll, defaultValue: "", defaultText: "/run/lattice/HASH, with a hash of the data directory", usage: "`directory` for sockets and other state that is lost on reboot"},
-		{key: "advertise", roles: roleAll, defaultValue: "", defaultText: "the address of the default route's interface", usage: "`IP` address at which other nodes reach this one"},
-		{key: "gossip", roles: roleAll, defaultValue: ":7946", usage: "`[ip]:port` for gossip between nodes, TCP and UDP"},
+		{key: "advertise", roles: roleAll, defaultValue: "", defaultText: "the address of the default route's interface", usage: "`IP` address that other nodes use to reach this one"},
+		{key: "gossip", roles: roleAll, defaultValue: ":7946", usage: "gossip with other nodes on `[IP]:PORT`, over TCP and UDP"},
 
-		{key: "api", roles: roleBrain | roleUp, defaultValue: ":" + apiPort, usage: "`[ip]:port` of the API"},
-		{key: "domain", roles: roleBrain | roleUp, defaultValue: "lattice.localhost", usage: "apps are served at NAME.`domain`"},
+		{key: "api", roles: roleBrain | roleUp, defaultValue: ":" + apiPort, usage: "serve the API on `[IP]:PORT`"},
+		{key: "domain", roles: roleBrain | roleUp, defaultValue: "lattice.localhost", usage: "serve apps at NAME.`DOMAIN`"},
 		{key: "network", roles: roleBrain | roleUp, defaultValue: "", defaultText: "a free part of 10.0.0.0/8, chosen at the first start", usage: "private `range` for apps and containers, /8 to /18; it can't be changed later"},
-		{key: "ssh", roles: roleBrain | roleUp, defaultValue: "", defaultText: ":2222 if it is free, else off", usage: "`[ip]:port` for ssh, scp and sftp into containers, or off"},
-		{key: "certificate-life", roles: roleBrain | roleUp, defaultValue: "720h", usage: "`lifetime` of cell certificates; they are renewed after two thirds of it"},
+		{key: "ssh", roles: roleBrain | roleUp, defaultValue: "", defaultText: ":2222 if it is free, otherwise off", usage: "accept ssh, scp and sftp into containers on `[IP]:PORT`, or off"},
+		{key: "certificate-life", roles: roleBrain | roleUp, defaultValue: "720h", usage: "`lifetime` of cell certificates, which are renewed when a third of it is left"},
 		{key: "placement", roles: roleBrain | roleUp, defaultValue: "spread", usage: "placement `strategy`: spread (use all cells evenly) or pack (fill one cell after the other); instances of the same app are always spread"},
 		{key: "max-starts", roles: roleBrain | roleUp, defaultValue: 0, defaultText: "no limit", usage: "maximum `number` of instances starting at the same time; others are queued"},
-		{key: "max-starts-per-cell", roles: roleBrain | roleUp, defaultValue: maxStartsPerCell, usage: "the same limit for each cell, as a `number`; 0 means no limit"},
+		{key: "max-starts-per-cell", roles: roleBrain | roleUp, defaultValue: maxStartsPerCell, usage: "maximum `number` of instances starting on each cell; 0 means no limit"},
 		{key: "rebalance", roles: roleBrain | roleUp, defaultValue: false, usage: "when a cell joins, move instances to it, one at a time"},
 
 		{key: "cloudfoundry", roles: roleBrain | roleUp, defaultValue: true, usage: "also serve Cloud Foundry's API on the API's port, for the cf command line"},
 		{key: "cf-builder", roles: roleBrain | roleUp, defaultValue: "paketobuildpacks/builder-jammy-base", usage: "`image` with the buildpacks for cf push"},
 		{key: "cf-run-image", roles: roleBrain | roleUp, defaultValue: "paketobuildpacks/run-jammy-base", usage: "`image` on which cf push runs droplet files and apps with binary_buildpack"},
 		{key: "receptor", roles: roleBrain | roleUp, defaultValue: false, usage: "serve Diego's Receptor API at receptor.DOMAIN"},
-		{key: "max-build-source-mb", roles: roleBrain | roleUp, defaultValue: 2048, usage: "size limit in `MiB` of an uploaded build context, compressed"},
+		{key: "max-build-source-mb", roles: roleBrain | roleUp, defaultValue: 2048, usage: "size limit of a compressed build context, in `MiB`"},
 
-		{key: "log-retention", roles: roleBrain | roleUp, defaultValue: "168h", usage: "`time` for which the logs of apps are kept"},
-		{key: "log-app-mb", roles: roleBrain | roleUp, defaultValue: 256, usage: "size limit in `MiB` of the compressed log of each app"},
-		{key: "log-total-mb", roles: roleBrain | roleUp, defaultValue: 1024, usage: "size limit in `MiB` of all logs together"},
-		{key: "volume-backups", roles: roleBrain | roleUp, defaultValue: "", defaultText: "volume-backups in the data directory", usage: "`folder` or s3://BUCKET/PREFIX for backups of volumes"},
+		{key: "log-retention", roles: roleBrain | roleUp, defaultValue: "168h", usage: "keep app logs for this `duration`"},
+		{key: "log-app-mb", roles: roleBrain | roleUp, defaultValue: 256, usage: "size limit of each app's compressed log, in `MiB`"},
+		{key: "log-total-mb", roles: roleBrain | roleUp, defaultValue: 1024, usage: "size limit of all logs together, in `MiB`"},
+		{key: "volume-backups", roles: roleBrain | roleUp, defaultValue: "", defaultText: "volume-backups in the data directory", usage: "`directory` or s3://BUCKET/PREFIX for volume backups"},
 		{key: "s3-endpoint", roles: roleBrain | roleUp, defaultValue: "https://s3.amazonaws.com", usage: "`URL` of the S3 service for --volume-backups"},
-		{key: "s3-credentials", roles: roleBrain | roleUp, defaultValue: "", defaultText: "AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, ~/.aws/credentials, or the machine's role", usage: "`file` with its access key, in the format of ~/.aws/credentials"},
+		{key: "s3-credentials", roles: roleBrain | roleUp, defaultValue: "", defaultText: "AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, ~/.aws/credentials, or the machine's role", usage: "`file` with the S3 access key, in the format of ~/.aws/credentials"},
 
-		{key: "join", roles: roleCell, defaultValue: "", usage: "`host[:port]` of the brain's API"},
+		{key: "join", roles: roleCell, defaultValue: "", usage: "join the brain whose API is at `HOST[:PORT]`"},
 		{key: "token", roles: roleCell, defaultValue: "", usage: "join `token`; visible in the process list, so prefer --token-file or LATTICE_TOKEN", secret: true},
 		{key: "token-file", roles: roleCell, defaultValue: "", usage: "`file` that contains the join token"},
 
 		{key: "cell-id", roles: roleCell | roleUp, defaultValue: "", defaultText: "the host's short name", usage: "`name` of this cell, unique in the cluster"},
 		{key: "zone", roles: roleCell | roleUp, defaultValue: "z1", usage: "`name` of this cell's failure zone; instances are spread across zones"},
-		{key: "label", roles: roleCell | roleUp, defaultValue: []string(nil), usage: "`key=value` label of this cell, for placement constraints; can be repeated"},
-		{key: "memory-mb", roles: roleCell | roleUp, defaultValue: 0, defaultText: "all of the host's", usage: "memory for instances in `MiB`"},
+		{key: "label", roles: roleCell | roleUp, defaultValue: []string(nil), usage: "give this cell the label `KEY=VALUE`, for placement rules; may be repeated"},
+		{key: "memory-mb", roles: roleCell | roleUp, defaultValue: 0, defaultText: "all the host's memory", usage: "memory for instances in `MiB`"},
 		{key: "disk-mb", roles: roleCell | roleUp, defaultValue: 0, defaultText: "free space in the data directory", usage: "disk space for instances in `MiB`"},
-		{key: "cpus", roles: roleCell | roleUp, defaultValue: 0, defaultText: "all of the host's", usage: "CPU `cores` that instances can reserve"},
+		{key: "cpus", roles: roleCell | roleUp, defaultValue: 0, defaultText: "all the host's cores", usage: "CPU `cores` that instances can reserve"},
 		{key: "max-containers", roles: roleCell | roleUp, defaultValue: maxContainers, usage: "maximum `number` of instances"},
 		{key: "allow-privileged", roles: roleCell | roleUp, defaultValue: false, usage: "accept apps created with --privileged, which have full root access to this host"},
-		{key: "allow-path", roles: roleCell | roleUp, defaultValue: []string(nil), usage: "let apps use this `path` of the host and what is in it, such as /srv/media, or /dev/dri for devices; with :ro only for reading; can be repeated"},
+		{key: "allow-path", roles: roleCell | roleUp, defaultValue: []string(nil), usage: "let apps use this host `path` and everything below it, such as /srv/media, or /dev/dri for devices; add :ro for read-only; may be repeated"},
 		{key: "allow-host-network", roles: roleCell | roleUp, defaultValue: false, usage: "accept apps that run in the host's network, where they can open and reach any of its ports"},
-		{key: "evacuate-on-stop", roles: roleCell | roleUp, defaultValue: false, usage: "move instances to other cells before stopping"},
-		{key: "evacuate-timeout", roles: roleCell | roleUp, defaultValue: "5m", usage: "time `limit` for moving them; the remaining instances keep running on this cell"},
-		{key: "layers", roles: roleCell | roleUp, defaultValue: DefaultLayers, usage: "`[ip]:port` to serve image layers to other cells, or off"},
-		{key: "router", roles: roleCell, defaultValue: false, usage: "also run a router on this cell, which keeps working while the brain is down; --http and the flags after it configure it"},
-		{key: "build-cache-mb", roles: roleCell | roleUp, defaultValue: 10240, usage: "size limit in `MiB` of the Dockerfile build cache"},
+		{key: "drain-on-stop", roles: roleCell | roleUp, defaultValue: false, usage: "drain this cell before stopping, which moves its instances to other cells"},
+		{key: "drain-on-stop-timeout", roles: roleCell | roleUp, defaultValue: "5m", usage: "stop draining after this `duration`; the remaining instances keep running on this cell"},
+		{key: "layers", roles: roleCell | roleUp, defaultValue: DefaultLayers, usage: "serve image layers to other cells on `[IP]:PORT`, or off"},
+		{key: "router", roles: roleCell, defaultValue: false, usage: "also run a router on this cell, which keeps working while the brain is down"},
+		{key: "build-cache-mb", roles: roleCell | roleUp, defaultValue: 10240, usage: "size limit of the Dockerfile build cache, in `MiB`"},
 		{key: "containerd-address", roles: roleCell | roleUp, defaultValue: "", defaultText: "the built-in containerd", usage: "`socket` of an external containerd"},
 	}
 }
 
 func logOptions() []option {
 	return []option{
-		{key: "image-age", roles: roleAll, defaultValue: "720h", usage: "`time` after which unused images are deleted from this node"},
-		{key: "image-disk", roles: roleAll, defaultValue: 85, usage: "disk usage in `percent` above which unused images are deleted earlier, least recently used first"},
+		{key: "image-age", roles: roleAll, defaultValue: "720h", usage: "delete images from this node when they have been unused for this `duration`"},
+		{key: "image-disk", roles: roleAll, defaultValue: 85, usage: "delete unused images early when the disk is more than this `percent` full, least recently used first"},
 		{key: "log-level", roles: roleAll, defaultValue: "info", usage: "log `level`: debug, info, warn or error"},
 		{key: "log-format", roles: roleAll, defaultValue: "text", usage: "log `format`: text or json"},
 	}
+}
+
+// formerKeys maps the keys that settings had in earlier versions to the current ones. They still work as flags, as
+// environment variables and in files.
+var formerKeys = map[string]string{
+	"tls-folder": "tls-dir", "evacuate-on-stop": "drain-on-stop", "evacuate-timeout": "drain-on-stop-timeout",
+}
+
+// envNames returns the option's environment variables, the current one first.
+func (o option) envNames() []string {
+	names := []string{o.env()}
+	for former, key := range formerKeys {
+		if key == o.key {
+			names = append(names, option{key: former}.env())
+		}
+	}
+	return names
 }
 
 func (o option) env() string {
@@ -123,6 +141,9 @@ func AddUpFlags(fs *pflag.FlagSet) { addFlags(fs, roleUp) }
 
 func addFlags(fs *pflag.FlagSet, r role) {
 	fs.SortFlags = false // options returns them by topic
+	fs.SetNormalizeFunc(func(_ *pflag.FlagSet, name string) pflag.NormalizedName {
+		return pflag.NormalizedName(cmp.Or(formerKeys[name], name))
+	})
 	for _, o := range options() {
 		if o.roles&r == 0 {
 			continue

@@ -48,7 +48,7 @@ func newReader(r role, flags *pflag.FlagSet, file string) (*reader, error) {
 		if o.roles&r == 0 {
 			continue
 		}
-		if err := v.BindEnv(o.key, o.env()); err != nil {
+		if err := v.BindEnv(append([]string{o.key}, o.envNames()...)...); err != nil {
 			return nil, fmt.Errorf("bind %s: %w", o.env(), err)
 		}
 		if err := v.BindPFlag(o.key, flags.Lookup(o.key)); err != nil {
@@ -71,6 +71,12 @@ func readFile(file string) (map[string]any, error) {
 		return nil, fmt.Errorf("read configuration: %w", err)
 	}
 	content := v.AllSettings()
+	for former, key := range formerKeys {
+		if value, ok := content[former]; ok && !v.IsSet(key) {
+			content[key] = value
+		}
+		delete(content, former)
+	}
 	var known []string
 	for _, o := range options() {
 		known = append(known, o.key)
@@ -183,14 +189,14 @@ func (r *reader) invalid(key, format string, args ...any) {
 
 // origin returns where the value of key comes from. The order is viper's.
 func (r *reader) origin(key string) string {
-	env := option{key: key}.env()
+	env := slices.DeleteFunc(option{key: key}.envNames(), func(name string) bool { return os.Getenv(name) == "" })
 	switch {
 	case r.detectedKeys[key]:
 		return originDetected
 	case r.flags.Changed(key):
 		return "flag --" + key
-	case os.Getenv(env) != "":
-		return "environment " + env
+	case len(env) > 0:
+		return "environment " + env[0]
 	case r.v.InConfig(key):
 		return "file " + r.file
 	}

@@ -145,8 +145,8 @@ func (r *reader) cell(common Common) CellConfig {
 		AllowPaths:       r.allowedPaths(),
 		AllowHostNetwork: r.boolean("allow-host-network"),
 
-		EvacuateOnStop:  r.boolean("evacuate-on-stop"),
-		EvacuateTimeout: r.duration("evacuate-timeout", time.Second, MaxEvacuateTimeout),
+		EvacuateOnStop:  r.boolean("drain-on-stop"),
+		EvacuateTimeout: r.duration("drain-on-stop-timeout", time.Second, MaxEvacuateTimeout),
 
 		BuildCacheMB: r.number("build-cache-mb", math.MaxInt32),
 		Containerd:   r.text("containerd-address"),

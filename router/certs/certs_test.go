@@ -145,7 +145,7 @@ func TestBadFilesDontAffectOthers(t *testing.T) {
 		t.Error("the certificate whose key has become bad is no longer used")
 	}
 	if c = certs.New(certs.Config{Folder: path("none"), LocalCA: noCA}); len(c.Problems()) != 1 {
-		t.Errorf("a missing folder is reported as %q", c.Problems())
+		t.Errorf("a missing directory is reported as %q", c.Problems())
 	}
 }
 

@@ -108,7 +108,7 @@ func (f *fileCerts) findKeyPairs(folder string) ([]KeyPair, error) {
 	f.stamps[folder] = statFile(folder)
 	entries, err := os.ReadDir(folder)
 	if err != nil {
-		return nil, fmt.Errorf("the folder with certificates can't be read: %w", err)
+		return nil, fmt.Errorf("the directory with certificates can't be read: %w", err)
 	}
 	var pairs []KeyPair
 	for _, e := range entries {
@@ -120,7 +120,7 @@ func (f *fileCerts) findKeyPairs(folder string) ([]KeyPair, error) {
 			continue
 		}
 		if pairs = append(pairs, p); len(pairs) == maxKeyPairs {
-			return pairs, fmt.Errorf("the folder %s contains more than %d certificates: the others are not used", folder, maxKeyPairs)
+			return pairs, fmt.Errorf("the directory %s contains more than %d certificates: the others are not used", folder, maxKeyPairs)
 		}
 	}
 	return pairs, nil

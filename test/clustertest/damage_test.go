@@ -27,8 +27,8 @@ func TestDamagedFilesDontAffectOthers(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	c := clustertest.New(t, "--tls-folder", certificates)
-	cell := c.AddCell("a", "--router", "--tls-folder", certificates)
+	c := clustertest.New(t, "--tls-dir", certificates)
+	cell := c.AddCell("a", "--router", "--tls-dir", certificates)
 	for _, name := range []string{"web", "lost", "cellular", "good"} {
 		c.Create(name, 1, app.Spec{})
 	}

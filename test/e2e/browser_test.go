@@ -68,7 +68,7 @@ func newBrowser(h *host, url string) *browser {
 		end()
 		endAlloc()
 		if err := os.RemoveAll(dir); err != nil {
-			t.Errorf("remove the browser's folder: %v", err)
+			t.Errorf("remove the browser's directory: %v", err)
 		}
 	})
 	b.run(chromedp.EmulateViewport(1440, 900))

@@ -66,7 +66,7 @@ func TestVolumes(t *testing.T) {
 		t.Errorf("got %+v, want the volume on %s in use", v, home)
 	}
 	dir := filepath.Join(l.host(home).data(), v.Dir)
-	eventually(t, time.Minute, "the volume's folder is redis's on the disk, too", func() string {
+	eventually(t, time.Minute, "the volume's directory is redis's on the disk, too", func() string {
 		st, err := os.Stat(filepath.Join(dir, "appendonlydir"))
 		if err != nil {
 			return err.Error()
@@ -184,7 +184,7 @@ func TestVolumes(t *testing.T) {
 				return fmt.Sprintf("%+v", all)
 			}
 			if _, err := os.Stat(dir); !os.IsNotExist(err) {
-				return fmt.Sprintf("its folder: %v", err)
+				return fmt.Sprintf("its directory: %v", err)
 			}
 			return ""
 		})

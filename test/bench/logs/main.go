@@ -17,7 +17,7 @@ import (
 
 var (
 	binary   = flag.String("lattice", "bin/lattice", "the `program` to measure")
-	syslogNG = flag.String("syslog-ng", "build/syslog-ng", "`folder` into which Debian's syslog-ng-core is unpacked")
+	syslogNG = flag.String("syslog-ng", "build/syslog-ng", "`directory` into which Debian's syslog-ng-core is unpacked")
 	bursts   = flag.Int("bursts", 7, "number of bursts of a million lines; 7 are 1 GB")
 	searches = flag.Int("searches", 50, "number of random pieces of text to search for")
 )

@@ -38,7 +38,7 @@ func main() {
 	flag.IntVar(&b.most, "most", 250_000, "then the same again, until there are so many")
 	flag.DurationVar(&b.limit, "limit", 5*time.Minute, "no further step is begun that would end after this time")
 	flag.DurationVar(&b.window, "window", 20*time.Second, "how long idleness and churn are measured")
-	flag.BoolVar(&b.keep, "keep", false, "keep the brain's folder and its log")
+	flag.BoolVar(&b.keep, "keep", false, "keep the brain's directory and its log")
 	flag.StringVar(&b.base, "base", "", "this benchmark built from an older revision, to compare with; empty: none")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)

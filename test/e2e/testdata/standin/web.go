@@ -23,8 +23,8 @@ func webCommand(f *flag.FlagSet) func() error {
 	address := f.String("database", "", "")
 	variable := f.String("password", "", "the variable with the database's password")
 	defaultPort := f.String("default-port", "5432", "the database's port, unless its address has one")
-	files := f.String("files", "/", "a folder to show")
-	uid := f.String("uid", "", "the user who gets the folder and runs the app, if it's started as root")
+	files := f.String("files", "/", "a directory to show")
+	uid := f.String("uid", "", "the user who gets the directory and runs the app, if it's started as root")
 	name := f.String("name", "", "what / answers; default: the host name")
 	return func() error {
 		password, err := setting(*variable)

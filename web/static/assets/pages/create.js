@@ -101,8 +101,8 @@ function command(f) {
   for (const [n] of f.env) if (n) c.push(`-e ${shell(n)}=…`);
   for (const v of list(f.volumes)) c.push('-v ' + shell(v));
   if (f.check === 'http') c.push('-U ' + shell(`${list(f.ports)[0] ?? 8080}:${f.path}`));
-  if (f.check === 'command') c.push('--monitor-command ' + shell(f.probe));
-  if (f.check === 'none') c.push('--no-monitor');
+  if (f.check === 'command') c.push('--check-command ' + shell(f.probe));
+  if (f.check === 'none') c.push('--no-check');
   if (f.noRoutes) c.push('--no-routes');
   else for (const r of list(f.routes)) c.push('-R ' + shell(r));
   for (const r of list(f.tcp))

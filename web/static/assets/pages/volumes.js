@@ -11,7 +11,7 @@ const states = {
   KEPT: ['', 'kept', 'kept until its app runs again or is scaled up'],
   ORPHAN: ['warn', 'orphan', 'not used by any app; a new app with the same name gets it'],
   SPARE: ['warn', 'spare', 'a copy; the current one is on another cell'],
-  LOST: ['bad', 'lost', 'its folder is missing on the cell'],
+  LOST: ['bad', 'lost', 'its directory is missing on the cell'],
   REMOVING: ['', 'removing', 'being deleted by the cell'],
 };
 

@@ -1,0 +1,71 @@
+package cli
+
+// A group is a list of commands or options under a heading, in the order of the help.
+type group struct {
+	topic string // for 'help TOPIC'; it must not be the name of a command
+	title string
+	names string // separated by spaces; those that a command or this system doesn't have are skipped
+}
+
+// everydayCommands are what 'ltc --help' lists.
+var everydayCommands = []group{
+	{title: "Everyday commands", names: "create update list status logs scale exec explain remove apply compose dashboard"},
+	{title: "Getting started", names: "up install target"},
+}
+
+// topics has every command once.
+var topics = []group{
+	{"apps", "Run, change and inspect apps", "create update list status scale restart stop start revisions rollback remove"},
+	{"deploy", "Deploy from app files and Compose files", "apply diff export compose"},
+	{"debug", "Logs, shells and troubleshooting", "logs events explain exec ssh cp top log-drain doctor test debug-logs support-bundle"},
+	{"network", "Routes, domains and connections between apps", "routes domain ca connect disconnect connections"},
+	{"data", "Volumes, secrets, services and config files", "volumes secret service config-files"},
+	{"batch", "Tasks and schedules", "run tasks task cancel-task delete-task submit-task schedule schedules unschedule"},
+	{"builds", "Builds, images and registries", "build builders push images registry"},
+	{"access", "Users and projects", "user projects ssh-key"},
+	{"cluster", "Cells and the cluster", "dashboard cells cell token visualize rebalance simulate adopt feature gossip"},
+	{"server", "Run Lattice on this machine", "up brain down install uninstall config backup restore"},
+	{"client", "Set up this command line", "target login logout sync completion version help"},
+	{"legacy", "Commands of the original Lattice (2015)",
+		"build-droplet launch-droplet list-droplets export-droplet import-droplet remove-droplet submit-lrp"},
+}
+
+// maxUngroupedOptions is how many options a command can have before its help lists them in groups.
+const maxUngroupedOptions = 18
+
+// appOptions groups the options of the commands that describe an app or a task.
+var appOptions = []group{
+	{title: "Common options", names: "image name instances memory-mb env unset-env env-file ports http-route volume secret file " +
+		"rm detach time-zone concurrency keep remove"},
+	{title: "Image", names: "build builder image-file pull image-command registry-username registry-password-stdin"},
+	{title: "Task", names: "retries ttl result-file callback"},
+	{title: "Rollout", names: "strategy max-in-flight promote"},
+	{title: "Routes", names: "add-route remove-route default-routes no-routes route-option tcp-route no-tcp-routes udp-route no-udp-routes"},
+	{title: "Health check", names: "check-url check-port check-command check-interval check-timeout check-failures check-statuses no-check"},
+	{title: "Readiness and startup checks", names: "readiness-url readiness-port readiness-command readiness-interval readiness-timeout " +
+		"readiness-failures no-readiness startup-url startup-port startup-command startup-interval no-startup"},
+	{title: "Storage", names: "config-file remove-config-file tmpfs read-only no-volumes no-secrets"},
+	{title: "Resources", names: "disk-mb cpus cpu-limit cpu-weight shm-size pids-limit ulimit device"},
+	{title: "Placement", names: "global zone require prefer avoid one-per-cell"},
+	{title: "Network", names: "network ip hostname add-host dns dns-search network-of host-network no-network"},
+	{title: "Starting and stopping", names: "working-dir init tty stdin-open restart start-timeout drain-timeout stop-signal stop-grace"},
+	{title: "Security", names: "user group-add cap-add cap-drop apparmor sysctl privileged"},
+	{title: "General options", names: "dry-run no-wait timeout skip-unsupported output project quiet help"},
+}
+
+// nodeOptions groups the options of the commands that run, install or configure a node.
+var nodeOptions = []group{
+	{title: "Common options", names: "detach sample join token-file token domain http https data-dir config"},
+	{title: "Installation", names: "dry-run firewall open nodes"},
+	{title: "Addresses", names: "advertise api ssh gossip layers network"},
+	{title: "Cell", names: "cell-id zone label memory-mb disk-mb cpus max-containers drain-on-stop drain-on-stop-timeout"},
+	{title: "Host access", names: "allow-path allow-host-network allow-privileged"},
+	{title: "Scheduling", names: "placement rebalance max-starts max-starts-per-cell"},
+	{title: "Router", names: "router tcp-ports trusted-proxies proxy-protocol access-log access-log-format error-pages metrics"},
+	{title: "Certificates", names: "acme-url acme-email acme-ca tls-cert tls-key tls-dir certificate-life"},
+	{title: "Logs", names: "log-retention log-app-mb log-total-mb log-level log-format"},
+	{title: "Images and builds", names: "image-age image-disk build-cache-mb max-build-source-mb"},
+	{title: "Volume backups", names: "volume-backups s3-endpoint s3-credentials"},
+	{title: "Cloud Foundry", names: "cloudfoundry cf-builder cf-run-image receptor"},
+	{title: "General options", names: "state-dir containerd-address output project quiet help"},
+}

@@ -1,0 +1,141 @@
+package cli
+
+import (
+	"bytes"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"unicode/utf8"
+
+	"github.com/spf13/cobra"
+)
+
+// These tests are for Linux, which has all commands.
+
+func helpOutput(t *testing.T, args ...string) string {
+	t.Helper()
+	var out bytes.Buffer
+	if code := Main(t.Context(), args, nil, &out, &out); code != 0 {
+		t.Fatalf("%v: exit code %d: %s", args, code, &out)
+	}
+	return out.String()
+}
+
+// allCommands returns cmd and all visible commands below it.
+func allCommands(cmd *cobra.Command) []*cobra.Command {
+	all := []*cobra.Command{cmd}
+	for _, c := range visibleCommands(cmd) {
+		all = append(all, allCommands(c)...)
+	}
+	return all
+}
+
+func TestHelpFitsOnAScreen(t *testing.T) {
+	for _, program := range []string{"ltc", "lattice"} {
+		text := helpOutput(t, program, "--help")
+		if n := strings.Count(text, "\n"); n > 50 {
+			t.Errorf("%s --help has %d lines, want at most 50:\n%s", program, n, text)
+		}
+		for line := range strings.SplitSeq(text+helpOutput(t, program, "help", "all"), "\n") {
+			if utf8.RuneCountInString(line) > 80 {
+				t.Errorf("this line has more than 80 columns: %s", line)
+			}
+		}
+	}
+}
+
+func TestEveryCommandHasATopic(t *testing.T) {
+	root := documentedRoot()
+	root.InitDefaultHelpCmd()
+	count := map[*cobra.Command]int{}
+	for _, g := range slices.Concat(topics, everydayCommands) {
+		if found := g.commands(root); len(found) != len(strings.Fields(g.names)) {
+			t.Errorf("%q lists a command that doesn't exist", g.title)
+		}
+		if g.topic == "" {
+			continue
+		}
+		if c, _, _ := root.Find([]string{g.topic}); c != root {
+			t.Errorf("the topic %s hides the help of the command %s", g.topic, c.Name())
+		}
+		for _, c := range g.commands(root) {
+			count[c]++
+		}
+	}
+	for _, c := range visibleCommands(root) {
+		if count[c] != 1 {
+			t.Errorf("%s is in %d topics of help_groups.go, want 1", c.Name(), count[c])
+		}
+	}
+}
+
+func TestEveryOptionHasAGroup(t *testing.T) {
+	exists := map[string]bool{}
+	for _, cmd := range allCommands(documentedRoot()) {
+		sections := optionSections(cmd)
+		if len(sections) == 1 { // it has only a few
+			continue
+		}
+		for _, row := range sections[len(sections)-1].rows {
+			t.Errorf("%s: add %s to a group in help_groups.go", cmd.CommandPath(), strings.TrimSpace(row[0]))
+		}
+		for _, g := range slices.Concat(appOptions, nodeOptions) {
+			for name := range strings.FieldsSeq(g.names) {
+				exists[name] = exists[name] || cmd.Flag(name) != nil
+			}
+		}
+	}
+	for name, found := range exists {
+		if !found {
+			t.Errorf("help_groups.go lists --%s, which no command has", name)
+		}
+	}
+}
+
+// oddWords are second names for things that have one, and ways of writing that the help doesn't use.
+var oddWords = regexp.MustCompile(`(?i)folder|monitor|probe|evacuat|\b(that|those) of\b|\bof (its|their) own\b|, else\b| \[the `)
+
+func TestHelpUsesOneWordForEachThing(t *testing.T) {
+	for _, cmd := range allCommands(documentedRoot()) {
+		text := strings.Join(strings.Fields(helpOutput(t, append(strings.Fields(cmd.CommandPath()), "--help")...)), " ")
+		if found := oddWords.FindAllString(text, -1); found != nil {
+			t.Errorf("the help of %s has %q: see the glossary in ARCHITECTURE.md", cmd.CommandPath(), found)
+		}
+	}
+}
+
+func TestFormerNamesStillWork(t *testing.T) {
+	text, err := os.ReadFile("testdata/former_names.txt")
+	if err != nil {
+		t.Fatal(err)
+	}
+	root := documentedRoot()
+	root.InitDefaultHelpCmd()
+	for line := range strings.Lines(strings.ReplaceAll(string(text), "\n  ", " ")) {
+		if strings.HasPrefix(line, "#") {
+			continue
+		}
+		names, flags, _ := strings.Cut(line, ":")
+		path := strings.Fields(names)
+		var cmd *cobra.Command
+		for name := range strings.SplitSeq(path[len(path)-1], "|") {
+			typed := append(slices.Clone(path[:len(path)-1]), name)
+			found, rest, err := root.Find(typed)
+			if err != nil || len(rest) > 0 || cmd != nil && found != cmd {
+				t.Errorf("ltc %s no longer works", strings.Join(typed, " "))
+			}
+			cmd = found
+		}
+		cmd.InheritedFlags() // adds them to Flags
+		for spellings := range strings.FieldsSeq(flags) {
+			short, long, _ := strings.Cut(spellings, "--")
+			short = strings.Trim(short, "-,")
+			byShort, byLong := cmd.Flags().ShorthandLookup(short), cmd.Flags().Lookup(long)
+			if short != "" && byShort == nil || long != "" && byLong == nil || short != "" && long != "" && byShort != byLong {
+				t.Errorf("%s %s no longer works", cmd.CommandPath(), spellings)
+			}
+		}
+	}
+}
