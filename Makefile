@@ -146,8 +146,8 @@ $(CACHE)/base/%/bin/lattice:
 	@git archive $* | tar -x -C $(CACHE)/base/$*
 	@PATH="$$($(GO) env GOROOT)/bin:$$PATH" $(MAKE) -C $(CACHE)/base/$* build GO=go VERSION=$*
 
-TEST_TOOLS      := $(AXE) $(PRETTIER) $(LIFECYCLE) $(COLLECTOR)
-LONG_TEST_TOOLS := $(MACHINE) $(OLDER)
+TEST_TOOLS      := $(PRETTIER) $(LIFECYCLE) $(COLLECTOR)
+LONG_TEST_TOOLS := $(AXE) $(MACHINE) $(OLDER)
 
 # $(call announce,PACKAGES,TOOLS) says what is about to be installed, and checks that we may.
 announce = packages=$(call missing,$(BUILD_PACKAGES) $(if $(shell command -v go),,golang-go ca-certificates) $(1)); \
@@ -162,19 +162,19 @@ announce = packages=$(call missing,$(BUILD_PACKAGES) $(if $(shell command -v go)
 test-deps: build-deps
 	@$(call apt,$(TEST_PACKAGES))
 	@$(MAKE) --silent $(TEST_TOOLS)
-	@mkdir -p build && ln -sfn $(LIFECYCLE) build/lifecycle && ln -sfn $(AXE) build/axe && ln -sfn $(COLLECTOR) build/collector
+	@mkdir -p build && ln -sfn $(LIFECYCLE) build/lifecycle && ln -sfn $(COLLECTOR) build/collector
 
 .PHONY: test-long-deps
 test-long-deps: test-deps
 	@$(call apt,$(LONG_TEST_PACKAGES))
 	@$(MAKE) --silent $(LONG_TEST_TOOLS)
-	@ln -sfn $(MACHINE) build/machine && ln -sfn $(CACHE)/base build/base
+	@ln -sfn $(AXE) build/axe && ln -sfn $(MACHINE) build/machine && ln -sfn $(CACHE)/base build/base
 
 # The end-to-end tests that test/e2e/long.txt matches run in test-long, and all others in test.
 LONG_TESTS = ^($(shell sed 's/\#.*//' test/e2e/long.txt | xargs | tr ' ' '|'))$$
 
 # Go's tools are faster if they collect garbage less often. The tests themselves keep the default.
-GO_TEST = GOGC=400 $(GO) test $(1) -exec 'env -u GOGC' -count=1 -vet=off
+GO_TEST = GOGC=400 $(GO) test -exec 'env -u GOGC' -count=1 -vet=off
 
 # All packages but test/e2e. The slowest start first.
 UNIT_TESTS = $$($(GO) list ./router ./cli ./test/clustertest ./cells/containerd ./logs/drain ./... | grep -v /test/e2e)
@@ -183,8 +183,8 @@ UNIT_TESTS = $$($(GO) list ./router ./cli ./test/clustertest ./cells/containerd 
 test: ## lint, unit tests, and end-to-end tests of the main features with real containers
 	@$(call announce,$(TEST_PACKAGES),$(TEST_TOOLS))
 	@$(call timed,dependencies and build,$(MAKE) --jobs=2 test-deps build)
-	@$(MAKE) test-unit
-	@$(MAKE) --jobs=2 test-e2e lint NICE='nice -n 19'
+	@$(MAKE) test-unit build/e2e.test
+	@$(MAKE) --jobs=3 test-e2e lint NICE='nice -n 19'
 
 .PHONY: test-long
 test-long: ## the other tests: race detector, upgrades, machines with systemd, long faults, other systems
@@ -200,29 +200,39 @@ test-fast: ## vet and the tests that need neither root nor containers
 # Many tests mostly wait, so more run at once than there may be cores. Some need root and real containers.
 .PHONY: test-unit
 test-unit:
-	@$(call timed,unit tests,$(call GO_TEST) -p 4 -parallel 4 -timeout 20m $(UNIT_TESTS))
+	@$(call timed,unit tests,$(GO_TEST) -p 4 -parallel 4 -timeout 20m $(UNIT_TESTS))
 
 .PHONY: test-race
 test-race:
-	@$(call timed,unit tests with the race detector,CGO_ENABLED=1 $(call GO_TEST) -race -timeout 30m $(UNIT_TESTS))
+	@$(call timed,unit tests with the race detector,CGO_ENABLED=1 $(GO_TEST) -race -timeout 30m $(UNIT_TESTS))
 
 .PHONY: test-bundle
 test-bundle: bundle
-	@$(call timed,unpacking the bundle,$(call GO_TEST) -tags 'bundle nomsgpack' -run '^TestUnpack' ./cells/containerd)
+	@$(call timed,unpacking the bundle,$(GO_TEST) -tags 'bundle nomsgpack' -run '^TestUnpack' ./cells/containerd)
 
 .PHONY: test-clients
 test-clients:
 	@$(call timed,ltc for macOS and Windows,GOOS=darwin $(BUILD) -o /dev/null . && GOOS=windows $(BUILD) -o /dev/null .)
 
-# They run in the package's directory, because only then does go test show their progress. The
-# race detector would see nothing but the tests themselves.
-.PHONY: test-e2e
-test-e2e:
-	@$(call timed,end-to-end tests,$(call GO_TEST,-C test/e2e) -parallel 6 -timeout 30m -skip '$(LONG_TESTS)')
+# The race detector would see nothing but the tests themselves.
+build/e2e.test: FORCE
+	@GOGC=400 $(GO) test -c -vet=off -o $@ ./test/e2e
+
+E2E = env -C test/e2e ../../build/e2e.test -test.timeout 45m
+
+# Parallel tests start in no particular order. The longest gets its own process, so that it can't start last.
+.PHONY: test-e2e test-e2e-compose test-e2e-others
+test-e2e: test-e2e-compose test-e2e-others
+
+test-e2e-compose: build/e2e.test
+	@$(E2E) -test.run '^TestComposeFiles$$'
+
+test-e2e-others: build/e2e.test
+	@$(call timed,end-to-end tests,$(E2E) -test.parallel 5 -test.skip '^TestComposeFiles$$|$(LONG_TESTS)')
 
 .PHONY: test-e2e-long
-test-e2e-long:
-	@$(call timed,long end-to-end tests,$(call GO_TEST,-C test/e2e) -parallel 4 -timeout 45m -run '$(LONG_TESTS)')
+test-e2e-long: build/e2e.test
+	@$(call timed,long end-to-end tests,$(E2E) -test.parallel 4 -test.run '$(LONG_TESTS)')
 
 gofmt    = $$($(GO) env GOROOT)/bin/gofmt $(1) $(wildcard *.go) $(filter-out bin/ build/ dist/,$(wildcard */))
 prettier = node $(PRETTIER)/package/bin/prettier.cjs --log-level warn $(1) web/static '!web/static/assets/vendor'

@@ -151,23 +151,31 @@ func (b *browser) open(path string) {
 // eval returns what an expression is in the page.
 func eval[T any](b *browser, expression string) T {
 	b.t.Helper()
-	ctx, cancel := b.limited()
-	defer cancel()
-	out, err := chromedp.Run(ctx, chromedp.Evaluate[T](expression, chromedp.EvalAwaitPromise))
+	out, err := tryEval[T](b, expression)
 	if err != nil {
 		b.t.Fatalf("the browser: %s: %v", expression, err)
 	}
 	return out
 }
 
-// until waits until an expression is true in the page.
+func tryEval[T any](b *browser, expression string) (T, error) {
+	ctx, cancel := b.limited()
+	defer cancel()
+	return chromedp.Run(ctx, chromedp.Evaluate[T](expression, chromedp.EvalAwaitPromise))
+}
+
+// until waits until an expression is true in the page. Evaluating it fails while the page reloads, so errors are retried too.
 func (b *browser) until(what, expression string) {
 	b.t.Helper()
 	eventually(b.t, 60*time.Second, what, func() string {
-		if eval[bool](b, "!!("+expression+")") {
+		ok, err := tryEval[bool](b, "!!("+expression+")")
+		if err != nil {
+			return fmt.Sprintf("%s: %v", expression, err)
+		} else if ok {
 			return ""
 		}
-		return "the page: " + eval[string](b, "location.pathname + ': ' + document.body?.innerText.slice(0, 1500)")
+		text, _ := tryEval[string](b, "location.pathname + ': ' + document.body?.innerText.slice(0, 1500)")
+		return "the page: " + text
 	})
 }
 

@@ -16,6 +16,17 @@ import (
 // TestDashboard is what somebody does in a browser, on a real cluster.
 func TestDashboard(t *testing.T) {
 	t.Parallel()
+	useDashboard(t, func(*browser) {})
+}
+
+// TestDashboardIsAccessible also checks every page with axe, which takes longer than all the rest.
+func TestDashboardIsAccessible(t *testing.T) {
+	t.Parallel()
+	useDashboard(t, (*browser).accessible)
+}
+
+// useDashboard goes through the dashboard, and calls inspect when every page has something to show.
+func useDashboard(t *testing.T, inspect func(*browser)) {
 	l, brain, procs := cluster(t, "c1", "c2")
 	b := newBrowser(l.addHost("browser", "10.99.0.9"), "https://"+brain.addr+":7443")
 
@@ -42,7 +53,11 @@ func TestDashboard(t *testing.T) {
 	b.setQuota(brain)
 	b.addDomain(brain)
 	b.projects(brain)
-	b.accessible()
+	for _, p := range dashboardPages() {
+		b.open(p.path)
+		b.see(p.wait)
+	}
+	inspect(b)
 	if dir := os.Getenv("SCREENSHOTS"); dir != "" {
 		c2 := l.host("c2")
 		c2.waitReady(c2.start("cell"))
@@ -308,7 +323,7 @@ func furnish(brain *host) {
 	brain.ltc("registry", "add", "registry.lan:5000", "--plain-http", "--no-check")
 }
 
-// axe is the accessibility checker; `make test-deps` puts it there.
+// axe is the accessibility checker; `make test-long-deps` puts it there.
 const axe = "../../build/axe/package/axe.min.js"
 
 // accessible fails the test for each serious finding on a page, in both colours.
@@ -316,7 +331,7 @@ func (b *browser) accessible() {
 	b.t.Helper()
 	script, err := os.ReadFile(axe)
 	if err != nil {
-		b.t.Fatalf("%v: run `make test-deps`", err)
+		b.t.Fatalf("%v: run `make test-long-deps`", err)
 	}
 	const run = `axe.run(document, {runOnly: ['wcag2a', 'wcag2aa', 'wcag21a', 'wcag21aa', 'best-practice'], resultTypes: ['violations']}).then((r) =>
 		r.violations.filter((v) => ['serious', 'critical'].includes(v.impact)).map((v) => v.id + ': ' + v.help + ': ' + v.nodes.slice(0, 3).map((n) => n.html.slice(0, 160) + ' ' + (n.any[0]?.message ?? '')).join(' | ')))`
