@@ -20,8 +20,10 @@ const baseBinary = "../../build/base/fea1320/bin/lattice"
 // TestUpgradeFromAnOlderBuild installs a revision that people run, uses it, and
 // installs the binary under test over it: data, containers, logins and cells
 // stay, and no request fails.
+//
+// It runs alone. The old router, when it stops, waits 300 ms for the request on a new connection, and
+// on an overloaded machine the test's own client takes longer than that to send it.
 func TestUpgradeFromAnOlderBuild(t *testing.T) {
-	t.Parallel()
 	base, err := filepath.Abs(cmp.Or(os.Getenv("LATTICE_E2E_BASE"), baseBinary))
 	if err != nil {
 		t.Fatal(err)
