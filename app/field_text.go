@@ -38,8 +38,9 @@ func (s Status) Settings() (all []Setting) {
 		case f.live != nil:
 			add(f.Label, f.live(s))
 		case !f.always && equalValues(f.values(&s.App), f.values(&defaults)):
-		case f.Value(&s.App).Kind() == reflect.Bool:
-			add(f.Label, []string{strings.TrimSuffix("yes: "+f.note, ": ")})
+		case reflect.Indirect(f.Value(&s.App)).Kind() == reflect.Bool:
+			text := map[bool]string{true: "yes: " + f.note, false: "no"}[reflect.Indirect(f.Value(&s.App)).Bool()]
+			add(f.Label, []string{strings.TrimSuffix(text, ": ")})
 		case isStructList(f.Value(&s.App)):
 			add(f.Label, items(f.Value(&s.App)))
 		default:
