@@ -382,6 +382,6 @@ func (b *browser) pictures(dir string) {
 // drawn waits until the page has drawn what it was told.
 func (b *browser) drawn() {
 	b.t.Helper()
-	b.until("the page is live", "document.querySelector('.live')?.textContent === 'Live'")
+	b.until("the page is live", "document.querySelector('.live')?.textContent.trim() === 'Live'")
 	eval[bool](b, "new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(() => done(true))))")
 }
