@@ -103,6 +103,7 @@ func command(o app.SessionSpec, cell app.SessionConn, args []string) (app.Sessio
 	case "args":
 		_ = cell.Send(app.ChanStdout, fmt.Appendf(nil, "%s %q %q\n", o.Target.Name(), args[1:], o.Request.Env))
 	case "break":
+		input(cell) // closing a connection with unread data would reset it, and the client could lose the output
 		_ = cell.Send(app.ChanStderr, []byte("so far\n"))
 		return app.SessionEnd{}, false
 	default:

@@ -39,11 +39,11 @@ func (e *conn) Receive() (app.Channel, []byte, error) {
 	for {
 		var f frame
 		select {
-		case f = <-e.in: // first, so that frames sent before Close still arrive
-		default:
+		case f = <-e.in:
+		case <-e.closed.done:
 			select {
-			case f = <-e.in:
-			case <-e.closed.done:
+			case f = <-e.in: // frames sent before Close still arrive
+			default:
 				return 0, nil, io.ErrUnexpectedEOF
 			}
 		}
