@@ -115,10 +115,11 @@ func dials(t *testing.T, name string, code any) (found []string) {
 			}
 		}
 		pkg, name := qualified(n)
-		if pkg == "net/http" && (name == "Client" || name == "Transport") || slices.ContainsFunc(strings.Fields(dialing[pkg]), func(p string) bool {
-			matches, _ := path.Match(p, name)
-			return matches
-		}) {
+		if pkg == "net/http" && (name == "Client" || name == "Transport") ||
+			slices.ContainsFunc(strings.Fields(dialing[pkg]), func(p string) bool {
+				matches, _ := path.Match(p, name)
+				return matches
+			}) {
 			found = append(found, path.Base(pkg)+"."+name)
 		}
 		return true

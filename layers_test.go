@@ -228,7 +228,8 @@ func sources(t *testing.T) []source {
 		if err != nil {
 			return err
 		}
-		if d.IsDir() && name != "." && (strings.HasPrefix(d.Name(), ".") || slices.Contains([]string{"testdata", "bin", "build", "vendor"}, d.Name())) {
+		if d.IsDir() && name != "." &&
+			(strings.HasPrefix(d.Name(), ".") || slices.Contains([]string{"testdata", "bin", "build", "vendor"}, d.Name())) {
 			return fs.SkipDir
 		}
 		if d.IsDir() || !strings.HasSuffix(name, ".go") {
@@ -253,4 +254,19 @@ func read(name string, f *ast.File) source {
 		s.imports = append(s.imports, strings.Trim(i.Path.Value, `"`))
 	}
 	return s
+}
+
+func TestLinesFitOnAScreen(t *testing.T) {
+	const limit = 140
+	for _, f := range sources(t) {
+		text, err := os.ReadFile(f.name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for i, line := range strings.Split(string(text), "\n") {
+			if len(line) > limit {
+				t.Errorf("%s:%d has %d characters: break lines at %d", f.name, i+1, len(line), limit)
+			}
+		}
+	}
 }

@@ -27,7 +27,9 @@ func (u oneUpdate) FollowRoutes(ctx context.Context, _ string, fn func(app.Route
 // net/http no longer looks after the connection of a cell's stream.
 func TestCellStreamEnds(t *testing.T) {
 	serve := func(t *testing.T, then func(context.Context)) (*testServer, context.Context) {
-		return start(t, &fakeBackend{}, func(c *server.Config) { c.CellRouters, c.Heartbeat = oneUpdate{then: then}, time.Hour }), contextWithin(t, time.Minute)
+		return start(t, &fakeBackend{}, func(c *server.Config) {
+			c.CellRouters, c.Heartbeat = oneUpdate{then: then}, time.Hour
+		}), contextWithin(t, time.Minute)
 	}
 	t.Run("the cell disconnects", func(t *testing.T) {
 		ended := make(chan struct{})

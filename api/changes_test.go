@@ -82,7 +82,11 @@ func TestChangesReachBackend(t *testing.T) {
 		return nil
 	}})
 	ctx := contextWithin(t, 20*time.Second)
-	web := app.App{Name: "web", Spec: app.Spec{Image: "nginx"}, AppStatus: app.AppStatus{Revision: 3, Stopped: true, CreatedAt: time.Unix(1, 0), Rollout: &app.Rollout{To: 3}}, Scale: app.Scale{Instances: 0}}
+	web := app.App{
+		Name: "web", Spec: app.Spec{Image: "nginx"},
+		AppStatus: app.AppStatus{Revision: 3, Stopped: true, CreatedAt: time.Unix(1, 0), Rollout: &app.Rollout{To: 3}},
+		Scale:     app.Scale{Instances: 0},
+	}
 	sent := app.App{Name: "web", Spec: app.Spec{Image: "nginx"}, AppStatus: app.AppStatus{Revision: 3}}.WithDefaults()
 	careful := app.RolloutOptions{Strategy: app.Canary, MaxInFlight: 2}
 	none := []app.Instance{}
@@ -100,16 +104,20 @@ func TestChangesReachBackend(t *testing.T) {
 		{func() (any, error) { return b.user.Restart(ctx, "web", 0) }, changedApp("web"), []any{"restart", "web", 0}},
 		{func() (any, error) { return b.user.SetStopped(ctx, "web", true) }, changedApp("web"), []any{"stopped", "web", true}},
 		{func() (any, error) { return b.user.SetStopped(ctx, "web", false) }, changedApp("web"), []any{"stopped", "web", false}},
-		{func() (any, error) { return b.user.SetClient(ctx, "db.shop", "web", true) }, changedApp("db.shop"), []any{"client", "db.shop", "web", true}},
-		{func() (any, error) { return b.user.SetClient(ctx, "db.shop", "web", false) }, changedApp("db.shop"), []any{"client", "db.shop", "web", false}},
+		{func() (any, error) { return b.user.SetClient(ctx, "db.shop", "web", true) },
+			changedApp("db.shop"), []any{"client", "db.shop", "web", true}},
+		{func() (any, error) { return b.user.SetClient(ctx, "db.shop", "web", false) },
+			changedApp("db.shop"), []any{"client", "db.shop", "web", false}},
 		{func() (any, error) { return b.user.Promote(ctx, "web") }, changedApp("web"), []any{"promote", "web"}},
-		{func() (any, error) { return b.user.SetFeature(ctx, "docker-images", false) }, app.Feature{Name: "docker-images"}, []any{"feature", "docker-images", false}},
+		{func() (any, error) { return b.user.SetFeature(ctx, "docker-images", false) },
+			app.Feature{Name: "docker-images"}, []any{"feature", "docker-images", false}},
 		{func() (any, error) { return nil, b.user.AddDomain(ctx, "example.com") }, nil, []any{"domain", "example.com", true}},
 		{func() (any, error) { return nil, b.user.RemoveDomain(ctx, "example.com") }, nil, []any{"domain", "example.com", false}},
 		{func() (any, error) { return nil, b.user.Drain(ctx, "c", 3) }, nil, []any{"drain", "c", 3}},
 		{func() (any, error) { return nil, b.user.Undrain(ctx, "c") }, nil, []any{"undrain", "c"}},
 		{func() (any, error) { return nil, b.cell.Drain(ctx, "c", 0) }, nil, []any{"drain", "c", 0}},
-		{func() (any, error) { return b.user.RebalanceStatus(ctx) }, app.RebalanceStatus{Running: true, Moves: []app.RebalanceMove{{App: "web"}}}, []any{"balance"}},
+		{func() (any, error) { return b.user.RebalanceStatus(ctx) },
+			app.RebalanceStatus{Running: true, Moves: []app.RebalanceMove{{App: "web"}}}, []any{"balance"}},
 		{func() (any, error) { return b.user.Rebalance(ctx, 2) }, app.RebalanceStatus{Moves: []app.RebalanceMove{}}, []any{"rebalance", 2}},
 		{func() (any, error) { return nil, b.user.StopRebalance(ctx) }, nil, []any{"stop rebalance"}},
 		{func() (any, error) { return b.user.AdoptStrays(ctx, "") }, []app.Instance{{App: "web", Cell: "c"}}, []any{"adopt", ""}},
@@ -136,7 +144,8 @@ func TestInvalidChanges(t *testing.T) {
 	}{
 		{"PUT", "/apps/web", `{}`, 422, "missing revision of the app"},
 		{"PUT", "/apps/web", `{"app":{` + ok + `,"name":"other"}}`, 422, `can't rename the app "web" to "other"`},
-		{"PUT", "/apps/web", `{"app":{` + ok + `,"instances":-1},"strategy":"blue"}`, 422, "can't run -1 instances: an app can have 0 to 1000, and 0 stops it\nunknown strategy \"blue\""},
+		{"PUT", "/apps/web", `{"app":{` + ok + `,"instances":-1},"strategy":"blue"}`, 422,
+			"can't run -1 instances: an app can have 0 to 1000, and 0 stops it\nunknown strategy \"blue\""},
 		{"PUT", "/apps/web", `{"app":{` + ok + `},"max_in_flight":-1}`, 422, "can't replace -1 instances at the same time"},
 		{"PUT", "/apps/web", `{"app":{"image":"Nginx","revision":3}}`, 422, "has upper-case"},
 		{"PUT", "/apps/web", `{"app":{` + ok + `},"rollout":{}}`, 400, `unknown field "rollout"`},
@@ -164,7 +173,8 @@ func TestInvalidChanges(t *testing.T) {
 
 func TestUpdateConflict(t *testing.T) {
 	b := start(t, &fakeBackend{change: func(string, ...any) error { return fmt.Errorf("app \"web\" %w", app.ErrConflict) }})
-	_, err := b.user.UpdateApp(t.Context(), app.App{Name: "web", Spec: app.Spec{Image: "nginx"}, AppStatus: app.AppStatus{Revision: 1}}, app.RolloutOptions{}, false)
+	_, err := b.user.UpdateApp(t.Context(),
+		app.App{Name: "web", Spec: app.Spec{Image: "nginx"}, AppStatus: app.AppStatus{Revision: 1}}, app.RolloutOptions{}, false)
 	if err == nil || err.Error() != `app "web" changed by somebody else` {
 		t.Errorf("got %v", err)
 	}

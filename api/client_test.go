@@ -145,7 +145,8 @@ func TestUnreachableBrain(t *testing.T) {
 	for conn := range mute {
 		conn.Close()
 	}
-	if err := c.Ping(t.Context()); !errors.Is(err, app.ErrUnavailable) || !strings.Contains(err.Error(), "can't reach the brain at https://"+addr+": check that it is running") {
+	if err := c.Ping(t.Context()); !errors.Is(err, app.ErrUnavailable) ||
+		!strings.Contains(err.Error(), "can't reach the brain at https://"+addr+": check that it is running") {
 		t.Errorf("nobody listens: got %v", err)
 	}
 	lost, err := client.New(client.Config{URL: "brain.invalid"})
@@ -166,7 +167,9 @@ func startForeignServer(t *testing.T, handle http.HandlerFunc) *client.Client {
 	srv.Config.ErrorLog = nullLog()
 	srv.StartTLS()
 	t.Cleanup(srv.Close)
-	c, err := client.New(client.Config{URL: srv.URL, Token: userToken, CA: string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: ca.Raw}))})
+	c, err := client.New(client.Config{
+		URL: srv.URL, Token: userToken, CA: string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: ca.Raw})),
+	})
 	if err != nil {
 		t.Fatal(err)
 	}

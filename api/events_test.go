@@ -74,7 +74,8 @@ func TestEventQueries(t *testing.T) {
 		"?since=12":         {Since: 12, Limit: -1},
 		"?since=12&lines=4": {Since: 12, Limit: 4},
 	} {
-		if resp, body := b.request(t, "GET", "/api/v1/events"+path, userToken, nil); resp.StatusCode != 200 || !strings.Contains(body, `"message":"<2>"`) {
+		if resp, body := b.request(t, "GET", "/api/v1/events"+path, userToken, nil); resp.StatusCode != 200 ||
+			!strings.Contains(body, `"message":"<2>"`) {
 			t.Errorf("%q: got %s: %s", path, resp.Status, body)
 		} else if q := <-j.asked; !reflect.DeepEqual(q, want) {
 			t.Errorf("%q: got %+v, want %+v", path, q, want)
@@ -102,7 +103,9 @@ func (a actorRecorder) Undrain(ctx context.Context, _ string) error {
 // event of the API of all else. Looks and failures are no changes.
 func TestAudit(t *testing.T) {
 	j, seen := fakeEvents{emitted: make(chan app.Event, 1)}, ""
-	bk := &fakeBackend{statuses: func() []app.Status { return nil }, report: func(app.CellReport) error { return nil }, enrollment: &fakeEnrollment{}}
+	bk := &fakeBackend{
+		statuses: func() []app.Status { return nil }, report: func(app.CellReport) error { return nil }, enrollment: &fakeEnrollment{},
+	}
 	b := start(t, bk, func(c *server.Config) { c.Events, c.Cells = j, actorRecorder{bk, &seen} })
 	for _, tt := range []struct{ method, path, token, want, actor string }{
 		{"GET", "/api/v1/apps", userToken, "", ""},
@@ -153,7 +156,9 @@ func TestEventsSSE(t *testing.T) {
 		t.Errorf("got %s for %+v", resp.Header.Get("Content-Type"), q)
 	}
 	lines := bufio.NewScanner(resp.Body)
-	for i, want := range []string{`id: 7`, `data: {"seq":7`, ``, `id: 9`, `data: {"seq":9`, ``, `event: end`, `data: {"error":{"code":"unavailable"`, ``} {
+	for i, want := range []string{
+		`id: 7`, `data: {"seq":7`, ``, `id: 9`, `data: {"seq":9`, ``, `event: end`, `data: {"error":{"code":"unavailable"`, ``,
+	} {
 		if i == 6 {
 			b.stop()
 		}

@@ -85,7 +85,9 @@ func ParseLogFilter(v url.Values) (f app.LogFilter, err error) {
 		f.Indexes = append(f.Indexes, i)
 	}
 	for _, text := range v["stream"] {
-		s, ok := map[string]app.Stream{"stdout": app.Stdout, "out": app.Stdout, "stderr": app.Stderr, "err": app.Stderr, "event": app.Platform}[text]
+		s, ok := map[string]app.Stream{
+			"stdout": app.Stdout, "out": app.Stdout, "stderr": app.Stderr, "err": app.Stderr, "event": app.Platform,
+		}[text]
 		if !ok {
 			return f, app.Invalid("invalid stream %.40q: use stdout, stderr or event", text)
 		}

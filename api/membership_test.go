@@ -74,7 +74,8 @@ func TestEnrollmentCalls(t *testing.T) {
 	}{
 		{"join", func() (any, error) {
 			return b.client(t, joinToken).Join(ctx, api.JoinRequest{Cell: "c", Version: "1", CSR: "csr", Token: "not this", RemoteAddr: "nor this"})
-		}, api.JoinResponse{Certificate: "cert", Membership: membership()}, []any{api.JoinRequest{Cell: "c", Version: "1", CSR: "csr", Token: joinToken, RemoteAddr: "127.0.0.1"}}},
+		}, api.JoinResponse{Certificate: "cert", Membership: membership()},
+			[]any{api.JoinRequest{Cell: "c", Version: "1", CSR: "csr", Token: joinToken, RemoteAddr: "127.0.0.1"}}},
 		{"renew", func() (any, error) { return b.cell.RenewCertificate(ctx, "c", []byte("csr")) }, []byte("fresh"), []any{"c", "csr"}},
 		{"membership", func() (any, error) {
 			var m api.Membership
@@ -82,10 +83,12 @@ func TestEnrollmentCalls(t *testing.T) {
 		}, func() *api.Membership { m := membership(); return &m }(), []any{"c"}},
 		{"confirm", func() (any, error) { return nil, b.cell.ConfirmKeyring(ctx, "c", 3) }, nil, []any{"c", uint64(3)}},
 		{"revoke", func() (any, error) { return b.user.RevokeCell(ctx, "c") }, api.CellRevocation{Cell: "c", Tokens: []string{"t"}}, []any{"c"}},
-		{"rotate", func() (any, error) { return b.user.RotateGossipKey(ctx) }, api.GossipKeyRotation{Cells: []string{"c"}, Missing: []string{}, Took: 7}, nil},
+		{"rotate", func() (any, error) { return b.user.RotateGossipKey(ctx) },
+			api.GossipKeyRotation{Cells: []string{"c"}, Missing: []string{}, Took: 7}, nil},
 		{"tokens", func() (any, error) { return b.user.JoinTokens(ctx) }, []api.JoinTokenStatus{{ID: "t"}}, nil},
 		{"token", func() (any, error) { return b.user.CreateJoinToken(ctx, api.JoinTokenRequest{Uses: 2}) },
-			api.NewJoinToken{JoinTokenStatus: api.JoinTokenStatus{ID: "t"}, Token: "secret"}, []any{api.JoinTokenRequest{TTL: app.Duration(api.DefaultJoinTokenTTL), Uses: 2}}},
+			api.NewJoinToken{JoinTokenStatus: api.JoinTokenStatus{ID: "t"}, Token: "secret"},
+			[]any{api.JoinTokenRequest{TTL: app.Duration(api.DefaultJoinTokenTTL), Uses: 2}}},
 		{"revoke token", func() (any, error) { return nil, b.user.RevokeJoinToken(ctx, "t") }, nil, []any{"t"}},
 	} {
 		tr.got = nil
@@ -125,9 +128,10 @@ func (d revocableAuth) Cell(cert *x509.Certificate) (string, context.Context, er
 
 func TestStreamsEndWhenCellRevoked(t *testing.T) {
 	in, putOut := context.WithCancelCause(t.Context())
-	b := start(t, &fakeBackend{work: func(string) (app.CellDesiredState, error) { return app.CellDesiredState{}, nil }}, func(cfg *server.Config) {
-		cfg.Auth = revocableAuth{Tokens: servertest.Tokens{userToken: server.RoleAdmin}, in: in}
-	})
+	b := start(t, &fakeBackend{work: func(string) (app.CellDesiredState, error) { return app.CellDesiredState{}, nil }},
+		func(cfg *server.Config) {
+			cfg.Auth = revocableAuth{Tokens: servertest.Tokens{userToken: server.RoleAdmin}, in: in}
+		})
 	ctx := contextWithin(t, 20*time.Second)
 	err := b.cell.WatchDesiredState(ctx, "c", func(app.CellDesiredState) error {
 		putOut(app.Unauthorized("the cell c was put out"))
@@ -136,7 +140,8 @@ func TestStreamsEndWhenCellRevoked(t *testing.T) {
 	if !errors.Is(err, app.ErrUnauthorized) || !strings.Contains(err.Error(), "put out") {
 		t.Errorf("the stream ended with %v", err)
 	}
-	if err := b.cell.SendReport(ctx, app.CellReport{Cell: "c"}); !errors.Is(err, app.ErrUnauthorized) || !strings.Contains(err.Error(), "put out") {
+	if err := b.cell.SendReport(ctx, app.CellReport{Cell: "c"}); !errors.Is(err, app.ErrUnauthorized) ||
+		!strings.Contains(err.Error(), "put out") {
 		t.Errorf("a report afterwards: got %v", err)
 	}
 }

@@ -56,9 +56,13 @@ func TestProgram(t *testing.T) {
 func TestDebugLogs(t *testing.T) {
 	back := &fakeBackend{}
 	back.status = func(string) (app.Status, error) { return app.Status{}, app.ErrNotFound }
-	b := start(t, back, withLogs(t, app.LogLine{App: app.DebugLogApp, GUID: "log.x", Seq: 1, Source: "cell-1", Stream: app.Platform, Text: "INFO hello"}))
+	b := start(t, back,
+		withLogs(t, app.LogLine{App: app.DebugLogApp, GUID: "log.x", Seq: 1, Source: "cell-1", Stream: app.Platform, Text: "INFO hello"}))
 	var got []string
-	err := b.user.DebugLogs(t.Context(), api.LogOptions{Lines: -1}, func(l app.LogLine) error { got = append(got, l.Source+" "+l.Text); return nil })
+	err := b.user.DebugLogs(t.Context(), api.LogOptions{Lines: -1}, func(l app.LogLine) error {
+		got = append(got, l.Source+" "+l.Text)
+		return nil
+	})
 	if err != nil || len(got) != 1 || got[0] != "cell-1 INFO hello" {
 		t.Errorf("got %q, %v", got, err)
 	}

@@ -28,14 +28,16 @@ func TestDryRun(t *testing.T) {
 	} {
 		got = nil
 		r, err := call()
-		if err != nil || r.App.Name != "web" || r.Keep == 0 || strings.ReplaceAll(strings.Join(got, ";"), " ", "") != strings.ReplaceAll(want, " ", "") {
+		if err != nil || r.App.Name != "web" || r.Keep == 0 ||
+			strings.ReplaceAll(strings.Join(got, ";"), " ", "") != strings.ReplaceAll(want, " ", "") {
 			t.Errorf("got %+v, %v, and %q; want %q", r, err, got, want)
 		}
 	}
 	if _, err := b.user.DryRunCreate(t.Context(), app.App{Name: "WEB"}); err == nil || !strings.Contains(err.Error(), "upper-case") {
 		t.Errorf("an app that is wrong: got %v", err)
 	}
-	if resp, _ := b.request(t, "POST", "/api/v1/apps?dry_run=perhaps", userToken, strings.NewReader(`{"name":"web","image":"nginx"}`)); resp.StatusCode != 422 {
+	resp, _ := b.request(t, "POST", "/api/v1/apps?dry_run=perhaps", userToken, strings.NewReader(`{"name":"web","image":"nginx"}`))
+	if resp.StatusCode != 422 {
 		t.Errorf("dry_run=perhaps: got %s", resp.Status)
 	}
 	if len(j.emitted) != 0 {

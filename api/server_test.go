@@ -21,7 +21,8 @@ import (
 
 func TestCallsReachBackend(t *testing.T) {
 	at := time.Date(2026, 1, 2, 3, 4, 5, 6, time.UTC)
-	status := app.Status{App: app.App{Name: "web", Spec: app.Spec{Env: map[string]string{"A": "<&>"}}}, Instances: []app.Instance{}, URLs: []string{"http://web.example.com"}}
+	status := app.Status{App: app.App{Name: "web", Spec: app.Spec{Env: map[string]string{"A": "<&>"}}},
+		Instances: []app.Instance{}, URLs: []string{"http://web.example.com"}}
 	lines := []app.LogLine{{App: "web", GUID: "g", Seq: 1, At: at, Stream: app.Stdout, Source: app.SourceApp, Text: "a\tb\\n"}}
 	work := app.CellDesiredState{StoreID: "s", Assignments: []app.Assignment{{ID: "p", App: status.App}}}
 	var got []any
@@ -65,7 +66,8 @@ func TestCallsReachBackend(t *testing.T) {
 		{"report", func() (any, error) {
 			return nil, b.cell.SendReport(ctx, app.CellReport{Cell: "c", Instances: []app.Instance{{Cell: "c"}, {Cell: "c"}}})
 		}, nil, []any{"c", 2}},
-		{"cursors", func() (any, error) { return b.cell.LogCursors(ctx, "c", []string{"g", "h"}) }, map[string]uint64{"g": 3}, []any{[]string{"g", "h"}}},
+		{"cursors", func() (any, error) { return b.cell.LogCursors(ctx, "c", []string{"g", "h"}) },
+			map[string]uint64{"g": 3}, []any{[]string{"g", "h"}}},
 		{"send logs", func() (any, error) { return nil, b.cell.SendLogs(ctx, "c", lines) }, nil, []any{lines}},
 		{"watch apps", func() (any, error) {
 			return stopped(enough, b.user.WatchApps(ctx, func(s []app.Status) error { got = append(got, s); return enough }))
@@ -107,7 +109,8 @@ func TestCreateAppDefaults(t *testing.T) {
 	if resp.StatusCode != http.StatusCreated {
 		t.Fatalf("got %s: %s", resp.Status, text)
 	}
-	want := app.App{Name: "web", Spec: app.Spec{Image: "nginx", MemoryMB: app.DefaultMemoryMB, DiskMB: 5}, Scale: app.Scale{Instances: 1}, Routing: app.Routing{Routes: []app.Route{{Host: "web"}}}}.WithDefaults()
+	want := app.App{Name: "web", Spec: app.Spec{Image: "nginx", MemoryMB: app.DefaultMemoryMB, DiskMB: 5},
+		Scale: app.Scale{Instances: 1}, Routing: app.Routing{Routes: []app.Route{{Host: "web"}}}}.WithDefaults()
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("got %+v\nwant %+v", got, want)
 	}
@@ -158,7 +161,8 @@ func TestInvalidInput(t *testing.T) {
 		{"POST", "/join", `{"cell":"a/b"}`, 422, `invalid cell ID "a/b"`},
 		{"POST", "/join", `{"cell":""}`, 422, "1 to 128 letters"},
 		{"POST", "/cells/a/report", `{"cell":"b"}`, 422, `the report of cell "b" was sent to the path of cell "a"`},
-		{"POST", "/cells/a/report", `{"cell":"a","instances":[{"cell":"a"},{"cell":"b"}]}`, 422, `the report of cell "a" contains an instance of cell "b"`},
+		{"POST", "/cells/a/report", `{"cell":"a","instances":[{"cell":"a"},{"cell":"b"}]}`,
+			422, `the report of cell "a" contains an instance of cell "b"`},
 		{"POST", "/cells/b/report", `{"cell":"b"}`, 403, `cell "a" can't act for cell "b"`},
 		{"POST", "/cells/a/logs", "what?\n", 422, "log line 1: not a log line"},
 		{"POST", "/cells/a/log-cursors", `{}`, 400, "the request body must be a list in [ ], not object"},
@@ -194,7 +198,9 @@ func TestCellReportAllowsUnknownFields(t *testing.T) {
 func TestErrorRoundTrip(t *testing.T) {
 	var fail error
 	b := start(t, &fakeBackend{status: func(string) (app.Status, error) { return app.Status{}, fail }})
-	kinds := []error{app.ErrNotFound, app.ErrExists, app.ErrInvalid, app.ErrUnauthorized, app.ErrConflict, app.ErrUnavailable, context.DeadlineExceeded}
+	kinds := []error{
+		app.ErrNotFound, app.ErrExists, app.ErrInvalid, app.ErrUnauthorized, app.ErrConflict, app.ErrUnavailable, context.DeadlineExceeded,
+	}
 	for _, want := range kinds {
 		fail = fmt.Errorf("the app \"web\": %w <&>", want)
 		_, single := b.user.App(t.Context(), "web")

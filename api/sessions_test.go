@@ -69,7 +69,9 @@ func (p *fakeUsers) UserByName(name string) (server.Caller, bool) {
 
 // secretApp is an app with what a viewer must not see.
 func secretApp() app.Status {
-	return app.Status{App: app.App{Name: "web", Spec: app.Spec{Env: map[string]string{"KEY": "top-secret"}}, Routing: app.Routing{Routes: []app.Route{{Host: "x", Options: &app.RouteOptions{BasicAuth: []string{"ann:top-secret"}}}}}}}
+	return app.Status{App: app.App{Name: "web", Spec: app.Spec{Env: map[string]string{"KEY": "top-secret"}}, Routing: app.Routing{
+		Routes: []app.Route{{Host: "x", Options: &app.RouteOptions{BasicAuth: []string{"ann:top-secret"}}}},
+	}}}
 }
 
 func startWithUsers(t *testing.T) (*testServer, *fakeUsers) {
@@ -113,7 +115,8 @@ func (b *testServer) login(t *testing.T, body string) string {
 		t.Fatalf("login with %s: %s, %v", body, resp.Status, resp.Cookies())
 	}
 	c := resp.Cookies()[0]
-	if !c.HttpOnly || !c.Secure || c.SameSite != http.SameSiteStrictMode || c.Path != "/" || c.Domain != "" || !strings.HasPrefix(c.Name, "__Host-") {
+	if !c.HttpOnly || !c.Secure || c.SameSite != http.SameSiteStrictMode ||
+		c.Path != "/" || c.Domain != "" || !strings.HasPrefix(c.Name, "__Host-") {
 		t.Errorf("the cookie is %+v", c)
 	}
 	return "Cookie: " + c.Name + "=" + c.Value
@@ -178,7 +181,8 @@ func TestCrossSiteRequestsRefused(t *testing.T) {
 			t.Errorf("%s with %q: got %d, want %d", tt.method, tt.headers, got, tt.want)
 		}
 	}
-	if got := b.browserRequest(t, "POST", "/api/v1/session", `{"token":"`+userToken+`"}`, "Origin: https://evil.example", csrf).StatusCode; got != 403 {
+	if got := b.browserRequest(t, "POST", "/api/v1/session", `{"token":"`+userToken+`"}`,
+		"Origin: https://evil.example", csrf).StatusCode; got != 403 {
 		t.Errorf("another site logs a browser in: got %d, want 403", got)
 	}
 }
@@ -217,7 +221,8 @@ func TestLoginRateLimit(t *testing.T) {
 func TestViewersSeeRedactedSecrets(t *testing.T) {
 	b, _ := startWithUsers(t)
 	for _, path := range []string{"/api/v1/apps", "/api/v1/apps/web"} {
-		if _, text := b.request(t, "GET", path, "token-of-vic", nil); strings.Contains(text, "top-secret") || !strings.Contains(text, "KEY") || !strings.Contains(text, app.RedactedValue) {
+		if _, text := b.request(t, "GET", path, "token-of-vic", nil); strings.Contains(text, "top-secret") ||
+			!strings.Contains(text, "KEY") || !strings.Contains(text, app.RedactedValue) {
 			t.Errorf("%s: %s", path, text)
 		}
 		if _, text := b.request(t, "GET", path, userToken, nil); !strings.Contains(text, "top-secret") {
@@ -236,8 +241,12 @@ func TestViewersSeeRedactedSecrets(t *testing.T) {
 
 func TestLiveSendsChanges(t *testing.T) {
 	var mu sync.Mutex
-	now := []app.Status{{App: app.App{Name: "web"}, Instances: []app.Instance{{ID: "a", App: "web", State: app.Running}, {ID: "b", App: "web", Index: 1, State: app.Claimed}}}}
-	b := start(t, &fakeBackend{statuses: func() []app.Status { mu.Lock(); defer mu.Unlock(); return now }, cells: func() []app.Cell { return []app.Cell{{ID: "c1"}} }})
+	now := []app.Status{{App: app.App{Name: "web"}, Instances: []app.Instance{
+		{ID: "a", App: "web", State: app.Running}, {ID: "b", App: "web", Index: 1, State: app.Claimed},
+	}}}
+	b := start(t, &fakeBackend{statuses: func() []app.Status { mu.Lock(); defer mu.Unlock(); return now }, cells: func() []app.Cell {
+		return []app.Cell{{ID: "c1"}}
+	}})
 	resp := b.browserRequest(t, "GET", "/api/v1/live", "", "Authorization: Bearer "+userToken)
 	lines := bufio.NewScanner(resp.Body)
 	next := func() (s api.LiveState) {
@@ -266,7 +275,8 @@ func TestLiveSendsChanges(t *testing.T) {
 	mu.Unlock()
 	b.notifyChanged()
 	s := next()
-	if s.Reset || len(s.Apps) != 0 || len(s.Instances) != 1 || s.Instances[0].ID != "b" || s.Removed == nil || len(s.Removed.Instances) != 1 || s.Removed.Instances[0] != "a" {
+	if s.Reset || len(s.Apps) != 0 || len(s.Instances) != 1 || s.Instances[0].ID != "b" ||
+		s.Removed == nil || len(s.Removed.Instances) != 1 || s.Removed.Instances[0] != "a" {
 		t.Errorf("the change: %+v, gone %+v", s, s.Removed)
 	}
 }

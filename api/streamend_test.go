@@ -151,7 +151,8 @@ func TestThousandWatchers(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer conn.Close()
-		fmt.Fprintf(conn, "GET /api/v1/apps/web?watch=true HTTP/1.1\r\nHost: brain\r\nConnection: close\r\nAuthorization: Bearer %s\r\n\r\n", userToken)
+		fmt.Fprintf(conn,
+			"GET /api/v1/apps/web?watch=true HTTP/1.1\r\nHost: brain\r\nConnection: close\r\nAuthorization: Bearer %s\r\n\r\n", userToken)
 		all.Go(func() {
 			for lines := bufio.NewScanner(conn); lines.Scan(); {
 				switch line := lines.Text(); {

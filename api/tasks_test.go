@@ -112,11 +112,16 @@ func (l *taskList) RemoveSchedule(_ context.Context, name string) error {
 
 func TestTaskLifecycle(t *testing.T) {
 	ctx, b := t.Context(), start(t, &fakeBackend{})
-	made, err := b.user.CreateTask(ctx, app.Task{App: app.App{Spec: app.Spec{Image: "alpine:3", MemoryMB: 64, Env: map[string]string{"KEY": "secret"}}}})
-	if err != nil || !strings.HasPrefix(made.Name, "alpine-") || made.App.Name != made.Name || made.App.Instances != 1 || made.App.Check.Type != app.CheckNone || made.TTL == 0 {
+	made, err := b.user.CreateTask(ctx, app.Task{
+		App: app.App{Spec: app.Spec{Image: "alpine:3", MemoryMB: 64, Env: map[string]string{"KEY": "secret"}}},
+	})
+	if err != nil || !strings.HasPrefix(made.Name, "alpine-") || made.App.Name != made.Name ||
+		made.App.Instances != 1 || made.App.Check.Type != app.CheckNone || made.TTL == 0 {
 		t.Fatalf("created: %+v %v", made, err)
 	}
-	if _, err := b.user.CreateTask(ctx, app.Task{Name: made.Name, App: app.App{Spec: app.Spec{Image: "alpine"}}}); !errors.Is(err, app.ErrExists) {
+	if _, err := b.user.CreateTask(ctx, app.Task{
+		Name: made.Name, App: app.App{Spec: app.Spec{Image: "alpine"}},
+	}); !errors.Is(err, app.ErrExists) {
 		t.Errorf("created twice: %v", err)
 	}
 	all, err := b.user.Tasks(ctx)
@@ -153,8 +158,11 @@ func TestTaskLifecycle(t *testing.T) {
 
 func TestScheduleLifecycle(t *testing.T) {
 	ctx, b := t.Context(), start(t, &fakeBackend{})
-	made, err := b.user.CreateSchedule(ctx, app.Schedule{Name: "nightly", Cron: "@daily", Task: app.Task{App: app.App{Spec: app.Spec{Image: "alpine", Env: map[string]string{"KEY": "secret"}}}}})
-	if err != nil || made.Concurrency != app.AllowConcurrent || made.KeepTasks != app.DefaultKeepTasks || made.Task.App.Env["KEY"] != app.HiddenValue {
+	made, err := b.user.CreateSchedule(ctx, app.Schedule{
+		Name: "nightly", Cron: "@daily", Task: app.Task{App: app.App{Spec: app.Spec{Image: "alpine", Env: map[string]string{"KEY": "secret"}}}},
+	})
+	if err != nil || made.Concurrency != app.AllowConcurrent ||
+		made.KeepTasks != app.DefaultKeepTasks || made.Task.App.Env["KEY"] != app.HiddenValue {
 		t.Fatalf("created: %+v %v", made, err)
 	}
 	if all, err := b.user.Schedules(ctx); err != nil || len(all) != 1 || all[0].Task.App.Env["KEY"] != app.HiddenValue {

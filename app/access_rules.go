@@ -11,7 +11,8 @@ import (
 type AccessRules struct {
 	BasicAuth     []string `json:"basic_auth,omitempty" secret:"password"` // as in RouteOptions; for routes without users of their own
 	RedirectHTTPS bool     `json:"redirect_https,omitempty"`               // redirect HTTP requests to HTTPS
-	HSTS          string   `json:"hsts,omitempty"`                         // value of the header Strict-Transport-Security in responses; empty: the app's
+	// value of the header Strict-Transport-Security in responses; empty: the app's
+	HSTS string `json:"hsts,omitempty"`
 }
 
 // IsZero reports whether there are no rules.

@@ -60,8 +60,9 @@ type Spec struct {
 	// volumes. The brain sets them.
 	ImageVolumes []string `json:"image_volumes,omitzero"`
 
-	Command   []string          `json:"command,omitempty"`            // replaces the image's ENTRYPOINT and CMD; empty: use the image's
-	Args      []string          `json:"args,omitempty"`               // replaces the image's CMD; appended to Command or the image's ENTRYPOINT
+	Command []string `json:"command,omitempty"` // replaces the image's ENTRYPOINT and CMD; empty: use the image's
+	// replaces the image's CMD; appended to Command or the image's ENTRYPOINT
+	Args      []string          `json:"args,omitempty"`
 	Dir       string            `json:"dir,omitempty"`                // working directory; empty: the image's, or /
 	User      string            `json:"user,omitempty"`               // name[:group] or uid[:gid]; empty: the image's
 	Env       map[string]string `json:"env,omitempty" secret:"value"` // the values must never be logged
@@ -137,9 +138,10 @@ func (s Spec) Equal(o Spec) bool {
 
 // Scale is how many instances of an app run, and how they are stopped and started again.
 type Scale struct {
-	Instances int      `json:"instances"`        // 0 stops the app but keeps its configuration
-	Global    bool     `json:"global,omitempty"` // one instance on each cell that may run the app, also on those that join later; the brain sets Instances
-	StopGrace Duration `json:"stop_grace"`       // from the stop signal to SIGKILL
+	Instances int `json:"instances"` // 0 stops the app but keeps its configuration
+	// one instance on each cell that may run the app, also on those that join later; the brain sets Instances
+	Global    bool     `json:"global,omitempty"`
+	StopGrace Duration `json:"stop_grace"` // from the stop signal to SIGKILL
 
 	// DrainTimeout is how long a draining instance may finish its open requests before it
 	// gets the stop signal. 0: it depends on what is open; see DrainLimit.
@@ -154,9 +156,11 @@ type Routing struct {
 	NoRoutes   bool        `json:"no_routes,omitempty"`  // no routes at all, not even the default ones
 	PortRoutes []PortRoute `json:"tcp_routes,omitempty"` // in addition to Routes; the JSON name is older than UDP routes
 	Aliases    []string    `json:"aliases,omitempty"`    // host names by which other apps of the project also reach it
-	Addresses  []string    `json:"addresses,omitempty"`  // IPv4 addresses, chosen by the user, at which other apps of the project also reach it
-	Clients    []string    `json:"clients,omitempty"`    // apps of other projects that may connect to it, see Client
-	Networks   []string    `json:"networks,omitempty"`   // shared networks, whose apps reach each other by name across projects; empty: its project's
+	// IPv4 addresses, chosen by the user, at which other apps of the project also reach it
+	Addresses []string `json:"addresses,omitempty"`
+	Clients   []string `json:"clients,omitempty"` // apps of other projects that may connect to it, see Client
+	// shared networks, whose apps reach each other by name across projects; empty: its project's
+	Networks []string `json:"networks,omitempty"`
 
 	// Isolated apps only reach those that are in one of their networks, or have them as Clients. Others
 	// reach all apps of their project.

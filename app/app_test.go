@@ -45,12 +45,18 @@ func TestSpecEqual(t *testing.T) {
 		other := app.Spec{
 			Image: "y", Digest: "d", Command: []string{"c"}, Args: []string{"a"}, Dir: "/d", User: "u", Env: map[string]string{"A": "2"},
 			MemoryMB: 1, DiskMB: 1, CPUWeight: 1, CPUMilli: 1, PlacementRules: app.PlacementRules{Zones: []string{"z"}}, Ports: []int{81},
-			Check: app.Check{Path: "/"}, Startup: &app.Check{}, Readiness: &app.Check{}, ImageCheck: &app.Check{}, Volumes: []app.Volume{{Path: "/v"}}, ConfigFiles: []app.ConfigFile{{Path: "/f"}}, Secrets: []app.SecretFile{{Secret: "s"}}, Services: []app.ServiceBinding{{Service: "db"}}, SecretVersions: map[string]string{"s": "1"}, Privileged: true, HostNetwork: true, NetworkOf: "vpn", StartTimeout: 1,
+			Check: app.Check{Path: "/"}, Startup: &app.Check{}, Readiness: &app.Check{},
+			ImageCheck: &app.Check{}, Volumes: []app.Volume{{Path: "/v"}},
+			ConfigFiles: []app.ConfigFile{{Path: "/f"}}, Secrets: []app.SecretFile{{Secret: "s"}}, Services: []app.ServiceBinding{{Service: "db"}},
+			SecretVersions: map[string]string{"s": "1"}, Privileged: true, HostNetwork: true, NetworkOf: "vpn", StartTimeout: 1,
 			Access: app.AccessRules{RedirectHTTPS: true},
 			ContainerOptions: app.ContainerOptions{
-				ExtraHosts: map[string]string{"db": "10.0.0.1"}, StopSignal: "SIGINT", ShmMB: 128, Tmpfs: []string{"/run"}, Ulimits: map[string]app.Ulimit{"core": {}},
-				ReadOnly: true, Sysctls: map[string]string{"net.core.somaxconn": "9"}, CapAdd: []string{"SYS_NICE"}, AppArmor: "strict", CapDrop: []string{"ALL"}, Devices: []string{"gpu"},
-				Hostname: "h", GroupAdd: []string{"audio"}, DNSSearch: []string{"example.com"}, DNS: []string{"10.0.0.1"}, PIDsLimit: 9, CPULimit: 1, Init: new(true), StdinOpen: true, TTY: true, NoNetwork: true,
+				ExtraHosts: map[string]string{"db": "10.0.0.1"}, StopSignal: "SIGINT",
+				ShmMB: 128, Tmpfs: []string{"/run"}, Ulimits: map[string]app.Ulimit{"core": {}},
+				ReadOnly: true, Sysctls: map[string]string{"net.core.somaxconn": "9"}, CapAdd: []string{"SYS_NICE"},
+				AppArmor: "strict", CapDrop: []string{"ALL"}, Devices: []string{"gpu"},
+				Hostname: "h", GroupAdd: []string{"audio"}, DNSSearch: []string{"example.com"}, DNS: []string{"10.0.0.1"},
+				PIDsLimit: 9, CPULimit: 1, Init: new(true), StdinOpen: true, TTY: true, NoNetwork: true,
 			},
 		}
 		v.Set(reflect.ValueOf(other).FieldByIndex(f.Index))

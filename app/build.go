@@ -19,8 +19,9 @@ const (
 	MaxBuildArgBytes     = 32 << 10
 	MaxInlineBytes       = 64 << 10 // of Build.Inline
 
-	BuildSecretsDir = "/run/secrets"                 // path of Build.Secrets in the container, by ID
-	BuildPort       = 9                              // on the loopback interface of a build container, which receives its BuilderConfig and source there
+	BuildSecretsDir = "/run/secrets" // path of Build.Secrets in the container, by ID
+	// on the loopback interface of a build container, which receives its BuilderConfig and source there
+	BuildPort       = 9
 	BuildImage      = "lattice/builder"              // bundled image that builds Dockerfiles
 	BuildResultFile = "/build.json"                  // path of the BuildResult in the container
 	BuildProgram    = "/dev/lattice/lattice-builder" // path of the Dockerfile builder in the container
@@ -39,7 +40,8 @@ type Build struct {
 	Target     string            `json:"target,omitempty"`              // build stage to stop at; empty: the last one
 	Args       map[string]string `json:"args,omitempty" secret:"value"` // build arguments, or the environment of buildpacks
 	NoCache    bool              `json:"no_cache,omitempty"`            // don't use the build cache
-	Secrets    map[string]string `json:"secrets,omitempty"`             // names of the project's secrets by the ID that RUN --mount=type=secret uses
+	// names of the project's secrets by the ID that RUN --mount=type=secret uses
+	Secrets map[string]string `json:"secrets,omitempty"`
 
 	// Projects are those whose images and cache the build can use, because its user is limited to them;
 	// empty: all. Set by the brain.

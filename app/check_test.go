@@ -17,13 +17,21 @@ func TestHealthcheck(t *testing.T) {
 		shell []string
 		want  app.Check
 	}{
-		{"a list", app.Healthcheck{Test: []string{"CMD", "/app", "-check"}}, []string{"/bin/bash", "-c"}, app.Check{Type: app.CheckCommand, Exec: []string{"/app", "-check"}, Interval: usual, Timeout: usual}},
-		{"a text", app.Healthcheck{Test: []string{"CMD-SHELL", "exit 0"}, Retries: 5}, nil, app.Check{Type: app.CheckCommand, Command: "exit 0", Interval: usual, Timeout: usual, Failures: 5}},
-		{"another shell", app.Healthcheck{Test: []string{"CMD-SHELL", "exit 0"}}, []string{"/bin/bash", "-c"}, app.Check{Type: app.CheckCommand, Exec: []string{"/bin/bash", "-c", "exit 0"}, Interval: usual, Timeout: usual}},
-		{"none", app.Healthcheck{Test: []string{"NONE"}, Interval: time.Second}, nil, app.Check{Type: app.CheckNone, Timeout: app.Duration(app.DefaultCheckTimeout)}},
-		{"unknown", app.Healthcheck{Test: []string{"curl", "x"}}, nil, app.Check{Type: app.CheckNone, Timeout: app.Duration(app.DefaultCheckTimeout)}},
-		{"the image's, more often", app.Healthcheck{Interval: time.Second}, nil, app.Check{Type: app.CheckImage, Interval: app.Duration(time.Second)}},
-		{"out of range", app.Healthcheck{Test: []string{"CMD", "x"}, Interval: 1, Timeout: 24 * time.Hour, Retries: 1e6}, nil, app.Check{Type: app.CheckCommand, Exec: []string{"x"}, Interval: app.Duration(app.MinCheckInterval), Timeout: app.Duration(app.MaxCheckTimeout), Failures: app.MaxCheckFailures}},
+		{"a list", app.Healthcheck{Test: []string{"CMD", "/app", "-check"}}, []string{"/bin/bash", "-c"},
+			app.Check{Type: app.CheckCommand, Exec: []string{"/app", "-check"}, Interval: usual, Timeout: usual}},
+		{"a text", app.Healthcheck{Test: []string{"CMD-SHELL", "exit 0"}, Retries: 5}, nil,
+			app.Check{Type: app.CheckCommand, Command: "exit 0", Interval: usual, Timeout: usual, Failures: 5}},
+		{"another shell", app.Healthcheck{Test: []string{"CMD-SHELL", "exit 0"}}, []string{"/bin/bash", "-c"},
+			app.Check{Type: app.CheckCommand, Exec: []string{"/bin/bash", "-c", "exit 0"}, Interval: usual, Timeout: usual}},
+		{"none", app.Healthcheck{Test: []string{"NONE"}, Interval: time.Second}, nil,
+			app.Check{Type: app.CheckNone, Timeout: app.Duration(app.DefaultCheckTimeout)}},
+		{"unknown", app.Healthcheck{Test: []string{"curl", "x"}}, nil,
+			app.Check{Type: app.CheckNone, Timeout: app.Duration(app.DefaultCheckTimeout)}},
+		{"the image's, more often", app.Healthcheck{Interval: time.Second}, nil,
+			app.Check{Type: app.CheckImage, Interval: app.Duration(time.Second)}},
+		{"out of range", app.Healthcheck{Test: []string{"CMD", "x"}, Interval: 1, Timeout: 24 * time.Hour, Retries: 1e6}, nil,
+			app.Check{Type: app.CheckCommand, Exec: []string{"x"}, Interval: app.Duration(app.MinCheckInterval),
+				Timeout: app.Duration(app.MaxCheckTimeout), Failures: app.MaxCheckFailures}},
 	} {
 		got := tt.in.Check(tt.shell)
 		if !reflect.DeepEqual(got, tt.want) {

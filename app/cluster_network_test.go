@@ -58,7 +58,9 @@ func TestClusterNetwork(t *testing.T) {
 
 func TestDefaultHost(t *testing.T) {
 	long := "a23456789-123456789-123456789-123456789-123456789-123456789.shop"
-	for full, want := range map[string]string{"web": "web", "web.shop": "web-shop", long: "a23456789-123456789-123456789-123456789-123456789-1234-a71bb05d"} {
+	for full, want := range map[string]string{
+		"web": "web", "web.shop": "web-shop", long: "a23456789-123456789-123456789-123456789-123456789-1234-a71bb05d",
+	} {
 		if got := (app.App{Name: full}).DefaultHost(0); got != want {
 			t.Errorf("%s: got %s, want %s", full, got, want)
 		}
@@ -80,7 +82,9 @@ func TestRoutedHosts(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	r := app.RouteConfig{Routes: []app.Route{{Host: "web"}, {Host: "example.com"}, {Host: "*.a.example.com"}, {Host: "myexample.com"}, {Host: "www.shop.test"}, {Host: "github.com"}}}
+	r := app.RouteConfig{Routes: []app.Route{
+		{Host: "web"}, {Host: "example.com"}, {Host: "*.a.example.com"}, {Host: "myexample.com"}, {Host: "www.shop.test"}, {Host: "github.com"},
+	}}
 	if got, want := r.RoutedHosts(n.Domains), []string{"example.com", "*.a.example.com", "www.shop.test"}; !slices.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}

@@ -35,7 +35,8 @@ type ConfigFile struct {
 func ParseConfigFile(text string) (ConfigFile, error) {
 	at := strings.LastIndex(text, ":/")
 	if at <= 0 {
-		return ConfigFile{}, Invalid("the config file %s has no path in the container: use FILE:/PATH, such as nginx.conf:/etc/nginx/nginx.conf", quote(text))
+		return ConfigFile{},
+			Invalid("the config file %s has no path in the container: use FILE:/PATH, such as nginx.conf:/etc/nginx/nginx.conf", quote(text))
 	}
 	to, mode, _ := strings.Cut(text[at+1:], ":")
 	return ConfigFile{Source: text[:at], Path: path.Clean(to), Mode: mode}, nil

@@ -94,7 +94,8 @@ var networkName = lazyRegexp(`^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,127}$`)
 // connections checks who else may connect to an app.
 func (p *problems) connections(r Routing) {
 	if len(r.Aliases)+len(r.Clients)+len(r.Networks) > MaxConnections {
-		p.add("there are %d aliases, %d clients and %d networks: the limit for all of them together is %d", len(r.Aliases), len(r.Clients), len(r.Networks), MaxConnections)
+		p.add("there are %d aliases, %d clients and %d networks: the limit for all of them together is %d",
+			len(r.Aliases), len(r.Clients), len(r.Networks), MaxConnections)
 		return
 	}
 	for _, alias := range r.Aliases {

@@ -30,10 +30,11 @@ type ContainerOptions struct {
 	ExtraHosts map[string]string `json:"extra_hosts,omitempty"` // entries of /etc/hosts: from names to IP addresses or HostGateway
 	StopSignal string            `json:"stop_signal,omitempty"` // such as SIGINT; empty: the image's, or SIGTERM
 	ShmMB      int               `json:"shm_mb,omitempty"`      // size of /dev/shm in MiB, part of MemoryMB; 0: MemoryMB
-	Tmpfs      []string          `json:"tmpfs,omitempty"`       // empty directories in memory: PATH or PATH:OPTIONS, such as /run:size=64m,mode=755
-	Ulimits    map[string]Ulimit `json:"ulimits,omitempty"`     // by name, such as nofile
-	ReadOnly   bool              `json:"read_only,omitempty"`   // only volumes and Tmpfs are writable
-	Sysctls    map[string]string `json:"sysctls,omitempty"`     // kernel parameters that each container has for itself
+	// empty directories in memory: PATH or PATH:OPTIONS, such as /run:size=64m,mode=755
+	Tmpfs    []string          `json:"tmpfs,omitempty"`
+	Ulimits  map[string]Ulimit `json:"ulimits,omitempty"`   // by name, such as nofile
+	ReadOnly bool              `json:"read_only,omitempty"` // only volumes and Tmpfs are writable
+	Sysctls  map[string]string `json:"sysctls,omitempty"`   // kernel parameters that each container has for itself
 
 	Hostname  string   `json:"hostname,omitempty"`   // inside the container; empty: APP-INDEX
 	DNSSearch []string `json:"dns_search,omitempty"` // domains in which short names are also looked up
@@ -114,8 +115,9 @@ var (
 	capabilityName = lazyRegexp(`^[A-Z_]{3,30}$`)
 	profileName    = lazyRegexp(`^[A-Za-z0-9][\w.-]{0,199}$`)
 	sysctlName     = lazyRegexp(`^(net\.[\w.-]+|fs\.mqueue\.\w+|kernel\.(msgmax|msgmnb|msgmni|sem|shmall|shmmax|shmmni|shm_rmid_forced))$`)
-	stopSignal     = lazyRegexp(`^((SIG)?(ABRT|ALRM|CONT|HUP|INT|IO|KILL|PIPE|PROF|PWR|QUIT|TERM|TRAP|TSTP|URG|USR1|USR2|VTALRM|WINCH|RTMIN(\+([1-9]|1[0-5]))?)|[1-9]|[1-5]\d|6[0-4])$`)
-	tmpfsOption    = lazyRegexp(`^(r[ow]|exec|noexec|nosuid|nodev|size=\d{1,15}[kKmMgG]?|mode=[0-7]{3,4}|[ug]id=\d{1,10})$`)
+	stopSignal     = lazyRegexp(`^((SIG)?(ABRT|ALRM|CONT|HUP|INT|IO|KILL|PIPE|PROF|PWR|QUIT|` +
+		`TERM|TRAP|TSTP|URG|USR1|USR2|VTALRM|WINCH|RTMIN(\+([1-9]|1[0-5]))?)|[1-9]|[1-5]\d|6[0-4])$`)
+	tmpfsOption = lazyRegexp(`^(r[ow]|exec|noexec|nosuid|nodev|size=\d{1,15}[kKmMgG]?|mode=[0-7]{3,4}|[ug]id=\d{1,10})$`)
 )
 
 // IsContainerSysctl reports whether each container has the kernel parameter for itself.
@@ -123,7 +125,8 @@ func IsContainerSysctl(name string) bool { return sysctlName().MatchString(name)
 
 func (p *problems) containerOptions(a App) {
 	o := a.ContainerOptions
-	if max(len(o.ExtraHosts), len(o.Tmpfs), len(o.Sysctls), len(o.CapAdd), len(o.CapDrop), len(o.DNSSearch), len(o.GroupAdd)) > MaxContainerOptions {
+	if max(len(o.ExtraHosts), len(o.Tmpfs), len(o.Sysctls), len(o.CapAdd),
+		len(o.CapDrop), len(o.DNSSearch), len(o.GroupAdd)) > MaxContainerOptions {
 		p.add("the limit for extra_hosts, tmpfs, sysctls, dns_search, group_add, cap_add and cap_drop is %d each", MaxContainerOptions)
 		return
 	}
@@ -184,7 +187,8 @@ func (p *problems) containerOptions(a App) {
 	}
 	for _, name := range o.CapAdd {
 		if !CanAddCapability(name) {
-			p.add("the capability %s can't be added: use one of %s, or a privileged app", quote(name), strings.Join(slices.Concat(harmlessCapabilities, riskyCapabilities), ", "))
+			p.add("the capability %s can't be added: use one of %s, or a privileged app",
+				quote(name), strings.Join(slices.Concat(harmlessCapabilities, riskyCapabilities), ", "))
 		}
 	}
 	for _, name := range o.CapDrop {

@@ -9,13 +9,16 @@ import (
 
 func TestContainerOptions(t *testing.T) {
 	validate := func(o app.ContainerOptions) error {
-		return app.App{Name: "web", Spec: app.Spec{Image: "x", ContainerOptions: o, Volumes: []app.Volume{{Source: "data", Path: "/data"}}}}.WithDefaults().Validate()
+		return app.App{
+			Name: "web", Spec: app.Spec{Image: "x", ContainerOptions: o, Volumes: []app.Volume{{Source: "data", Path: "/data"}}},
+		}.WithDefaults().Validate()
 	}
 	good := app.ContainerOptions{
 		ExtraHosts: map[string]string{"host.docker.internal": app.HostGateway, "db": "10.0.0.1", "six": "fd00::1"},
 		StopSignal: "SIGRTMIN+3", ShmMB: 256, Tmpfs: []string{"/run", "/tmp:size=64m,mode=1777,exec,uid=1000660000"}, ReadOnly: true,
 		Ulimits: map[string]app.Ulimit{"nofile": {Soft: 1024, Hard: 65536}, "memlock": {Soft: -1, Hard: -1}, "core": {}},
-		Sysctls: map[string]string{"net.ipv4.conf.all.src_valid_mark": "1", "kernel.shmmax": "9"}, CapAdd: []string{"cap_sys_nice"}, CapDrop: []string{"all"},
+		Sysctls: map[string]string{"net.ipv4.conf.all.src_valid_mark": "1", "kernel.shmmax": "9"},
+		CapAdd:  []string{"cap_sys_nice"}, CapDrop: []string{"all"},
 	}
 	if err := validate(good); err != nil {
 		t.Error(err)

@@ -46,13 +46,16 @@ type AddrRange struct{ First, Last netip.Addr }
 
 // publicNetworks is what Cloud Foundry's group of this name has: all but private and link-local
 // addresses.
-const publicNetworks = "0.0.0.0-9.255.255.255 11.0.0.0-169.253.255.255 169.255.0.0-172.15.255.255 172.32.0.0-192.167.255.255 192.169.0.0-255.255.255.255"
+const publicNetworks = "0.0.0.0-9.255.255.255 11.0.0.0-169.253.255.255 " +
+	"169.255.0.0-172.15.255.255 172.32.0.0-192.167.255.255 192.169.0.0-255.255.255.255"
 
 // ParseEgressRule parses rules such as 192.168.1.0/24, 10.0.0.5:5432,6000-6010/tcp, public:443,
 // any/icmp, and dns, which is any:53. Errors are ErrInvalid.
 func ParseEgressRule(text string) (EgressRule, error) {
 	wrong := func(why string) (EgressRule, error) {
-		return EgressRule{}, Invalid("invalid rule %s: %s; use an address, a network, any, public or dns, with ports and a protocol if needed, such as 10.0.0.0/8:5432/tcp", quote(text), why)
+		return EgressRule{}, Invalid("invalid rule %s: %s; "+
+			"use an address, a network, any, public or dns, with ports and a protocol if needed, such as 10.0.0.0/8:5432/tcp",
+			quote(text), why)
 	}
 	r := EgressRule{To: strings.ToLower(text)}
 	if r.To == "dns" {

@@ -47,7 +47,8 @@ func TestEgress(t *testing.T) {
 			}
 		}
 	}
-	for _, bad := range []string{"", "x", "10.0.0.0/33", "::1", "10.0.0.5:", "10.0.0.5:0", "10.0.0.5:2-1", "10.0.0.5:53/icmp", "10.0.0.9-10.0.0.1", "public:http", "any/sctp", "any:1:2"} {
+	for _, bad := range []string{"", "x", "10.0.0.0/33", "::1", "10.0.0.5:", "10.0.0.5:0",
+		"10.0.0.5:2-1", "10.0.0.5:53/icmp", "10.0.0.9-10.0.0.1", "public:http", "any/sctp", "any:1:2"} {
 		if _, err := app.ParseEgressRule(bad); !errors.Is(err, app.ErrInvalid) {
 			t.Errorf("%q: got %v", bad, err)
 		}

@@ -7,15 +7,16 @@ import (
 
 // Errors shared by all packages. Test for them with errors.Is.
 var (
-	ErrNotFound         = errors.New("not found")                      // it does not exist
-	ErrExists           = errors.New("already exists")                 // the name is taken
-	ErrInvalid          = errors.New("invalid")                        // the input is not acceptable
-	ErrUnauthorized     = errors.New("not authorised")                 // credentials are missing or wrong
-	ErrForbidden        = fmt.Errorf("forbidden: %w", ErrUnauthorized) // the caller is known, but may not do this
-	ErrConflict         = errors.New("changed by somebody else")       // somebody else changed it first, or its state doesn't allow the operation
-	ErrUnavailable      = errors.New("unavailable")                    // a required component doesn't respond
-	ErrImageUnavailable = errors.New("image can't be had")             // the image doesn't exist, or its registry refuses or fails to serve it
-	ErrDiskFull         = errors.New("the disk of the brain is full")  // the change could not be written
+	ErrNotFound     = errors.New("not found")                      // it does not exist
+	ErrExists       = errors.New("already exists")                 // the name is taken
+	ErrInvalid      = errors.New("invalid")                        // the input is not acceptable
+	ErrUnauthorized = errors.New("not authorised")                 // credentials are missing or wrong
+	ErrForbidden    = fmt.Errorf("forbidden: %w", ErrUnauthorized) // the caller is known, but may not do this
+	// somebody else changed it first, or its state doesn't allow the operation
+	ErrConflict         = errors.New("changed by somebody else")
+	ErrUnavailable      = errors.New("unavailable")                   // a required component doesn't respond
+	ErrImageUnavailable = errors.New("image can't be had")            // the image doesn't exist, or its registry refuses or fails to serve it
+	ErrDiskFull         = errors.New("the disk of the brain is full") // the change could not be written
 )
 
 // Invalid returns an ErrInvalid whose message is the formatted text only.

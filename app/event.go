@@ -141,13 +141,16 @@ type EventQuery struct {
 }
 
 // eventNouns are the first words of all kinds of events.
-var eventNouns = []string{"app", "audit", "brain", "cell", "events", "feature", "instance", "rebalance", "rollout", "schedule", "session", "task", "volume"}
+var eventNouns = []string{
+	"app", "audit", "brain", "cell", "events", "feature", "instance", "rebalance", "rollout", "schedule", "session", "task", "volume",
+}
 
 // Validate returns ErrInvalid if q asks for kinds that don't exist.
 func (q EventQuery) Validate() error {
 	for kind := range strings.SplitSeq(q.Kind, ",") {
 		if noun, _, _ := strings.Cut(kind, "."); q.Kind != "" && !slices.Contains(eventNouns, noun) {
-			return Invalid("there are no events of the kind %s: use kinds such as instance.crashed, or one of %s", quote(kind), strings.Join(eventNouns, ", "))
+			return Invalid("there are no events of the kind %s: use kinds such as instance.crashed, or one of %s",
+				quote(kind), strings.Join(eventNouns, ", "))
 		}
 	}
 	return nil

@@ -23,7 +23,9 @@ func TestParseDevice(t *testing.T) {
 			t.Errorf("%s: got %+v, %v, want %+v", text, got, err, want)
 		}
 	}
-	for _, text := range []string{"", "ttyUSB0", "/etc/passwd", "/dev/../etc", "/dev/a:/dev/b:/dev/c", "/dev/a:x", "gpu=0", "gpu=-1", "gpu=", "gpu=many"} {
+	for _, text := range []string{
+		"", "ttyUSB0", "/etc/passwd", "/dev/../etc", "/dev/a:/dev/b:/dev/c", "/dev/a:x", "gpu=0", "gpu=-1", "gpu=", "gpu=many",
+	} {
 		if got, err := app.ParseDevice(text); !errors.Is(err, app.ErrInvalid) {
 			t.Errorf("%q: got %+v, %v, want an error", text, got, err)
 		}
@@ -32,7 +34,8 @@ func TestParseDevice(t *testing.T) {
 
 func TestHostResourcesNeeded(t *testing.T) {
 	cell := app.Cell{HostResources: app.HostResources{
-		Paths: []string{"/srv/media", "/dev/dri", "/etc:ro"}, Devices: []string{"acme.example/gpu=0", "acme.example/gpu=1", "acme.example/gpu=all", "acme.example/tuner=0"},
+		Paths:   []string{"/srv/media", "/dev/dri", "/etc:ro"},
+		Devices: []string{"acme.example/gpu=0", "acme.example/gpu=1", "acme.example/gpu=all", "acme.example/tuner=0"},
 	}}
 	mount := func(source string, readOnly bool) app.Spec {
 		return app.Spec{Volumes: []app.Volume{{Source: source, Path: "/x", ReadOnly: readOnly}}}

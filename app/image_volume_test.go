@@ -15,7 +15,9 @@ func TestNamedVolumes(t *testing.T) {
 		{image: "/data /log", volumes: "none:/data", tmpfs: "/log:size=1m", want: ""},
 		{image: "/data", volumes: "nfs://h/x:/x files:/files:shared", want: "files:/files:shared path_data:/data"},
 	} {
-		a := app.App{Name: "db", Spec: app.Spec{Image: "x", ImageVolumes: strings.Fields(c.image), ContainerOptions: app.ContainerOptions{Tmpfs: strings.Fields(c.tmpfs)}}}
+		a := app.App{Name: "db", Spec: app.Spec{
+			Image: "x", ImageVolumes: strings.Fields(c.image), ContainerOptions: app.ContainerOptions{Tmpfs: strings.Fields(c.tmpfs)},
+		}}
 		for _, text := range strings.Fields(c.volumes) {
 			v, err := app.ParseVolume(text)
 			if err != nil {
@@ -39,7 +41,9 @@ func TestNamedVolumes(t *testing.T) {
 // Different paths have different names, and all are valid.
 func TestPathVolume(t *testing.T) {
 	seen := map[string]string{}
-	for _, at := range []string{"/data", "/Data", "/da-ta", "/da_ta", "/da/ta", "/da.ta", "/data-", "/ü", "/" + strings.Repeat("a", 200), "/" + strings.Repeat("a", 201)} {
+	for _, at := range []string{
+		"/data", "/Data", "/da-ta", "/da_ta", "/da/ta", "/da.ta", "/data-", "/ü", "/" + strings.Repeat("a", 200), "/" + strings.Repeat("a", 201),
+	} {
 		name := app.PathVolume(at)
 		if other := seen[name]; other != "" || !(app.VolumeKey{App: "x", Name: name}).IsValid() {
 			t.Errorf("%s is called %q, like %q", at, name, other)

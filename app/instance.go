@@ -162,19 +162,20 @@ const (
 
 // A Cell is a node that runs containers.
 type Cell struct {
-	ID               string            `json:"id"`
-	Zone             string            `json:"zone"`             // failure zone
-	Labels           map[string]string `json:"labels,omitempty"` // for placement rules
-	Address          string            `json:"address"`          // hostname or IP address, without port
-	State            CellState         `json:"state"`
-	Draining         bool              `json:"draining,omitempty"`          // gets no new instances, and its instances are moved to other cells
-	AllowsPrivileged bool              `json:"allows_privileged,omitempty"` // runs apps with App.Privileged
-	Version          string            `json:"version"`
-	RunsRouter       bool              `json:"router,omitempty"` // it also runs a router
-	Capacity         Resources         `json:"capacity"`
-	Used             Resources         `json:"used"` // by placements; set by the brain
-	HostResources    HostResources     `json:"host,omitzero"`
-	HostStatus       *HostStatus       `json:"vitals,omitempty"` // from the latest report; nil: none yet
+	ID      string            `json:"id"`
+	Zone    string            `json:"zone"`             // failure zone
+	Labels  map[string]string `json:"labels,omitempty"` // for placement rules
+	Address string            `json:"address"`          // hostname or IP address, without port
+	State   CellState         `json:"state"`
+	// gets no new instances, and its instances are moved to other cells
+	Draining         bool          `json:"draining,omitempty"`
+	AllowsPrivileged bool          `json:"allows_privileged,omitempty"` // runs apps with App.Privileged
+	Version          string        `json:"version"`
+	RunsRouter       bool          `json:"router,omitempty"` // it also runs a router
+	Capacity         Resources     `json:"capacity"`
+	Used             Resources     `json:"used"` // by placements; set by the brain
+	HostResources    HostResources `json:"host,omitzero"`
+	HostStatus       *HostStatus   `json:"vitals,omitempty"` // from the latest report; nil: none yet
 
 	// Unreachable has the IDs of alive cells that it doesn't reach through the
 	// private network, although no firewall of theirs is known to block it.

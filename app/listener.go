@@ -34,7 +34,8 @@ func (l Listener) IsPublic() bool { return l.Socket == "" && !l.Address.Addr().I
 
 // Compare orders listeners by port; Unix sockets come last.
 func (l Listener) Compare(o Listener) int {
-	return cmp.Or(strings.Compare(l.Socket, o.Socket), cmp.Compare(l.Address.Port(), o.Address.Port()), l.Address.Compare(o.Address), strings.Compare(l.Process, o.Process))
+	return cmp.Or(strings.Compare(l.Socket, o.Socket), cmp.Compare(l.Address.Port(), o.Address.Port()),
+		l.Address.Compare(o.Address), strings.Compare(l.Process, o.Process))
 }
 
 // A ClosedPort is a port of an app on which an instance accepts no connections from outside.

@@ -160,7 +160,8 @@ func BenchmarkReadLogLines(b *testing.B) {
 // What an encoder or decoder remembers of one line doesn't change the next.
 func FuzzLogLineAfterAnother(f *testing.F) {
 	const first = "web\t3\tg\t1\t5\tout\tAPP\t\tone"
-	for _, change := range [][2]string{{"web", "db"}, {"3", "4"}, {"g", "h"}, {"1", "2"}, {"1", "x"}, {"5", "6"}, {"out", "err"}, {"APP", "RTR"}, {"\t\t", "\t+\t"}, {"one", `\n`}} {
+	for _, change := range [][2]string{{"web", "db"}, {"3", "4"}, {"g", "h"}, {"1", "2"},
+		{"1", "x"}, {"5", "6"}, {"out", "err"}, {"APP", "RTR"}, {"\t\t", "\t+\t"}, {"one", `\n`}} {
 		f.Add(first, strings.Replace(first, change[0], change[1], 1))
 	}
 	f.Fuzz(func(t *testing.T, a, b string) {

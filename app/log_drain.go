@@ -41,12 +41,13 @@ type LogDrain struct {
 type LogReceiver struct {
 	// URL is syslog://HOST[:514], syslog-tls://HOST[:6514], syslog-udp://HOST[:514], or one with
 	// http or https.
-	URL        string            `json:"url" secret:"url"`
-	Format     LogFormat         `json:"format,omitempty"`                     // empty: what the URL suggests
-	Headers    map[string]string `json:"headers,omitempty" secret:"value"`     // of HTTP requests
-	CA         string            `json:"ca,omitempty"`                         // PEM certificates that sign the receiver's; empty: the system's CAs
-	ClientCert string            `json:"client_cert,omitempty" secret:"value"` // certificate and key in PEM that the receiver asks for
-	Insecure   bool              `json:"insecure,omitempty"`                   // don't verify the receiver's certificate
+	URL     string            `json:"url" secret:"url"`
+	Format  LogFormat         `json:"format,omitempty"`                 // empty: what the URL suggests
+	Headers map[string]string `json:"headers,omitempty" secret:"value"` // of HTTP requests
+	// PEM certificates that sign the receiver's; empty: the system's CAs
+	CA         string `json:"ca,omitempty"`
+	ClientCert string `json:"client_cert,omitempty" secret:"value"` // certificate and key in PEM that the receiver asks for
+	Insecure   bool   `json:"insecure,omitempty"`                   // don't verify the receiver's certificate
 }
 
 // A LogFormat is how a LogReceiver wants to get lines.
@@ -110,7 +111,8 @@ func (d LogDrain) Forwards(name string) bool {
 // Equal reports whether d and o do the same with the same receiver.
 func (d LogDrain) Equal(o LogDrain) bool {
 	return d.Name == o.Name && slices.Equal(d.Apps, o.Apps) && d.AllProjects == o.AllProjects && d.ApplySet == o.ApplySet &&
-		d.URL == o.URL && d.Format == o.Format && maps.Equal(d.Headers, o.Headers) && d.CA == o.CA && d.ClientCert == o.ClientCert && d.Insecure == o.Insecure
+		d.URL == o.URL && d.Format == o.Format && maps.Equal(d.Headers, o.Headers) &&
+		d.CA == o.CA && d.ClientCert == o.ClientCert && d.Insecure == o.Insecure
 }
 
 // Validate returns an ErrInvalid that shows no secrets if d can't be used. Call it on the result of

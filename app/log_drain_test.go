@@ -30,10 +30,12 @@ func TestLogDrain(t *testing.T) {
 		}
 		d = d.WithDefaults()
 		err := d.Validate()
-		if tt.problem == "" && err != nil || tt.problem != "" && (!errors.Is(err, app.ErrInvalid) || !strings.Contains(err.Error(), tt.problem) || strings.Contains(err.Error(), "secret")) {
+		if tt.problem == "" && err != nil || tt.problem != "" &&
+			(!errors.Is(err, app.ErrInvalid) || !strings.Contains(err.Error(), tt.problem) || strings.Contains(err.Error(), "secret")) {
 			t.Errorf("%q: got %v, want %q", tt.url, err, tt.problem)
 		}
-		if shown := app.HideSecrets(d); string(d.Format) != tt.format || shown.URL != tt.shown || shown.Headers["A"] == "secret" || d.URL != tt.url {
+		if shown := app.HideSecrets(d); string(d.Format) != tt.format ||
+			shown.URL != tt.shown || shown.Headers["A"] == "secret" || d.URL != tt.url {
 			t.Errorf("%q: got %+v", tt.url, shown)
 		}
 	}

@@ -19,7 +19,9 @@ func TestPerimeter(t *testing.T) {
 	plain := app.Project{Name: "shop"}
 	host := plain.WithPermissions(app.Permissions(), nil)
 	closed := host.WithEgress(app.Egress{})
-	web := plain.WithEgress(app.Egress{Allow: []app.EgressRule{{To: "public", Protocol: "tcp", Ports: []app.PortRange{{First: 443, Last: 443}}}}})
+	web := plain.WithEgress(app.Egress{
+		Allow: []app.EgressRule{{To: "public", Protocol: "tcp", Ports: []app.PortRange{{First: 443, Last: 443}}}},
+	})
 	for _, tt := range []struct {
 		project  app.Project
 		to, want string // want is part of the error; empty: allowed

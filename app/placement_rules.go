@@ -130,7 +130,8 @@ func (p *problems) placementRules(a App) {
 	for _, labels := range []map[string]string{r.Require, r.Prefer} {
 		for _, k := range slices.Sorted(maps.Keys(labels)) {
 			if k == "" || len(k)+len(labels[k]) > 2*MaxNameBytes {
-				p.add("invalid label %s in the placement rules: a label needs a name, and name and value can have at most %d characters together", quote(k), 2*MaxNameBytes)
+				p.add("invalid label %s in the placement rules: a label needs a name, and name and value can have at most %d characters together",
+					quote(k), 2*MaxNameBytes)
 			}
 		}
 	}

@@ -22,7 +22,8 @@ func TestPlacementRules(t *testing.T) {
 		{app.PlacementRules{Zones: []string{"z2", "z3"}}, "zone z2 or z3", 0},
 		{app.PlacementRules{Prefer: map[string]string{"disk": "hdd", "gpu": "", "tpu": "1"}}, "", 2},
 	} {
-		if got, misses := tt.rules.UnmetConstraint(c), tt.rules.UnmetPreferences(c); got != tt.lacking || misses != tt.misses || tt.rules.Matches(c) != (got == "") {
+		if got, misses := tt.rules.UnmetConstraint(c), tt.rules.UnmetPreferences(c); got != tt.lacking ||
+			misses != tt.misses || tt.rules.Matches(c) != (got == "") {
 			t.Errorf("%+v: lacking %q, misses %d, want %q, %d", tt.rules, got, misses, tt.lacking, tt.misses)
 		}
 	}
@@ -32,7 +33,8 @@ func TestPlacementRulesValidatedAndNormalized(t *testing.T) {
 	a := app.App{Name: "web", Spec: app.Spec{Image: "nginx"}}.WithDefaults()
 	b := a
 	b.PlacementRules = app.PlacementRules{Require: map[string]string{}, Zones: []string{}, Avoid: []string{"db", "cache", "db"}}
-	if b = b.WithDefaults(); b.PlacementRules.Require != nil || b.PlacementRules.Zones != nil || strings.Join(b.PlacementRules.Avoid, " ") != "cache db" {
+	b = b.WithDefaults()
+	if b.PlacementRules.Require != nil || b.PlacementRules.Zones != nil || strings.Join(b.PlacementRules.Avoid, " ") != "cache db" {
 		t.Errorf("got %+v, want the rules without what is empty or doubled", b.PlacementRules)
 	}
 	if err := b.Validate(); err != nil {

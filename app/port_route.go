@@ -74,7 +74,9 @@ type PortAddress struct {
 // EXTERNAL may be auto. Errors are ErrInvalid.
 func ParsePortRoute(protocol Transport, text string) (PortRoute, error) {
 	wrong := func() (PortRoute, error) {
-		return PortRoute{}, Invalid("invalid %s route %s: use [ADDRESS:]EXTERNAL[:PORT], such as 5432, 5433:5432, auto:5432 or 127.0.0.1:5432:5432, and options such as ,idle-timeout=1h", protocol, quote(text))
+		return PortRoute{}, Invalid("invalid %s route %s: use [ADDRESS:]EXTERNAL[:PORT], such as 5432, "+
+			"5433:5432, auto:5432 or 127.0.0.1:5432:5432, and options such as ,idle-timeout=1h",
+			protocol, quote(text))
 	}
 	ports, options, _ := strings.Cut(text, ",")
 	r := PortRoute{Protocol: protocol}
@@ -147,7 +149,8 @@ func (r PortRoute) Options() []string {
 
 // ConflictsWith reports whether r and o can't be used at the same time.
 func (r PortRoute) ConflictsWith(o PortRoute) bool {
-	return r.Protocol == o.Protocol && r.ExternalPort == o.ExternalPort && (!r.Address.IsValid() || !o.Address.IsValid() || r.Address == o.Address) &&
+	return r.Protocol == o.Protocol && r.ExternalPort == o.ExternalPort &&
+		(!r.Address.IsValid() || !o.Address.IsValid() || r.Address == o.Address) &&
 		(r.SNI == "" || r.SNI == o.SNI || o.SNI == "")
 }
 

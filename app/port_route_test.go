@@ -32,7 +32,9 @@ func TestParsePortRoute(t *testing.T) {
 			t.Errorf("%q: %v", text, err)
 		}
 	}
-	for text, want := range map[string]string{"53": "53:53/udp", "0.0.0.0:53:5353,idle-timeout=1m": "53:5353/udp,idle-timeout=1m0s", "auto:53": "auto:53/udp"} {
+	for text, want := range map[string]string{
+		"53": "53:53/udp", "0.0.0.0:53:5353,idle-timeout=1m": "53:5353/udp,idle-timeout=1m0s", "auto:53": "auto:53/udp",
+	} {
 		if got, err := app.ParsePortRoute(app.UDP, text); err != nil || got.String() != want {
 			t.Errorf("%s: got %s, %v, want %s", text, got, err, want)
 		}
@@ -87,7 +89,9 @@ func TestPortRoutesInvalid(t *testing.T) {
 			t.Errorf("got %v, want %q", err, want)
 		}
 	}
-	a := app.App{Name: "db", Spec: app.Spec{Image: "redis", Ports: []int{80}}, Routing: app.Routing{PortRoutes: []app.PortRoute{{ExternalPort: 1, Protocol: "tcp"}, {ExternalPort: 1, Protocol: app.UDP, Port: 81}}}}.WithDefaults()
+	a := app.App{Name: "db", Spec: app.Spec{Image: "redis", Ports: []int{80}}, Routing: app.Routing{
+		PortRoutes: []app.PortRoute{{ExternalPort: 1, Protocol: "tcp"}, {ExternalPort: 1, Protocol: app.UDP, Port: 81}},
+	}}.WithDefaults()
 	if err := a.Validate(); err != nil || a.PortRoutes[0].Protocol != app.TCP {
 		t.Errorf("got %v for %v", err, a.PortRoutes)
 	}

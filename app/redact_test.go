@@ -62,7 +62,9 @@ func TestRedactKeepsTheRest(t *testing.T) {
 		Children []tree
 		App      *app.App
 	}
-	for _, v := range []any{nil, 1, "text", []app.App{}, app.App{}, tree{Children: []tree{{}}}, app.RouteStatus{Options: []string{"hash-on=a: b"}}} {
+	for _, v := range []any{
+		nil, 1, "text", []app.App{}, app.App{}, tree{Children: []tree{{}}}, app.RouteStatus{Options: []string{"hash-on=a: b"}},
+	} {
 		if got := app.Redact(v); !reflect.DeepEqual(got, v) {
 			t.Errorf("Redact(%#v) = %#v", v, got)
 		}
@@ -96,7 +98,9 @@ func TestSuspiciousFieldsAreMarked(t *testing.T) {
 			check(f.Type)
 		}
 	}
-	for _, v := range []any{app.Status{}, app.Schedule{}, app.RouteStatus{}, app.LogDrainStatus{}, app.Registry{}, app.Project{}, app.Event{}} {
+	for _, v := range []any{
+		app.Status{}, app.Schedule{}, app.RouteStatus{}, app.LogDrainStatus{}, app.Registry{}, app.Project{}, app.Event{},
+	} {
 		check(reflect.TypeOf(v))
 	}
 }

@@ -64,7 +64,8 @@ func (r Registry) Validate() error {
 	host := strings.TrimSpace(r.Host)
 	switch u, err := url.Parse("https://" + host); {
 	case host == "" || err != nil || u.Host != host || u.Hostname() == "":
-		return Invalid("invalid registry host %.100q: use HOST or HOST:PORT as in image names, such as registry.example.com or 10.0.0.5:5000", r.Host)
+		return Invalid("invalid registry host %.100q: use HOST or HOST:PORT as in image names, such as registry.example.com or 10.0.0.5:5000",
+			r.Host)
 	case r.Username == "" && r.Password != "":
 		return Invalid("there is a password for %s but no user name: set both", host)
 	case r.PlainHTTP && (r.Insecure || r.CA != ""):
@@ -73,7 +74,8 @@ func (r Registry) Validate() error {
 	if r.Mirror == "" {
 		return nil
 	}
-	if u, err := url.Parse(r.Mirror); err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" || u.User != nil || strings.Trim(u.Path, "/") != "" {
+	if u, err := url.Parse(r.Mirror); err != nil || u.Host == "" ||
+		u.Scheme != "http" && u.Scheme != "https" || u.User != nil || strings.Trim(u.Path, "/") != "" {
 		return Invalid("invalid mirror %.100q for %s: use http://HOST[:PORT] or https://HOST[:PORT]", r.Mirror, host)
 	}
 	return nil

@@ -52,7 +52,8 @@ func (p *problems) restart(r RestartPolicy) {
 	switch RestartPolicy(policy) {
 	case RestartOnFailure:
 		if limited && (err != nil || most < 1 || most > MaxRestarts) {
-			p.add("the restart policy %s must end with a number of restarts from 1 to %d, such as %s", quote(string(r)), MaxRestarts, RestartOnFailure.WithLimit(3))
+			p.add("the restart policy %s must end with a number of restarts from 1 to %d, such as %s",
+				quote(string(r)), MaxRestarts, RestartOnFailure.WithLimit(3))
 		}
 		return
 	case RestartAlways, RestartNever:
@@ -60,5 +61,6 @@ func (p *problems) restart(r RestartPolicy) {
 			return
 		}
 	}
-	p.add("unknown restart policy %s: use %s, %s, %s or %s", quote(string(r)), RestartAlways, RestartOnFailure, RestartOnFailure.WithLimit(3), RestartNever)
+	p.add("unknown restart policy %s: use %s, %s, %s or %s",
+		quote(string(r)), RestartAlways, RestartOnFailure, RestartOnFailure.WithLimit(3), RestartNever)
 }

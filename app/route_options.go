@@ -40,11 +40,12 @@ const DefaultStickyCookie = "lattice-instance"
 // RouteOptions configure how the router handles requests of a route. Zero
 // values mean the defaults.
 type RouteOptions struct {
-	Protocol      Protocol      `json:"protocol,omitempty"`   // empty: ProtocolAuto
-	LoadBalancing LoadBalancing `json:"balance,omitempty"`    // empty: RoundRobin
-	HashOn        string        `json:"hash_on,omitempty"`    // for HashBalance: "header:NAME", "cookie:NAME" or "client-ip"
-	StickyCookie  string        `json:"sticky,omitempty"`     // name of the cookie the router sets for session affinity (sticky sessions); true: DefaultStickyCookie
-	SlowStart     Duration      `json:"slow_start,omitempty"` // time in which a new instance ramps up to its full share of requests
+	Protocol      Protocol      `json:"protocol,omitempty"` // empty: ProtocolAuto
+	LoadBalancing LoadBalancing `json:"balance,omitempty"`  // empty: RoundRobin
+	HashOn        string        `json:"hash_on,omitempty"`  // for HashBalance: "header:NAME", "cookie:NAME" or "client-ip"
+	// name of the cookie the router sets for session affinity (sticky sessions); true: DefaultStickyCookie
+	StickyCookie string   `json:"sticky,omitempty"`
+	SlowStart    Duration `json:"slow_start,omitempty"` // time in which a new instance ramps up to its full share of requests
 
 	MaxConnections int `json:"max_connections,omitempty"` // concurrent requests and tunnels per instance; 0: no limit
 
@@ -55,7 +56,8 @@ type RouteOptions struct {
 	Retries      *int     `json:"retries,omitempty"`    // on other instances, after the first attempt; nil: as many as there are instances
 	RetryTimeout Duration `json:"retry_time,omitempty"` // no retries start after this time; 0: 10s
 
-	RateLimit       string `json:"rate_limit,omitempty"`        // for all clients together, such as "100/s", "30/m" or "500/h"; empty: no limit
+	// for all clients together, such as "100/s", "30/m" or "500/h"; empty: no limit
+	RateLimit       string `json:"rate_limit,omitempty"`
 	RateBurst       int    `json:"rate_burst,omitempty"`        // requests allowed at once; 0: those of one second, at least 1
 	ClientRateLimit string `json:"client_rate_limit,omitempty"` // the same per client address
 	ClientRateBurst int    `json:"client_rate_burst,omitempty"` // requests that a client may send at once; see ClientRateLimit

@@ -158,7 +158,8 @@ func (o *RouteOptions) setErrorPage(value string) error {
 	}
 	of, page, ok := strings.Cut(value, ":")
 	if !ok {
-		return Invalid("invalid error page %s: use CODE:HTML or CODE:@FILE, where CODE is a status such as 503, or 4xx, 5xx or error", quote(value))
+		return Invalid("invalid error page %s: use CODE:HTML or CODE:@FILE, where CODE is a status such as 503, or 4xx, 5xx or error",
+			quote(value))
 	}
 	if o.ErrorPages == nil {
 		o.ErrorPages = map[string]string{}

@@ -54,8 +54,12 @@ func TestRouteOptionsSet(t *testing.T) {
 
 // Who writes sticky=true wants sticky sessions, not a cookie called true.
 func TestStickyCookieName(t *testing.T) {
-	for text, want := range map[string]string{"true": app.DefaultStickyCookie, "on": app.DefaultStickyCookie, "at": "at", "false": "", "off": ""} {
-		a := app.App{Routing: app.Routing{Routes: []app.Route{{Host: "web", Options: &app.RouteOptions{StickyCookie: text, MaxConnections: 1}}}}}.WithDefaults()
+	for text, want := range map[string]string{
+		"true": app.DefaultStickyCookie, "on": app.DefaultStickyCookie, "at": "at", "false": "", "off": "",
+	} {
+		a := app.App{
+			Routing: app.Routing{Routes: []app.Route{{Host: "web", Options: &app.RouteOptions{StickyCookie: text, MaxConnections: 1}}}},
+		}.WithDefaults()
 		if got := a.Routes[0].Options.StickyCookie; got != want {
 			t.Errorf("%s: got %q, want %q", text, got, want)
 		}
@@ -92,7 +96,9 @@ func TestRouteOptionsInvalid(t *testing.T) {
 		var o app.RouteOptions
 		err := o.Set(tt.key, tt.value)
 		if err == nil {
-			err = app.App{Name: "web", Spec: app.Spec{Image: "x"}, Routing: app.Routing{Routes: []app.Route{{Host: "web", Options: &o}}}}.WithDefaults().Validate()
+			err = app.App{
+				Name: "web", Spec: app.Spec{Image: "x"}, Routing: app.Routing{Routes: []app.Route{{Host: "web", Options: &o}}},
+			}.WithDefaults().Validate()
 		}
 		if !errors.Is(err, app.ErrInvalid) || !strings.Contains(err.Error(), tt.want) || strings.Contains(err.Error(), "secret") {
 			t.Errorf("%s=%s: got %v, want %q", tt.key, tt.value, err, tt.want)

@@ -43,7 +43,8 @@ type BackendStatus struct {
 // AddPortStats adds the counts of a cell's router if they belong to the same
 // PortRoute.
 func (r *RouteStatus) AddPortStats(cell string, c PortRouteStats) {
-	if r.ExternalPort == 0 || r.ExternalPort != c.ExternalPort || r.Protocol != c.Protocol || r.Address != c.Address || r.Host != c.SNI || len(r.Apps) != 1 || r.Apps[0] != c.App {
+	if r.ExternalPort == 0 || r.ExternalPort != c.ExternalPort || r.Protocol != c.Protocol ||
+		r.Address != c.Address || r.Host != c.SNI || len(r.Apps) != 1 || r.Apps[0] != c.App {
 		return
 	}
 	switch c.Problem {

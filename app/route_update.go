@@ -50,7 +50,11 @@ type RouteConfig struct {
 
 // RouteConfig returns the part of s that routers need.
 func (s Status) RouteConfig() RouteConfig {
-	r := RouteConfig{Name: s.App.Name, Ports: s.App.Ports, Routes: s.App.Routes, NoRoutes: s.App.NoRoutes, HostLabel: s.App.HostLabel, RouterPorts: s.App.RouterPorts, Address: s.App.Address, Aliases: s.App.Aliases, Addresses: s.App.Addresses, Clients: s.App.Clients, Networks: s.App.Networks, Awaited: s.Awaited, Stopped: s.App.Stopped}
+	r := RouteConfig{
+		Name: s.App.Name, Ports: s.App.Ports, Routes: s.App.Routes, NoRoutes: s.App.NoRoutes,
+		HostLabel: s.App.HostLabel, RouterPorts: s.App.RouterPorts, Address: s.App.Address, Aliases: s.App.Aliases,
+		Addresses: s.App.Addresses, Clients: s.App.Clients, Networks: s.App.Networks, Awaited: s.Awaited, Stopped: s.App.Stopped,
+	}
 	r.Isolated, r.NoEgress, r.Access = s.App.Isolated, s.App.NoEgress, s.App.Access
 	r.ProjectHosts, r.PortRoutes = s.App.ProjectHosts, s.App.PortRoutes
 	for _, in := range s.Instances {
@@ -68,8 +72,10 @@ func (s Status) RouteConfig() RouteConfig {
 
 // SameRoutes reports whether two instances are equal in the fields that RouteConfig keeps.
 func (in *Instance) SameRoutes(other *Instance) bool {
-	return in.ID == other.ID && in.App == other.App && in.Index == other.Index && in.Revision == other.Revision && in.GUID == other.GUID && in.Cell == other.Cell &&
-		in.State == other.State && in.Since.Equal(other.Since) && in.Unready == other.Unready && in.Draining == other.Draining && in.Stopping == other.Stopping && in.Stray == other.Stray &&
+	return in.ID == other.ID && in.App == other.App && in.Index == other.Index &&
+		in.Revision == other.Revision && in.GUID == other.GUID && in.Cell == other.Cell &&
+		in.State == other.State && in.Since.Equal(other.Since) && in.Unready == other.Unready &&
+		in.Draining == other.Draining && in.Stopping == other.Stopping && in.Stray == other.Stray &&
 		in.IP == other.IP && in.Host == other.Host && slices.Equal(in.Ports, other.Ports)
 }
 

@@ -103,7 +103,8 @@ var (
 func ValidateSecretName(full string) error {
 	name, project := SplitName(full)
 	if !secretName().MatchString(name) || !isDNSLabel(project) || JoinName(name, project) != full {
-		return Invalid("invalid secret name %s: use letters, digits, - and _, at most %d characters, and .PROJECT for another project than %s", quote(full), MaxNameBytes, DefaultProject)
+		return Invalid("invalid secret name %s: use letters, digits, - and _, at most %d characters, and .PROJECT for another project than %s",
+			quote(full), MaxNameBytes, DefaultProject)
 	}
 	return nil
 }
@@ -116,7 +117,8 @@ func (p *problems) secrets(a App) {
 	used := a.mountedPaths()
 	for _, f := range a.Secrets {
 		if !secretName().MatchString(f.Secret) {
-			p.add("invalid secret name %s: use letters, digits, - and _, at most %d characters; the secret must be in the app's project", quote(f.Secret), MaxNameBytes)
+			p.add("invalid secret name %s: use letters, digits, - and _, at most %d characters; the secret must be in the app's project",
+				quote(f.Secret), MaxNameBytes)
 			continue
 		}
 		p.mountPath("the secret "+f.Secret, f.Path)

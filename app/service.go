@@ -90,7 +90,8 @@ func (s *Spec) Bind(b ServiceBinding) {
 func (s Service) Validate() error {
 	var p problems
 	if !isAppName(s.Name) {
-		p.add("invalid service name %s: use a-z, 0-9, - and _, at most %d characters, and .PROJECT for another project than %s", quote(s.Name), MaxNameBytes, DefaultProject)
+		p.add("invalid service name %s: use a-z, 0-9, - and _, at most %d characters, and .PROJECT for another project than %s",
+			quote(s.Name), MaxNameBytes, DefaultProject)
 	}
 	if s.App != "" && !isDNSLabel(s.App) {
 		p.add("invalid app %s: it must be in the project of the service", quote(s.App))
@@ -173,7 +174,8 @@ func (a *App) VCAPServices(get func(name string) (ServiceSpec, error)) (string, 
 	}
 	data, err := json.Marshal(all)
 	if len(data) > maxVCAPBytes {
-		return "", Invalid("the services of %s have %d bytes together: the limit is %d; use a secret for large files", a.Name, len(data), maxVCAPBytes)
+		return "", Invalid("the services of %s have %d bytes together: the limit is %d; use a secret for large files",
+			a.Name, len(data), maxVCAPBytes)
 	}
 	return string(data), err
 }

@@ -101,7 +101,8 @@ type SessionControl struct {
 	Resize *TerminalSize `json:"resize,omitempty"` // to the instance
 	Signal string        `json:"signal,omitempty"` // to the instance: INT, TERM, …; sent to the program and its children
 
-	Opened   *SessionOpened   `json:"opened,omitempty"`   // from the instance, once: the program started, the connection is established or the port is open
+	// from the instance, once: the program started, the connection is established or the port is open
+	Opened   *SessionOpened   `json:"opened,omitempty"`
 	Accepted *SessionAccepted `json:"accepted,omitempty"` // from the instance: a SessionListen session has a new connection
 	Progress int64            `json:"progress,omitempty"` // from the cell: bytes of the volume that were read so far
 }

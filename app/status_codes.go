@@ -37,7 +37,8 @@ func ParseStatusCodes(text string) (StatusCodes, error) {
 		from, ok1 := parseStatusCode(first)
 		to, ok2 := parseStatusCode(last)
 		if !ok1 || !ok2 || from > to {
-			return nil, Invalid("invalid status codes %s: use codes from %d to %d and ranges, such as 200-299,401", quote(text), minStatusCode, maxStatusCode)
+			return nil, Invalid("invalid status codes %s: use codes from %d to %d and ranges, such as 200-299,401",
+				quote(text), minStatusCode, maxStatusCode)
 		}
 		all = append(all, StatusCodeRange{from, to})
 	}

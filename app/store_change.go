@@ -29,7 +29,8 @@ type StoreChange struct {
 func (c StoreChange) Empty() bool {
 	return len(c.PutApps)+len(c.DeleteApps)+len(c.PutPlacements)+len(c.DeletePlacements)+
 		len(c.PutRevisions)+len(c.DeleteRevisions)+len(c.PutDrains)+len(c.DeleteDrains)+
-		len(c.PutTasks)+len(c.DeleteTasks)+len(c.PutSchedules)+len(c.DeleteSchedules)+len(c.PutVolumes)+len(c.DeleteVolumes)+len(c.PutFeatures)+len(c.PutProjects)+len(c.PutSecrets)+len(c.DeleteSecrets)+
+		len(c.PutTasks)+len(c.DeleteTasks)+len(c.PutSchedules)+len(c.DeleteSchedules)+len(c.PutVolumes)+
+		len(c.DeleteVolumes)+len(c.PutFeatures)+len(c.PutProjects)+len(c.PutSecrets)+len(c.DeleteSecrets)+
 		len(c.PutLogDrains)+len(c.DeleteLogDrains) == 0 && c.PutNetwork == nil
 }
 

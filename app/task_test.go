@@ -45,15 +45,19 @@ func TestTaskValidate(t *testing.T) {
 }
 
 func TestTaskWithDefaultsDropsBrainFields(t *testing.T) {
-	x := app.Task{Name: "job", App: app.App{Spec: app.Spec{Image: "i"}, AppStatus: app.AppStatus{Revision: 3, Stopped: true}}, State: app.Completed, Failed: true,
+	x := app.Task{Name: "job", App: app.App{Spec: app.Spec{Image: "i"}, AppStatus: app.AppStatus{Revision: 3, Stopped: true}},
+		State: app.Completed, Failed: true,
 		Attempts: []app.Attempt{{ID: "x"}}, TaskOptions: app.TaskOptions{Retries: 2}}.WithDefaults()
-	if x.State != "" || x.Failed || x.Attempts != nil || x.App.Revision != 0 || x.App.Stopped || x.Retries != 2 || time.Duration(x.TTL) != app.DefaultTaskTTL || !x.App.NoRoutes {
+	if x.State != "" || x.Failed || x.Attempts != nil || x.App.Revision != 0 || x.App.Stopped ||
+		x.Retries != 2 || time.Duration(x.TTL) != app.DefaultTaskTTL || !x.App.NoRoutes {
 		t.Errorf("%+v", x)
 	}
 }
 
 func TestTaskRedacted(t *testing.T) {
-	x := app.Task{App: app.App{Spec: app.Spec{Env: map[string]string{"KEY": "sesame"}}}, TaskOptions: app.TaskOptions{CallbackURL: "https://user:sesame@example.com/sesame?sesame"}}
+	x := app.Task{App: app.App{Spec: app.Spec{Env: map[string]string{"KEY": "sesame"}}}, TaskOptions: app.TaskOptions{
+		CallbackURL: "https://user:sesame@example.com/sesame?sesame",
+	}}
 	got := app.HideSecrets(x)
 	if got.App.Env["KEY"] != app.HiddenValue || got.CallbackURL != "https://example.com/"+app.HiddenValue {
 		t.Errorf("%+v", got)

@@ -11,7 +11,9 @@ import (
 )
 
 func TestReportInterval(t *testing.T) {
-	for cells, want := range map[int]time.Duration{0: 10 * time.Second, 399: 10 * time.Second, 400: 20 * time.Second, 1000: 30 * time.Second, 9000: 30 * time.Second} {
+	for cells, want := range map[int]time.Duration{
+		0: 10 * time.Second, 399: 10 * time.Second, 400: 20 * time.Second, 1000: 30 * time.Second, 9000: 30 * time.Second,
+	} {
 		if got := app.ReportInterval(cells); got != want {
 			t.Errorf("ReportInterval(%d) = %v, want %v", cells, got, want)
 		}

@@ -78,7 +78,8 @@ func (p *problems) contradictions(a App) {
 		p.networkOf(a)
 	}
 	if i := slices.IndexFunc(a.Volumes, func(v Volume) bool { return v.Shared }); a.Global && i >= 0 {
-		p.add("the app runs on each cell, but the shared volume %s is on one only: omit the option shared, and each instance gets its own", quote(a.Volumes[i].Source))
+		p.add("the app runs on each cell, but the shared volume %s is on one only: omit the option shared, and each instance gets its own",
+			quote(a.Volumes[i].Source))
 	}
 }
 
@@ -126,7 +127,8 @@ func (p problems) err() error {
 func (p *problems) name(full string) {
 	name, project, ok := strings.Cut(full, ".")
 	if ok && (!isDNSLabel(project) || project == DefaultProject) {
-		p.add("the name %s must be NAME, or NAME.PROJECT for an app that isn't in the project %s: use a-z, 0-9, - and _ in both", quote(full), DefaultProject)
+		p.add("the name %s must be NAME, or NAME.PROJECT for an app that isn't in the project %s: use a-z, 0-9, - and _ in both",
+			quote(full), DefaultProject)
 	}
 	switch {
 	case name == "":
@@ -165,7 +167,8 @@ func (p *problems) process(a App) {
 		p.add("the user %s must be NAME, NAME:GROUP, UID or UID:GID", quote(a.User))
 	}
 	if a.ApplySet != "" && !isDNSLabel(a.ApplySet) {
-		p.add("invalid set name %s: use a-z, 0-9, - and _, starting and ending with a letter or digit, at most %d characters", quote(a.ApplySet), MaxNameBytes)
+		p.add("invalid set name %s: use a-z, 0-9, - and _, starting and ending with a letter or digit, at most %d characters",
+			quote(a.ApplySet), MaxNameBytes)
 	}
 	if len(a.AppliedFrom) > 4*MaxPathBytes || strings.ContainsFunc(a.AppliedFrom, isControl) {
 		p.add("invalid applied_from %s: it must be HOST:PATH", quote(a.AppliedFrom))
@@ -244,11 +247,13 @@ func (p *problems) env(env map[string]string) {
 		case hasNUL(value):
 			p.add("the value of the variable %s contains a NUL byte: encode it, for example as base64", quote(name))
 		case size > MaxEnvVarBytes:
-			p.add("the variable %s has %d bytes: the limit is %d; put large values into the image or download them at startup", quote(name), size, MaxEnvVarBytes)
+			p.add("the variable %s has %d bytes: the limit is %d; put large values into the image or download them at startup",
+				quote(name), size, MaxEnvVarBytes)
 		}
 	}
 	if total > MaxEnvBytes {
-		p.add("the environment has %d bytes in total: the limit is %d; put large values into the image or download them at startup", total, MaxEnvBytes)
+		p.add("the environment has %d bytes in total: the limit is %d; put large values into the image or download them at startup",
+			total, MaxEnvBytes)
 	}
 }
 
@@ -292,7 +297,8 @@ func (p *problems) host(host string) {
 	case host != strings.ToLower(host) && IsHostname(strings.ToLower(bare)):
 		p.add("the route host %s has upper-case letters: use %q", quote(host), strings.ToLower(host))
 	case !IsHostname(bare) || len(host) > maxHostBytes:
-		p.add("invalid route host %s: use parts of a-z, 0-9, - and _ separated by dots, at most %d characters per part and %d in total", quote(host), MaxNameBytes, maxHostBytes)
+		p.add("invalid route host %s: use parts of a-z, 0-9, - and _ separated by dots, at most %d characters per part and %d in total",
+			quote(host), MaxNameBytes, maxHostBytes)
 	}
 }
 

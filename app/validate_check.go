@@ -33,7 +33,8 @@ func (p *problems) check(what string, c Check, ports []int) {
 		if _, err := ParseStatusCodes(c.StatusCodes); err != nil {
 			p.add("%s: %s", what, err)
 		}
-		if host, port, _ := strings.Cut(c.Host, ":"); c.Host != "" && (!IsHostname(strings.ToLower(host)) || strings.ContainsFunc(port, func(r rune) bool { return r < '0' || r > '9' })) {
+		if host, port, _ := strings.Cut(c.Host, ":"); c.Host != "" &&
+			(!IsHostname(strings.ToLower(host)) || strings.ContainsFunc(port, func(r rune) bool { return r < '0' || r > '9' })) {
 			p.add("%s has the invalid host %s: use a name such as www.example.com", what, quote(c.Host))
 		}
 	case CheckCommand:
@@ -73,7 +74,8 @@ func (p *problems) checkTiming(what string, c Check) {
 		p.add("%s's interval is %s: it must be %s to %s, or 0s for the default", what, c.Interval, MinCheckInterval, MaxCheckInterval)
 	}
 	if c.Failures < 0 || c.Failures > MaxCheckFailures {
-		p.add("%s has %d as its number of failures: it must be 1 to %d, or 0 for the default of %d", what, c.Failures, MaxCheckFailures, DefaultCheckFailures)
+		p.add("%s has %d as its number of failures: it must be 1 to %d, or 0 for the default of %d",
+			what, c.Failures, MaxCheckFailures, DefaultCheckFailures)
 	}
 }
 

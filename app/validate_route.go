@@ -166,7 +166,8 @@ func (p *problems) headerRules(what string, h *HeaderRules) {
 		for name, value := range fields {
 			names = append(names, name)
 			if strings.ContainsFunc(value, isControl) || len(value) > maxHeaderBytes || strings.TrimSpace(value) != value {
-				p.add("%s have an invalid value for the header field %s: use at most %d bytes, no control characters and no leading or trailing spaces", what, quote(name), maxHeaderBytes)
+				p.add("%s have an invalid value for the header field %s: use at most %d bytes, no control characters and no leading or trailing spaces",
+					what, quote(name), maxHeaderBytes)
 			}
 		}
 	}
@@ -196,7 +197,8 @@ func ParsePrefix(text string) (netip.Prefix, error) {
 }
 
 func isBcrypt(hash string) bool {
-	return len(hash) == bcryptHashLength && (strings.HasPrefix(hash, "$2y$") || strings.HasPrefix(hash, "$2a$") || strings.HasPrefix(hash, "$2b$"))
+	return len(hash) == bcryptHashLength &&
+		(strings.HasPrefix(hash, "$2y$") || strings.HasPrefix(hash, "$2a$") || strings.HasPrefix(hash, "$2b$"))
 }
 
 // isHeaderToken reports whether s is a valid name of a header field or

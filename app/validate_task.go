@@ -29,7 +29,8 @@ func (t Task) Validate() error {
 func (s Schedule) Validate() error {
 	var p problems
 	if name, _ := SplitName(s.Name); len(name) > MaxScheduleNameBytes {
-		p.add("the name %s has %d characters: the limit for schedules is %d, because their tasks are named NAME-1, NAME-2 and so on", quote(name), len(name), MaxScheduleNameBytes)
+		p.add("the name %s has %d characters: the limit for schedules is %d, because their tasks are named NAME-1, NAME-2 and so on",
+			quote(name), len(name), MaxScheduleNameBytes)
 	}
 	if !slices.Contains([]ConcurrencyPolicy{AllowConcurrent, ForbidConcurrent, ReplaceConcurrent}, s.Concurrency) {
 		p.add("unknown concurrency %s: use %s, %s or %s", quote(string(s.Concurrency)), AllowConcurrent, ForbidConcurrent, ReplaceConcurrent)
@@ -76,7 +77,8 @@ func (p *problems) task(t Task) {
 func (p *problems) resultFile(file string) {
 	switch {
 	case file == "":
-	case !strings.HasPrefix(file, "/") || path.Clean(file) == "/" || strings.HasSuffix(file, "/") || len(file) > MaxPathBytes || strings.ContainsFunc(file, isControl):
+	case !strings.HasPrefix(file, "/") || path.Clean(file) == "/" || strings.HasSuffix(file, "/") ||
+		len(file) > MaxPathBytes || strings.ContainsFunc(file, isControl):
 		p.add("the result file %s must be the absolute path of a file, such as /tmp/result", quote(file))
 	}
 }

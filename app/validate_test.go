@@ -116,7 +116,8 @@ func TestValidateInvalid(t *testing.T) {
 		{func(a *app.App) { a.Startup = check(app.Check{Failures: 2}) }, "set that"},
 		{func(a *app.App) { a.Startup = check(app.Check{Interval: 1}) }, "the startup check's interval is 1ns: it must be 100ms to 1h0m0s"},
 		{func(a *app.App) { a.Check.Failures = -1 }, "has -1 as its number of failures"},
-		{func(a *app.App) { a.Check.Type, a.Check.Path, a.Check.StatusCodes = app.CheckHTTP, "/", "2xx" }, `the check: invalid status codes "2xx"`},
+		{func(a *app.App) { a.Check.Type, a.Check.Path, a.Check.StatusCodes = app.CheckHTTP, "/", "2xx" },
+			`the check: invalid status codes "2xx"`},
 		{func(a *app.App) { a.Check.StatusCodes = "200" }, "only checks of type http use"},
 		{func(a *app.App) { a.Check.Type = "tcp" }, `unknown type "tcp": use port`},
 		{func(a *app.App) { a.Check.Path = "/x" }, "only checks of type http use"},
@@ -178,7 +179,9 @@ func TestValidateReportsAllProblems(t *testing.T) {
 }
 
 func TestWithDefaults(t *testing.T) {
-	in := app.App{Spec: app.Spec{Ports: []int{1}, Check: app.Check{Type: app.CheckHTTP}}, Routing: app.Routing{Routes: []app.Route{{Host: "WEB"}}}}
+	in := app.App{
+		Spec: app.Spec{Ports: []int{1}, Check: app.Check{Type: app.CheckHTTP}}, Routing: app.Routing{Routes: []app.Route{{Host: "WEB"}}},
+	}
 	out := in.WithDefaults()
 	want := app.App{
 		Spec: app.Spec{

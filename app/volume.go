@@ -47,7 +47,8 @@ const nfsScheme = "nfs://"
 func ParseVolume(text string) (Volume, error) {
 	at := strings.LastIndex(text, ":/")
 	if at <= 0 || text[:at] == "nfs" && strings.HasPrefix(text, nfsScheme) {
-		return Volume{}, Invalid("the volume %s has no path in the container: use NAME:/PATH or nfs://HOST/PATH:/PATH, and append :ro for read-only", quote(text))
+		return Volume{},
+			Invalid("the volume %s has no path in the container: use NAME:/PATH or nfs://HOST/PATH:/PATH, and append :ro for read-only", quote(text))
 	}
 	in, options, _ := strings.Cut(text[at+1:], ":")
 	v := Volume{Source: text[:at], Path: path.Clean(in)}
@@ -59,7 +60,8 @@ func ParseVolume(text string) (Volume, error) {
 		case "shared":
 			v.Shared = true
 		default:
-			return Volume{}, Invalid("the volume %s has the unknown option %s: use ro for read-only, or shared for one volume for all instances", quote(text), quote(o))
+			return Volume{}, Invalid("the volume %s has the unknown option %s: use ro for read-only, or shared for one volume for all instances",
+				quote(text), quote(o))
 		}
 	}
 	return v, nil
@@ -164,7 +166,8 @@ func (k VolumeKey) IsValid() bool {
 
 // Compare orders volumes by app, name and index, after those of projects.
 func (k VolumeKey) Compare(o VolumeKey) int {
-	return cmp.Or(strings.Compare(k.App, o.App), strings.Compare(k.Project, o.Project), strings.Compare(k.Name, o.Name), cmp.Compare(k.Index, o.Index))
+	return cmp.Or(strings.Compare(k.App, o.App), strings.Compare(k.Project, o.Project),
+		strings.Compare(k.Name, o.Name), cmp.Compare(k.Index, o.Index))
 }
 
 // A StoredVolume records which cell has a named volume. It is stored before
@@ -313,7 +316,8 @@ func (p *problems) volume(v Volume) {
 		p.add("the volume %s is a relative path: use an absolute path of the cells, a volume name or nfs://HOST/PATH", quote(v.Source))
 	case v.Shared && v.Key("", 0).IsValid():
 	case v.IsNamed() && !isDNSLabel(v.Source):
-		p.add("invalid volume name %s: use a-z, 0-9, - and _, starting and ending with a letter or digit, at most %d characters", quote(v.Source), MaxNameBytes)
+		p.add("invalid volume name %s: use a-z, 0-9, - and _, starting and ending with a letter or digit, at most %d characters",
+			quote(v.Source), MaxNameBytes)
 	case !v.IsNamed() && err != nil:
 		p.add("%s", err)
 	}

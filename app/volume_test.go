@@ -78,7 +78,9 @@ func TestVolumesInvalid(t *testing.T) {
 			t.Errorf("%q: got %v, want %q", text, err, want)
 		}
 	}
-	sch := app.Schedule{Name: "s", Task: app.Task{App: app.App{Spec: app.Spec{Image: "x", Volumes: []app.Volume{{Source: "data", Path: "/d"}}}}}}.WithDefaults()
+	sch := app.Schedule{
+		Name: "s", Task: app.Task{App: app.App{Spec: app.Spec{Image: "x", Volumes: []app.Volume{{Source: "data", Path: "/d"}}}}},
+	}.WithDefaults()
 	if err := sch.Validate(); err == nil || !strings.Contains(err.Error(), "use an NFS volume") {
 		t.Errorf("a schedule: %v", err)
 	}
@@ -97,7 +99,8 @@ func TestVolumeDir(t *testing.T) {
 			t.Errorf("%s: got %s %+v %v", dir, id, got, ok)
 		}
 	}
-	for _, wrong := range []string{"", "lost+found", "a.b.1", "a.b.x.01234567", "a.b.-1.01234567", "a.b.1.01234567.c", "a.b.01.01234567", "A.b.1.01234567", "..1.01234567", "a.b.1.short", "a.b.99999.01234567"} {
+	for _, wrong := range []string{"", "lost+found", "a.b.1", "a.b.x.01234567", "a.b.-1.01234567",
+		"a.b.1.01234567.c", "a.b.01.01234567", "A.b.1.01234567", "..1.01234567", "a.b.1.short", "a.b.99999.01234567"} {
 		if _, _, ok := app.ParseVolumeDir(wrong); ok {
 			t.Errorf("%q is taken for a volume", wrong)
 		}
@@ -139,7 +142,8 @@ func FuzzParseVolume(f *testing.F) {
 		if again, err := app.ParseVolume(v.String()); err != nil || again != v {
 			t.Fatalf("%+v is written as %q, and that read as %+v, %v", v, v, again, err)
 		}
-		if host, _, dir, err := v.NFS(); !v.IsNamed() && (err != nil || host == "" || strings.HasPrefix(host, "-") || !strings.HasPrefix(dir, "/")) {
+		if host, _, dir, err := v.NFS(); !v.IsNamed() &&
+			(err != nil || host == "" || strings.HasPrefix(host, "-") || !strings.HasPrefix(dir, "/")) {
 			t.Fatalf("%+v: host %q, directory %q, %v", v, host, dir, err)
 		}
 	})

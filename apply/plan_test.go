@@ -11,7 +11,9 @@ import (
 
 func TestPlanApply(t *testing.T) {
 	live := func(name, set string, env map[string]string) app.Status {
-		return app.Status{App: app.App{Name: name, Spec: app.Spec{Image: "x", Env: env}, Scale: app.Scale{Instances: 3}, ApplySet: set, AppStatus: app.AppStatus{Revision: 4}}}
+		return app.Status{App: app.App{
+			Name: name, Spec: app.Spec{Image: "x", Env: env}, Scale: app.Scale{Instances: 3}, ApplySet: set, AppStatus: app.AppStatus{Revision: 4},
+		}}
 	}
 	spec := func(name string, unset ...string) manifest.Spec {
 		return manifest.Spec{App: app.App{Name: name, Spec: app.Spec{Image: "x"}, Scale: app.Scale{Instances: 1}}.WithDefaults(), UnsetEnv: unset}
@@ -26,16 +28,20 @@ func TestPlanApply(t *testing.T) {
 		want  string // actions, or the error
 	}{
 		{"nothing there", "s", []manifest.Spec{spec("a")}, nil, true, "create a set=s n=1"},
-		{"unchanged, the number is not its matter", "s", []manifest.Spec{spec("a")}, []app.Status{live("a", "s", nil)}, false, "keep a set=s n=3"},
+		{"unchanged, the number is not its matter",
+			"s", []manifest.Spec{spec("a")}, []app.Status{live("a", "s", nil)}, false, "keep a set=s n=3"},
 		{"made by hand stays so", "s", []manifest.Spec{spec("a")}, []app.Status{live("a", "", nil)}, true, "keep a set= n=3"},
 		{"without a set", "", []manifest.Spec{spec("a")}, []app.Status{live("a", "s", nil)}, false, "keep a set=s n=3"},
 		{"another set's", "s", []manifest.Spec{spec("a")}, []app.Status{live("a", "t", nil)}, false, "belongs to the set t"},
-		{"prunes its own only", "s", []manifest.Spec{spec("a")}, []app.Status{live("b", "s", nil), live("c", "t", nil), live("d", "", nil), leaving}, true, "create a set=s n=1; remove b set= n=0"},
+		{"prunes its own only", "s", []manifest.Spec{spec("a")},
+			[]app.Status{live("b", "s", nil), live("c", "t", nil), live("d", "", nil), leaving}, true, "create a set=s n=1; remove b set= n=0"},
 		{"prunes on request only", "s", []manifest.Spec{spec("a")}, []app.Status{live("b", "s", nil)}, false, "create a set=s n=1"},
 		{"one that is on its way out is made anew", "s", []manifest.Spec{spec("gone")}, []app.Status{leaving}, true, "create gone set=s n=1"},
-		{"a value stays", "s", []manifest.Spec{spec("a", "X")}, []app.Status{live("a", "s", map[string]string{"X": "1"})}, false, "keep a set=s n=3"},
+		{"a value stays", "s", []manifest.Spec{spec("a", "X")},
+			[]app.Status{live("a", "s", map[string]string{"X": "1"})}, false, "keep a set=s n=3"},
 		{"a value of the caller", "s", []manifest.Spec{spec("a", "HOME")}, nil, false, "create a set=s n=1"},
-		{"a variable goes", "s", []manifest.Spec{spec("a")}, []app.Status{live("a", "s", map[string]string{"X": "1"})}, false, "update a set=s n=3"},
+		{"a variable goes", "s", []manifest.Spec{spec("a")},
+			[]app.Status{live("a", "s", map[string]string{"X": "1"})}, false, "update a set=s n=3"},
 		{"no value", "s", []manifest.Spec{spec("a", "NIX")}, nil, false, "the variable NIX has no value"},
 	} {
 		f := &Files{set: tt.set, specs: tt.specs, source: Source{Env: map[string]string{"HOME": "/h"}}}
@@ -65,7 +71,8 @@ func TestReplaceTasks(t *testing.T) {
 		want app.ReplacePolicy
 	}{{Keep, app.ReplaceChanged}, {Create, app.ReplaceFinished}, {Update, app.ReplaceFinished}} {
 		steps := []Step{
-			{App: "seed", Action: RunTask, Task: &app.TaskOptions{}}, {App: "migrate", Action: RunTask, Task: &app.TaskOptions{}, dependsOn: waits("seed")},
+			{App: "seed", Action: RunTask, Task: &app.TaskOptions{}},
+			{App: "migrate", Action: RunTask, Task: &app.TaskOptions{}, dependsOn: waits("seed")},
 			{App: "web", Action: c.app, dependsOn: waits("migrate")}, {App: "other", Action: Update},
 		}
 		replaceTasks(steps)

@@ -11,7 +11,8 @@ import (
 func TestLargeUploadsNeedAYes(t *testing.T) {
 	large := []upload{{archive.Files{Bytes: maxUnasked}, "/code"}, {archive.Files{Bytes: 1}, "/data"}}
 	var f *Failure
-	if err := (&Engine{}).confirmUpload(large, maxUnasked+1); !errors.As(err, &f) || f.Kind != BadInput || !strings.Contains(f.Hint, "--force") || !strings.Contains(err.Error(), "/code") {
+	if err := (&Engine{}).confirmUpload(large, maxUnasked+1); !errors.As(err, &f) || f.Kind != BadInput ||
+		!strings.Contains(f.Hint, "--force") || !strings.Contains(err.Error(), "/code") {
 		t.Errorf("without a terminal: got %v", err)
 	}
 	for _, u := range []*Engine{{}, {Force: true}} {

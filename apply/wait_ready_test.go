@@ -34,29 +34,45 @@ func TestReadyCondition(t *testing.T) {
 		{name: "one up", want: 2, instances: []app.Instance{up(0)}},
 		{name: "one twice", want: 2, instances: []app.Instance{up(0), up(0)}},
 		{name: "old revision", want: 1, instances: []app.Instance{with(up(0), func(in *app.Instance) { in.Revision = 0 })}},
-		{name: "stray is nothing to us", want: 1, instances: []app.Instance{up(0), with(up(5), func(in *app.Instance) { in.Stray = true })}, done: true},
+		{name: "stray is nothing to us", want: 1,
+			instances: []app.Instance{up(0), with(up(5), func(in *app.Instance) { in.Stray = true })}, done: true},
 		{name: "one still leaves", want: 1, instances: []app.Instance{up(0), leaving}},
 		{name: "surplus", want: 1, instances: []app.Instance{up(0), up(1)}},
 		{name: "one of a namesake leaves", want: 1, instances: []app.Instance{up(0), leaving}, fresh: true, done: true},
 		{name: "no check, just started", want: 1, check: app.CheckNone, instances: []app.Instance{up(0)}},
 		{name: "no check, stands", want: 1, check: app.CheckNone, instances: []app.Instance{up(0)}, wait: stableAfter, done: true},
 		{name: "crashed before, just up", want: 1, instances: []app.Instance{with(up(0), func(in *app.Instance) { in.Crashes = 9 })}},
-		{name: "crashed before, stands", want: 1, instances: []app.Instance{with(up(0), func(in *app.Instance) { in.Crashes = 9 })}, wait: stableAfter, done: true},
+		{name: "crashed before, stands", want: 1,
+			instances: []app.Instance{with(up(0), func(in *app.Instance) { in.Crashes = 9 })}, wait: stableAfter, done: true},
 		{name: "up but not ready", want: 1, instances: []app.Instance{with(up(0), func(in *app.Instance) { in.Unready = true })}},
 		{name: "crashed twice", want: 1, instances: []app.Instance{crashed(2, "exited with code 1")}},
 		{name: "crash loop", want: 1, instances: []app.Instance{crashed(3, "exited with code 1")}, code: Failed},
-		{name: "crash loop, on its next try", want: 1, instances: []app.Instance{with(crashed(3, "exited with code 1"), func(in *app.Instance) { in.State = app.Claimed })}, code: Failed},
-		{name: "crash loop, up for a moment", want: 1, instances: []app.Instance{with(up(0), func(in *app.Instance) { in.Crashes, in.Since = 3, time.Unix(1_000_000, 0) })}, wait: stableAfter},
-		{name: "ends again and again", want: 1, instances: []app.Instance{with(crashed(3, "exited with code 0"), func(in *app.Instance) { in.Cause = app.CauseCompleted })}, code: Failed},
-		{name: "crash loop of one that leaves", want: 1, instances: []app.Instance{up(0), with(crashed(3, "x"), func(in *app.Instance) { in.Index = 1 })}},
-		{name: "image", want: 1, instances: []app.Instance{with(crashed(1, "image nix: unknown"), func(in *app.Instance) { in.Cause = app.CauseImage })}, code: BadImage},
-		{name: "command", want: 1, instances: []app.Instance{with(crashed(1, "start command: no such file"), func(in *app.Instance) { in.Cause = app.CauseCommand })}, code: Failed},
+		{name: "crash loop, on its next try", want: 1,
+			instances: []app.Instance{with(crashed(3, "exited with code 1"), func(in *app.Instance) { in.State = app.Claimed })}, code: Failed},
+		{name: "crash loop, up for a moment", want: 1,
+			instances: []app.Instance{with(up(0), func(in *app.Instance) { in.Crashes, in.Since = 3, time.Unix(1_000_000, 0) })}, wait: stableAfter},
+		{name: "ends again and again", want: 1, instances: []app.Instance{
+			with(crashed(3, "exited with code 0"), func(in *app.Instance) { in.Cause = app.CauseCompleted }),
+		}, code: Failed},
+		{name: "crash loop of one that leaves", want: 1, instances: []app.Instance{
+			up(0), with(crashed(3, "x"), func(in *app.Instance) { in.Index = 1 }),
+		}},
+		{name: "image", want: 1,
+			instances: []app.Instance{with(crashed(1, "image nix: unknown"), func(in *app.Instance) { in.Cause = app.CauseImage })}, code: BadImage},
+		{name: "command", want: 1, instances: []app.Instance{
+			with(crashed(1, "start command: no such file"), func(in *app.Instance) { in.Cause = app.CauseCommand }),
+		}, code: Failed},
 		{name: "no room yet", want: 2, instances: []app.Instance{up(0), refused}},
 		{name: "no room", want: 2, instances: []app.Instance{up(0), refused}, wait: placementGrace, code: NoRoom},
 		{name: "unclaimed without a reason", want: 1, instances: []app.Instance{{State: app.Unclaimed, Revision: 1}}, wait: placementGrace},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			s := app.Status{App: app.App{Name: "web", Scale: app.Scale{Instances: tt.want}, AppStatus: app.AppStatus{Revision: 1}, Spec: app.Spec{Check: app.Check{Type: tt.check}}}, Instances: tt.instances}
+			s := app.Status{
+				App: app.App{Name: "web", Scale: app.Scale{Instances: tt.want}, AppStatus: app.AppStatus{Revision: 1}, Spec: app.Spec{
+					Check: app.Check{Type: tt.check},
+				}},
+				Instances: tt.instances,
+			}
 			j := readyCondition{newApp: tt.fresh}
 			now := time.Unix(1_000_000, 0)
 			done, err := j.check(s, now)
@@ -102,7 +118,8 @@ func TestTimeoutErrorListsFirstInstances(t *testing.T) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 	got := strings.Join(f.Details, "|")
-	want := "web/1 CLAIMED on c1 for 1m0s|web/2 CLAIMED on c1 for 1m0s|web/3 CLAIMED on c1 for 1m0s|web/4 CLAIMED on c1 for 1m0s|web/5 CLAIMED on c1 for 1m0s|and 3 more"
+	want := "web/1 CLAIMED on c1 for 1m0s|web/2 CLAIMED on c1 for 1m0s|web/3 CLAIMED on " +
+		"c1 for 1m0s|web/4 CLAIMED on c1 for 1m0s|web/5 CLAIMED on c1 for 1m0s|and 3 more"
 	if got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}

@@ -140,7 +140,8 @@ func (c *rolledOutCondition) addAdvice(f *Failure, program, name string) {
 }
 
 func (c *rolledOutCondition) interruptedText(program, name string) string {
-	return fmt.Sprintf("The rollout continues. '%[1]s status %[2]s' shows the progress, '%[1]s rollback %[2]s' reverts the change.", program, name)
+	return fmt.Sprintf("The rollout continues. '%[1]s status %[2]s' shows the progress, '%[1]s rollback %[2]s' reverts the change.",
+		program, name)
 }
 
 // A restartedCondition is met when an instance has a new container.

@@ -38,15 +38,21 @@ func TestRolledOutCondition(t *testing.T) {
 		{name: "crashes, which is not for us to judge", state: app.RolloutRunning, instances: []app.Instance{on(1, 0), on(2, 0, ill), on(1, 1)}},
 		{name: "canary", state: app.RolloutPaused, instances: []app.Instance{on(2, 0), on(1, 1)}, done: true},
 		{name: "failed, coming back", state: app.RolloutFailed, revision: 1, instances: []app.Instance{on(1, 0)}},
-		{name: "failed, back", state: app.RolloutFailed, revision: 1, instances: []app.Instance{on(1, 0), on(1, 1)}, code: Failed, text: "revision 2 of web failed to start: it is bad"},
-		{name: "another change", state: app.RolloutRunning, to: 3, revision: 3, code: Failed, text: "changed again in the meantime, to revision 3"},
+		{name: "failed, back", state: app.RolloutFailed, revision: 1, instances: []app.Instance{on(1, 0), on(1, 1)},
+			code: Failed, text: "revision 2 of web failed to start: it is bad"},
+		{name: "another change", state: app.RolloutRunning, to: 3, revision: 3,
+			code: Failed, text: "changed again in the meantime, to revision 3"},
 		{name: "no room yet", state: app.RolloutRunning, instances: []app.Instance{on(1, 0, noRoom), on(1, 1)}},
-		{name: "no room", state: app.RolloutRunning, instances: []app.Instance{on(2, 0), on(1, 1, noRoom)}, wait: rolloutStallLimit, code: NoRoom, text: "no room for revision 2 of web: 1 of 2 instances updated"},
-		{name: "no room for a missing one", state: app.RolloutRunning, instances: []app.Instance{on(2, 0), unclaimed}, wait: rolloutStallLimit, code: NoRoom, text: "no room"},
+		{name: "no room", state: app.RolloutRunning, instances: []app.Instance{on(2, 0), on(1, 1, noRoom)},
+			wait: rolloutStallLimit, code: NoRoom, text: "no room for revision 2 of web: 1 of 2 instances updated"},
+		{name: "no room for a missing one", state: app.RolloutRunning,
+			instances: []app.Instance{on(2, 0), unclaimed}, wait: rolloutStallLimit, code: NoRoom, text: "no room"},
 		{name: "slow, but there is room", state: app.RolloutRunning, instances: []app.Instance{on(2, 0), on(1, 1)}, wait: rolloutStallLimit},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			s := app.Status{Instances: tt.instances, App: app.App{Name: "web", Scale: app.Scale{Instances: 2}, AppStatus: app.AppStatus{Revision: 2, Rollout: &app.Rollout{From: 1, To: 2, State: tt.state, Reason: "it is bad"}}}}
+			s := app.Status{Instances: tt.instances, App: app.App{Name: "web", Scale: app.Scale{Instances: 2}, AppStatus: app.AppStatus{
+				Revision: 2, Rollout: &app.Rollout{From: 1, To: 2, State: tt.state, Reason: "it is bad"},
+			}}}
 			if tt.revision != 0 {
 				s.App.Revision = tt.revision
 			}
@@ -75,7 +81,9 @@ func TestRolledOutCondition(t *testing.T) {
 
 // While instances still change, want of room is none that lasts.
 func TestRolloutProgressResetsStall(t *testing.T) {
-	s := app.Status{App: app.App{Name: "web", Scale: app.Scale{Instances: 9}, AppStatus: app.AppStatus{Revision: 2, Rollout: &app.Rollout{From: 1, To: 2, State: app.RolloutRunning}}}}
+	s := app.Status{App: app.App{Name: "web", Scale: app.Scale{Instances: 9}, AppStatus: app.AppStatus{
+		Revision: 2, Rollout: &app.Rollout{From: 1, To: 2, State: app.RolloutRunning},
+	}}}
 	s.Instances = []app.Instance{{Index: 8, State: app.Running, Revision: 1, Reason: "waits for room to move to: x", Cause: app.CauseRoom}}
 	c := rolledOutCondition{revision: 2}
 	now := time.Unix(1_000_000, 0)
@@ -108,7 +116,8 @@ func TestRestartedCondition(t *testing.T) {
 		{"the new one is no better", []app.Instance{old, bad}, false, true},
 	} {
 		r := restartedCondition{old: []string{"old"}}
-		done, err := r.check(app.Status{App: app.App{Name: "web", Scale: app.Scale{Instances: 1}}, Instances: tt.instances}, time.Unix(1_000_000, 0))
+		done, err := r.check(app.Status{App: app.App{Name: "web", Scale: app.Scale{Instances: 1}}, Instances: tt.instances},
+			time.Unix(1_000_000, 0))
 		if done != tt.done || (err != nil) != tt.fail {
 			t.Errorf("%s: got %v, %v, want %v, failed %v", tt.name, done, err, tt.done, tt.fail)
 		}

@@ -22,13 +22,14 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"lattice/internal/atomicfile"
 	"math/big"
 	"net"
 	"os"
 	"path/filepath"
 	"slices"
 	"time"
+
+	"lattice/internal/atomicfile"
 )
 
 // ServerName is a DNS name in the certificate of every brain, so that clients
@@ -120,7 +121,10 @@ func loadCA(dir, base string) (*CA, error) {
 	}
 	keyPEM, err := os.ReadFile(filepath.Join(dir, base+".key"))
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("%[1]s has a %[2]s.crt but no %[2]s.key; restore the key, or delete %[2]s.crt to create a new CA, which all clients then have to trust", dir, base)
+		return nil,
+			fmt.Errorf("%[1]s has a %[2]s.crt but no %[2]s.key; "+
+				"restore the key, or delete %[2]s.crt to create a new CA, which all clients then have to trust",
+				dir, base)
 	}
 	if err != nil {
 		return nil, err
@@ -153,7 +157,8 @@ func makeCA(dir, base string, t *x509.Certificate) error {
 	if err != nil {
 		return err
 	}
-	if err := atomicfile.WriteFile(filepath.Join(dir, base+".key"), pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: keyDER})); err != nil {
+	if err := atomicfile.WriteFile(filepath.Join(dir, base+".key"),
+		pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: keyDER})); err != nil {
 		return err
 	}
 	return atomicfile.WriteFile(filepath.Join(dir, base+".crt"), pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}))

@@ -38,7 +38,8 @@ func NewRequest(cell string, names ...string) (csr []byte, key Secret, err error
 	if err != nil {
 		return nil, "", fmt.Errorf("create the cell's key: %w", err)
 	}
-	der, err := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{Subject: pkix.Name{CommonName: cell}, DNSNames: names}, private)
+	der, err := x509.CreateCertificateRequest(rand.Reader,
+		&x509.CertificateRequest{Subject: pkix.Name{CommonName: cell}, DNSNames: names}, private)
 	if err != nil {
 		return nil, "", fmt.Errorf("create the certificate request: %w", err)
 	}

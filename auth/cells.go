@@ -36,7 +36,8 @@ func (st *state) allowed(id, join string, now time.Time) (enrollment, error) {
 	case !a.Revoked.IsZero():
 		return a, app.Unauthorized("the cell %s was removed from the cluster on %s: %s", id, formatTime(a.Revoked), again)
 	case a.Join != join:
-		return a, app.Unauthorized("another machine has joined as cell %s: stop one of them, or start this one with another --cell-id and a new token", id)
+		return a, app.Unauthorized(
+			"another machine has joined as cell %s: stop one of them, or start this one with another --cell-id and a new token", id)
 	case !now.Before(a.Until):
 		return a, app.Unauthorized("the certificate of the cell %s expired on %s: %s", id, formatTime(a.Until), again)
 	}

@@ -144,7 +144,8 @@ func (st *state) useToken(secret, cell string, now time.Time) error {
 	t := &st.Tokens[i]
 	if !slices.Contains(t.Cells, cell) {
 		if len(t.Cells) >= maxCellsPerToken {
-			return app.Unauthorized("the join token %s has reached the limit of %d cells; run `lattice token` on the brain to create a new one", t.ID, len(t.Cells))
+			return app.Unauthorized("the join token %s has reached the limit of %d cells; run `lattice token` on the brain to create a new one",
+				t.ID, len(t.Cells))
 		}
 		t.Cells = append(slices.Clone(t.Cells), cell)
 	}

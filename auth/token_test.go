@@ -31,7 +31,8 @@ func TestSecretsAreCreatedOnce(t *testing.T) {
 }
 
 func TestDamagedSecretsStay(t *testing.T) {
-	for _, content := range []string{"", "{}", `{"admin":"a","gossip_key":"AA=="}`, `{"admin":"sesame`, `{"admin":"AAAAAAAAAAAAAAAAAAAAAAAA","gossip":{"revision":1,"keys":["AA=="]}}`} {
+	for _, content := range []string{"", "{}", `{"admin":"a","gossip_key":"AA=="}`,
+		`{"admin":"sesame`, `{"admin":"AAAAAAAAAAAAAAAAAAAAAAAA","gossip":{"revision":1,"keys":["AA=="]}}`} {
 		path := filepath.Join(t.TempDir(), "secrets.json")
 		if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
 			t.Fatal(err)
@@ -61,7 +62,9 @@ func TestDamagedEntriesAreLeftOut(t *testing.T) {
 	if _, _, err := u.Add("ann", auth.RoleViewer, nil, ""); err != nil {
 		t.Fatal(err)
 	}
-	for file, change := range map[string][2]string{"secrets.json": {`"tokens": [`, `"tokens": ["sesame",`}, "users.json": {"[", `["sesame",`}} {
+	for file, change := range map[string][2]string{
+		"secrets.json": {`"tokens": [`, `"tokens": ["sesame",`}, "users.json": {"[", `["sesame",`},
+	} {
 		path := filepath.Join(dir, file)
 		text, err := os.ReadFile(path)
 		if err != nil {
@@ -159,7 +162,9 @@ func TestSecretsAreNotPrinted(t *testing.T) {
 
 func FuzzParseToken(f *testing.F) {
 	secret := auth.Secret(strings.Repeat("A", 32))
-	for _, s := range []string{"", "lat1..", "lat1.AAAA.AAAA", "lat2.x.y", auth.Token{Secret: secret}.Reveal(), "....", "lat1.\x00.é", "lat1.AA\nAA.AA\rAA"} {
+	for _, s := range []string{
+		"", "lat1..", "lat1.AAAA.AAAA", "lat2.x.y", auth.Token{Secret: secret}.Reveal(), "....", "lat1.\x00.é", "lat1.AA\nAA.AA\rAA",
+	} {
 		f.Add(s)
 	}
 	f.Fuzz(func(t *testing.T, s string) {

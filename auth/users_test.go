@@ -78,7 +78,8 @@ func TestInvalidUsersAreRefused(t *testing.T) {
 	}{
 		{"", auth.RoleAdmin, nil, ""}, {"Ann", auth.RoleAdmin, nil, ""}, {"a b", auth.RoleAdmin, nil, ""}, {"admin", auth.RoleAdmin, nil, ""},
 		{"ann", auth.RoleJoin, nil, ""}, {"ann", "", nil, ""}, {"ann", auth.RoleAdmin, nil, "short"},
-		{"ann", auth.RoleAdmin, []string{"shop"}, ""}, {"ann", auth.RoleEditor, []string{""}, ""}, {"ann", auth.RoleEditor, []string{"shop", "*"}, ""},
+		{"ann", auth.RoleAdmin, []string{"shop"}, ""}, {"ann", auth.RoleEditor, []string{""}, ""},
+		{"ann", auth.RoleEditor, []string{"shop", "*"}, ""},
 	} {
 		if _, _, err := u.Add(tt.name, tt.role, tt.projects, tt.password); !errors.Is(err, app.ErrInvalid) {
 			t.Errorf("%+v: %v", tt, err)

@@ -173,7 +173,8 @@ type BuildKind string
 
 // Kinds of image builds.
 const (
-	BuildDockerfile BuildKind = "dockerfile" // gets app.BuildProgram and a cache shared with other builds, and may mount and run nested containers
+	// gets app.BuildProgram and a cache shared with other builds, and may mount and run nested containers
+	BuildDockerfile BuildKind = "dockerfile"
 	BuildBuildpacks BuildKind = "buildpacks" // runs like any other container
 )
 

@@ -101,7 +101,8 @@ func serveDashboard(ctx context.Context, st *cmdutil.Streams, listen, address st
 	}
 	if ip := ln.Addr().(*net.TCPAddr).IP; !ip.IsLoopback() {
 		ln.Close()
-		return cmdutil.Fail(cmdutil.ExitSyntax, fmt.Errorf("--listen %s can be reached from other machines without encryption: use 127.0.0.1", listen))
+		return cmdutil.Fail(cmdutil.ExitSyntax,
+			fmt.Errorf("--listen %s can be reached from other machines without encryption: use 127.0.0.1", listen))
 	}
 	handler, err := loopbackProxy(address, ln.Addr().String(), c.Transport())
 	if err != nil {

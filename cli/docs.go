@@ -81,7 +81,9 @@ func markdownPages() map[string][]byte {
 	root.InitDefaultHelpCmd()
 	files := map[string][]byte{}
 	var index bytes.Buffer
-	fmt.Fprintf(&index, "# Commands\n\n<!-- made by `make docs` -->\n\n%s\n\n`ltc` and `lattice` are the same program, and both names accept all commands.\n", root.Long)
+	fmt.Fprintf(&index,
+		"# Commands\n\n<!-- made by `make docs` -->\n\n%s\n\n`ltc` and `lattice` are the same program, and both names accept all commands.\n",
+		root.Long)
 	for _, group := range topics {
 		fmt.Fprintf(&index, "\n## %s\n\n| Command | Alias | Description |\n|---|---|---|\n", group.title)
 		for _, c := range group.commands(root) {

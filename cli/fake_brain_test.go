@@ -79,7 +79,8 @@ type step struct {
 // URL and the certificate to trust.
 func startFakeBrain(t testing.TB, done func(func())) (b *fakeBrain, url, ca string) {
 	t.Helper()
-	b = &fakeBrain{projects: map[string]app.Project{}, apps: map[string]*app.Status{}, revisions: map[string][]app.Revision{}, logs: logstest.Open(t), plays: map[string][]step{}, changed: make(chan struct{}), stop: make(chan struct{})}
+	b = &fakeBrain{projects: map[string]app.Project{}, apps: map[string]*app.Status{}, revisions: map[string][]app.Revision{},
+		logs: logstest.Open(t), plays: map[string][]step{}, changed: make(chan struct{}), stop: make(chan struct{})}
 	ctx, cancel := context.WithCancel(context.Background())
 	cert, ca := certificate(t)
 	var err error
@@ -89,12 +90,17 @@ func startFakeBrain(t testing.TB, done func(func())) (b *fakeBrain, url, ca stri
 	execs := newFakeExecs(t, b)
 	tasks := newFakeTasks(t, b, done)
 	srv := httptest.NewUnstartedServer(server.New(server.Config{
-		Apps: b, Cells: b, Volumes: b, VolumeCopies: &fakeCopies{brain: b}, Projects: b, Secrets: &fakeSecrets{brain: b, known: map[string]string{}}, Logs: b.logs, LogDrains: &fakeLogDrains{}, CLIDownloads: b, Tasks: tasks, Builds: &fakeBuilds{tasks}, Enrollment: newFakeTrust(b), Done: ctx,
+		Apps: b, Cells: b, Volumes: b, VolumeCopies: &fakeCopies{brain: b}, Projects: b,
+		Secrets: &fakeSecrets{brain: b, known: map[string]string{}}, Logs: b.logs,
+		LogDrains: &fakeLogDrains{}, CLIDownloads: b, Tasks: tasks, Builds: &fakeBuilds{tasks}, Enrollment: newFakeTrust(b), Done: ctx,
 		Auth: servertest.Tokens{testToken: server.RoleAdmin}, Users: &fakeUsers{},
-		Info: api.Info{Version: cmdutil.CurrentVersion(), Domain: "lattice.test", RouterURL: "http://lattice.test:8080", HTTPSURL: "https://lattice.test:8443", AppsCA: "-----BEGIN CERTIFICATE-----\n",
-			SSH: &api.SSH{Port: 2222, HostKey: "ssh-ed25519 AAAA", Fingerprint: "SHA256:abc"}, ReservedPorts: map[int]string{7946: "gossip"}, RouterPorts: []int{8080}},
-		ExecSessions: execs, SSHKeys: execs, Images: &fakeImages{}, Registry: registry.New(registry.Logger(slog.NewLogLogger(slog.DiscardHandler, slog.LevelError))),
-		Log: slog.New(slog.DiscardHandler), Events: b.journal, Routes: b, Doctor: b,
+		Info: api.Info{Version: cmdutil.CurrentVersion(), Domain: "lattice.test", RouterURL: "http://lattice.test:8080",
+			HTTPSURL: "https://lattice.test:8443", AppsCA: "-----BEGIN CERTIFICATE-----\n",
+			SSH:           &api.SSH{Port: 2222, HostKey: "ssh-ed25519 AAAA", Fingerprint: "SHA256:abc"},
+			ReservedPorts: map[int]string{7946: "gossip"}, RouterPorts: []int{8080}},
+		ExecSessions: execs, SSHKeys: execs, Images: &fakeImages{},
+		Registry: registry.New(registry.Logger(slog.NewLogLogger(slog.DiscardHandler, slog.LevelError))),
+		Log:      slog.New(slog.DiscardHandler), Events: b.journal, Routes: b, Doctor: b,
 	}))
 	srv.Config.ErrorLog = slog.NewLogLogger(slog.DiscardHandler, slog.LevelError)
 	srv.TLS = &tls.Config{Certificates: []tls.Certificate{cert}}
@@ -123,7 +129,9 @@ func certificate(t testing.TB) (tls.Certificate, string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}, string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}))
+	return tls.Certificate{
+		Certificate: [][]byte{der}, PrivateKey: key,
+	}, string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}))
 }
 
 // load reads the steps for the moments at which something is asked, and what
@@ -294,7 +302,9 @@ func (b *fakeBrain) Create(ctx context.Context, a app.App) (app.App, error) {
 		if r.Address.IsValid() {
 			host = r.Address.String()
 		}
-		s.PortAddresses = append(s.PortAddresses, app.PortAddress{Address: fmt.Sprintf("%s:%d", host, r.ExternalPort), Protocol: r.Protocol, Port: r.Port})
+		s.PortAddresses = append(s.PortAddresses, app.PortAddress{
+			Address: fmt.Sprintf("%s:%d", host, r.ExternalPort), Protocol: r.Protocol, Port: r.Port,
+		})
 	}
 	b.apps[a.Name] = &s
 	b.notifyChanged()
@@ -373,7 +383,9 @@ func (b *fakeBrain) Diagnose(context.Context) []app.Finding {
 }
 
 func (b *fakeBrain) SupportFiles(context.Context) (map[string][]byte, error) {
-	return map[string][]byte{"lattice.log": []byte("level=INFO msg=started token=" + testToken + "\n"), "goroutines.txt": []byte("goroutine profile: total 1\n")}, nil
+	return map[string][]byte{
+		"lattice.log": []byte("level=INFO msg=started token=" + testToken + "\n"), "goroutines.txt": []byte("goroutine profile: total 1\n"),
+	}, nil
 }
 
 // fakeDryRun has the instances of a on cell-1, but those beyond the tenth.

@@ -86,7 +86,10 @@ func (f *fakeImages) SetAllowedImages(_ context.Context, patterns []string) erro
 // stored is what the registry has.
 func (f *fakeImages) stored() []app.StoredImage {
 	return []app.StoredImage{
-		{Name: "cluster/web", Digest: "sha256:" + strings.Repeat("a", 64), Tags: []string{"1"}, Bytes: 10 << 20, UsedAt: time.Now().Add(-3*time.Hour - time.Minute), UsedBy: []string{"web"}, Cells: []string{"cell-1", "cell-2", "cell-3", "cell-4", "cell-5"}},
+		{Name: "cluster/web", Digest: "sha256:" + strings.Repeat("a", 64), Tags: []string{"1"}, Bytes: 10 << 20,
+			UsedAt: time.Now().Add(-3*time.Hour - time.Minute), UsedBy: []string{"web"}, Cells: []string{
+				"cell-1", "cell-2", "cell-3", "cell-4", "cell-5",
+			}},
 		{Name: "nginx", Digest: "sha256:" + strings.Repeat("b", 64), Bytes: 60 << 20, Cached: true},
 	}
 }

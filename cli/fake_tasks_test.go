@@ -96,7 +96,8 @@ func (p *fakeCell) reconcile(w app.CellDesiredState) {
 	}
 	for _, as := range w.Tasks {
 		if p.runs[as.ID] == nil {
-			p.runs[as.ID] = &app.Instance{ID: as.ID, App: as.App.Name, Cell: "cell-1", GUID: "g-" + as.ID, State: app.Running, Task: &app.AttemptStatus{StartedAt: time.Now().UTC()}}
+			p.runs[as.ID] = &app.Instance{ID: as.ID, App: as.App.Name, Cell: "cell-1",
+				GUID: "g-" + as.ID, State: app.Running, Task: &app.AttemptStatus{StartedAt: time.Now().UTC()}}
 			p.report()
 			p.play(as)
 		}

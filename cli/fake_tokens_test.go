@@ -40,7 +40,9 @@ func (f *fakeTrust) CreateJoinToken(r api.JoinTokenRequest) (api.NewJoinToken, e
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	now := time.Now()
-	t := api.JoinTokenStatus{ID: fmt.Sprintf("f%07d", len(f.tokens)), State: "valid", CreatedAt: now, ExpiresAt: now.Add(time.Duration(r.TTL)), Uses: r.Uses}
+	t := api.JoinTokenStatus{
+		ID: fmt.Sprintf("f%07d", len(f.tokens)), State: "valid", CreatedAt: now, ExpiresAt: now.Add(time.Duration(r.TTL)), Uses: r.Uses,
+	}
 	f.tokens = append(f.tokens, t)
 	return api.NewJoinToken{JoinTokenStatus: t, Token: "lat1.hash.secret"}, nil
 }

@@ -31,7 +31,9 @@ func (c *fakeCopies) BackUpVolume(_ context.Context, id string, stop bool, progr
 		return app.VolumeBackup{}, err
 	}
 	progress(app.VolumeProgress{Done: 1, Total: 2})
-	b := app.VolumeBackup{Name: fmt.Sprintf("%s-%t", app.VolumeDir("00000001", v.VolumeKey), stop), Volume: v.VolumeKey, At: time.Unix(0, 0), ArchiveBytes: 1 << 20}
+	b := app.VolumeBackup{
+		Name: fmt.Sprintf("%s-%t", app.VolumeDir("00000001", v.VolumeKey), stop), Volume: v.VolumeKey, At: time.Unix(0, 0), ArchiveBytes: 1 << 20,
+	}
 	c.backups = append(c.backups, b)
 	return b, nil
 }
@@ -44,7 +46,9 @@ func (c *fakeCopies) MoveVolume(_ context.Context, id, cell string, _ func(app.V
 	return err
 }
 
-func (c *fakeCopies) RestoreVolume(_ context.Context, _ string, key app.VolumeKey, cell string, _ func(app.VolumeProgress)) (string, error) {
+func (c *fakeCopies) RestoreVolume(
+	_ context.Context, _ string, key app.VolumeKey, cell string, _ func(app.VolumeProgress),
+) (string, error) {
 	if key.App == "copy.shop" && cell == "" {
 		return "cell-7", nil
 	}

@@ -15,12 +15,14 @@ import (
 )
 
 const quietCluster = `{
-	"apps": [{"app": {"name": "web", "image": "nginx", "instances": 1, "revision": 2}, "urls": ["http://web.lattice.test"], "instances": [{"id": "p0", "app": "web", "index": 0, "cell": "cell-1", "state": "RUNNING", "revision": 2}]}],
+	"apps": [{"app": {"name": "web", "image": "nginx", "instances": 1, "revision": 2}, "urls": ["http://web.lattice.test"],
+		"instances": [{"id": "p0", "app": "web", "index": 0, "cell": "cell-1", "state": "RUNNING", "revision": 2}]}],
 	"cells": [{"id": "cell-1", "state": "ALIVE"}],
 	"strays": [{"id": "s0", "app": "old", "index": 0, "cell": "cell-1", "state": "RUNNING", "stray": true}],
 	"revisions": [{"app": {"name": "web", "revision": 1}}, {"app": {"name": "web", "revision": 2}}],
 	"events": [{"kind": "instance.running", "app": "web", "index": 0, "cell": "cell-1", "message": "healthy"}],
-	"findings": [{"check": "clock", "state": "ok", "says": "right"}, {"check": "disk", "state": "warning", "says": "nearly full", "mend": "delete files"}],
+	"findings": [{"check": "clock", "state": "ok", "says": "right"},
+		{"check": "disk", "state": "warning", "says": "nearly full", "mend": "delete files"}],
 	"volumes": [{"id": "aaaaaaaa", "app": "db", "name": "data", "index": 0, "cell": "cell-1", "state": "KEPT"}]
 }`
 
@@ -94,7 +96,9 @@ func TestQuiet(t *testing.T) {
 		{"unschedule tick", "tick"},
 		{"images", "cluster/web:1 nginx@sha256:" + strings.Repeat("b", 64)},
 		{"images prune", "nginx@sha256:" + strings.Repeat("b", 64)},
-		{"builders", "paketobuildpacks/builder-jammy-base paketobuildpacks/builder-jammy-full paketobuildpacks/builder-jammy-tiny heroku/builder:24 gcr.io/buildpacks/builder:google-22"},
+		{"builders",
+			"paketobuildpacks/builder-jammy-base paketobuildpacks/builder-jammy-full " +
+				"paketobuildpacks/builder-jammy-tiny heroku/builder:24 gcr.io/buildpacks/builder:google-22"},
 		{"registry add lab:5000", ""},
 		{"registry list", "lab:5000"},
 		{"registry remove lab:5000", ""},
@@ -136,7 +140,9 @@ func TestQuiet(t *testing.T) {
 		{"images remove nginx", "nginx"},
 		{"list-droplets", "web"},
 		{"submit-task " + file("task.json", `{"name": "sent", "spec": {"image": "alpine"}}`), "sent"},
-		{"submit-lrp " + file("lrp.json", `{"process_guid": "lrp", "rootfs": "docker:///nginx", "instances": 1, "action": {"run": {"path": "/x"}}}`), "lrp"},
+		{"submit-lrp " + file("lrp.json",
+			`{"process_guid": "lrp", "rootfs": "docker:///nginx", "instances": 1, "action": {"run": {"path": "/x"}}}`),
+			"lrp"},
 		{"disconnect api --from web.shop", ""},
 		{"target list", "default"},
 		{"version", cmdutil.CurrentVersion()},
@@ -152,13 +158,15 @@ func TestQuiet(t *testing.T) {
 		}
 	}
 	// Their output is data, or they need files, a terminal or this machine.
-	others := strings.Fields(`backup brain build build-droplet ca compose completion config config-files cp dashboard debug-logs docs doctor down exec export
+	others := strings.Fields(
+		`backup brain build build-droplet ca compose completion config config-files cp dashboard debug-logs docs doctor down exec export
 		export-droplet import-droplet install launch-droplet login logout logs push registry-login remove-droplet restore simulate ssh ssh-key-add
 		ssh-key-remove support-bundle sync target-add target-remove target-use test tunnel uninstall up user-passwd visualize`)
 	var missing func(cmd *cobra.Command)
 	missing = func(cmd *cobra.Command) {
 		_, path, _ := strings.Cut(cmd.CommandPath(), " ")
-		if first, _, _ := strings.Cut(path, " "); tried[cmd.CommandPath()] || slices.Contains(others, first) || slices.Contains(others, strings.ReplaceAll(path, " ", "-")) {
+		first, _, _ := strings.Cut(path, " ")
+		if tried[cmd.CommandPath()] || slices.Contains(others, first) || slices.Contains(others, strings.ReplaceAll(path, " ", "-")) {
 			return
 		}
 		for _, c := range cmd.Commands() {

@@ -30,5 +30,7 @@ func (b *fakeBrain) CLIDownload(goos, goarch string) (server.CLIDownload, error)
 		return server.CLIDownload{}, fmt.Errorf("program for %s/%s %w here", goos, goarch, app.ErrNotFound)
 	}
 	sum := sha256.Sum256([]byte(p.Text))
-	return server.CLIDownload{File: closer{strings.NewReader(p.Text)}, Size: int64(len(p.Text)), SHA256: cmp.Or(p.Sum, hex.EncodeToString(sum[:]))}, nil
+	return server.CLIDownload{
+		File: closer{strings.NewReader(p.Text)}, Size: int64(len(p.Text)), SHA256: cmp.Or(p.Sum, hex.EncodeToString(sum[:])),
+	}, nil
 }

@@ -98,7 +98,9 @@ func showTarget(st *cmdutil.Streams, domain bool, as cmdutil.Format) error {
 		return nil
 	}
 	if as != cmdutil.AsTable {
-		return as.Encode(st.Out, map[string]any{"url": t.URL, "domain": t.Domain, "token": t.Token != "", "ca": t.CA != "", "project": cmp.Or(st.CurrentProject(), app.DefaultProject)})
+		return as.Encode(st.Out, map[string]any{
+			"url": t.URL, "domain": t.Domain, "token": t.Token != "", "ca": t.CA != "", "project": cmp.Or(st.CurrentProject(), app.DefaultProject),
+		})
 	}
 	if st.Quiet {
 		fmt.Fprintln(st.Out, t.URL)
@@ -158,7 +160,8 @@ func setTarget(cmd *cobra.Command, st *cmdutil.Streams, name, address string, f 
 		st.Success(name, "Target %s added (%s). Select it with '%s target use %s'.", name, t.URL, st.Program, name)
 	}
 	if len(who.Projects) > 0 {
-		st.Info("%s has access to %s. Names without a project are looked up in %s.", who.Name, strings.Join(who.Projects, ", "), cmp.Or(t.Project, app.DefaultProject))
+		st.Info("%s has access to %s. Names without a project are looked up in %s.",
+			who.Name, strings.Join(who.Projects, ", "), cmp.Or(t.Project, app.DefaultProject))
 	}
 	warnSkew(st, info.Version)
 	return nil
@@ -230,7 +233,8 @@ func readToken(st *cmdutil.Streams, f targetFlags, old string) (string, error) {
 	}
 	token = strings.TrimSpace(token)
 	if token == "" || strings.ContainsFunc(token, func(r rune) bool { return r <= ' ' || r > '~' }) {
-		return "", &cmdutil.Failure{Code: cmdutil.ExitBadTarget, Err: errors.New("invalid token: it must be one word"), Hint: "the token is in the brain's data directory; pass it with --token-file FILE"}
+		return "", &cmdutil.Failure{Code: cmdutil.ExitBadTarget, Err: errors.New("invalid token: it must be one word"),
+			Hint: "the token is in the brain's data directory; pass it with --token-file FILE"}
 	}
 	return token, nil
 }

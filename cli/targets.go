@@ -2,10 +2,11 @@ package cli
 
 import (
 	"cmp"
-	"lattice/cli/cmdutil"
 	"maps"
 	"slices"
 	"strings"
+
+	"lattice/cli/cmdutil"
 
 	"github.com/spf13/cobra"
 )
@@ -55,7 +56,8 @@ func targetsTable(lines []targetInfo) *cmdutil.Table {
 	t.Header("", "Name", "URL", "Domain", "Token", "CA")
 	for _, l := range lines {
 		mark := map[bool]string{true: "*"}[l.Current]
-		t.Row(cmdutil.Styled(mark, cmdutil.Green), cmdutil.Styled(l.Name, cmdutil.Bold), l.URL, cmdutil.OrDash(l.Domain), yesNo(l.Token, "set", "none"), yesNo(l.CA, "pinned", "the system's"))
+		t.Row(cmdutil.Styled(mark, cmdutil.Green), cmdutil.Styled(l.Name, cmdutil.Bold), l.URL,
+			cmdutil.OrDash(l.Domain), yesNo(l.Token, "set", "none"), yesNo(l.CA, "pinned", "the system's"))
 	}
 	return &t
 }

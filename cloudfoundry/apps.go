@@ -136,7 +136,8 @@ func (c *call) appResource(a cfApp) resource {
 	return c.newResource("apps", a.GUID, a.Name, a.CreatedAt, a.UpdatedAt, a.Metadata, map[string]string{
 		"environment_variables": path + "/environment_variables", "space": "spaces/" + c.spaceOf(a), "processes": path + "/processes",
 		"packages": path + "/packages", "current_droplet": path + "/droplets/current", "droplets": path + "/droplets", "tasks": path + "/tasks",
-		"start": path + "/actions/start", "stop": path + "/actions/stop", "revisions": path + "/revisions", "deployed_revisions": path + "/revisions/deployed", "features": path + "/features",
+		"start": path + "/actions/start", "stop": path + "/actions/stop", "revisions": path + "/revisions",
+		"deployed_revisions": path + "/revisions/deployed", "features": path + "/features",
 	}, object{
 		"state": a.state(), "lifecycle": object{"type": a.Lifecycle, "data": data},
 		"relationships": object{"space": to(c.spaceOf(a)), "current_droplet": to(c.dropletOf(a))},
@@ -153,7 +154,8 @@ func (c *call) listApps() (any, error) {
 	}
 	var all []resource
 	for _, a := range apps {
-		if c.matches("names", a.Name) && c.inSpace(c.spaceOf(a)) && c.matches("lifecycle_type", a.Lifecycle) && c.matches("stacks", cmp.Or(a.Stack, defaultStack)) && c.matches("buildpacks", a.Buildpacks...) {
+		if c.matches("names", a.Name) && c.inSpace(c.spaceOf(a)) && c.matches("lifecycle_type", a.Lifecycle) &&
+			c.matches("stacks", cmp.Or(a.Stack, defaultStack)) && c.matches("buildpacks", a.Buildpacks...) {
 			all = append(all, c.appResource(a))
 		}
 	}
@@ -349,7 +351,8 @@ func (c *call) removeApp(a cfApp) error {
 // forgetApp deletes the records and the source of an app.
 func (s *Server) forgetApp(guid string) error {
 	s.names.m.Delete(guid)
-	return errors.Join(s.apps.delete(guid), s.refusals.delete(guid), s.removeBuilds(guid, 0), s.tasks.deleteWhere(func(t taskRecord) bool { return t.App == guid }))
+	return errors.Join(s.apps.delete(guid), s.refusals.delete(guid), s.removeBuilds(guid, 0),
+		s.tasks.deleteWhere(func(t taskRecord) bool { return t.App == guid }))
 }
 
 // forgetOthers deletes what is left of earlier apps with the same name, which were removed with ltc.

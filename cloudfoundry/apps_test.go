@@ -18,7 +18,8 @@ func TestBadManifestChangesNothing(t *testing.T) {
 	p := newPlatform(t)
 	for field, want := range map[string]string{
 		"memory: lots": "not a size", "instances: -1": "instances", "services: [db]": "'db' not found", "sidecars: [{name: x}]": "not supported",
-		"routes: [{route: 'a b.example.com'}]": "a b", "health-check-type: guess": "guess", "env: {VCAP_X: y}": "VCAP_", "buildpacks: ['https://example.com/x']": "not supported",
+		"routes: [{route: 'a b.example.com'}]": "a b", "health-check-type: guess": "guess",
+		"env: {VCAP_X: y}": "VCAP_", "buildpacks: ['https://example.com/x']": "not supported",
 	} {
 		try(p.cf.Manifests.ApplyManifest(t.Context(), p.space, "applications: [{name: good}, {name: bad, "+field+"}]")).fails(t, want)
 	}
@@ -72,14 +73,16 @@ func TestEnvironmentAndTasks(t *testing.T) {
 	task := try(p.cf.Tasks.Create(ctx, a.GUID, resource.NewTaskCreateWithCommand("/print"))).or(t)
 	p.Wait("the task has succeeded, and its output is in the app's log", func() bool {
 		_, lines := p.send(p.Ready.Token, "GET /api/v1/read/"+a.GUID+"?limit=1000&descending=true", "")
-		return strings.Contains(lines, base64.StdEncoding.EncodeToString([]byte("groupown"))) && try(p.cf.Tasks.Get(ctx, task.GUID)).or(t).State == "SUCCEEDED"
+		return strings.Contains(lines, base64.StdEncoding.EncodeToString([]byte("groupown"))) &&
+			try(p.cf.Tasks.Get(ctx, task.GUID)).or(t).State == "SUCCEEDED"
 	})
 
 	// An app of the same name has nothing of one that was removed with ltc.
 	try(p.cf.Applications.SetEnvironmentVariables(ctx, a.GUID, map[string]*string{"C": new("waits")})).or(t)
 	check(t, p.RemoveApp(ctx, "web", false))
 	p.Create("web", 0, app.Spec{})
-	if next := try(p.cf.Applications.Single(ctx, nil)).or(t); next.GUID == a.GUID || len(try(p.cf.Applications.GetEnvironmentVariables(ctx, next.GUID)).or(t)) > 0 {
+	next := try(p.cf.Applications.Single(ctx, nil)).or(t)
+	if next.GUID == a.GUID || len(try(p.cf.Applications.GetEnvironmentVariables(ctx, next.GUID)).or(t)) > 0 {
 		t.Errorf("got %+v", next)
 	}
 }
@@ -173,8 +176,11 @@ func TestMetadata(t *testing.T) {
 			try(p.cf.ServiceCredentialBindings.Update(ctx, b.GUID, &resource.ServiceCredentialBindingUpdate{Metadata: m})).or(t)
 		}
 	}
-	for path, want := range map[string]int{"tasks": 1, "deployments": 1, "apps/" + a.GUID + "/revisions": 1, "builds": 2, "service_credential_bindings": 2} {
-		if _, text := p.send(p.Ready.Token, "GET /v3/"+path+"?label_selector=a", ""); strings.Count(text, `{"labels":{"a":"1"},"annotations":{"c":"3"}}`) != want {
+	for path, want := range map[string]int{
+		"tasks": 1, "deployments": 1, "apps/" + a.GUID + "/revisions": 1, "builds": 2, "service_credential_bindings": 2,
+	} {
+		_, text := p.send(p.Ready.Token, "GET /v3/"+path+"?label_selector=a", "")
+		if strings.Count(text, `{"labels":{"a":"1"},"annotations":{"c":"3"}}`) != want {
 			t.Errorf("%s: got %s, want %d with the metadata", path, text, want)
 		}
 	}
@@ -183,7 +189,8 @@ func TestMetadata(t *testing.T) {
 func TestManifestDiff(t *testing.T) {
 	p := newPlatform(t)
 	p.newService(p.space, "db", "{}")
-	const pushed = "instances: 0, timeout: 90, health-check-http-endpoint: /up, health-check-interval: 7, env: {A: 1, my_env: old}, services: [db], " +
+	const pushed = "instances: 0, timeout: 90, health-check-http-endpoint: " +
+		"/up, health-check-interval: 7, env: {A: 1, my_env: old}, services: [db], " +
 		"metadata: {labels: {env: dev}}, routes: [{route: 'https://WWW.lattice.test/', protocol: http2, options: {loadbalancing: round-robin}}]"
 	p.push(p.space, "web", pushed)
 	for fields, want := range map[string]string{
@@ -208,7 +215,8 @@ func TestManifestDiff(t *testing.T) {
 		p.space: "[{replace /applications/0/env/A 1 2}]",
 		shop:    "[{add /applications/0/env/A  2} {add /applications/0/name  web}]",
 	} {
-		if got := try(p.cf.Manifests.ManifestDiff(t.Context(), space, "applications: [{name: web, env: {A: 2}}]")).or(t); fmt.Sprint(got.Diff) != want {
+		if got := try(p.cf.Manifests.ManifestDiff(t.Context(), space, "applications: [{name: web, env: {A: 2}}]")).
+			or(t); fmt.Sprint(got.Diff) != want {
 			t.Errorf("got %v, want %s", got.Diff, want)
 		}
 	}

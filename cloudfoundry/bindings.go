@@ -54,7 +54,9 @@ func (c *call) allBindings() ([]binding, error) {
 
 func (c *call) bindingResource(b binding) resource {
 	related := object{"service_instance": to(b.service.GUID())}
-	links := map[string]string{"details": "service_credential_bindings/" + b.guid + "/details", "service_instance": "service_instances/" + b.service.GUID()}
+	links := map[string]string{
+		"details": "service_credential_bindings/" + b.guid + "/details", "service_instance": "service_instances/" + b.service.GUID(),
+	}
 	if !b.isKey() {
 		related["app"], links["app"] = to(b.app.GUID), "apps/"+b.app.GUID
 	}
@@ -172,7 +174,8 @@ func (c *call) createKey(s cfService, name string, m metadata) (any, error) {
 	case s.implicit:
 		return nil, notFound("Service instance")
 	case slices.ContainsFunc(s.Keys, func(k serviceKey) bool { return strings.EqualFold(k.Name, name) }):
-		return nil, unprocessable("The binding name is invalid. Key binding names must be unique. The service instance already has a key binding with name '%s'.", name)
+		return nil, unprocessable(
+			"The binding name is invalid. Key binding names must be unique. The service instance already has a key binding with name '%s'.", name)
 	}
 	k := serviceKey{app.NewGUID(), name, time.Now(), m}
 	s.Keys = append(slices.Clone(s.Keys), k)

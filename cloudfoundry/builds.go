@@ -17,7 +17,8 @@ func (c *call) buildsOf(a cfApp) []buildRecord {
 	all := c.builds.where(func(b buildRecord) bool { return b.App == a.GUID })
 	slices.SortFunc(all, func(x, y buildRecord) int { return y.CreatedAt.Compare(x.CreatedAt) })
 	if a.Droplet == "" && a.status != nil {
-		all = append(all, buildRecord{GUID: c.derive("build", a.GUID), App: a.GUID, Package: c.derive("package", a.GUID), Droplet: c.derive("droplet", a.GUID), Image: a.status.App.Image, State: "STAGED", CreatedAt: a.CreatedAt, Metadata: a.BuildMetadata})
+		all = append(all, buildRecord{GUID: c.derive("build", a.GUID), App: a.GUID, Package: c.derive("package", a.GUID),
+			Droplet: c.derive("droplet", a.GUID), Image: a.status.App.Image, State: "STAGED", CreatedAt: a.CreatedAt, Metadata: a.BuildMetadata})
 	}
 	return all
 }
@@ -93,9 +94,11 @@ func (c *call) buildResource(a cfApp, b buildRecord) resource {
 		droplet = object{"guid": b.Droplet, "href": c.url("/v3/droplets/" + b.Droplet)}
 	}
 	return c.newResource("builds", b.GUID, "", b.CreatedAt, time.Time{}, b.Metadata, map[string]string{"app": "apps/" + b.App}, object{
-		"state": b.State, "error": text(b.Error), "lifecycle": c.appResource(a).body["lifecycle"], "package": object{"guid": b.Package}, "droplet": droplet,
+		"state": b.State, "error": text(b.Error), "lifecycle": c.appResource(a).body["lifecycle"],
+		"package": object{"guid": b.Package}, "droplet": droplet,
 		"created_by":           object{"guid": c.derive("user", b.User), "name": b.User, "email": ""},
-		"staging_memory_in_mb": app.DefaultBuildMemoryMB, "staging_disk_in_mb": app.DefaultBuildDiskMB, "staging_log_rate_limit_bytes_per_second": -1,
+		"staging_memory_in_mb": app.DefaultBuildMemoryMB,
+		"staging_disk_in_mb":   app.DefaultBuildDiskMB, "staging_log_rate_limit_bytes_per_second": -1,
 		"relationships": object{"app": to(b.App)},
 	})
 }
@@ -134,7 +137,8 @@ func (c *call) createBuild() (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	b := buildRecord{GUID: app.NewGUID(), App: a.GUID, Package: p.GUID, Droplet: app.NewGUID(), Image: p.Image, User: c.who.Name, State: "STAGED", CreatedAt: time.Now(), Metadata: in.Metadata}
+	b := buildRecord{GUID: app.NewGUID(), App: a.GUID, Package: p.GUID, Droplet: app.NewGUID(),
+		Image: p.Image, User: c.who.Name, State: "STAGED", CreatedAt: time.Now(), Metadata: in.Metadata}
 	if p.Type == "bits" {
 		b.State, b.Droplet = "STAGING", ""
 		if err := c.stage(&b, a, in.Lifecycle); err != nil {

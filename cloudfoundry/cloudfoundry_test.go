@@ -75,7 +75,9 @@ func newPlatform(t *testing.T, flags ...string) platform {
 	c := clustertest.New(t, flags...)
 	c.AddCell("a")
 	c.Program("/getenv", func(p *clustertest.Process) int { // answers with the variable that the path names
-		if p.Serve(&http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, p.Getenv(r.URL.Path[1:])) })}) != nil {
+		if p.Serve(&http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			fmt.Fprint(w, p.Getenv(r.URL.Path[1:]))
+		})}) != nil {
 			return 1
 		}
 		<-p.Stopped
@@ -88,7 +90,8 @@ func newPlatform(t *testing.T, flags ...string) platform {
 // push runs /getenv as an app. more are further fields of its manifest.
 func (p platform) push(space, name, more string) *resource.App {
 	p.t.Helper()
-	return push(p.t, p.cf, space, "applications: [{name: "+name+", memory: 32M, disk_quota: 32M, default-route: true, command: /getenv, "+more+"}]", name)
+	return push(p.t, p.cf, space,
+		"applications: [{name: "+name+", memory: 32M, disk_quota: 32M, default-route: true, command: /getenv, "+more+"}]", name)
 }
 
 func (p platform) waitEnv(host, name, part string) {
@@ -122,10 +125,13 @@ func (p platform) send(token, request, body string) (status int, answer string) 
 func push(t *testing.T, cf *client.Client, space, manifest, name string) *resource.App {
 	t.Helper()
 	ctx := t.Context()
-	if job := try(cf.Jobs.Get(ctx, try(cf.Manifests.ApplyManifest(ctx, space, manifest)).or(t))).or(t); job.State != resource.JobStateComplete {
+	job := try(cf.Jobs.Get(ctx, try(cf.Manifests.ApplyManifest(ctx, space, manifest)).or(t))).or(t)
+	if job.State != resource.JobStateComplete {
 		t.Fatalf("got job %+v", job)
 	}
-	a, err := cf.Applications.Single(ctx, &client.AppListOptions{ListOptions: client.NewListOptions(), Names: client.Filter{Values: []string{name}}, SpaceGUIDs: client.Filter{Values: []string{space}}})
+	a, err := cf.Applications.Single(ctx, &client.AppListOptions{
+		ListOptions: client.NewListOptions(), Names: client.Filter{Values: []string{name}}, SpaceGUIDs: client.Filter{Values: []string{space}},
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -155,7 +161,8 @@ func TestManifest(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	const manifest = "applications:\n- name: web\n  memory: 64M\n  instances: 2\n  unknown: {to: us}\n  env: {GREETING: %s}\n  routes:\n  - route: www.lattice.test\n  - route: web.lattice.test/\n"
+	const manifest = "applications:\n- name: web\n  memory: 64M\n  instances: 2\n  unknown: {to: us}\n" +
+		"  env: {GREETING: %s}\n  routes:\n  - route: www.lattice.test\n  - route: web.lattice.test/\n"
 	a := push(t, cf, space.GUID, strings.Replace(manifest, "%s", "one", 1), "web")
 	c.WaitRunning("web", 2)
 	if got := c.Status("web").App; got.MemoryMB != 64 || len(got.Routes) != 2 || got.Routes[0].Host != "www" {
@@ -189,7 +196,8 @@ func TestUsersSeeTheirSpaces(t *testing.T) {
 	c.AddCell("a")
 	c.Create("web", 1, app.Spec{})
 	c.Create("web.shop", 1, app.Spec{})
-	if _, err := c.AddUser(t.Context(), api.UserRequest{Name: "ann", Role: "viewer", Projects: []string{"shop"}, Password: "correct horse"}); err != nil {
+	if _, err := c.AddUser(t.Context(),
+		api.UserRequest{Name: "ann", Role: "viewer", Projects: []string{"shop"}, Password: "correct horse"}); err != nil {
 		t.Fatal(err)
 	}
 	ann, all := login(t, c, "Ann", "correct horse"), login(t, c, "admin", c.Ready.Token)
@@ -243,7 +251,8 @@ func TestLifeOfAnApp(t *testing.T) {
 	if _, err := cf.Applications.SetEnvironmentVariables(ctx, a.GUID, map[string]*string{"GREETING": new("hello")}); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := cf.Applications.Start(ctx, a.GUID); err == nil || !strings.Contains(err.Error(), "Assign a droplet before starting this app.") {
+	if _, err := cf.Applications.Start(ctx, a.GUID); err == nil ||
+		!strings.Contains(err.Error(), "Assign a droplet before starting this app.") {
 		t.Errorf("without a droplet: got %v", err)
 	}
 	p, err := cf.Packages.Create(ctx, resource.NewDockerPackageCreate(a.GUID, clustertest.Image, "", ""))

@@ -32,7 +32,9 @@ func (d deploymentRecord) reason(a cfApp) string {
 	case d.Outcome != "":
 		return d.Outcome
 	case d.isLatest(a):
-		return map[app.RolloutState]string{app.RolloutRunning: "DEPLOYING", app.RolloutPaused: "PAUSED", app.RolloutDone: "DEPLOYED", app.RolloutFailed: "CANCELED"}[r.State]
+		return map[app.RolloutState]string{
+			app.RolloutRunning: "DEPLOYING", app.RolloutPaused: "PAUSED", app.RolloutDone: "DEPLOYED", app.RolloutFailed: "CANCELED",
+		}[r.State]
 	case r == nil || r.From >= d.Rollout.To:
 		return "DEPLOYED"
 	}
@@ -52,7 +54,8 @@ func (c *call) deploymentsOf(a cfApp) []deploymentRecord {
 		return nil
 	}
 	all := slices.Clone(a.Deployments)
-	if r := a.status.App.Rollout; r != nil && r.Strategy == app.Canary && !slices.ContainsFunc(all, func(d deploymentRecord) bool { return d.isLatest(a) }) {
+	r := a.status.App.Rollout
+	if r != nil && r.Strategy == app.Canary && !slices.ContainsFunc(all, func(d deploymentRecord) bool { return d.isLatest(a) }) {
 		all = append(all, deploymentRecord{GUID: c.derive("deployment", a.GUID, r.StartedAt.String()), Rollout: *r, Droplet: c.dropletOf(a)})
 	}
 	return all
@@ -63,7 +66,9 @@ func (c *call) deploymentResource(a cfApp, d deploymentRecord) resource {
 	if d.isLatest(a) && a.status.App.Rollout.Ended() {
 		changed = a.status.App.Rollout.EndedAt
 	}
-	status := object{"value": d.value(a), "reason": d.reason(a), "details": object{"last_successful_healthcheck": stamp(changed), "last_status_change": stamp(changed)}}
+	status := object{"value": d.value(a), "reason": d.reason(a), "details": object{
+		"last_successful_healthcheck": stamp(changed), "last_status_change": stamp(changed),
+	}}
 	if r.Strategy == app.Canary {
 		status["canary"] = object{"steps": object{"current": 1, "total": 1}}
 	}

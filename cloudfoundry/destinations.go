@@ -142,7 +142,8 @@ func (c *call) destinationBody(r cfRoute, d destination) object {
 	}
 	return object{
 		"guid": c.destinationGUID(r, d), "app": object{"guid": d.app.GUID, "process": object{"type": "web"}}, "weight": nil, "protocol": protocol,
-		"port": cmp.Or(d.port, cmp.Or(d.app.ports()...), app.DefaultPort), "created_at": stamp(d.app.CreatedAt), "updated_at": stamp(d.app.CreatedAt),
+		"port":       cmp.Or(d.port, cmp.Or(d.app.ports()...), app.DefaultPort),
+		"created_at": stamp(d.app.CreatedAt), "updated_at": stamp(d.app.CreatedAt),
 	}
 }
 
@@ -216,7 +217,9 @@ func (c *call) changeDestinations() (any, error) {
 
 func (c *call) pathDestination() (cfRoute, destination, error) {
 	r, err := c.pathRoute()
-	d, err2 := first(r.destinations, "Destination", func(d destination) bool { return c.destinationGUID(r, d) == c.r.PathValue("destination") })
+	d, err2 := first(r.destinations, "Destination", func(d destination) bool {
+		return c.destinationGUID(r, d) == c.r.PathValue("destination")
+	})
 	return r, d, cmp.Or(err, err2)
 }
 

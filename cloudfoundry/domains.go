@@ -89,7 +89,8 @@ func (c *call) domainResource(d domainRecord) resource {
 	if d.TCP {
 		body["router_group"], body["supported_protocols"] = object{"guid": routerGroup}, []string{"tcp"}
 	}
-	return c.newResource("domains", guid, d.Name, d.CreatedAt, time.Time{}, d.Metadata, map[string]string{"route_reservations": "domains/" + guid + "/route_reservations"}, body)
+	return c.newResource("domains", guid, d.Name, d.CreatedAt, time.Time{}, d.Metadata,
+		map[string]string{"route_reservations": "domains/" + guid + "/route_reservations"}, body)
 }
 
 func (c *call) listDomains() (any, error) {
@@ -130,7 +131,9 @@ func (c *call) createDomain() (any, error) {
 	if err := cmp.Or(err, c.decode(&in)); err != nil {
 		return nil, err
 	}
-	d := domainRecord{strings.ToLower(in.Name), in.Internal, in.RouterGroup.GUID != "", in.Relationships.Organization.Data.GUID, in.Metadata, time.Now()}
+	d := domainRecord{
+		strings.ToLower(in.Name), in.Internal, in.RouterGroup.GUID != "", in.Relationships.Organization.Data.GUID, in.Metadata, time.Now(),
+	}
 	switch _, err := c.org(d.Org); {
 	case d.Org != "" && err != nil:
 		return nil, err
@@ -209,5 +212,7 @@ func (c *call) listRouterGroups() (any, error) {
 	if !c.matches("name", routerGroupName) {
 		return []object{}, nil
 	}
-	return []object{{"guid": routerGroup, "name": routerGroupName, "type": "tcp", "reservable_ports": fmt.Sprintf("%d-%d", firstTCPPort, lastTCPPort)}}, nil
+	return []object{
+		{"guid": routerGroup, "name": routerGroupName, "type": "tcp", "reservable_ports": fmt.Sprintf("%d-%d", firstTCPPort, lastTCPPort)},
+	}, nil
 }

@@ -18,7 +18,8 @@ import (
 
 func (c *call) dropletResource(a cfApp, b buildRecord) resource {
 	body := object{
-		"state": b.State, "error": text(b.Error), "lifecycle": object{"type": a.Lifecycle, "data": object{}}, "execution_metadata": "", "process_types": object{"web": b.Command},
+		"state": b.State, "error": text(b.Error), "lifecycle": object{"type": a.Lifecycle, "data": object{}},
+		"execution_metadata": "", "process_types": object{"web": b.Command},
 		"checksum": nil, "buildpacks": nil, "stack": nil, "image": b.Image, "relationships": object{"app": to(b.App)},
 	}
 	if b.State == "STAGING" {
@@ -52,7 +53,8 @@ func (c *call) listDroplets() (any, error) {
 			if b, err = c.follow(b, 0); err != nil {
 				return nil, err
 			}
-			if b.Droplet != "" && c.matches("current", strconv.FormatBool(b.Droplet == c.dropletOf(a))) && (inPath == "" || inPath == b.Package) && c.matches("states", b.State) && c.matches("package_guids", b.Package) {
+			if b.Droplet != "" && c.matches("current", strconv.FormatBool(b.Droplet == c.dropletOf(a))) &&
+				(inPath == "" || inPath == b.Package) && c.matches("states", b.State) && c.matches("package_guids", b.Package) {
 				all = append(all, c.dropletResource(a, b))
 			}
 		}
@@ -106,7 +108,9 @@ func (c *call) showDropletRelation() (any, error) {
 
 func (c *call) dropletRelation(a cfApp, droplet string) object {
 	out := to(droplet)
-	out["links"] = object{"self": object{"href": c.url("/v3/apps/" + a.GUID + "/relationships/current_droplet")}, "related": object{"href": c.url("/v3/apps/" + a.GUID + "/droplets/current")}}
+	out["links"] = object{"self": object{"href": c.url("/v3/apps/" + a.GUID + "/relationships/current_droplet")}, "related": object{
+		"href": c.url("/v3/apps/" + a.GUID + "/droplets/current"),
+	}}
 	return out
 }
 
@@ -243,7 +247,8 @@ func (c *call) uploadDroplet() (any, error) {
 
 // dropletCommand returns the start command in a droplet file, or "" if it has none.
 func dropletCommand(r io.Reader) (string, error) {
-	invalid := unprocessable("The file is not a droplet: that is a gzipped tar file with a directory named app. For a file from `ltc export-droplet`, use `ltc import-droplet`.")
+	invalid := unprocessable("The file is not a droplet: that is a gzipped tar file with a directory named app. " +
+		"For a file from `ltc export-droplet`, use `ltc import-droplet`.")
 	gz, err := gzip.NewReader(r)
 	if err != nil {
 		return "", invalid

@@ -149,7 +149,9 @@ func (c *call) showEnv() (any, error) {
 	for _, r := range routes {
 		uris = append(uris, r.url())
 	}
-	maps.Copy(about, object{"application_uris": uris, "uris": uris, "users": nil, "limits": object{"mem": next.MemoryMB, "disk": next.DiskMB, "fds": app.DefaultOpenFiles}})
+	maps.Copy(about, object{"application_uris": uris, "uris": uris, "users": nil, "limits": object{
+		"mem": next.MemoryMB, "disk": next.DiskMB, "fds": app.DefaultOpenFiles,
+	}})
 	return object{
 		"environment_variables": a.variables(), "staging_env_json": staging, "running_env_json": running,
 		"system_env_json": object{"VCAP_SERVICES": json.RawMessage(services)}, "application_env_json": object{vcapApplication: about},
@@ -165,7 +167,9 @@ func (c *call) showVariables() (any, error) {
 }
 
 func (c *call) variablesBody(a cfApp) object {
-	return object{"var": a.variables(), "links": object{"self": object{"href": c.url("/v3/apps/" + a.GUID + "/environment_variables")}, "app": object{"href": c.url("/v3/apps/" + a.GUID)}}}
+	return object{"var": a.variables(), "links": object{
+		"self": object{"href": c.url("/v3/apps/" + a.GUID + "/environment_variables")}, "app": object{"href": c.url("/v3/apps/" + a.GUID)},
+	}}
 }
 
 func (c *call) changeVariables() (any, error) {

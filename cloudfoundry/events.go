@@ -15,7 +15,8 @@ func eventTypes(kind string) []string {
 		app.EventInstanceCrashed: {"app.crash", "audit.app.process.crash"}, app.EventInstanceRestarted: {"audit.app.process.terminate_instance"},
 		app.EventRolloutStarted: {"audit.app.deployment.create"}, app.EventRolloutFailed: {"audit.app.deployment.cancel"},
 		app.EventSessionOpened:   {"audit.app.ssh-authorized"},
-		app.EventInstanceRunning: {"audit.app.process.ready"}, app.EventInstanceReady: {"audit.app.process.ready"}, app.EventInstanceUnready: {"audit.app.process.not-ready"},
+		app.EventInstanceRunning: {"audit.app.process.ready"}, app.EventInstanceReady: {"audit.app.process.ready"},
+		app.EventInstanceUnready: {"audit.app.process.not-ready"},
 	}[kind]
 }
 
@@ -88,10 +89,11 @@ func (c *call) eventResource(a cfApp, e app.Event, kind string) resource {
 		data["reason"], data["exit_description"] = "CRASHED", e.Message
 	}
 	space := c.spaceOf(a)
-	return c.newResource("audit_events", c.derive("event", itoa(e.Seq), itoa(uint64(e.At.UnixNano())), kind), "", e.At, time.Time{}, metadata{}, nil, object{
-		"type": kind, "actor": actor, "target": object{"guid": a.GUID, "type": "app", "name": a.Name}, "data": data,
-		"space": object{"guid": space}, "organization": object{"guid": c.orgOf(space)},
-	})
+	return c.newResource("audit_events", c.derive("event", itoa(e.Seq), itoa(uint64(e.At.UnixNano())), kind),
+		"", e.At, time.Time{}, metadata{}, nil, object{
+			"type": kind, "actor": actor, "target": object{"guid": a.GUID, "type": "app", "name": a.Name}, "data": data,
+			"space": object{"guid": space}, "organization": object{"guid": c.orgOf(space)},
+		})
 }
 
 // keptEdits is how many edits of an app are remembered.

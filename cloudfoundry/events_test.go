@@ -40,7 +40,9 @@ func TestSSHIsRecorded(t *testing.T) {
 		conn.Close()
 		t.Error("a user of another project is let in")
 	}
-	refused := slices.DeleteFunc(try(p.cf.AuditEvents.ListAll(ctx, nil)).or(t), func(e *resource.AuditEvent) bool { return e.Type != "audit.app.ssh-unauthorized" })
+	refused := slices.DeleteFunc(try(p.cf.AuditEvents.ListAll(ctx, nil)).or(t), func(e *resource.AuditEvent) bool {
+		return e.Type != "audit.app.ssh-unauthorized"
+	})
 	if len(refused) != 1 {
 		t.Errorf("got %d refused logins, want 1", len(refused))
 	}

@@ -11,9 +11,12 @@ import (
 // docker-images there.
 func fixedFlags() map[string]bool {
 	return map[string]bool{
-		"app_bits_upload": true, "app_scaling": true, "diego_cnb": true, "env_var_visibility": true, "hide_marketplace_from_unauthenticated_users": false,
-		"private_domain_creation": false, "resource_matching": false, "route_creation": true, "route_sharing": false, "service_instance_creation": true,
-		"service_instance_sharing": false, "set_roles_by_username": true, "space_developer_env_var_visibility": true, "space_scoped_private_broker_creation": false,
+		"app_bits_upload": true, "app_scaling": true, "diego_cnb": true,
+		"env_var_visibility": true, "hide_marketplace_from_unauthenticated_users": false,
+		"private_domain_creation": false, "resource_matching": false,
+		"route_creation": true, "route_sharing": false, "service_instance_creation": true,
+		"service_instance_sharing": false, "set_roles_by_username": true,
+		"space_developer_env_var_visibility": true, "space_scoped_private_broker_creation": false,
 		"task_creation": true, "unset_roles_by_username": true, "user_org_creation": false,
 	}
 }
@@ -33,7 +36,11 @@ func (c *call) allFlags() ([]resource, error) {
 	}
 	var all []resource
 	for name, enabled := range flags {
-		all = append(all, resource{name: name, body: object{"name": name, "enabled": enabled, "updated_at": nil, "custom_error_message": nil, "links": object{"self": object{"href": c.url("/v3/feature_flags/" + name)}}}})
+		all = append(all, resource{
+			name: name, body: object{"name": name, "enabled": enabled, "updated_at": nil, "custom_error_message": nil, "links": object{
+				"self": object{"href": c.url("/v3/feature_flags/" + name)},
+			}},
+		})
 	}
 	return all, nil
 }

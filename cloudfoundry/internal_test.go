@@ -135,7 +135,9 @@ func FuzzCommand(f *testing.F) {
 
 // FuzzParsers looks for input that makes one of them panic.
 func FuzzParsers(f *testing.F) {
-	for _, text := range []string{"applications: [{name: a, memory: 1G, command: null, routes: [{route: 'a.b:1/c'}]}]", "a in (b),!c", "10.0.0.0/8", jwtHeader + ".."} {
+	for _, text := range []string{
+		"applications: [{name: a, memory: 1G, command: null, routes: [{route: 'a.b:1/c'}]}]", "a in (b),!c", "10.0.0.0/8", jwtHeader + "..",
+	} {
 		f.Add(text)
 	}
 	f.Fuzz(func(t *testing.T, text string) {

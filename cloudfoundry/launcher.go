@@ -18,7 +18,8 @@ const (
 )
 
 // profileScript runs its first argument after the profile scripts, many of which need bash.
-const profileScript = `exec "$(command -v bash || echo /bin/sh)" -c 'for f in ../profile.d/* .profile.d/*.sh ./.profile; do [ -f "$f" ] && . "$f"; done; eval "$0"' "$1"`
+const profileScript = `exec "$(command -v bash || echo /bin/sh)" -c 'for f in ../profile.d/* .profile.d/*.sh ./.profile; ` +
+	`do [ -f "$f" ] && . "$f"; done; eval "$0"' "$1"`
 
 // prefix returns what comes before the text of a command.
 func (l launcher) prefix() []string {

@@ -44,7 +44,8 @@ func (s *Server) newToken(who api.LoginSession, cookie string) string {
 	claims, _ := json.Marshal(object{ // strings and numbers can always be encoded
 		"jti": s.derive("session", who.ExpiresAt.String()), "sub": s.derive("user", who.Name), "user_id": s.derive("user", who.Name),
 		"user_name": who.Name, "email": who.Name, "origin": "uaa", "client_id": "cf", "cid": "cf", "grant_type": "password",
-		"scope": scopes(who), "aud": []string{"cloud_controller", "openid", "cf"}, "zid": "uaa", "revocable": true, "iat": time.Now().Unix(), "exp": who.ExpiresAt.Unix(),
+		"scope": scopes(who), "aud": []string{"cloud_controller", "openid", "cf"},
+		"zid": "uaa", "revocable": true, "iat": time.Now().Unix(), "exp": who.ExpiresAt.Unix(),
 	})
 	return jwtHeader + "." + base64.RawURLEncoding.EncodeToString(claims) + "." + base64.RawURLEncoding.EncodeToString([]byte(cookie))
 }
@@ -52,7 +53,9 @@ func (s *Server) newToken(who api.LoginSession, cookie string) string {
 func scopes(who api.LoginSession) []string {
 	switch who.Role {
 	case "admin":
-		return []string{"cloud_controller.read", "cloud_controller.write", "cloud_controller.admin", "network.admin", "scim.read", "scim.write", "openid"}
+		return []string{
+			"cloud_controller.read", "cloud_controller.write", "cloud_controller.admin", "network.admin", "scim.read", "scim.write", "openid",
+		}
 	case "editor":
 		return []string{"cloud_controller.read", "cloud_controller.write", "network.write", "openid"}
 	}
@@ -114,7 +117,8 @@ func (c *call) issueToken() (any, error) {
 	token := c.newToken(who, cookie)
 	return object{
 		"access_token": token, "refresh_token": token, "token_type": "bearer",
-		"expires_in": int(time.Until(who.ExpiresAt).Seconds()), "scope": strings.Join(scopes(who), " "), "jti": c.derive("session", who.ExpiresAt.String()),
+		"expires_in": int(time.Until(who.ExpiresAt).Seconds()),
+		"scope":      strings.Join(scopes(who), " "), "jti": c.derive("session", who.ExpiresAt.String()),
 	}, nil
 }
 

@@ -82,12 +82,13 @@ func (c *call) sessionLines(a cfApp, start, end int64) ([]app.LogLine, error) {
 	texts := map[string]string{app.EventSessionOpened: "Successful remote access by ", app.EventSessionClosed: "Remote access ended for "}
 	start = max(start, a.CreatedAt.UnixNano()) // an earlier app may have had the name
 	var lines []app.LogLine
-	err := c.lattice.Events(c.r.Context(), app.EventQuery{App: a.App, Kind: "session", Limit: maxSessionLines}, false, func(e app.Event) error {
-		if at := e.At.UnixNano(); texts[e.Kind] != "" && at >= start && at < end {
-			lines = append(lines, app.LogLine{At: e.At, Index: e.Index, Source: "SSH", Text: texts[e.Kind] + e.Actor})
-		}
-		return nil
-	})
+	err := c.lattice.Events(c.r.Context(),
+		app.EventQuery{App: a.App, Kind: "session", Limit: maxSessionLines}, false, func(e app.Event) error {
+			if at := e.At.UnixNano(); texts[e.Kind] != "" && at >= start && at < end {
+				lines = append(lines, app.LogLine{At: e.At, Index: e.Index, Source: "SSH", Text: texts[e.Kind] + e.Actor})
+			}
+			return nil
+		})
 	return lines, err
 }
 
@@ -143,6 +144,7 @@ func envelope(a cfApp, l app.LogLine) object {
 	}
 	return object{
 		"timestamp": strconv.FormatInt(l.At.UnixNano(), 10), "source_id": a.GUID, "instance_id": strconv.Itoa(max(l.Index, 0)),
-		"tags": object{"source_type": l.Source, "app_id": a.GUID, "app_name": a.Name}, "log": object{"payload": base64.StdEncoding.EncodeToString([]byte(strings.TrimRight(l.Text, "\r\n"))), "type": stream},
+		"tags": object{"source_type": l.Source, "app_id": a.GUID, "app_name": a.Name},
+		"log":  object{"payload": base64.StdEncoding.EncodeToString([]byte(strings.TrimRight(l.Text, "\r\n"))), "type": stream},
 	}
 }

@@ -236,7 +236,9 @@ func (c *call) planApp(s spaceRecord, m manifestApp) (func() error, error) {
 	}
 	a, missing := first(all, "App", func(a cfApp) bool { return a.project() == s.Project && strings.EqualFold(a.Name, m.Name) })
 	if missing != nil {
-		a.appRecord = appRecord{Name: m.Name, App: app.JoinName(toLabel(m.Name), s.Project), Lifecycle: "buildpack", Change: appChange{Routing: &app.Routing{NoRoutes: true}}}
+		a.appRecord = appRecord{Name: m.Name, App: app.JoinName(toLabel(m.Name), s.Project), Lifecycle: "buildpack", Change: appChange{
+			Routing: &app.Routing{NoRoutes: true},
+		}}
 	}
 	trial := a
 	if err := m.applyTo(&trial.appRecord, a.next()); err != nil {
@@ -304,7 +306,9 @@ func (c *call) planRoutes(s spaceRecord, a cfApp, m manifestApp) (app.Routing, [
 		if err != nil {
 			return app.Routing{}, nil, err
 		}
-		http2 := wanted.Protocol == "http2" || wanted.Protocol == "" && slices.ContainsFunc(before, func(o cfRoute) bool { return o.url() == r.url() && o.destinations[0].http2 })
+		http2 := wanted.Protocol == "http2" || wanted.Protocol == "" && slices.ContainsFunc(before, func(o cfRoute) bool {
+			return o.url() == r.url() && o.destinations[0].http2
+		})
 		next.Routing, added = c.withRoute(next, r, &destination{http2: http2}), append(added, r)
 	}
 	return next.Routing, added, nil
@@ -319,7 +323,8 @@ func (c *call) freeHost(s spaceRecord, name string, random bool) string {
 		}
 	}
 	host := app.TaskName(toLabel(name))
-	if _, _, err := c.claimRoute(s, domainRecord{Name: c.cfg.Domain}, routeRequest{Host: host}); err != nil { // outside the project's own hosts
+	// outside the project's own hosts
+	if _, _, err := c.claimRoute(s, domainRecord{Name: c.cfg.Domain}, routeRequest{Host: host}); err != nil {
 		room := max(1, app.MaxNameBytes-len("-"+s.Project))
 		host = toLabel(host[max(0, len(host)-room):]) + "-" + s.Project
 	}

@@ -51,7 +51,8 @@ func (c *call) stateOf(a cfApp, bindings []binding) (appState, error) {
 		"lifecycle": a.Lifecycle, "stack": cmp.Or(a.Stack, defaultStack), "docker": object{"image": text(next.Image)},
 		"env": toObject(a.variables()), "features": object{"ssh": !a.NoSSH, "revisions": true}, "no-route": len(routes) == 0,
 		"metadata":  object{"labels": toObject(a.Metadata.Labels), "annotations": toObject(a.Metadata.Annotations)},
-		"instances": next.Instances, "memory": fmt.Sprint(next.MemoryMB, "M"), "disk_quota": fmt.Sprint(next.DiskMB, "M"), "disk-quota": fmt.Sprint(next.DiskMB, "M"),
+		"instances": next.Instances, "memory": fmt.Sprint(next.MemoryMB, "M"),
+		"disk_quota": fmt.Sprint(next.DiskMB, "M"), "disk-quota": fmt.Sprint(next.DiskMB, "M"),
 		"command": text(startCommand(next)), "timeout": seconds(next.StartTimeout), "user": text(next.User),
 	}}
 	if len(a.Buildpacks) > 0 {
@@ -64,7 +65,9 @@ func (c *call) stateOf(a cfApp, bindings []binding) (appState, error) {
 		}
 	}
 	for _, r := range routes {
-		s.routes[strings.ToLower(r.url())] = object{"protocol": c.destinationBody(r, r.destinations[0])["protocol"], "options": object{"loadbalancing": text(string(r.Balance))}}
+		s.routes[strings.ToLower(r.url())] = object{
+			"protocol": c.destinationBody(r, r.destinations[0])["protocol"], "options": object{"loadbalancing": text(string(r.Balance))},
+		}
 	}
 	for _, b := range bindings {
 		if b.app.GUID == a.GUID {
@@ -152,7 +155,8 @@ func (d *manifestDiff) compare(path string, now, wanted object) {
 	for _, key := range keys {
 		// cf doesn't find escaped paths. With --redact-env, it needs an object at each path that ends
 		// in env, and doesn't hide the old value of one. So it gets the parent, without that.
-		if _, nested := wanted[key].(object); !nested && (strings.HasSuffix(key, "env") || strings.ContainsAny(key, "/~") || strings.Trim(key, ".") == "") {
+		if _, nested := wanted[key].(object); !nested &&
+			(strings.HasSuffix(key, "env") || strings.ContainsAny(key, "/~") || strings.Trim(key, ".") == "") {
 			d.add(path, wanted)
 			return
 		}

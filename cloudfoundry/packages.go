@@ -25,7 +25,9 @@ func (c *call) packagesOf(a cfApp) []packageRecord {
 	all := c.packages.where(func(p packageRecord) bool { return p.App == a.GUID })
 	slices.SortFunc(all, func(x, y packageRecord) int { return y.CreatedAt.Compare(x.CreatedAt) })
 	if len(all) == 0 && a.status != nil {
-		all = append(all, packageRecord{GUID: c.derive("package", a.GUID), App: a.GUID, Type: "docker", Image: a.status.App.Image, State: "READY", CreatedAt: a.CreatedAt})
+		all = append(all, packageRecord{
+			GUID: c.derive("package", a.GUID), App: a.GUID, Type: "docker", Image: a.status.App.Image, State: "READY", CreatedAt: a.CreatedAt,
+		})
 	}
 	return all
 }
@@ -38,7 +40,9 @@ func (c *call) packageResource(p packageRecord) resource {
 			data["username"], data["password"] = p.Username, "***"
 		}
 	}
-	return c.newResource("packages", p.GUID, "", p.CreatedAt, time.Time{}, p.Metadata, map[string]string{"app": "apps/" + p.App, "upload": "packages/" + p.GUID + "/upload", "download": "packages/" + p.GUID + "/download"},
+	return c.newResource("packages", p.GUID, "", p.CreatedAt, time.Time{}, p.Metadata, map[string]string{
+		"app": "apps/" + p.App, "upload": "packages/" + p.GUID + "/upload", "download": "packages/" + p.GUID + "/download",
+	},
 		object{"type": p.Type, "data": data, "state": p.State, "relationships": object{"app": to(p.App)}})
 }
 
@@ -86,7 +90,8 @@ func (c *call) createPackage() (any, error) {
 	case in.Type != "docker" && in.Type != "bits":
 		return nil, unprocessable("Type must be one of 'bits, docker'")
 	}
-	p := packageRecord{GUID: app.NewGUID(), App: a.GUID, Type: in.Type, Image: in.Data.Image, Username: in.Data.Username, State: "READY", CreatedAt: time.Now(), Metadata: in.Metadata}
+	p := packageRecord{GUID: app.NewGUID(), App: a.GUID, Type: in.Type, Image: in.Data.Image,
+		Username: in.Data.Username, State: "READY", CreatedAt: time.Now(), Metadata: in.Metadata}
 	if p.Type == "bits" {
 		p.State = "AWAITING_UPLOAD"
 	}
@@ -256,7 +261,8 @@ func (c *call) receiveBits(file, project string) (string, error) {
 		err = unprocessable("The brain can't store the files: %v. Delete apps that you no longer need, or ask an admin to free space.", failed)
 	}
 	if big, ok := errors.AsType[*http.MaxBytesError](err); ok {
-		err = unprocessable("The files have more than %d MiB: exclude some in .cfignore, or start the brain with a larger --max-build-source-mb.", big.Limit>>20)
+		err = unprocessable(
+			"The files have more than %d MiB: exclude some in .cfignore, or start the brain with a larger --max-build-source-mb.", big.Limit>>20)
 	}
 	return hex.EncodeToString(sum.Sum(nil)), err
 }

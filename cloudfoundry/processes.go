@@ -98,9 +98,11 @@ func (c *call) processResource(a cfApp) resource {
 		revision = c.revisionGUID(a, a.status.App.Revision)
 	}
 	return c.newResource("processes", a.GUID, "", a.CreatedAt, a.UpdatedAt, a.ProcessMetadata, map[string]string{
-		"scale": "processes/" + a.GUID + "/actions/scale", "app": "apps/" + a.GUID, "space": "spaces/" + c.spaceOf(a), "stats": "processes/" + a.GUID + "/stats",
+		"scale": "processes/" + a.GUID + "/actions/scale", "app": "apps/" + a.GUID,
+		"space": "spaces/" + c.spaceOf(a), "stats": "processes/" + a.GUID + "/stats",
 	}, object{
-		"type": "web", "version": c.derive("version", a.GUID), "command": command, "user": next.User, "instances": next.Instances, "memory_in_mb": next.MemoryMB, "disk_in_mb": next.DiskMB,
+		"type": "web", "version": c.derive("version", a.GUID), "command": command, "user": next.User,
+		"instances": next.Instances, "memory_in_mb": next.MemoryMB, "disk_in_mb": next.DiskMB,
 		"log_rate_limit_in_bytes_per_second": -1, "health_check": showCheck(next.Check, next.StartTimeout), "readiness_health_check": readiness,
 		"relationships": object{"app": to(a.GUID), "revision": to(revision)},
 	})
@@ -314,13 +316,17 @@ func (c *call) showStats() (any, error) {
 		}
 		ports := []object{}
 		for _, p := range in.Ports {
-			ports = append(ports, object{"external": cmp.Or(p.Host, p.Container), "internal": p.Container, "external_tls_proxy_port": nil, "internal_tls_proxy_port": nil})
+			ports = append(ports, object{
+				"external": cmp.Or(p.Host, p.Container), "internal": p.Container, "external_tls_proxy_port": nil, "internal_tls_proxy_port": nil,
+			})
 		}
 		all = append(all, object{
 			"type": "web", "index": in.Index, "instance_guid": in.GUID, "state": state, "routable": in.State == app.Running && !in.Unready,
 			"host": cmp.Or(in.IP, in.Host), "instance_internal_ip": in.IP, "instance_ports": ports, "uptime": int(now.Sub(in.Since).Seconds()),
-			"mem_quota": int64(in.MemoryMB) << 20, "disk_quota": int64(in.DiskMB) << 20, "log_rate_limit": -1, "fds_quota": app.DefaultOpenFiles, "isolation_segment": nil, "details": text(in.Reason),
-			"usage": object{"time": stamp(now), "cpu": in.CPUPercent / 100, "cpu_entitlement": in.CPUPercent / 100, "mem": in.MemoryBytes, "disk": in.DiskBytes, "log_rate": 0},
+			"mem_quota": int64(in.MemoryMB) << 20, "disk_quota": int64(in.DiskMB) << 20, "log_rate_limit": -1,
+			"fds_quota": app.DefaultOpenFiles, "isolation_segment": nil, "details": text(in.Reason),
+			"usage": object{"time": stamp(now), "cpu": in.CPUPercent / 100,
+				"cpu_entitlement": in.CPUPercent / 100, "mem": in.MemoryBytes, "disk": in.DiskBytes, "log_rate": 0},
 		})
 	}
 	return object{"resources": all}, nil

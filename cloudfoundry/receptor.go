@@ -65,7 +65,9 @@ func (s *Server) addReceptorRoutes() {
 func (s *Server) ServeReceptor(w http.ResponseWriter, r *http.Request, https bool) {
 	switch {
 	case !https && !isLocal(r):
-		writeJSON(w, http.StatusForbidden, object{"name": "Unauthorized", "message": "plain HTTP only works on the brain's own machine: use https"})
+		writeJSON(w, http.StatusForbidden, object{
+			"name": "Unauthorized", "message": "plain HTTP only works on the brain's own machine: use https",
+		})
 	case r.Header.Get("Origin") != "": // browsers remember passwords, and send them for any page
 		writeJSON(w, http.StatusForbidden, object{"name": "Unauthorized", "message": "web pages can't use this API"})
 	default:
@@ -172,12 +174,15 @@ func containerFields(a app.App, r diegoRecord) object {
 	for _, name := range slices.Sorted(maps.Keys(a.Env)) {
 		env = append(env, object{"name": name, "value": a.Env[name]})
 	}
-	run := object{"path": "", "args": append([]string{}, a.Args...), "dir": a.Dir, "user": a.User, "env": []object{}, "resource_limits": object{}}
+	run := object{
+		"path": "", "args": append([]string{}, a.Args...), "dir": a.Dir, "user": a.User, "env": []object{}, "resource_limits": object{},
+	}
 	if len(a.Command) > 0 {
 		run["path"], run["args"] = a.Command[0], slices.Concat(a.Command, a.Args)[1:]
 	}
 	return object{
-		"domain": r.Domain, "annotation": r.Annotation, "rootfs": rootFS(a.Image), "env": env, "action": object{"run": run}, "memory_mb": a.MemoryMB, "disk_mb": a.DiskMB,
+		"domain": r.Domain, "annotation": r.Annotation, "rootfs": rootFS(a.Image), "env": env,
+		"action": object{"run": run}, "memory_mb": a.MemoryMB, "disk_mb": a.DiskMB,
 		"cpu_weight": a.CPUWeight, "privileged": a.Privileged, "log_guid": a.Name, "log_source": app.SourceApp, "metrics_guid": a.Name,
 	}
 }
@@ -199,7 +204,8 @@ const defaultDiegoDomain = "lattice"
 func (c *call) diegoTask(t app.Task) object {
 	body := containerFields(t.App, c.diegoOf(t.Name, t.CreatedAt, defaultDiegoDomain))
 	maps.Copy(body, object{
-		"task_guid": t.Name, "result_file": t.ResultFile, "completion_callback_url": t.CallbackURL, "cell_id": t.Cell(), "created_at": t.CreatedAt.UnixNano(),
+		"task_guid": t.Name, "result_file": t.ResultFile, "completion_callback_url": t.CallbackURL,
+		"cell_id": t.Cell(), "created_at": t.CreatedAt.UnixNano(),
 		"state": t.State, "failed": t.Failed, "failure_reason": "", "result": t.Result,
 	})
 	if state, reason := taskState(t); state == "FAILED" {

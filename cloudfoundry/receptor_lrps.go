@@ -120,7 +120,8 @@ func (c *call) desiredLRP(l lrp) object {
 	}
 	body := containerFields(a, l.diego)
 	maps.Copy(body, object{
-		"process_guid": l.guid, "instances": a.Instances, "ports": append([]int{}, l.ports()...), "routes": routes, "setup": nil, "monitor": monitor(a.Check, primary),
+		"process_guid": l.guid, "instances": a.Instances, "ports": append([]int{}, l.ports()...),
+		"routes": routes, "setup": nil, "monitor": monitor(a.Check, primary),
 		"start_timeout": seconds(a.StartTimeout), "modification_tag": object{"epoch": l.GUID, "index": a.Revision},
 	})
 	return body
@@ -155,8 +156,10 @@ func (l lrp) instances() []object {
 			in.State, in.Since = cmp.Or(in.State, app.Unclaimed), l.status.App.CreatedAt
 		}
 		body := object{
-			"process_guid": l.guid, "instance_guid": in.GUID, "cell_id": in.Cell, "domain": l.diego.Domain, "index": in.Index, "address": in.IP, "ports": ports,
-			"state": in.State, "crash_count": in.Crashes, "since": in.Since.UnixNano(), "evacuating": false, "modification_tag": object{"epoch": in.ID, "index": in.Crashes},
+			"process_guid": l.guid, "instance_guid": in.GUID, "cell_id": in.Cell,
+			"domain": l.diego.Domain, "index": in.Index, "address": in.IP, "ports": ports,
+			"state": in.State, "crash_count": in.Crashes, "since": in.Since.UnixNano(),
+			"evacuating": false, "modification_tag": object{"epoch": in.ID, "index": in.Crashes},
 		}
 		switch in.State {
 		case app.Unclaimed:

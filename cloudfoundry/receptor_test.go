@@ -42,7 +42,8 @@ func TestReceptor(t *testing.T) {
 	expect := func(token, request, body string, status int, part string, header ...string) {
 		t.Helper()
 		resp := p.receptor(token, request, body, header...)
-		if text := string(try(io.ReadAll(resp.Body)).or(t)); resp.StatusCode != status || !strings.Contains(text, part) || resp.Header.Get("Access-Control-Allow-Origin") != "" {
+		text := string(try(io.ReadAll(resp.Body)).or(t))
+		if resp.StatusCode != status || !strings.Contains(text, part) || resp.Header.Get("Access-Control-Allow-Origin") != "" {
 			t.Errorf("%s: got %s %s, want %d %s", request, resp.Status, text, status, part)
 		}
 	}
@@ -55,7 +56,8 @@ func TestReceptor(t *testing.T) {
 			}
 		}
 	}
-	const lrp = `{"process_guid":"web","domain":"tests","rootfs":"docker:///cluster/test","instances":1,"ports":[8080],"env":[{"name":"A","value":"hush"}],
+	const lrp = `{"process_guid":"web","domain":"tests","rootfs":"docker:///cluster/test","instances":1,"ports":[8080],
+		"env":[{"name":"A","value":"hush"}],
 		"action":{"run":{"path":"/getenv"}},"routes":{"cf-router":[{"hostnames":["www.lattice.test"],"port":8080}]}}`
 	expect("", "GET /v1/cells", "", 401, "Unauthorized")
 	expect("guessed", "GET /v1/domains", "", 401, "Unauthorized")
@@ -83,7 +85,8 @@ func TestReceptor(t *testing.T) {
 	expect(admin, "DELETE /v1/desired_lrps/web", "", 204, "")
 	awaitEvent("actual_lrp_removed")
 
-	expect(admin, "POST /v1/tasks", `{"task_guid":"job","domain":"tests","rootfs":"docker:///cluster/test","action":{"run":{"path":"sleep"}}}`, 201, "")
+	expect(admin, "POST /v1/tasks",
+		`{"task_guid":"job","domain":"tests","rootfs":"docker:///cluster/test","action":{"run":{"path":"sleep"}}}`, 201, "")
 	expect(admin, "DELETE /v1/tasks/job", "", 409, "TaskNotDeletable")
 	expect(admin, "POST /v1/tasks/job/cancel", "", 200, "")
 	p.Wait("the task has ended", func() bool { return try(p.Task(t.Context(), "job")).or(t).State == app.Completed })

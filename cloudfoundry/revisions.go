@@ -31,10 +31,12 @@ func (c *call) buildWith(a cfApp, image string) buildRecord {
 
 func (c *call) revisionResource(a cfApp, r app.Revision) resource {
 	guid := c.revisionGUID(a, r.App.Revision)
-	return c.newResource("revisions", guid, "", r.At, time.Time{}, a.RevisionMetadata[r.App.Revision], map[string]string{"app": "apps/" + a.GUID, "environment_variables": "revisions/" + guid + "/environment_variables"}, object{
-		"version": r.App.Revision, "description": r.Cause, "deployable": true, "droplet": object{"guid": text(c.buildWith(a, r.App.Image).Droplet)}, "sidecars": []object{},
-		"processes": object{"web": object{"command": text(startCommand(r.App))}}, "relationships": object{"app": to(a.GUID)},
-	})
+	return c.newResource("revisions", guid, "", r.At, time.Time{}, a.RevisionMetadata[r.App.Revision],
+		map[string]string{"app": "apps/" + a.GUID, "environment_variables": "revisions/" + guid + "/environment_variables"}, object{
+			"version": r.App.Revision, "description": r.Cause, "deployable": true,
+			"droplet": object{"guid": text(c.buildWith(a, r.App.Image).Droplet)}, "sidecars": []object{},
+			"processes": object{"web": object{"command": text(startCommand(r.App))}}, "relationships": object{"app": to(a.GUID)},
+		})
 }
 
 func (c *call) listRevisions() (any, error) {

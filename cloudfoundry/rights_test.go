@@ -42,9 +42,12 @@ func TestRightsOnEveryPath(t *testing.T) {
 		"domain":     try(p.cf.Organizations.GetDefaultDomain(ctx, org)).or(t).GUID,
 	}
 	try(p.cf.Applications.SetEnvironmentVariables(ctx, a.GUID, map[string]*string{"WAITS": new("hush")})).or(t)
-	body := fmt.Sprintf(`{"name":"x","package":{"guid":%q},"policies":[{"source":{"id":%q}}],"relationships":{"app":{"data":{"guid":%[2]q}},"space":{"data":{"guid":%q}},"service_instance":{"data":{"guid":%q}}}}`, guids["package"], a.GUID, space, db.GUID)
+	body := fmt.Sprintf(`{"name":"x","package":{"guid":%q},"policies":[{"source":{"id":%q}}],`+
+		`"relationships":{"app":{"data":{"guid":%[2]q}},"space":{"data":{"guid":%q}},"service_instance":{"data":{"guid":%q}}}}`,
+		guids["package"], a.GUID, space, db.GUID)
 	auditor, stranger := p.addUser("auditor", "viewer", "zebra"), p.addUser("stranger", "editor", "shop")
-	public := []string{"GET /{$}", "GET /v3", "GET /v3/info", "GET /uaa/login", "GET /uaa/info", "POST /uaa/oauth/token", "DELETE /uaa/oauth/token/revoke/{token}"}
+	public := []string{"GET /{$}", "GET /v3", "GET /v3/info", "GET /uaa/login",
+		"GET /uaa/info", "POST /uaa/oauth/token", "DELETE /uaa/oauth/token/revoke/{token}"}
 	seen := 0
 	for _, pattern := range cloudfoundry.Patterns() {
 		if slices.Contains(public, pattern) {
@@ -66,14 +69,16 @@ func TestRightsOnEveryPath(t *testing.T) {
 			}
 		}
 		status, text := p.send(auditor, request, body)
-		if changes && status != http.StatusForbidden && !strings.Contains(text, "not supported") || status >= 500 || strings.Contains(text, "hush") {
+		if changes && status != http.StatusForbidden && !strings.Contains(text, "not supported") ||
+			status >= 500 || strings.Contains(text, "hush") {
 			t.Errorf("%s as an auditor: got %d %s", pattern, status, text)
 		}
 		if strings.Contains(text, "zebra") {
 			seen++
 		}
 		status, text = p.send(stranger, request, body)
-		if changes && status != http.StatusForbidden && status != http.StatusNotFound && !strings.Contains(text, "not supported") || status >= 500 ||
+		if changes && status != http.StatusForbidden && status != http.StatusNotFound &&
+			!strings.Contains(text, "not supported") || status >= 500 ||
 			strings.Contains(text, "hush") || strings.Contains(text, "zebra") || strings.Contains(text, `"`+a.GUID) {
 			t.Errorf("%s as a developer of another space: got %d %s", pattern, status, text)
 		}

@@ -103,7 +103,8 @@ func (c *call) setRoles(u api.UserStatus, roles []roleRecord) error {
 	kept := map[string]bool{}
 	for _, r := range roles {
 		if len(u.Projects) > 0 && r.Project != "" && !slices.Contains(rights.Projects, r.Project) {
-			c.warn("The role %s of %s in the space %s has no effect: developers only have access to the spaces in which they develop.", r.Type, u.Name, c.projectSpace(r.Project).Name)
+			c.warn("The role %s of %s in the space %s has no effect: developers only have access to the spaces in which they develop.",
+				r.Type, u.Name, c.projectSpace(r.Project).Name)
 		}
 		guid := c.roleGUID(r)
 		kept[guid] = true
@@ -178,7 +179,8 @@ func (c *call) listRoles() (any, error) {
 	}
 	var all []resource
 	for _, r := range roles {
-		if c.matches("types", r.Type) && c.matches("space_guids", r.Space) && c.matches("organization_guids", r.Org) && c.matches("user_guids", c.derive("user", r.User)) {
+		if c.matches("types", r.Type) && c.matches("space_guids", r.Space) &&
+			c.matches("organization_guids", r.Org) && c.matches("user_guids", c.derive("user", r.User)) {
 			all = append(all, c.roleResource(r))
 		}
 	}
@@ -267,7 +269,9 @@ func (c *call) deleteRole() (any, error) {
 		return nil, err
 	case len(u.Projects) == 0 && u.Role != "admin" && r.Space != "":
 		return nil, errAllSpaces(u)
-	case r.Type == roleMember && slices.ContainsFunc(u.Projects, func(p string) bool { return p != c.noProject() && c.projectSpace(p).Org == r.Org }):
+	case r.Type == roleMember && slices.ContainsFunc(u.Projects, func(p string) bool {
+		return p != c.noProject() && c.projectSpace(p).Org == r.Org
+	}):
 		return nil, unprocessable("Cannot delete organization_user role while user has roles in spaces in that organization.")
 	}
 	return nil, c.dropRoles(func(o roleRecord) bool { return c.roleGUID(o) == c.roleGUID(r) })

@@ -80,7 +80,8 @@ func (c *call) routesOf(apps []cfApp) ([]cfRoute, error) {
 		for _, r := range httpRoutes(next) {
 			host, domain := splitHost(r.Host, domains)
 			o := cmp.Or(r.Options, &app.RouteOptions{})
-			add(routeRecord{Host: host, Domain: domain.Name, Path: r.Path, Balance: strings.TrimSuffix(string(o.LoadBalancing), "s")}, destination{a, r.Port, o.Protocol == app.ProtocolH2C})
+			add(routeRecord{Host: host, Domain: domain.Name, Path: r.Path, Balance: strings.TrimSuffix(string(o.LoadBalancing), "s")},
+				destination{a, r.Port, o.Protocol == app.ProtocolH2C})
 		}
 		for _, r := range next.PortRoutes {
 			if r.Protocol == app.TCP && r.SNI == "" {
@@ -129,7 +130,8 @@ func (c *call) pathRoute() (cfRoute, error) { return c.route(c.r.PathValue("rout
 func (c *call) routeResource(r cfRoute) resource {
 	guid, domain := c.routeGUID(r.routeRecord), c.derive("domain", r.Domain)
 	body := object{
-		"protocol": "http", "host": r.Host, "path": r.Path, "port": nil, "url": r.url(), "destinations": c.destinationList(r), "options": object{},
+		"protocol": "http", "host": r.Host, "path": r.Path, "port": nil,
+		"url": r.url(), "destinations": c.destinationList(r), "options": object{},
 		"relationships": object{"space": to(r.Space), "domain": to(domain)},
 	}
 	if r.Balance != "" {
@@ -138,7 +140,8 @@ func (c *call) routeResource(r cfRoute) resource {
 	if r.Port != 0 {
 		body["protocol"], body["port"] = "tcp", r.Port
 	}
-	return c.newResource("routes", guid, "", r.CreatedAt, time.Time{}, r.Metadata, map[string]string{"space": "spaces/" + r.Space, "destinations": "routes/" + guid + "/destinations", "domain": "domains/" + domain}, body)
+	return c.newResource("routes", guid, "", r.CreatedAt, time.Time{}, r.Metadata,
+		map[string]string{"space": "spaces/" + r.Space, "destinations": "routes/" + guid + "/destinations", "domain": "domains/" + domain}, body)
 }
 
 func (c *call) listRoutes() (any, error) {
@@ -159,7 +162,8 @@ func (c *call) listRoutes() (any, error) {
 			apps = append(apps, d.app.GUID)
 		}
 		port := strconv.Itoa(r.Port)
-		if c.matches("app_guids", apps...) && c.matches("hosts", r.Host) && c.matches("paths", r.Path) && c.matches("ports", port, strings.TrimPrefix(port, "0")) &&
+		if c.matches("app_guids", apps...) && c.matches("hosts", r.Host) &&
+			c.matches("paths", r.Path) && c.matches("ports", port, strings.TrimPrefix(port, "0")) &&
 			c.inSpace(r.Space) && c.matches("domain_guids", c.derive("domain", r.Domain)) && c.matches("service_instance_guids") {
 			all = append(all, c.routeResource(r))
 		}
@@ -226,7 +230,8 @@ func (c *call) createRoute() (any, error) {
 // claimRoute returns a route that a space has already, or one that it may have. It stores nothing. The
 // error is app.ErrInvalid if the route belongs to somebody else.
 func (c *call) claimRoute(s spaceRecord, d domainRecord, in routeRequest) (r routeRecord, exists bool, err error) {
-	r = routeRecord{Host: strings.ToLower(in.Host), Domain: d.Name, Path: strings.TrimRight(in.Path, "/"), Port: in.Port, Internal: d.Internal, Space: s.GUID, Metadata: in.Metadata, CreatedAt: time.Now()}
+	r = routeRecord{Host: strings.ToLower(in.Host), Domain: d.Name, Path: strings.TrimRight(in.Path, "/"),
+		Port: in.Port, Internal: d.Internal, Space: s.GUID, Metadata: in.Metadata, CreatedAt: time.Now()}
 	known, err := c.route(c.routeGUID(r))
 	if err == nil && known.Space == s.GUID {
 		r = known.routeRecord
@@ -252,7 +257,9 @@ func (c *call) claimRoute(s spaceRecord, d domainRecord, in routeRequest) (r rou
 		return r, false, err
 	}
 	// Lattice knows the apps that the user doesn't see, and what the project may use.
-	trial := app.App{Name: app.JoinName(app.TaskName("route"), s.Project), Spec: app.Spec{Image: anyImage}, Routing: app.Routing{NoRoutes: true}}
+	trial := app.App{
+		Name: app.JoinName(app.TaskName("route"), s.Project), Spec: app.Spec{Image: anyImage}, Routing: app.Routing{NoRoutes: true},
+	}
 	trial.Routing = c.withRoute(trial, r, &destination{})
 	_, err = c.lattice.DryRunCreate(c.r.Context(), trial)
 	return r, false, err

@@ -74,7 +74,9 @@ func (r securityRule) egress() ([]app.EgressRule, error) {
 		}
 		rule, err := app.ParseEgressRule(to + suffix)
 		if err != nil {
-			return nil, unprocessable("The rule for %.100q needs IPv4 addresses, networks or ranges as its destination, and for tcp and udp ports such as \"80,443\" or \"8000-8100\".", r.Destination)
+			return nil, unprocessable("The rule for %.100q needs IPv4 addresses, "+
+				"networks or ranges as its destination, and for tcp and udp ports such as \"80,443\" or \"8000-8100\".",
+				r.Destination)
 		}
 		all = append(all, rule)
 	}
@@ -159,7 +161,9 @@ func (s *Server) allGroups() []securityGroup {
 	all, guid := s.groups.all(), s.derive("security group")
 	if _, changed := s.groups.get(guid); !changed {
 		everywhere := groupScope{Global: true}
-		all = append(all, securityGroup{GUID: guid, Name: allowAll, Rules: []securityRule{{Protocol: "all", Destination: "0.0.0.0/0"}}, Running: everywhere, Staging: everywhere})
+		all = append(all, securityGroup{
+			GUID: guid, Name: allowAll, Rules: []securityRule{{Protocol: "all", Destination: "0.0.0.0/0"}}, Running: everywhere, Staging: everywhere,
+		})
 	}
 	return all
 }
@@ -202,8 +206,10 @@ func (c *call) listGroups() (any, error) {
 	}
 	var all []resource
 	for _, g := range groups {
-		if (space == "" || g.scope(c.r.Pattern).has(space)) && c.matches("running_space_guids", g.Running.Spaces...) && c.matches("staging_space_guids", g.Staging.Spaces...) &&
-			c.matches("globally_enabled_running", strconv.FormatBool(g.Running.Global)) && c.matches("globally_enabled_staging", strconv.FormatBool(g.Staging.Global)) {
+		if (space == "" || g.scope(c.r.Pattern).has(space)) && c.matches("running_space_guids", g.Running.Spaces...) &&
+			c.matches("staging_space_guids", g.Staging.Spaces...) &&
+			c.matches("globally_enabled_running", strconv.FormatBool(g.Running.Global)) &&
+			c.matches("globally_enabled_staging", strconv.FormatBool(g.Staging.Global)) {
 			all = append(all, c.groupResource(g))
 		}
 	}
@@ -233,7 +239,8 @@ func (c *call) setGroup() (any, error) {
 		}
 	}
 	err := c.decode(&in)
-	g := securityGroup{GUID: app.NewGUID(), CreatedAt: time.Now(), Running: groupScope{Spaces: in.Relationships.Running.guids()}, Staging: groupScope{Spaces: in.Relationships.Staging.guids()}}
+	g := securityGroup{GUID: app.NewGUID(), CreatedAt: time.Now(),
+		Running: groupScope{Spaces: in.Relationships.Running.guids()}, Staging: groupScope{Spaces: in.Relationships.Staging.guids()}}
 	if err == nil && c.r.Method == http.MethodPatch {
 		g, err = c.pathGroup()
 	}
@@ -320,7 +327,8 @@ func (c *call) bindGroup() (any, error) {
 			return nil, err
 		}
 		if scope.Spaces = with(scope.Spaces, guid, true); s.Egress == "" {
-			c.warn("Apps in %s can connect everywhere as long as a group such as %s allows it: see `cf unbind-running-security-group`.", s.Name, allowAll)
+			c.warn("Apps in %s can connect everywhere as long as a group such as %s allows it: see `cf unbind-running-security-group`.",
+				s.Name, allowAll)
 		}
 	}
 	return object{"data": toMany(scope.Spaces)["data"], "links": c.selfLink()}, c.saveGroup(g)

@@ -355,10 +355,12 @@ func (s *Server) respondError(w http.ResponseWriter, r *http.Request, err error)
 	case errors.Is(err, app.ErrForbidden):
 		out = &apiError{http.StatusForbidden, 10003, "CF-NotAuthorized", err.Error()}
 	case errors.Is(err, app.ErrUnauthorized):
-		out = &apiError{http.StatusUnauthorized, 1000, "CF-InvalidAuthToken", "Your login has ended, or the token is not known here. Log in again with `cf login`."}
+		out = &apiError{http.StatusUnauthorized, 1000, "CF-InvalidAuthToken",
+			"Your login has ended, or the token is not known here. Log in again with `cf login`."}
 	case errors.Is(err, app.ErrNotFound):
 		out = &apiError{http.StatusNotFound, 10010, "CF-ResourceNotFound", err.Error()}
-	case errors.Is(err, app.ErrInvalid), errors.Is(err, app.ErrExists), errors.Is(err, app.ErrConflict), errors.Is(err, app.ErrImageUnavailable):
+	case errors.Is(err, app.ErrInvalid), errors.Is(err, app.ErrExists),
+		errors.Is(err, app.ErrConflict), errors.Is(err, app.ErrImageUnavailable):
 		out = &apiError{http.StatusUnprocessableEntity, 10008, "CF-UnprocessableEntity", err.Error()}
 	case errors.Is(err, app.ErrUnavailable), errors.Is(err, app.ErrDiskFull):
 		out = &apiError{http.StatusServiceUnavailable, 10015, "CF-ServiceUnavailable", err.Error()}

@@ -64,7 +64,8 @@ func (c *call) bindable() ([]cfService, error) {
 	apps, err2 := c.allApps()
 	all := services
 	for _, a := range apps {
-		if a.status != nil && !slices.ContainsFunc(services, func(s cfService) bool { return s.Name == a.App || s.isNamed(a.Name, a.project()) }) {
+		if a.status != nil &&
+			!slices.ContainsFunc(services, func(s cfService) bool { return s.Name == a.App || s.isNamed(a.Name, a.project()) }) {
 			s := cfService{Service: app.Service{Name: a.App}, serviceRecord: serviceRecord{CreatedAt: a.CreatedAt}, implicit: true}
 			s.App, s.DisplayName = s.shortName(), a.Name
 			all = append(all, s)
@@ -92,7 +93,9 @@ func (c *call) pathService() (cfService, error) {
 }
 
 func lastOperation(at time.Time) object {
-	return object{"type": "create", "state": "succeeded", "description": "Operation succeeded", "created_at": stamp(at), "updated_at": stamp(at)}
+	return object{
+		"type": "create", "state": "succeeded", "description": "Operation succeeded", "created_at": stamp(at), "updated_at": stamp(at),
+	}
 }
 
 func (c *call) serviceResource(s cfService) resource {
@@ -103,7 +106,8 @@ func (c *call) serviceResource(s cfService) resource {
 	}
 	return c.newResource("service_instances", guid, s.InstanceName(), s.CreatedAt, s.ChangedAt, s.Metadata, map[string]string{
 		"space": "spaces/" + space, "credentials": "service_instances/" + guid + "/credentials",
-		"service_credential_bindings": "service_credential_bindings?service_instance_guids=" + guid, "service_route_bindings": "service_route_bindings?service_instance_guids=" + guid,
+		"service_credential_bindings": "service_credential_bindings?service_instance_guids=" + guid,
+		"service_route_bindings":      "service_route_bindings?service_instance_guids=" + guid,
 	}, object{
 		"type": "user-provided", "tags": append([]string{}, s.Tags...), "syslog_drain_url": drain, "route_service_url": nil,
 		"last_operation": lastOperation(s.CreatedAt), "relationships": object{"space": to(space)},
@@ -123,7 +127,8 @@ func (c *call) listServices() (any, error) {
 	}
 	var all []resource
 	for _, s := range services {
-		if c.inSpace(c.projectSpace(s.project()).GUID) && c.matches("type", "user-provided") && c.matches("service_plan_guids") && c.matches("service_plan_names") {
+		if c.inSpace(c.projectSpace(s.project()).GUID) && c.matches("type", "user-provided") &&
+			c.matches("service_plan_guids") && c.matches("service_plan_names") {
 			all = append(all, c.serviceResource(s))
 		}
 	}
@@ -183,7 +188,8 @@ func (c *call) createService() (any, error) {
 	name := freeName(in.Name, func(name string) bool {
 		return slices.ContainsFunc(all, func(s cfService) bool { return s.Name == app.JoinName(name, space.Project) })
 	})
-	return c.saveService(cfService{Service: app.Service{Name: app.JoinName(name, space.Project)}, serviceRecord: serviceRecord{CreatedAt: time.Now()}}, in)
+	return c.saveService(
+		cfService{Service: app.Service{Name: app.JoinName(name, space.Project)}, serviceRecord: serviceRecord{CreatedAt: time.Now()}}, in)
 }
 
 func (c *call) changeService() (any, error) {

@@ -13,7 +13,8 @@ import (
 
 func (p platform) newService(space, name, credentials string) *resource.ServiceInstance {
 	p.t.Helper()
-	return try(p.cf.ServiceInstances.CreateUserProvided(p.t.Context(), resource.NewServiceInstanceCreateUserProvided(name, space).WithCredentials(json.RawMessage(credentials)))).or(p.t)
+	return try(p.cf.ServiceInstances.CreateUserProvided(p.t.Context(),
+		resource.NewServiceInstanceCreateUserProvided(name, space).WithCredentials(json.RawMessage(credentials)))).or(p.t)
 }
 
 func TestServices(t *testing.T) {
@@ -28,14 +29,16 @@ func TestServices(t *testing.T) {
 	for _, part := range []string{"hush-one", `"name":"My DB"`, db.GUID, b.GUID} {
 		p.waitEnv("web", "VCAP_SERVICES", part)
 	}
-	try(p.cf.ServiceInstances.UpdateUserProvided(ctx, db.GUID, resource.NewServiceInstanceUserProvidedUpdate().WithCredentials(json.RawMessage(`{"password":"hush-two"}`)))).or(t)
+	try(p.cf.ServiceInstances.UpdateUserProvided(ctx, db.GUID,
+		resource.NewServiceInstanceUserProvidedUpdate().WithCredentials(json.RawMessage(`{"password":"hush-two"}`)))).or(t)
 	p.waitEnv("web", "VCAP_SERVICES", "hush-two")
 	if got := try(p.cf.ServiceCredentialBindings.GetDetails(ctx, b.GUID)).or(t); got.Credentials["password"] != "hush-two" {
 		t.Errorf("got %+v", got)
 	}
 	var stored bytes.Buffer
 	check(t, p.Snapshot(ctx, &stored))
-	if _, list := p.send(p.Ready.Token, "GET /api/v1/services", ""); strings.Contains(stored.String()+list, "hush-") || !strings.Contains(stored.String(), "service:my-db") {
+	_, list := p.send(p.Ready.Token, "GET /api/v1/services", "")
+	if strings.Contains(stored.String()+list, "hush-") || !strings.Contains(stored.String(), "service:my-db") {
 		t.Error("the store or the list has the password, or the store lacks the service")
 	}
 	try(0, p.RemoveService(ctx, "my-db")).fails(t, "the service my-db is in use by web")
@@ -53,5 +56,6 @@ func TestAppAsService(t *testing.T) {
 		p.waitEnv("web", "VCAP_SERVICES", part)
 	}
 	_, other := p.newSpace("shop")
-	try(p.cf.Manifests.ApplyManifest(t.Context(), other, "applications: [{name: web, services: [redis]}]")).fails(t, "Service instance 'redis' not found")
+	try(p.cf.Manifests.ApplyManifest(t.Context(), other, "applications: [{name: web, services: [redis]}]")).fails(t,
+		"Service instance 'redis' not found")
 }

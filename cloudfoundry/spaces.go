@@ -47,7 +47,8 @@ func (c *call) org(guid string) (orgRecord, error) {
 
 func (c *call) orgResource(o orgRecord) resource {
 	return c.newResource("organizations", o.GUID, o.Name, o.CreatedAt, time.Time{}, o.Metadata,
-		map[string]string{"domains": "organizations/" + o.GUID + "/domains", "default_domain": "organizations/" + o.GUID + "/domains/default", "quota": "organization_quotas/" + c.quotaOf(o)},
+		map[string]string{"domains": "organizations/" + o.GUID + "/domains",
+			"default_domain": "organizations/" + o.GUID + "/domains/default", "quota": "organization_quotas/" + c.quotaOf(o)},
 		object{"suspended": false, "relationships": object{"quota": to(c.quotaOf(o))}})
 }
 
@@ -186,7 +187,8 @@ func (c *call) space(guid string) (spaceRecord, error) {
 
 func (c *call) spaceResource(s spaceRecord) resource {
 	return c.newResource("spaces", s.GUID, s.Name, s.CreatedAt, time.Time{}, s.Metadata,
-		map[string]string{"organization": "organizations/" + s.Org, "features": "spaces/" + s.GUID + "/features", "apply_manifest": "spaces/" + s.GUID + "/actions/apply_manifest"},
+		map[string]string{"organization": "organizations/" + s.Org, "features": "spaces/" + s.GUID + "/features", "apply_manifest": "spaces/" +
+			s.GUID + "/actions/apply_manifest"},
 		object{"relationships": object{"organization": to(s.Org), "quota": to(s.Quota)}})
 }
 
@@ -316,7 +318,8 @@ func (c *call) removeSpace(s spaceRecord) error {
 	if _, err := c.lattice.ChangeProject(c.r.Context(), s.Project, reset); err != nil {
 		return err
 	}
-	err = errors.Join(c.removeRoles(s), c.unbindGroups(s), c.retired.put(s.Project, s.Org), c.routes.deleteWhere(func(r routeRecord) bool { return r.Space == s.GUID }))
+	err = errors.Join(c.removeRoles(s), c.unbindGroups(s), c.retired.put(s.Project, s.Org),
+		c.routes.deleteWhere(func(r routeRecord) bool { return r.Space == s.GUID }))
 	if err != nil {
 		return err
 	}

@@ -28,9 +28,11 @@ const maxInfoBytes = 32 << 10
 // buildpackIDs returns what the names of Cloud Foundry's buildpacks are in the builder.
 func buildpackIDs() map[string]string {
 	return map[string]string{
-		"java_buildpack": "paketo-buildpacks/java", "nodejs_buildpack": "paketo-buildpacks/nodejs", "python_buildpack": "paketo-buildpacks/python",
-		"go_buildpack": "paketo-buildpacks/go", "ruby_buildpack": "paketo-buildpacks/ruby", "php_buildpack": "paketo-buildpacks/php",
-		"dotnet_core_buildpack": "paketo-buildpacks/dotnet-core", "staticfile_buildpack": "paketo-buildpacks/web-servers", "nginx_buildpack": "paketo-buildpacks/web-servers",
+		"java_buildpack": "paketo-buildpacks/java", "nodejs_buildpack": "paketo-buildpacks/nodejs",
+		"python_buildpack": "paketo-buildpacks/python",
+		"go_buildpack":     "paketo-buildpacks/go", "ruby_buildpack": "paketo-buildpacks/ruby", "php_buildpack": "paketo-buildpacks/php",
+		"dotnet_core_buildpack": "paketo-buildpacks/dotnet-core",
+		"staticfile_buildpack":  "paketo-buildpacks/web-servers", "nginx_buildpack": "paketo-buildpacks/web-servers",
 	}
 }
 
@@ -102,7 +104,8 @@ func builderIDs(packs []string) ([]string, error) {
 			id = "paketo-buildpacks/" + m[1]
 		}
 		if strings.Contains(id, "://") {
-			return nil, unprocessable("Buildpacks from a URL are not supported. Use a name from `cf buildpacks`, or the ID of a Cloud Native Buildpack in the builder.")
+			return nil, unprocessable(
+				"Buildpacks from a URL are not supported. Use a name from `cf buildpacks`, or the ID of a Cloud Native Buildpack in the builder.")
 		}
 		ids = append(ids, id)
 	}
@@ -210,7 +213,9 @@ func (s *Server) writeSource(w io.Writer, file string, leaveOut func(name string
 
 func copyFile(out *tar.Writer, f *zip.File, name string) error {
 	mode := f.Mode()
-	h := &tar.Header{Typeflag: tar.TypeReg, Name: name, Mode: int64(mode.Perm() | 0o600), ModTime: f.Modified, Size: int64(f.UncompressedSize64)}
+	h := &tar.Header{
+		Typeflag: tar.TypeReg, Name: name, Mode: int64(mode.Perm() | 0o600), ModTime: f.Modified, Size: int64(f.UncompressedSize64),
+	}
 	content, err := f.Open()
 	if err != nil {
 		return err
@@ -270,7 +275,8 @@ func (c *call) buildpacks() []resource {
 	for i, name := range append([]string{binaryBuildpack}, slices.Sorted(maps.Keys(buildpackIDs()))...) {
 		if c.matches("stacks", defaultStack) && c.matches("lifecycle", "buildpack") {
 			all = append(all, c.newResource("buildpacks", c.derive("buildpack", name), name, apiStart, apiStart, metadata{}, nil, object{
-				"state": "READY", "stack": defaultStack, "filename": buildpackIDs()[name], "position": i + 1, "enabled": true, "locked": true, "lifecycle": "buildpack",
+				"state": "READY", "stack": defaultStack, "filename": buildpackIDs()[name],
+				"position": i + 1, "enabled": true, "locked": true, "lifecycle": "buildpack",
 			}))
 		}
 	}
@@ -289,7 +295,10 @@ func (c *call) stacks() []resource {
 		return nil
 	}
 	return []resource{c.newResource("stacks", c.derive("stack"), defaultStack, apiStart, apiStart, metadata{}, nil,
-		object{"description": c.cfg.Builder, "state": "ACTIVE", "build_rootfs_image": c.cfg.Builder, "run_rootfs_image": c.cfg.RunImage, "default": true})}
+		object{
+			"description": c.cfg.Builder, "state": "ACTIVE", "build_rootfs_image": c.cfg.Builder,
+			"run_rootfs_image": c.cfg.RunImage, "default": true,
+		})}
 }
 
 func (c *call) listStacks() (any, error) { return c.list(c.stacks()) }

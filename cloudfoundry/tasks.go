@@ -59,7 +59,8 @@ func (c *call) taskResource(t taskRecord, now app.Task) resource {
 	state, reason := taskState(now)
 	return c.newResource("tasks", t.GUID, t.Name, t.CreatedAt, cmp.Or(now.EndedAt, now.StartedAt), t.Metadata,
 		map[string]string{"app": "apps/" + t.App, "cancel": "tasks/" + t.GUID + "/actions/cancel", "droplet": "droplets/" + t.Droplet}, object{
-			"sequence_id": t.Number, "command": t.Command, "state": state, "memory_in_mb": t.MemoryMB, "disk_in_mb": t.DiskMB, "log_rate_limit_in_bytes_per_second": -1,
+			"sequence_id": t.Number, "command": t.Command, "state": state, "memory_in_mb": t.MemoryMB,
+			"disk_in_mb": t.DiskMB, "log_rate_limit_in_bytes_per_second": -1,
 			"user": text(t.User), "result": object{"failure_reason": text(reason)},
 			"droplet_guid": t.Droplet, "relationships": object{"app": to(t.App)},
 		})
@@ -125,7 +126,9 @@ func (c *call) createTask() (any, error) {
 	}
 	c.release()
 	spec.MemoryMB, spec.DiskMB, spec.Check, spec.Startup, spec.Readiness = t.MemoryMB, t.DiskMB, app.Check{Type: app.CheckNone}, nil, nil
-	now, err := c.lattice.CreateTask(ctx, app.Task{Name: t.Task, App: app.App{Name: t.Task, Spec: spec}, TaskOptions: app.TaskOptions{TTL: app.Duration(7 * 24 * time.Hour)}})
+	now, err := c.lattice.CreateTask(ctx, app.Task{
+		Name: t.Task, App: app.App{Name: t.Task, Spec: spec}, TaskOptions: app.TaskOptions{TTL: app.Duration(7 * 24 * time.Hour)},
+	})
 	if err != nil {
 		return nil, err
 	}

@@ -6,17 +6,20 @@ import (
 
 // What Lattice doesn't have, with what to use in its place.
 const (
-	noBrokers       = "Service brokers are not supported. Push the database as an app and bind to it by its name, or use `cf create-user-provided-service`."
+	noBrokers = "Service brokers are not supported. " +
+		"Push the database as an app and bind to it by its name, or use `cf create-user-provided-service`."
 	noSharing       = "Sharing and moving between spaces or organizations is not supported. Create another one there."
-	noRouteServices = "Route services are not supported. Routes have passwords, rate limits and headers of their own: see `ltc update APP --route`."
-	noSegments      = "Isolation segments are not supported. Choose the machines of an app with `ltc update APP --require`."
-	noSidecars      = "Sidecars are not supported. Push them as apps of their own: apps of a space reach each other by name."
-	noProcesses     = "Processes besides web are not supported. Push them as apps of their own, with --no-route."
-	noBuildpacks    = "Changing buildpacks and stacks is not supported. Put Cloud Native Buildpacks into a builder, and use it with `cf push -s IMAGE`."
-	noDownload      = "Downloading droplets is not supported: they are images here. Use `ltc export-droplet`."
-	noUsageEvents   = "Usage events of services, and purging those of apps, are not supported. Use /v3/audit_events or `ltc events`."
-	noPasswords     = "Changing passwords with cf is not supported. An admin can use `ltc user passwd`."
-	noLogRate       = "Log rate limits are not supported, and are ignored."
+	noRouteServices = "Route services are not supported. " +
+		"Routes have passwords, rate limits and headers of their own: see `ltc update APP --route`."
+	noSegments   = "Isolation segments are not supported. Choose the machines of an app with `ltc update APP --require`."
+	noSidecars   = "Sidecars are not supported. Push them as apps of their own: apps of a space reach each other by name."
+	noProcesses  = "Processes besides web are not supported. Push them as apps of their own, with --no-route."
+	noBuildpacks = "Changing buildpacks and stacks is not supported. " +
+		"Put Cloud Native Buildpacks into a builder, and use it with `cf push -s IMAGE`."
+	noDownload    = "Downloading droplets is not supported: they are images here. Use `ltc export-droplet`."
+	noUsageEvents = "Usage events of services, and purging those of apps, are not supported. Use /v3/audit_events or `ltc events`."
+	noPasswords   = "Changing passwords with cf is not supported. An admin can use `ltc user passwd`."
+	noLogRate     = "Log rate limits are not supported, and are ignored."
 )
 
 // unsupported returns a handler that refuses each request. cf shows the text only with some status
@@ -33,7 +36,8 @@ func unsupported(text string) func(*call) (any, error) {
 // unsupportedRoutes returns the paths of what Lattice doesn't have. Its lists are empty.
 func unsupportedRoutes() []route {
 	var all []route
-	for _, path := range []string{"service_brokers", "service_offerings", "service_route_bindings", "isolation_segments", "apps/{guid}/sidecars", "processes/{guid}/sidecars"} {
+	for _, path := range []string{"service_brokers", "service_offerings", "service_route_bindings",
+		"isolation_segments", "apps/{guid}/sidecars", "processes/{guid}/sidecars"} {
 		all = append(all, route{"GET /v3/" + path, 200, viewer, func(c *call) (any, error) { return c.list(nil) }})
 	}
 	for text, patterns := range map[string][]string{
@@ -43,8 +47,9 @@ func unsupportedRoutes() []route {
 			"POST /v3/routes/{route}/relationships/shared_spaces", "PATCH /v3/routes/{route}/relationships/space",
 		},
 		noRouteServices: {"POST /v3/service_route_bindings"},
-		noSegments:      {"POST /v3/isolation_segments", "PATCH /v3/spaces/{guid}/relationships/isolation_segment", "PATCH /v3/organizations/{guid}/relationships/default_isolation_segment"},
-		noSidecars:      {"POST /v3/apps/{guid}/sidecars"},
+		noSegments: {"POST /v3/isolation_segments", "PATCH /v3/spaces/{guid}/relationships/isolation_segment",
+			"PATCH /v3/organizations/{guid}/relationships/default_isolation_segment"},
+		noSidecars: {"POST /v3/apps/{guid}/sidecars"},
 		noBuildpacks: {
 			"POST /v3/buildpacks", "PATCH /v3/buildpacks/{buildpack}", "DELETE /v3/buildpacks/{buildpack}", "POST /v3/buildpacks/{buildpack}/upload",
 			"POST /v3/stacks", "PATCH /v3/stacks/{stack}", "DELETE /v3/stacks/{stack}",

@@ -60,7 +60,9 @@ func buildUsage(a usageApp, b buildRecord, t app.Task) []usageEvent {
 	}
 	all = append(all, usageEvent{at: t.EndedAt, state: "STAGING_STOPPED", previous: "STAGING", app: a})
 	if n := len(b.Buildpacks); n > 0 && !t.Failed && !t.Cancelled {
-		all = append(all, usageEvent{at: t.EndedAt.Add(time.Nanosecond), state: "BUILDPACK_SET", previous: "STAGING", app: a, buildpack: b.Buildpacks[n-1]})
+		all = append(all, usageEvent{
+			at: t.EndedAt.Add(time.Nanosecond), state: "BUILDPACK_SET", previous: "STAGING", app: a, buildpack: b.Buildpacks[n-1],
+		})
 	}
 	return all
 }
@@ -99,7 +101,9 @@ func (c *call) processUsage(apps []cfApp) ([]usageEvent, error) {
 	for _, a := range apps {
 		known = append(known, c.usageAppOf(a))
 	}
-	states := map[string]string{app.EventAppCreated: "STARTED", app.EventAppStarted: "STARTED", app.EventAppStopped: "STOPPED", app.EventAppRemoved: "STOPPED"}
+	states := map[string]string{
+		app.EventAppCreated: "STARTED", app.EventAppStarted: "STARTED", app.EventAppStopped: "STOPPED", app.EventAppRemoved: "STOPPED",
+	}
 	last := map[string]string{}
 	var all []usageEvent
 	err := c.lattice.Events(c.r.Context(), app.EventQuery{Kind: "app", Limit: maxEvents}, false, func(e app.Event) error {

@@ -20,7 +20,8 @@ func (c *call) allUsers() ([]api.UserStatus, error) {
 }
 
 func (c *call) userResource(u api.UserStatus) resource {
-	return c.newResource("users", c.derive("user", u.Name), "", u.CreatedAt, u.ChangedAt, metadata{}, nil, object{"username": u.Name, "presentation_name": u.Name, "origin": "uaa"})
+	return c.newResource("users", c.derive("user", u.Name), "", u.CreatedAt, u.ChangedAt,
+		metadata{}, nil, object{"username": u.Name, "presentation_name": u.Name, "origin": "uaa"})
 }
 
 func (c *call) listUsers() (any, error) {
@@ -107,7 +108,9 @@ func (c *call) findLoginUsers() (any, error) {
 			found = append(found, scimUser(c.derive("user", u.Name), u.Name))
 		}
 	}
-	return object{"resources": found, "totalResults": len(found), "startIndex": 1, "itemsPerPage": len(found), "schemas": []string{"urn:scim:schemas:core:1.0"}}, nil
+	return object{"resources": found, "totalResults": len(found), "startIndex": 1, "itemsPerPage": len(found), "schemas": []string{
+		"urn:scim:schemas:core:1.0",
+	}}, nil
 }
 
 func scimUser(guid, name string) object {
@@ -123,7 +126,9 @@ func (c *call) createLoginUser() (any, error) {
 		return nil, err
 	}
 	// Until the user gets a role, there is nothing to see: the project doesn't exist.
-	u, err := c.lattice.AddUser(c.r.Context(), api.UserRequest{Name: strings.ToLower(in.UserName), Password: in.Password, Role: "viewer", Projects: []string{c.noProject()}})
+	u, err := c.lattice.AddUser(c.r.Context(), api.UserRequest{
+		Name: strings.ToLower(in.UserName), Password: in.Password, Role: "viewer", Projects: []string{c.noProject()},
+	})
 	if errors.Is(err, app.ErrExists) {
 		return nil, &uaaError{409, "scim_resource_already_exists", "Username already in use: " + in.UserName}
 	}

@@ -143,7 +143,8 @@ func TestSlowFollowerLearnsOfLostEvents(t *testing.T) {
 		crowd()
 		return nil
 	})
-	if want := app.EventAppCreated + " " + app.EventsLost; err != done || !strings.HasPrefix(strings.Join(told, " "), want) || len(told) != 12 {
+	want := app.EventAppCreated + " " + app.EventsLost
+	if err != done || !strings.HasPrefix(strings.Join(told, " "), want) || len(told) != 12 {
 		t.Errorf("a slow follower: got %v and then %v, want it to be told %q and what is left", told, err, want)
 	}
 	first := j.Tail(all)[0].Seq

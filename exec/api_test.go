@@ -90,7 +90,9 @@ func newCluster(t *testing.T) *cluster {
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
-		_ = cellexec.New(cellexec.Config{Cell: "c", Brain: asCell, Runtime: c.local, Network: c.local, Log: slog.New(slog.DiscardHandler)}).Run(ctx)
+		_ = cellexec.New(cellexec.Config{
+			Cell: "c", Brain: asCell, Runtime: c.local, Network: c.local, Log: slog.New(slog.DiscardHandler),
+		}).Run(ctx)
 	}()
 	t.Cleanup(func() {
 		stopCell()
@@ -123,7 +125,8 @@ func newCertificate(t *testing.T) (tls.Certificate, string, *x509.CertPool) {
 		t.Fatal(err)
 	}
 	about := &x509.Certificate{
-		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "c"}, DNSNames: []string{api.ServerName}, IsCA: true, BasicConstraintsValid: true,
+		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "c"},
+		DNSNames: []string{api.ServerName}, IsCA: true, BasicConstraintsValid: true,
 		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour),
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth, x509.ExtKeyUsageServerAuth},
 	}
@@ -196,7 +199,8 @@ func shell(line string) app.SessionRequest {
 
 func TestProgramsThroughTheAPI(t *testing.T) {
 	c := newCluster(t)
-	if r := c.exec(t, shell("cat; echo err >&2; exit 7"), []byte("in")); r.out != "in" || r.err != "err\n" || r.end != (app.SessionEnd{Code: 7}) {
+	if r := c.exec(t, shell("cat; echo err >&2; exit 7"), []byte("in")); r.out != "in" ||
+		r.err != "err\n" || r.end != (app.SessionEnd{Code: 7}) {
 		t.Errorf("got %+v", r)
 	}
 	big := make([]byte, 8<<20)
@@ -204,10 +208,12 @@ func TestProgramsThroughTheAPI(t *testing.T) {
 	if r := c.exec(t, app.SessionRequest{Kind: app.SessionExec, Command: []string{"cat"}}, big); r.out != string(big) || r.end.Code != 0 {
 		t.Errorf("%d of %d bytes came back, %+v", len(r.out), len(big), r.end)
 	}
-	if r := c.exec(t, app.SessionRequest{Kind: app.SessionExec, Command: []string{"no-such"}}, nil); r.end.Code != 127 || !strings.Contains(r.end.Reason, "not in the image") {
+	if r := c.exec(t, app.SessionRequest{Kind: app.SessionExec, Command: []string{"no-such"}}, nil); r.end.Code != 127 ||
+		!strings.Contains(r.end.Reason, "not in the image") {
 		t.Errorf("got %+v", r)
 	}
-	if r := c.exec(t, app.SessionRequest{Kind: app.SessionExec, Command: []string{"env"}, Env: []string{"A=b"}}, nil); !strings.Contains(r.out, "A=b\n") {
+	if r := c.exec(t, app.SessionRequest{Kind: app.SessionExec, Command: []string{"env"}, Env: []string{"A=b"}},
+		nil); !strings.Contains(r.out, "A=b\n") {
 		t.Errorf("got %+v", r)
 	}
 	var all sync.WaitGroup
@@ -245,7 +251,9 @@ func TestSignals(t *testing.T) {
 }
 
 func TestProgramEndsWithItsClient(t *testing.T) {
-	for name, line := range map[string]string{"silent": "exec sleep 1000", "deaf": "exec sleep 1000 <&0", "chatty": "while :; do echo x; done"} {
+	for name, line := range map[string]string{
+		"silent": "exec sleep 1000", "deaf": "exec sleep 1000 <&0", "chatty": "while :; do echo x; done",
+	} {
 		t.Run(name, func(t *testing.T) {
 			c := newCluster(t)
 			l, err := c.client.Exec(t.Context(), "web", 0, shell(line))
@@ -318,7 +326,9 @@ func TestConnectionsThroughTheAPI(t *testing.T) {
 	}
 	all.Wait()
 
-	for what, r := range map[string]app.SessionRequest{"refused": {Kind: app.SessionDial, Host: "127.0.0.1", Port: 1}, "connection is closed": {Kind: app.SessionAccept, ConnID: "x"}} {
+	for what, r := range map[string]app.SessionRequest{
+		"refused": {Kind: app.SessionDial, Host: "127.0.0.1", Port: 1}, "connection is closed": {Kind: app.SessionAccept, ConnID: "x"},
+	} {
 		l, err := c.client.Exec(t.Context(), "web", 0, r)
 		if err != nil {
 			t.Fatal(err)

@@ -120,7 +120,8 @@ func (b *Broker) Open(ctx, in context.Context, o app.SessionSpec) (*Session, err
 	case <-ctx.Done():
 		err = context.Cause(ctx)
 	case <-late.C:
-		err = fmt.Errorf("the cell %s, which runs %s, did not connect within %v; it may be overloaded: %w", o.Target.Cell, o.Target.Name(), connectTimeout, app.ErrUnavailable)
+		err = fmt.Errorf("the cell %s, which runs %s, did not connect within %v; it may be overloaded: %w",
+			o.Target.Cell, o.Target.Name(), connectTimeout, app.ErrUnavailable)
 	}
 	if err != nil && b.abandon(s, err) {
 		return nil, err
@@ -244,7 +245,8 @@ func (b *Broker) Connect(in context.Context, cell, id string, link app.SessionCo
 
 func (b *Broker) emit(kind string, s *Session, message string) {
 	o := s.order
-	e := app.Event{Kind: kind, App: o.Target.App, Cell: o.Target.Cell, Instance: o.Target.ID, Index: o.Target.Index, GUID: o.Target.GUID, Actor: o.Actor, Message: message}
+	e := app.Event{Kind: kind, App: o.Target.App, Cell: o.Target.Cell, Instance: o.Target.ID,
+		Index: o.Target.Index, GUID: o.Target.GUID, Actor: o.Actor, Message: message}
 	if o.Target.Task != nil {
 		e.App, e.Task, e.Index = "", o.Target.App, app.NoIndex
 	}

@@ -134,7 +134,9 @@ func TestTaskSessionEvents(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, w, stop := newBroker(t)
 		defer stop()
-		target, err := exec.FindTask(app.Task{Name: "job", State: app.Running, Instance: &app.Instance{App: "job", Cell: "c", ID: "p", GUID: "g", Task: &app.AttemptStatus{}}})
+		target, err := exec.FindTask(app.Task{
+			Name: "job", State: app.Running, Instance: &app.Instance{App: "job", Cell: "c", ID: "p", GUID: "g", Task: &app.AttemptStatus{}},
+		})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -155,7 +157,9 @@ func TestSessionEnds(t *testing.T) {
 		end  func(w *fakeCells, stop, leave func(), cell app.SessionConn)
 		says string
 	}{
-		"the cell breaks off":       {func(_ *fakeCells, _, _ func(), cell app.SessionConn) { cell.Abort() }, "lost the connection to the cell c"},
+		"the cell breaks off": {
+			func(_ *fakeCells, _, _ func(), cell app.SessionConn) { cell.Abort() }, "lost the connection to the cell c",
+		},
 		"the cell dies":             {func(w *fakeCells, _, _ func(), _ app.SessionConn) { w.kill() }, "the cell c is gone"},
 		"who opened it must go":     {func(_ *fakeCells, _, leave func(), _ app.SessionConn) { leave() }, "ann was removed"},
 		"the brain stops":           {func(_ *fakeCells, stop, _ func(), _ app.SessionConn) { go stop() }, "the brain is stopping"},
@@ -295,15 +299,19 @@ func TestConnectionEventsAreRateLimited(t *testing.T) {
 func TestFindInstance(t *testing.T) {
 	st := app.Status{App: app.App{Name: "web"}, Instances: []app.Instance{
 		{App: "web", Index: 0, State: app.Crashed, Reason: "exited with code 1"},
-		{App: "web", Index: 1, State: app.Running, GUID: "old", Cell: "a", Draining: true}, {App: "web", Index: 1, State: app.Running, GUID: "new", Cell: "b"},
-		{App: "web", Index: 2, State: app.Claimed, GUID: "starts", Cell: "c"}, {Index: 3, State: app.Unclaimed}, {Index: 4, State: app.Running, GUID: "x", Stopping: true},
+		{App: "web", Index: 1, State: app.Running, GUID: "old", Cell: "a", Draining: true},
+		{App: "web", Index: 1, State: app.Running, GUID: "new", Cell: "b"},
+		{App: "web", Index: 2, State: app.Claimed, GUID: "starts", Cell: "c"},
+		{Index: 3, State: app.Unclaimed}, {Index: 4, State: app.Running, GUID: "x", Stopping: true},
 	}}
 	for index, want := range map[int]string{app.NoIndex: "new", 1: "new", 2: "starts"} {
 		if got, err := exec.FindInstance(st, index); err != nil || got.GUID != want || got.App != "web" {
 			t.Errorf("%d: got %+v %v, want %s", index, got, err, want)
 		}
 	}
-	for index, want := range map[int]string{0: "web/0 does not run, it is CRASHED (exited with code 1)", 3: "UNCLAIMED", 4: "RUNNING", 9: "web has instances 0 to 4"} {
+	for index, want := range map[int]string{
+		0: "web/0 does not run, it is CRASHED (exited with code 1)", 3: "UNCLAIMED", 4: "RUNNING", 9: "web has instances 0 to 4",
+	} {
 		if _, err := exec.FindInstance(st, index); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%d: got %v, want %q", index, err, want)
 		}

@@ -66,7 +66,9 @@ func (h header) put(block []byte) {
 	for _, v := range []uint32{blockVersion, h.checkpointBytes, h.filterBytes, h.payloadBytes, h.textBytes, h.payloadSum} {
 		p = le.AppendUint32(p, v)
 	}
-	for _, v := range []uint64{h.FirstID, h.LastID, h.Before, h.Lines, uint64(h.MinAt), uint64(h.MaxAt), uint64(h.MinSortAt), uint64(h.MaxSortAt)} {
+	for _, v := range []uint64{
+		h.FirstID, h.LastID, h.Before, h.Lines, uint64(h.MinAt), uint64(h.MaxAt), uint64(h.MinSortAt), uint64(h.MaxSortAt),
+	} {
 		p = le.AppendUint64(p, v)
 	}
 	le.PutUint32(block, crc32.ChecksumIEEE(block[4:h.filterOffset()]))

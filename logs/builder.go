@@ -43,7 +43,8 @@ func (s *Store) newBuilder() *builder {
 // add adds a line with the next ID. FirstID must be set.
 func (b *builder) add(l *app.LogLine, sortAt int64) {
 	id, r := b.FirstID+b.Lines, &b.run
-	if b.Lines > 0 && l.Seq == r.Seq+1 && l.At.Equal(r.At) && l.GUID == r.GUID && l.Stream == r.Stream && l.Source == r.Source && l.Index == r.Index {
+	if b.Lines > 0 && l.Seq == r.Seq+1 && l.At.Equal(r.At) && l.GUID == r.GUID &&
+		l.Stream == r.Stream && l.Source == r.Source && l.Index == r.Index {
 		r.Seq, b.LastID, b.Lines = l.Seq, id, b.Lines+1
 	} else {
 		at := unixNano(l.At)

@@ -36,7 +36,8 @@ func TestSearchEqualsPlainFiltering(t *testing.T) {
 	var unsent [3][]app.LogLine
 	for i := range 5000 {
 		g := r.IntN(3)
-		l := app.LogLine{App: fmt.Sprint("app", g%2), Index: g, GUID: fmt.Sprint(g), Seq: uint64(len(unsent[g]) + 1), At: time.Unix(int64(i+1), 0).UTC(),
+		l := app.LogLine{App: fmt.Sprint("app", g%2), Index: g, GUID: fmt.Sprint(g),
+			Seq: uint64(len(unsent[g]) + 1), At: time.Unix(int64(i+1), 0).UTC(),
 			Stream: []app.Stream{app.Stdout, app.Stderr}[r.IntN(2)], Source: []string{"APP", "RTR"}[r.IntN(2)],
 			Text: fmt.Sprintf("%X user=%d %s", r.Uint64(), r.IntN(1000), strings.Repeat(".", r.IntN(200)))}
 		all, unsent[g] = append(all, l), append(unsent[g], l)
@@ -60,7 +61,8 @@ func TestSearchEqualsPlainFiltering(t *testing.T) {
 		}
 		re := regexp.MustCompile(f.Grep)
 		want := slices.DeleteFunc(slices.Clone(all[from:to]), func(l app.LogLine) bool {
-			return f.Indexes != nil && (l.Index == 2 || l.Source != "RTR" || l.Stream != app.Stderr) || !re.MatchString(l.Text[:min(26, len(l.Text))])
+			return f.Indexes != nil && (l.Index == 2 || l.Source != "RTR" || l.Stream != app.Stderr) ||
+				!re.MatchString(l.Text[:min(26, len(l.Text))])
 		})
 		if n >= 0 {
 			want = want[max(0, len(want)-n):]
@@ -74,7 +76,8 @@ func TestSearchEqualsPlainFiltering(t *testing.T) {
 // The shortcuts of a search never hide a line that the expression matches.
 func FuzzGrep(f *testing.F) {
 	for _, c := range [][2]string{
-		{"(?i)kelvins", "\u212aELVIN\u017f"}, {"(?i)größe", "GRÖẞE"}, {"abc(def)?ghi", "abcghi"}, {"one|t.o|", "x"}, {"(ab){0,2}cde$", "cde"},
+		{"(?i)kelvins", "\u212aELVIN\u017f"}, {"(?i)größe", "GRÖẞE"},
+		{"abc(def)?ghi", "abcghi"}, {"one|t.o|", "x"}, {"(ab){0,2}cde$", "cde"},
 		{`a\x{fffd}b`, "a\xffb"}, {"^end$", "end"}, {"a\nb", "a\nb"}, {"error", "ERROR"}, {"(?i)@az\\[", "@AZ["},
 	} {
 		f.Add(c[0], c[1])
@@ -100,14 +103,16 @@ func TestSearchSkipsBlocks(t *testing.T) {
 	add(t, s, noise("web", 1, 200)...)
 	path := files(dir, "*/*.seg")[0]
 	os.Truncate(path, size(path)-1)
-	if a, b := search(t, s, app.LogFilter{Grep: "(?i)out of memory|deadlock"}, -1), search(t, s, app.LogFilter{}, -1); len(a) != 0 || len(b) != 1 {
+	a, b := search(t, s, app.LogFilter{Grep: "(?i)out of memory|deadlock"}, -1), search(t, s, app.LogFilter{}, -1)
+	if len(a) != 0 || len(b) != 1 {
 		t.Errorf("got %q with a text and %q without", texts(a), texts(b))
 	}
 }
 
 func TestWhere(t *testing.T) {
 	s, ls := logstest.Open(t), lines("a", 1, 4)
-	for i, text := range []string{`{"level":"error","http":{"status":502},"path":"\/a\u003cb"}`, ` {"level": "info", "http.status": "200", "ok": true, "user": null}`,
+	for i, text := range []string{`{"level":"error","http":{"status":502},"path":"\/a\u003cb"}`,
+		` {"level": "info", "http.status": "200", "ok": true, "user": null}`,
 		`level=error`, `{"msg":"level error"}`} {
 		ls[i].Text = text
 	}

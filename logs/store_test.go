@@ -78,7 +78,9 @@ func TestLongLinesAreWhole(t *testing.T) {
 	h.Append([]app.LogLine{
 		piece("a", 1, app.Stdout, "one ", true), piece("a", 2, app.Stderr, "err ", true), piece("b", 1, app.Stdout, "other", false),
 	})
-	h.Append([]app.LogLine{piece("a", 3, app.Stdout, "two ", true), piece("a", 4, app.Stderr, "or", false), piece("a", 5, app.Stdout, "three", false)})
+	h.Append([]app.LogLine{
+		piece("a", 3, app.Stdout, "two ", true), piece("a", 4, app.Stderr, "or", false), piece("a", 5, app.Stdout, "three", false),
+	})
 	h.Append([]app.LogLine{piece("a", 6, app.Stdout, "next", false)})
 	if got, want := texts(logstest.All(t, h, "web")), "other,err or,one two three,next"; got != want {
 		t.Errorf("got %s, want %s", got, want)

@@ -45,7 +45,9 @@ type request struct {
 var repoPath = regexp.MustCompile(`^/v2/(.+)/(tags|manifests|blobs|blobs/uploads)/([^/]*)$`)
 
 // pathSegments has the part of the path that follows the repository.
-var pathSegments = map[resource]string{tagList: "tags", manifestResource: "manifests", blobResource: "blobs", uploadResource: "blobs/uploads"}
+var pathSegments = map[resource]string{
+	tagList: "tags", manifestResource: "manifests", blobResource: "blobs", uploadResource: "blobs/uploads",
+}
 
 // parseRequest returns false if the path is not part of the distribution API.
 func parseRequest(req *http.Request) (request, bool) {

@@ -104,9 +104,11 @@ func describeStatus(r ref, s source, host string, e *transport.Error) string {
 	switch code := e.StatusCode; {
 	case code == http.StatusUnauthorized || code == http.StatusForbidden:
 		if s.Username != "" {
-			return fmt.Sprintf("%s denies access to user %s: the password is wrong, the user may not read the image, or it does not exist", host, s.Username)
+			return fmt.Sprintf("%s denies access to user %s: the password is wrong, the user may not read the image, or it does not exist",
+				host, s.Username)
 		}
-		return fmt.Sprintf("%s denies access: the image does not exist or needs a login; run 'ltc registry login %s --username NAME'", host, r.host)
+		return fmt.Sprintf("%s denies access: the image does not exist or needs a login; run 'ltc registry login %s --username NAME'",
+			host, r.host)
 	case code == http.StatusNotFound:
 		return fmt.Sprintf("%s has no such image or tag; check the name", host)
 	case code == http.StatusTooManyRequests:

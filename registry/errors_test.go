@@ -73,8 +73,10 @@ func TestErrorMessages(t *testing.T) {
 // can be reversed.
 func FuzzRef(f *testing.F) {
 	for _, s := range []string{
-		"nginx", "nginx:1.29", "library/nginx", "team/web@sha256:" + strings.Repeat("a", 64), "r.lan:5000/x/y:z", "localhost/x", "localhost:5000/x",
-		"cluster/web:1", "cluster/a/b", "[::1]:5000/x", "Nginx", "../x", "a//b", "r.lan/x:1@sha256:" + strings.Repeat("b", 64), "10.0.0.1/x", "docker.io/nginx", "R.LAN/x", "FOO/x", "x:", "",
+		"nginx", "nginx:1.29", "library/nginx", "team/web@sha256:" + strings.Repeat("a", 64),
+		"r.lan:5000/x/y:z", "localhost/x", "localhost:5000/x",
+		"cluster/web:1", "cluster/a/b", "[::1]:5000/x", "Nginx", "../x", "a//b",
+		"r.lan/x:1@sha256:" + strings.Repeat("b", 64), "10.0.0.1/x", "docker.io/nginx", "R.LAN/x", "FOO/x", "x:", "",
 	} {
 		f.Add(s)
 	}

@@ -36,7 +36,8 @@ func (r *Registry) UseFiles(ctx context.Context, dgst string) error {
 	}
 	from := filesRepo(rights)
 	if !r.hasManifest(ctx, from, dgst) {
-		return app.Invalid("the cluster doesn't have the files with the digest %.80q: upload them first, as 'ltc apply' and 'ltc create' do", dgst)
+		return app.Invalid("the cluster doesn't have the files with the digest %.80q: upload them first, as 'ltc apply' and 'ltc create' do",
+			dgst)
 	}
 	r.recordUse(from, dgst)
 	return r.linkFiles(ctx, from, app.FilesRepo, dgst)

@@ -22,10 +22,11 @@ import (
 
 // PruneOptions select the images to delete.
 type PruneOptions struct {
-	UnusedFor     time.Duration // not used for at least this long
-	IncludePushed bool          // also tagged images that were pushed here; otherwise only untagged ones and those that can be downloaded again
-	Name          string        // only images of this name, as in app.StoredImage; empty: all
-	Digest        string        // only the image with this digest, and its parts; empty: all
+	UnusedFor time.Duration // not used for at least this long
+	// also tagged images that were pushed here; otherwise only untagged ones and those that can be downloaded again
+	IncludePushed bool
+	Name          string // only images of this name, as in app.StoredImage; empty: all
+	Digest        string // only the image with this digest, and its parts; empty: all
 	DryRun        bool
 }
 
@@ -133,7 +134,8 @@ func unusedImages(all []*imageInfo, rule PruneOptions, now time.Time) []*imageIn
 
 // shouldDelete reports whether an image by itself matches the options and is unused.
 func shouldDelete(s *imageInfo, rule PruneOptions, now time.Time) bool {
-	return (rule.Name == "" || s.Name == rule.Name) && len(s.UsedBy) == 0 && now.Sub(s.UsedAt) >= rule.UnusedFor && (s.Cached || len(s.Tags) == 0 || rule.IncludePushed)
+	return (rule.Name == "" || s.Name == rule.Name) && len(s.UsedBy) == 0 &&
+		now.Sub(s.UsedAt) >= rule.UnusedFor && (s.Cached || len(s.Tags) == 0 || rule.IncludePushed)
 }
 
 func (r *Registry) deleteImage(ctx context.Context, s *imageInfo) error {

@@ -63,7 +63,8 @@ func TestImageConfig(t *testing.T) {
 			if err != nil || got.Volumes == nil || !slices.Equal(got.Volumes, want) {
 				t.Errorf("%s: got %q %v, want %q", image, got.Volumes, err, want)
 			}
-			if c := got.Check; (c != nil) != (image == "/db:1") || c != nil && (c.CommandLine() != "/bin/bash -c 'db ping'" || c.Interval != app.Duration(time.Minute) || c.Failures != 2) {
+			if c := got.Check; (c != nil) != (image == "/db:1") ||
+				c != nil && (c.CommandLine() != "/bin/bash -c 'db ping'" || c.Interval != app.Duration(time.Minute) || c.Failures != 2) {
 				t.Errorf("%s: got the check %+v", image, c)
 			}
 		}

@@ -100,7 +100,8 @@ func (r *Registry) repoInventory(ctx context.Context, name string, users map[str
 			return nil // a link to a deleted manifest
 		}
 		s := &imageInfo{repo: name, StoredImage: app.StoredImage{
-			Name: x.name(), Digest: d.String(), Tags: tags[d], UsedBy: users[name+"@"+d.String()], Cached: x.host != "", UsedAt: r.lastUsedAt(name, d.String()),
+			Name: x.name(), Digest: d.String(), Tags: tags[d], UsedBy: users[name+"@"+d.String()],
+			Cached: x.host != "", UsedAt: r.lastUsedAt(name, d.String()),
 		}}
 		s.BuildInfo = r.buildInfoOf(name, d.String())
 		r.setSize(ctx, s, m)

@@ -131,7 +131,9 @@ func newStored(t *testing.T, r *rand.Rand, others []*stored) *stored {
 	for range 1 + r.IntN(3) {
 		p := others[max(r.IntN(len(others)), r.IntN(len(others)))] // rather a late one, for deep graphs
 		s.parts = append(s.parts, p)
-		index = mutate.AppendManifests(index, mutate.IndexAddendum{Add: p.Taggable.(mutate.Appendable), Descriptor: v1.Descriptor{Annotations: map[string]string{"n": fmt.Sprint(r.Uint64())}}})
+		index = mutate.AppendManifests(index, mutate.IndexAddendum{
+			Add: p.Taggable.(mutate.Appendable), Descriptor: v1.Descriptor{Annotations: map[string]string{"n": fmt.Sprint(r.Uint64())}},
+		})
 	}
 	digest, err := index.Digest()
 	if err != nil {

@@ -130,8 +130,10 @@ func TestLogins(t *testing.T) {
 			tokens(w, r)
 			return
 		}
-		if got := r.Header.Get("Authorization"); !strings.HasPrefix(got, "Bearer t0ken:repository:private/web:pull") && r.URL.Path != "/v2/" || got == "" {
-			w.Header().Set("WWW-Authenticate", fmt.Sprintf(`Bearer realm="http://%s/token",service="test",scope="repository:private/web:pull"`, r.Host))
+		got := r.Header.Get("Authorization")
+		if !strings.HasPrefix(got, "Bearer t0ken:repository:private/web:pull") && r.URL.Path != "/v2/" || got == "" {
+			w.Header().Set("WWW-Authenticate",
+				fmt.Sprintf(`Bearer realm="http://%s/token",service="test",scope="repository:private/web:pull"`, r.Host))
 			w.WriteHeader(http.StatusUnauthorized)
 			return
 		}
@@ -424,7 +426,9 @@ func TestPasswordsAreNotShown(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, text := range [][]byte{data, fmt.Appendf(nil, "%+v", b.upstreams.List()), fmt.Appendf(nil, "%v", app.PullCredentials{Username: "me", Password: "s3cret"})} {
+	for _, text := range [][]byte{
+		data, fmt.Appendf(nil, "%+v", b.upstreams.List()), fmt.Appendf(nil, "%v", app.PullCredentials{Username: "me", Password: "s3cret"}),
+	} {
 		if bytes.Contains(text, []byte("s3cret")) || bytes.Contains(text, []byte(base64.StdEncoding.EncodeToString([]byte("s3cret")))) {
 			t.Errorf("a password in clear: %s", text)
 		}

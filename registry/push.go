@@ -19,7 +19,8 @@ import (
 )
 
 // errNoRoom is the error for what would be stored while Config.HasRoom returns false.
-var errNoRoom = fmt.Errorf("%w: the rest of the brain's disk is kept for its store; 'ltc images prune' deletes unused images", syscall.ENOSPC)
+var errNoRoom = fmt.Errorf("%w: the rest of the brain's disk is kept for its store; 'ltc images prune' deletes unused images",
+	syscall.ENOSPC)
 
 // roomCheckBytes is how much of a transfer is stored between two calls of Config.HasRoom.
 const roomCheckBytes = 1 << 20

@@ -133,7 +133,8 @@ func TestPruneDeletesLayersWithoutImage(t *testing.T) {
 	}
 	b.upload(t, b.startUpload(t), "abandoned")
 	// A repository without layers must not stop the cleanup of the others.
-	if w := b.send(t, http.MethodPut, "/v2/shop/empty/manifests/1", strings.NewReader(`{"schemaVersion":2,"manifests":[]}`)); w.Code != http.StatusCreated {
+	w := b.send(t, http.MethodPut, "/v2/shop/empty/manifests/1", strings.NewReader(`{"schemaVersion":2,"manifests":[]}`))
+	if w.Code != http.StatusCreated {
 		t.Fatal(w.Body)
 	}
 	b = newBrain(t, dir) // which knows of no push that is under way

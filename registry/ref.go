@@ -28,7 +28,8 @@ func parseRef(text string) (ref, error) {
 		r.host = ""
 	}
 	if _, ok := dirToHost(hostToDir(r.host)); r.host != "" && !ok || strings.HasPrefix(r.host, "[") {
-		return ref{}, app.Invalid("invalid registry %[2]q in the image name %.200[1]q: a registry needs a dot, a port, or must be localhost", text, r.host)
+		return ref{},
+			app.Invalid("invalid registry %[2]q in the image name %.200[1]q: a registry needs a dot, a port, or must be localhost", text, r.host)
 	}
 	if t, ok := named.(reference.Tagged); ok {
 		r.tag = t.Tag()

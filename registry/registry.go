@@ -123,7 +123,8 @@ func Open(cfg Config) (*Registry, error) {
 	}
 	r := &Registry{
 		cfg: cfg, store: ns, driver: disk, handler: handlers.NewApp(context.Background(), c),
-		clients: map[string]cachedClient{}, downloads: map[string]*download{}, layerHolders: map[string][]holder{}, lastUsed: map[string]time.Time{},
+		clients: map[string]cachedClient{}, downloads: map[string]*download{},
+		layerHolders: map[string][]holder{}, lastUsed: map[string]time.Time{},
 		buildInfo: map[string]app.BuildInfo{}, grants: newGrantTable(cfg.Dir), uploads: uploadTable{byOwner: map[string][]*upload{}},
 	}
 	r.requests.PerKey, r.lookups.PerKey, r.transfers.PerKey, r.openUploads.PerKey = maxRequests, maxLookups, maxDownloads, 1

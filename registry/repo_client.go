@@ -66,8 +66,10 @@ func newRepoClient(ctx context.Context, r ref, s source, dialer egress.Dialer) (
 		auth = &authn.Basic{Username: s.Username, Password: s.password}
 	}
 	allowed := plain || isLoopback(host)
-	retry := transport.NewRetry(tlsGuard{raw, host, allowed}, transport.WithRetryBackoff(transport.Backoff{Duration: minBackoff, Factor: 3, Jitter: 0.1, Steps: 3}),
-		transport.WithRetryStatusCodes(http.StatusRequestTimeout, http.StatusTooManyRequests, http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout))
+	retry := transport.NewRetry(tlsGuard{raw, host, allowed},
+		transport.WithRetryBackoff(transport.Backoff{Duration: minBackoff, Factor: 3, Jitter: 0.1, Steps: 3}),
+		transport.WithRetryStatusCodes(http.StatusRequestTimeout, http.StatusTooManyRequests,
+			http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout))
 	rt, err := transport.NewWithContext(ctx, reg, auth, retry, scopes(reg, r))
 	if err != nil {
 		return nil, err

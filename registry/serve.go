@@ -164,7 +164,8 @@ func isNotFound(err error) bool {
 // isDenied reports whether a registry refused access. Registries also return 404 for that.
 func isDenied(err error) bool {
 	var status *transport.Error
-	return errors.As(err, &status) && (status.StatusCode == http.StatusUnauthorized || status.StatusCode == http.StatusForbidden || status.StatusCode == http.StatusNotFound)
+	return errors.As(err, &status) &&
+		(status.StatusCode == http.StatusUnauthorized || status.StatusCode == http.StatusForbidden || status.StatusCode == http.StatusNotFound)
 }
 
 // hasBlob reports whether a blob is stored.

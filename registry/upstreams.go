@@ -97,7 +97,9 @@ func readUpstreams(data []byte) (upstreamsFile, error) {
 	}
 	var allowed []string
 	if json.Unmarshal(data, &f) != nil || f.Allowed != nil && json.Unmarshal(f.Allowed, &allowed) != nil {
-		return upstreamsFile{f.Registries.All, []string{noImage}, f.Logins.All}, errors.New("it can't be read which images may run, so there are no new ones until 'ltc registry allow' says it again")
+		return upstreamsFile{
+			f.Registries.All, []string{noImage}, f.Logins.All,
+		}, errors.New("it can't be read which images may run, so there are no new ones until 'ltc registry allow' says it again")
 	}
 	var errs []error
 	for _, host := range f.Registries.Damaged {

@@ -213,7 +213,8 @@ func TestAllowedImages(t *testing.T) {
 		t.Fatal(err)
 	}
 	for image, may := range map[string]bool{
-		"r.lan/team/web:1": true, "r.lan/team/a/b": false, "r.lan/other/web": false, "cluster/a/b/c": true, "nginx:1": true, "docker.io/library/nginx": true,
+		"r.lan/team/web:1": true, "r.lan/team/a/b": false, "r.lan/other/web": false,
+		"cluster/a/b/c": true, "nginx:1": true, "docker.io/library/nginx": true,
 		"evil.lan/r.lan/team/web": false, "nginx.evil.lan/x": false, "cluster.evil/x": false,
 	} {
 		_, err := b.Resolve(contextFor(t, 10*time.Second), image, "", app.PullCredentials{})

@@ -65,7 +65,9 @@ func containsAddr(networks []netip.Prefix, a netip.Addr) bool {
 // rateLimited returns an error response that asks the client to wait.
 func rateLimited(message string, wait time.Duration) *ErrorResponse {
 	seconds := strconv.Itoa(int(math.Ceil(wait.Seconds())))
-	return &ErrorResponse{Status: http.StatusTooManyRequests, Cause: "rate_limited", Message: message, headers: [][2]string{{"Retry-After", seconds}}}
+	return &ErrorResponse{
+		Status: http.StatusTooManyRequests, Cause: "rate_limited", Message: message, headers: [][2]string{{"Retry-After", seconds}},
+	}
 }
 
 // httpsRedirect returns a redirect to the same URL with HTTPS.
@@ -83,5 +85,7 @@ func (r *Router) httpsRedirect(host, target string) *ErrorResponse {
 		target = "/"
 	}
 	url := "https://" + host + target
-	return &ErrorResponse{Status: http.StatusPermanentRedirect, Cause: "https_only", Message: "this app requires HTTPS", headers: [][2]string{{"Location", url}}}
+	return &ErrorResponse{
+		Status: http.StatusPermanentRedirect, Cause: "https_only", Message: "this app requires HTTPS", headers: [][2]string{{"Location", url}},
+	}
 }

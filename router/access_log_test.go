@@ -19,7 +19,8 @@ func TestEveryRequestIsLogged(t *testing.T) {
 	r := router.New(router.Options{OnAccess: func(a *router.AccessEntry) {
 		mu.Lock()
 		defer mu.Unlock()
-		told = append(told, fmt.Sprintf("%s/%d %s %s %s %d by %s, %s %s", a.App, a.Index, a.Method, a.Host+a.Target, a.Proto, a.Status, a.UserAgent, a.ID, a.ForwardedFor))
+		told = append(told, fmt.Sprintf("%s/%d %s %s %s %d by %s, %s %s",
+			a.App, a.Index, a.Method, a.Host+a.Target, a.Proto, a.Status, a.UserAgent, a.ID, a.ForwardedFor))
 		if a.Client != "127.0.0.1" || a.Duration <= 0 || a.Time.IsZero() || a.BytesSent == 0 {
 			t.Errorf("got %+v", *a)
 		}
@@ -31,7 +32,8 @@ func TestEveryRequestIsLogged(t *testing.T) {
 		get(t, client, "http://"+host+".lab/a?b", "User-Agent", "me", "X-Request-Id", "r1", "X-Forwarded-For", "1.2.3.4")
 	}
 	tail := " by me, r1 1.2.3.4"
-	want := []string{"web/0 GET web.lab/a?b HTTP/1.1 201" + tail, "empty/-1 GET empty.lab/a?b HTTP/1.1 503 by me,", "dead/0 GET dead.lab/a?b HTTP/1.1 502" + tail}
+	want := []string{"web/0 GET web.lab/a?b HTTP/1.1 201" + tail, "empty/-1 GET empty.lab/a?b HTTP/1.1 503 by me,",
+		"dead/0 GET dead.lab/a?b HTTP/1.1 502" + tail}
 	eventually(t, func() bool { // after its answer has gone out
 		mu.Lock()
 		defer mu.Unlock()

@@ -37,7 +37,9 @@ func NewBalancer(log *slog.Logger, onUnreachable func(b *app.Backend, times int)
 	if onUnreachable == nil {
 		onUnreachable = func(*app.Backend, int) {}
 	}
-	return &Balancer{log: log, onUnreachable: onUnreachable, startedAt: time.Now(), upstreams: map[string][]*Upstream{}, draining: map[*Upstream]bool{}}
+	return &Balancer{
+		log: log, onUnreachable: onUnreachable, startedAt: time.Now(), upstreams: map[string][]*Upstream{}, draining: map[*Upstream]bool{},
+	}
 }
 
 // Now returns the time since the balancer was created.

@@ -71,7 +71,9 @@ func (a *Assignment) chooseByPolicy(from []*Upstream, now time.Duration) int {
 	for _, includeEjected := range []bool{false, true} {
 		targets := make([]balancerTarget, len(from))
 		for i, up := range from {
-			targets[i] = balancerTarget{a.eligible(up, now, includeEjected), up.inFlight.Load(), slowStartWeight(now-up.addedAt, a.balance.slowStart)}
+			targets[i] = balancerTarget{
+				a.eligible(up, now, includeEjected), up.inFlight.Load(), slowStartWeight(now-up.addedAt, a.balance.slowStart),
+			}
 		}
 		if i := a.stickyInstance(from); i >= 0 && targets[i].eligible {
 			return i

@@ -183,7 +183,8 @@ func matchesHash(hash, password string) bool {
 
 func unauthorized(host string) *ErrorResponse {
 	realm := `Basic realm="` + strings.NewReplacer(`"`, "", `\`, "").Replace(host) + `", charset="UTF-8"`
-	return &ErrorResponse{Status: http.StatusUnauthorized, Cause: "unauthorized", Message: "a user name and password are required", headers: [][2]string{{"Www-Authenticate", realm}}}
+	return &ErrorResponse{Status: http.StatusUnauthorized, Cause: "unauthorized",
+		Message: "a user name and password are required", headers: [][2]string{{"Www-Authenticate", realm}}}
 }
 
 // parseBasicAuth parses an Authorization header.

@@ -72,8 +72,10 @@ func TestNoRequestIsLostToAClosingConnection(t *testing.T) {
 		method, body string
 		header       []string // and its value
 	}{
-		{"GET", "", nil}, {"POST", "text", nil}, {"POST", "", nil}, {"DELETE", "", nil}, {"PUT", "text", nil}, {"PATCH", strings.Repeat("long ", 20_000), nil},
-		{"POST", "text", []string{"Expect", "100-continue"}}, {"POST", "text", []string{"Idempotency-Key", "1"}}, {"POST", "", []string{"Idempotency-Key", "1"}},
+		{"GET", "", nil}, {"POST", "text", nil}, {"POST", "", nil}, {"DELETE", "", nil},
+		{"PUT", "text", nil}, {"PATCH", strings.Repeat("long ", 20_000), nil},
+		{"POST", "text", []string{"Expect", "100-continue"}},
+		{"POST", "text", []string{"Idempotency-Key", "1"}}, {"POST", "", []string{"Idempotency-Key", "1"}},
 	}
 	for i := range 500 {
 		r := requests[i%len(requests)]

@@ -83,7 +83,8 @@ func randomRequest(rnd *rand.Rand) testRequest {
 	kind := []string{"length", "length", "length", "chunks", "slow", "close"}[rnd.IntN(6)]
 	var b bytes.Buffer
 	head := func(more string) {
-		fmt.Fprintf(&b, "%s /%d/%s HTTP/1.1\r\nHost: web.lab\r\nX-Pad: %s\r\n%s\r\n", q.method, q.size, kind, strings.Repeat("x", rnd.IntN(200)), more)
+		fmt.Fprintf(&b, "%s /%d/%s HTTP/1.1\r\nHost: web.lab\r\nX-Pad: %s\r\n%s\r\n",
+			q.method, q.size, kind, strings.Repeat("x", rnd.IntN(200)), more)
 	}
 	switch rnd.IntN(8) {
 	case 0:
@@ -120,8 +121,9 @@ func randomRequest(rnd *rand.Rand) testRequest {
 func TestRandomConversations(t *testing.T) {
 	first, second := startInstance(t, "", patternHandler), startInstance(t, "", patternHandler)
 	for name, table := range map[string]*router.Table{
-		"plain":   tableFor("web", addr(first), addr(second)),
-		"options": withOptions(t, "balance=least-connections|idle-timeout=1m|add-request-header=X-A: b|rate-limit=100000/s", addr(first), addr(second)),
+		"plain": tableFor("web", addr(first), addr(second)),
+		"options": withOptions(t, "balance=least-connections|idle-timeout=1m|add-request-header=X-A: b|rate-limit=100000/s",
+			addr(first), addr(second)),
 	} {
 		t.Run(name, func(t *testing.T) { converse(t, table) })
 	}

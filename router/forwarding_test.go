@@ -37,7 +37,8 @@ func TestHeadersToTheApp(t *testing.T) {
 		"User-Agent", "")
 	req := <-got
 	want := map[string]string{
-		"X-Forwarded-For": "127.0.0.1", "Forwarded": `for=127.0.0.1;host="web.lab";proto=http`, "X-Forwarded-Host": "web.lab", "X-Forwarded-Proto": "http",
+		"X-Forwarded-For": "127.0.0.1", "Forwarded": `for=127.0.0.1;host="web.lab";proto=http`,
+		"X-Forwarded-Host": "web.lab", "X-Forwarded-Proto": "http",
 		"X-Cf-Applicationid": "web", "X-Cf-Instanceid": "guid-" + addr(s), "X-Cf-Instanceindex": "0",
 		"X-Own": "kept", "X-Hop": "", "Keep-Alive": "", "Te": "trailers", "User-Agent": "", "Accept-Encoding": "",
 	}
@@ -146,13 +147,15 @@ func TestUpgrade(t *testing.T) {
 			return
 		}
 		defer c.Close()
-		fmt.Fprintf(rw, "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: %s\r\nX-Key: %s\r\n\r\n", req.Header.Get("Upgrade"), req.Header.Get("Sec-Websocket-Key"))
+		fmt.Fprintf(rw, "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: %s\r\nX-Key: %s\r\n\r\n",
+			req.Header.Get("Upgrade"), req.Header.Get("Sec-Websocket-Key"))
 		rw.Flush()
 		io.Copy(c, rw) // until the client has said all
 	})
 	ln, r := serveTable(t, tableFor("web", addr(s)))
 	c := dial(t, ln)
-	io.WriteString(c, "GET /ws HTTP/1.1\r\nHost: web.lab\r\nConnection: keep-alive, Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Key: k\r\n\r\nearly")
+	io.WriteString(c,
+		"GET /ws HTTP/1.1\r\nHost: web.lab\r\nConnection: keep-alive, Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Key: k\r\n\r\nearly")
 	br := bufio.NewReader(c)
 	res, err := http.ReadResponse(br, nil)
 	if err != nil || res.StatusCode != 101 || res.Header.Get("Upgrade") != "websocket" || res.Header.Get("X-Key") != "k" {

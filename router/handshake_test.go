@@ -173,7 +173,9 @@ func TestACMEChallenges(t *testing.T) {
 	}})
 	r.Swap(tableFor("web", addr(s)))
 	client := serveWithClient(t, r)
-	for path, want := range map[string]string{"/.well-known/acme-challenge/mine": "token of web.lab", "/.well-known/acme-challenge/other": "app", "/": "app"} {
+	for path, want := range map[string]string{
+		"/.well-known/acme-challenge/mine": "token of web.lab", "/.well-known/acme-challenge/other": "app", "/": "app",
+	} {
 		if _, body := get(t, client, "http://web.lab"+path); body != want {
 			t.Errorf("%s: got %q, want %q", path, body, want)
 		}

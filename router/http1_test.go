@@ -56,7 +56,8 @@ func TestRequestSmugglingIsRejected(t *testing.T) {
 		"odd target":         "GET web.lab HTTP/1.1\r\nHost: web.lab\r\nContent-Length: 50\r\n\r\n" + hidden,
 	} {
 		got := sendRaw(t, ln, text)
-		if !strings.HasPrefix(got, "HTTP/1.1 400 ") || !strings.Contains(got, "X-Cf-Routererror: bad_request") || strings.Count(got, "HTTP/1.1 ") != 1 {
+		if !strings.HasPrefix(got, "HTTP/1.1 400 ") ||
+			!strings.Contains(got, "X-Cf-Routererror: bad_request") || strings.Count(got, "HTTP/1.1 ") != 1 {
 			t.Errorf("%s: got %q, want one 400", name, got)
 		}
 	}
@@ -100,7 +101,8 @@ func TestResponseTogetherWith100Continue(t *testing.T) {
 	instance := startCannedInstance(t, "HTTP/1.1 100 Continue\r\n\r\nHTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\nwhole")
 	ln, _ := serveTable(t, tableFor("web", instance))
 	body := strings.Repeat("x", 10_000)
-	got := sendRaw(t, ln, "POST / HTTP/1.1\r\nHost: web.lab\r\nExpect: 100-continue\r\nConnection: close\r\nContent-Length: 10000\r\n\r\n"+body)
+	got := sendRaw(t, ln,
+		"POST / HTTP/1.1\r\nHost: web.lab\r\nExpect: 100-continue\r\nConnection: close\r\nContent-Length: 10000\r\n\r\n"+body)
 	if !strings.HasPrefix(got, "HTTP/1.1 100 Continue\r\n\r\nHTTP/1.1 200 OK\r\n") || !strings.HasSuffix(got, "whole") {
 		t.Errorf("got %.300q", got)
 	}
@@ -139,12 +141,14 @@ func TestHTTP10Clients(t *testing.T) {
 	})
 	ln, _ := serveTable(t, tableFor("web", addr(s)))
 	for request, want := range map[string]string{
-		"GET /long HTTP/1.0\r\nHost: web.lab\r\n\r\n":                                                              "Connection: close\r\n\r\npartrest",
-		"GET / HTTP/1.0\r\nHost: web.lab\r\n\r\n":                                                                  "Connection: close\r\n\r\npartrest",
-		"GET http://web.lab/long HTTP/1.0\r\nConnection: keep-alive\r\n\r\n":                                       "Connection: close\r\n\r\npartrest",
-		"GET / HTTP/1.0\r\nHost: web.lab\r\nConnection: keep-alive\r\n\r\nGET / HTTP/1.0\r\nHost: web.lab\r\n\r\n": "Connection: keep-alive\r\n\r\npartrestHTTP/1.1 200 OK\r\n",
-		"HEAD / HTTP/1.1\r\nHost: web.lab\r\nConnection: close\r\n\r\n":                                            "Connection: close\r\n\r\n",
-		"GET HTTP://web.lab?x HTTP/1.1\r\nHost: other\r\nConnection: close\r\n\r\n":                                "partrest",
+		"GET /long HTTP/1.0\r\nHost: web.lab\r\n\r\n": "Connection: close\r\n\r\npartrest",
+		"GET / HTTP/1.0\r\nHost: web.lab\r\n\r\n":     "Connection: close\r\n\r\npartrest",
+		"GET http://web.lab/long HTTP/1.0\r\n" +
+			"Connection: keep-alive\r\n\r\n": "Connection: close\r\n\r\npartrest",
+		"GET / HTTP/1.0\r\nHost: web.lab\r\nConnection: keep-alive\r\n\r\nGET / HTTP/1.0\r\n" +
+			"Host: web.lab\r\n\r\n": "Connection: keep-alive\r\n\r\npartrestHTTP/1.1 200 OK\r\n",
+		"HEAD / HTTP/1.1\r\nHost: web.lab\r\nConnection: close\r\n\r\n":             "Connection: close\r\n\r\n",
+		"GET HTTP://web.lab?x HTTP/1.1\r\nHost: other\r\nConnection: close\r\n\r\n": "partrest",
 	} {
 		if got := sendRaw(t, ln, request); !strings.Contains(got, want) || !strings.Contains(got, "200 OK") {
 			t.Errorf("%q: got %q", request, got)

@@ -133,8 +133,10 @@ func TestCurl(t *testing.T) {
 	} {
 		_, plainPort, _ := net.SplitHostPort(plain)
 		_, securePort, _ := net.SplitHostPort(secure)
-		line := strings.NewReplacer("PLAIN", "http://web.lab:"+plainPort+"/", "SECURE", "https://web.lab:"+securePort+"/", "BIG", big).Replace(tt.args)
-		args := append([]string{"-sS", "--max-time", "50", "--cacert", ca, "--connect-to", "::127.0.0.1:", "-w", "|%{http_version}"}, strings.Fields(line)...)
+		line := strings.NewReplacer("PLAIN", "http://web.lab:"+plainPort+"/",
+			"SECURE", "https://web.lab:"+securePort+"/", "BIG", big).Replace(tt.args)
+		args := append([]string{"-sS", "--max-time", "50", "--cacert", ca, "--connect-to", "::127.0.0.1:", "-w", "|%{http_version}"},
+			strings.Fields(line)...)
 		if got := runCommand(t, "curl", args...); got != tt.want {
 			t.Errorf("curl %s: got %q, want %q", tt.args, got, tt.want)
 		}
@@ -160,10 +162,11 @@ func TestH2Spec(t *testing.T) {
 			}
 			fmt.Sscan(port, &cfg.Port)
 			known := map[string]bool{ // net/http refuses these in its own way, and as safely
-				"Sends multiple values of SETTINGS_INITIAL_WINDOW_SIZE":                                        true,          // it ends the connection
-				"Sends a HEADERS frame that contains the connection-specific header field":                     true,          // it answers 400
-				`Sends a HEADERS frame that contains the TE header field with any value other than "trailers"`: true,          // the same
-				"Sends invalid connection preface":                                                             name == "h2c", // it may be HTTP/1, so it is answered with 400
+				"Sends multiple values of SETTINGS_INITIAL_WINDOW_SIZE":                                        true, // it ends the connection
+				"Sends a HEADERS frame that contains the connection-specific header field":                     true, // it answers 400
+				`Sends a HEADERS frame that contains the TE header field with any value other than "trailers"`: true, // the same
+				// it may be HTTP/1, so it is answered with 400
+				"Sends invalid connection preface": name == "h2c",
 			}
 			if _, err := h2spec.Run(cfg); err != nil {
 				t.Fatal(err)
@@ -307,11 +310,15 @@ func callGRPC(t *testing.T, options string, https bool) {
 
 	large := &testgrpc.Payload{Body: bytes.Repeat([]byte("x"), 1<<20)}
 	var head, tail metadata.MD
-	res, err := c.UnaryCall(metadata.AppendToOutgoingContext(ctx, "ask", "this"), &testgrpc.SimpleRequest{Payload: large}, grpc.Header(&head), grpc.Trailer(&tail))
-	if err != nil || len(res.Payload.Body) != 1<<20 || strings.Join(head["head"], "") != "this" || strings.Join(tail["tail-bin"], "") != "this" {
+	res, err := c.UnaryCall(metadata.AppendToOutgoingContext(ctx, "ask", "this"),
+		&testgrpc.SimpleRequest{Payload: large}, grpc.Header(&head), grpc.Trailer(&tail))
+	if err != nil || len(res.Payload.Body) != 1<<20 ||
+		strings.Join(head["head"], "") != "this" || strings.Join(tail["tail-bin"], "") != "this" {
 		t.Errorf("a call: %v, head %v, trailer %v", err, head, tail)
 	}
-	_, err = c.UnaryCall(ctx, &testgrpc.SimpleRequest{ResponseStatus: &testgrpc.EchoStatus{Code: int32(codes.DataLoss), Message: "läst, \n and %"}})
+	_, err = c.UnaryCall(ctx, &testgrpc.SimpleRequest{
+		ResponseStatus: &testgrpc.EchoStatus{Code: int32(codes.DataLoss), Message: "läst, \n and %"},
+	})
 	if status.Code(err) != codes.DataLoss || status.Convert(err).Message() != "läst, \n and %" {
 		t.Errorf("a failing call: %v", err)
 	}
@@ -386,7 +393,9 @@ func TestWebSocket(t *testing.T) {
 			}
 		}
 	})
-	for _, table := range []*router.Table{tableFor("web", addr(s)), withOptions(t, "protocol=h2c", addr(s)), withOptions(t, "idle-timeout=1h", addr(s))} {
+	for _, table := range []*router.Table{
+		tableFor("web", addr(s)), withOptions(t, "protocol=h2c", addr(s)), withOptions(t, "idle-timeout=1h", addr(s)),
+	} {
 		r := newRouter(t, table)
 		secure, _, roots := serveTLS(t, r)
 		for at, url := range map[string]string{servePlain(t, r): "ws://web.lab/", secure: "wss://web.lab/"} {

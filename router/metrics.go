@@ -76,8 +76,10 @@ func (m metricsWriter) writeTotals() {
 		{"received_total", "counter", "Requests received.", func(c app.RouterStats) any { return c.Requests }},
 		{"unrouted_total", "counter", "Requests that were malformed or matched no route.", func(c app.RouterStats) any { return c.Unrouted }},
 		{"retries_total", "counter", "Attempts after the first one of a request.", func(c app.RouterStats) any { return c.Retries }},
-		{"unreachable_total", "counter", "Attempts that could not connect to the instance.", func(c app.RouterStats) any { return c.ConnectFailures }},
-		{"ejections_total", "counter", "Ejections of instances because of failed connections.", func(c app.RouterStats) any { return c.Ejections }},
+		{"unreachable_total", "counter", "Attempts that could not connect to the instance.",
+			func(c app.RouterStats) any { return c.ConnectFailures }},
+		{"ejections_total", "counter", "Ejections of instances because of failed connections.",
+			func(c app.RouterStats) any { return c.Ejections }},
 		{"aborted_total", "counter", "Responses that were cut off.", func(c app.RouterStats) any { return c.Aborted }},
 		{"connections", "gauge", "Open client connections.", func(c app.RouterStats) any { return c.Connections }},
 		{"routes", "gauge", "Routes in the route table.", func(c app.RouterStats) any { return c.Routes }},
@@ -87,7 +89,8 @@ func (m metricsWriter) writeTotals() {
 }
 
 func (m metricsWriter) writeApps() {
-	m.writeFamily("lattice_router_requests_total", "counter", "Requests by app and status class; code=\"gone\": the client disconnected before the response.",
+	m.writeFamily("lattice_router_requests_total",
+		"counter", "Requests by app and status class; code=\"gone\": the client disconnected before the response.",
 		func(c app.RouterStats, line func(any, ...string)) {
 			for _, name := range slices.Sorted(maps.Keys(c.Apps)) {
 				for class, n := range c.Apps[name].StatusClasses {
@@ -120,13 +123,15 @@ func writeHistogram(name string, c app.RequestStats, line func(any, ...string)) 
 }
 
 func (m metricsWriter) writeBackends() {
-	m.writeFamily("lattice_router_in_flight", "gauge", "Open requests and tunnels of an instance.", eachBackend(func(b app.BackendStatus) int { return b.InFlight }))
-	m.writeFamily("lattice_router_resting", "gauge", "1 while an instance is ejected because of failed connections.", eachBackend(func(b app.BackendStatus) int {
-		if b.Ejected {
-			return 1
-		}
-		return 0
-	}))
+	m.writeFamily("lattice_router_in_flight", "gauge", "Open requests and tunnels of an instance.",
+		eachBackend(func(b app.BackendStatus) int { return b.InFlight }))
+	m.writeFamily("lattice_router_resting", "gauge", "1 while an instance is ejected because of failed connections.",
+		eachBackend(func(b app.BackendStatus) int {
+			if b.Ejected {
+				return 1
+			}
+			return 0
+		}))
 }
 
 func eachBackend(of func(app.BackendStatus) int) func(app.RouterStats, func(any, ...string)) {
@@ -144,8 +149,10 @@ func (m metricsWriter) writeTCP() {
 	}{
 		{"connections", "gauge", "Open client connections of a TCP or UDP route.", func(c app.PortRouteStats) any { return c.Open }},
 		{"connections_total", "counter", "Client connections of a TCP or UDP route.", func(c app.PortRouteStats) any { return c.Total }},
-		{"failed_total", "counter", "Client connections of a TCP or UDP route that could not be forwarded to an instance.", func(c app.PortRouteStats) any { return c.Failed }},
-		{"received_bytes_total", "counter", "Bytes received from the clients of a TCP or UDP route.", func(c app.PortRouteStats) any { return c.Received }},
+		{"failed_total", "counter", "Client connections of a TCP or UDP route that could not be forwarded to an instance.",
+			func(c app.PortRouteStats) any { return c.Failed }},
+		{"received_bytes_total", "counter", "Bytes received from the clients of a TCP or UDP route.",
+			func(c app.PortRouteStats) any { return c.Received }},
 		{"sent_bytes_total", "counter", "Bytes sent to the clients of a TCP or UDP route.", func(c app.PortRouteStats) any { return c.Sent }},
 	} {
 		m.writeFamily("lattice_router_tcp_"+v.name, v.kind, v.help, func(c app.RouterStats, line func(any, ...string)) {

@@ -23,7 +23,9 @@ const (
 // openRequests returns the open requests of u. The counts aren't read atomically.
 func (u *Upstream) openRequests() app.OpenRequests {
 	of := func(k RequestKind) int { return int(u.kinds[k].Load()) }
-	open := app.OpenRequests{Uploads: of(Upload), Downloads: of(Download), WebSockets: of(WebSocket), EventStreams: of(EventStream), Connections: of(Connection)}
+	open := app.OpenRequests{
+		Uploads: of(Upload), Downloads: of(Download), WebSockets: of(WebSocket), EventStreams: of(EventStream), Connections: of(Connection),
+	}
 	open.Requests = max(0, int(u.inFlight.Load())-open.Total())
 	return open
 }

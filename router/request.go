@@ -69,16 +69,20 @@ func (pr *Request) findRouteIn(t *Table) *ErrorResponse {
 		route = t.lookupPort(pr.target.Host, pr.target.Path, netip.AddrPortFrom(pr.target.Local, uint16(port)))
 	}
 	if pr.route = route; route == nil {
-		return &ErrorResponse{Status: http.StatusNotFound, Cause: "unknown_route", Message: "no app has a route for " + strconv.QuoteToASCII(pr.target.Host)}
+		return &ErrorResponse{
+			Status: http.StatusNotFound, Cause: "unknown_route", Message: "no app has a route for " + strconv.QuoteToASCII(pr.target.Host),
+		}
 	}
 	if len(route.Backends) == 0 {
-		return &ErrorResponse{Status: http.StatusServiceUnavailable, Cause: "no_endpoints", Message: "the app at " + strconv.QuoteToASCII(pr.target.Host) + " has no healthy instance right now", Awaited: route.awaited}
+		return &ErrorResponse{Status: http.StatusServiceUnavailable, Cause: "no_endpoints",
+			Message: "the app at " + strconv.QuoteToASCII(pr.target.Host) + " has no healthy instance right now", Awaited: route.awaited}
 	}
 	ups := *route.upstreams.Load()
 	if pr.target.WantsInstance {
 		i := findInstance(route.Backends, pr.target.Instance)
 		if i < 0 {
-			return &ErrorResponse{Status: http.StatusBadRequest, Cause: "unknown_route", Message: "X-Cf-App-Instance must be APP:INDEX of a healthy instance; there is no " + strconv.QuoteToASCII(pr.target.Instance)}
+			return &ErrorResponse{Status: http.StatusBadRequest, Cause: "unknown_route",
+				Message: "X-Cf-App-Instance must be APP:INDEX of a healthy instance; there is no " + strconv.QuoteToASCII(pr.target.Instance)}
 		}
 		ups = ups[i : i+1]
 	}

@@ -63,8 +63,9 @@ func newPolicy(o *app.RouteOptions) *Policy {
 		Timeouts:  Timeouts{time.Duration(o.HeaderTimeout), time.Duration(o.IdleTimeout), time.Duration(o.TotalTimeout)},
 		rateLimit: newRateLimit(o.RateLimit, o.RateBurst), clientRateLimit: newRateLimit(o.ClientRateLimit, o.ClientRateBurst),
 		basicAuth: newBasicAuth(o.BasicAuth), redirectHTTPS: o.RedirectHTTPS,
-		errorPages: newErrorPages(o.ErrorPages), RequestHeaders: newHeaderRules(o.RequestHeaders), ResponseHeaders: newHeaderRules(o.ResponseHeaders),
-		AlwaysH2C: o.Protocol == app.ProtocolH2C, NeverH2C: o.Protocol == app.ProtocolHTTP1,
+		errorPages: newErrorPages(o.ErrorPages), RequestHeaders: newHeaderRules(o.RequestHeaders),
+		ResponseHeaders: newHeaderRules(o.ResponseHeaders),
+		AlwaysH2C:       o.Protocol == app.ProtocolH2C, NeverH2C: o.Protocol == app.ProtocolHTTP1,
 	}
 	if o.Retries != nil {
 		p.balance.MaxRetries = *o.Retries

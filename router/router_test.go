@@ -151,7 +151,8 @@ func TestErrorResponses(t *testing.T) {
 		{"known app without instance", "http://empty.lab/", nil, 503, "no_endpoints", `the app at "empty.lab" has no healthy instance right now`},
 		{"dead", "http://dead.lab/", nil, 502, "endpoint_failure", "no instance of the app could handle the request"},
 		{"this instance", "http://web.lab/", []string{"X-Cf-App-Instance", "web:0"}, 200, "", "a"},
-		{"no such instance", "http://web.lab/", []string{"X-Cf-App-Instance", "web:1"}, 400, "unknown_route", `X-Cf-App-Instance must be APP:INDEX of a healthy instance; there is no "web:1"`},
+		{"no such instance", "http://web.lab/", []string{"X-Cf-App-Instance", "web:1"}, 400, "unknown_route",
+			`X-Cf-App-Instance must be APP:INDEX of a healthy instance; there is no "web:1"`},
 		{"instance of another app", "http://web.lab/", []string{"X-Cf-App-Instance", "dead:0"}, 400, "unknown_route", ""},
 		{"no instance", "http://web.lab/", []string{"X-Cf-App-Instance", "web"}, 400, "unknown_route", ""},
 	}
@@ -212,7 +213,9 @@ func TestDeadInstanceIsEjected(t *testing.T) {
 	took := time.Since(start)
 	rests, tells := uint64(took/(500*time.Millisecond))+1, int32(took/(5*time.Second))+1
 	if n := told.Load(); s.Retries == 0 || s.Retries > rests || s.ConnectFailures != s.Retries || s.Ejections != 1 || n == 0 || n > tells {
-		t.Errorf("in %v: %d retries, %d failures to connect, %d ejections, %d calls of OnUnreachable; want 1 ejection, at most one attempt every 0.5 s and one call every 5 s", took, s.Retries, s.ConnectFailures, s.Ejections, n)
+		t.Errorf("in %v: %d retries, %d failures to connect, %d ejections, %d calls of OnUnreachable; "+
+			"want 1 ejection, at most one attempt every 0.5 s and one call every 5 s",
+			took, s.Retries, s.ConnectFailures, s.Ejections, n)
 	}
 	if s.Requests != 1000 {
 		t.Errorf("%d requests are counted, want 1000", s.Requests)

@@ -39,7 +39,8 @@ func TestProjectsShareNoRoute(t *testing.T) {
 
 // The app web of shop has the port 8080, and so a claim to the host of web in shop-8080.
 func TestHostsStayReserved(t *testing.T) {
-	running, stopped, onePath, rival := appStatus("web.shop-8080"), appStatus("web.shop-8080"), appStatus("web.shop-8080"), appStatus("web.shop")
+	running, stopped, onePath, rival := appStatus("web.shop-8080"),
+		appStatus("web.shop-8080"), appStatus("web.shop-8080"), appStatus("web.shop")
 	stopped.App.Stopped = true
 	onePath.App.Routes = []app.Route{{Host: "web-shop-8080", Path: "/api"}}
 	b := router.NewTableBuilder("lab", router.Ports{}, nil)

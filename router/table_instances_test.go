@@ -52,34 +52,50 @@ func TestBuildTable(t *testing.T) {
 		want string
 	}{
 		{"nothing", nil, ""},
-		{"default routes", []app.Status{webApp(nil, instanceOn(0, "b"))}, "web-8080.lab=web/0@b:60000 web-9090.lab=web/0@b:60001 web.lab=web/0@b:60000"},
+		{"default routes", []app.Status{webApp(nil, instanceOn(0, "b"))},
+			"web-8080.lab=web/0@b:60000 web-9090.lab=web/0@b:60001 web.lab=web/0@b:60000"},
 		{"local cell", []app.Status{webApp(w, instanceOn(0, "here"), instanceOn(1, "b"))}, "w.lab=web/0@10.0.0.1:8080,web/1@b:60002"},
-		{"local cell, no address of its own", []app.Status{webApp(w, with(instanceOn(0, "here"), func(i *app.Instance) { i.IP = "" }))}, "w.lab=web/0@here:60000"},
+		{"local cell, no address of its own",
+			[]app.Status{webApp(w, with(instanceOn(0, "here"), func(i *app.Instance) { i.IP = "" }))}, "w.lab=web/0@here:60000"},
 		{"IPv6", []app.Status{webApp(w, with(instanceOn(0, "b"), func(i *app.Instance) { i.Host = "fd00::1" }))}, "w.lab=web/0@[fd00::1]:60000"},
-		{"no host port", []app.Status{webApp(w, with(instanceOn(0, "b"), func(i *app.Instance) { i.Ports[0].Host = 0 }))}, "w.lab=web/0@10.0.0.1:8080"},
+		{"no host port", []app.Status{webApp(w, with(instanceOn(0, "b"), func(i *app.Instance) { i.Ports[0].Host = 0 }))},
+			"w.lab=web/0@10.0.0.1:8080"},
 		{"no ports", []app.Status{webApp(w, with(instanceOn(0, "b"), func(i *app.Instance) { i.Ports = nil }))}, "w.lab="},
-		{"no routes", []app.Status{{App: app.App{Name: "web", Routing: app.Routing{NoRoutes: true}}, Instances: []app.Instance{instanceOn(0, "b")}}}, ""},
+		{"no routes",
+			[]app.Status{{App: app.App{Name: "web", Routing: app.Routing{NoRoutes: true}}, Instances: []app.Instance{instanceOn(0, "b")}}}, ""},
 		{"no instances, ports named", []app.Status{{App: app.App{Name: "web", Spec: app.Spec{Ports: []int{80}}}}}, "web-80.lab= web.lab="},
 		{"only claimed", []app.Status{webApp(w, with(instanceOn(0, "b"), func(i *app.Instance) { i.State = app.Claimed }))}, "w.lab="},
-		{"not ready", []app.Status{webApp(w, with(instanceOn(0, "b"), func(i *app.Instance) { i.Unready = true }), instanceOn(1, "b"))}, "w.lab=web/1@b:60002"},
-		{"draining", []app.Status{webApp(w, with(instanceOn(0, "b"), func(i *app.Instance) { i.Draining = true }), instanceOn(1, "b"))}, "w.lab=web/1@b:60002"},
-		{"stopping", []app.Status{webApp(w, with(instanceOn(0, "b"), func(i *app.Instance) { i.Stopping = true }), instanceOn(1, "b"))}, "w.lab=web/1@b:60002"},
-		{"draining", []app.Status{webApp(w, with(instanceOn(0, "b"), func(i *app.Instance) { i.Draining = true }), instanceOn(1, "b"))}, "w.lab=web/1@b:60002"},
-		{"not ready", []app.Status{webApp(w, with(instanceOn(0, "b"), func(i *app.Instance) { i.Unready = true }), instanceOn(1, "b"))}, "w.lab=web/1@b:60002"},
+		{"not ready", []app.Status{webApp(w, with(instanceOn(0, "b"), func(i *app.Instance) { i.Unready = true }), instanceOn(1, "b"))},
+			"w.lab=web/1@b:60002"},
+		{"draining", []app.Status{webApp(w, with(instanceOn(0, "b"), func(i *app.Instance) { i.Draining = true }), instanceOn(1, "b"))},
+			"w.lab=web/1@b:60002"},
+		{"stopping", []app.Status{webApp(w, with(instanceOn(0, "b"), func(i *app.Instance) { i.Stopping = true }), instanceOn(1, "b"))},
+			"w.lab=web/1@b:60002"},
+		{"draining", []app.Status{webApp(w, with(instanceOn(0, "b"), func(i *app.Instance) { i.Draining = true }), instanceOn(1, "b"))},
+			"w.lab=web/1@b:60002"},
+		{"not ready", []app.Status{webApp(w, with(instanceOn(0, "b"), func(i *app.Instance) { i.Unready = true }), instanceOn(1, "b"))},
+			"w.lab=web/1@b:60002"},
 		{"stray", []app.Status{webApp(nil, with(instanceOn(0, "b"), func(i *app.Instance) { i.Stray = true }))}, "web.lab="},
-		{"one index twice: newer revision", []app.Status{webApp(w, instanceOn(0, "b"), with(instanceOn(0, "c"), func(i *app.Instance) { i.Revision = 1 }))}, "w.lab=web/0@c:60000"},
+		{"one index twice: newer revision",
+			[]app.Status{webApp(w, instanceOn(0, "b"), with(instanceOn(0, "c"), func(i *app.Instance) { i.Revision = 1 }))}, "w.lab=web/0@c:60000"},
 		{"one index twice: longer running", []app.Status{webApp(w,
 			with(instanceOn(0, "b"), func(i *app.Instance) { i.Since = now }),
 			with(instanceOn(0, "c"), func(i *app.Instance) { i.Since = now.Add(-time.Second) }))}, "w.lab=web/0@c:60000"},
 		{"by index", []app.Status{webApp(w, instanceOn(2, "b"), instanceOn(0, "b"))}, "w.lab=web/0@b:60000,web/2@b:60004"},
 		{"port of a route", []app.Status{webApp([]app.Route{{Host: "w", Port: 9090}}, instanceOn(0, "b"))}, "w.lab=web/0@b:60001"},
 		{"port nobody has", []app.Status{webApp([]app.Route{{Host: "w", Port: 1}}, instanceOn(0, "b"))}, "w.lab="},
-		{"hosts and paths", []app.Status{webApp([]app.Route{{Host: "X.org."}, {Host: "*"}, {Host: "*.y.org", Path: "/a/"}, {Host: "x.org", Path: "/"}}, instanceOn(0, "b"))},
+		{"hosts and paths",
+			[]app.Status{webApp([]app.Route{{Host: "X.org."}, {Host: "*"}, {Host: "*.y.org", Path: "/a/"}, {Host: "x.org", Path: "/"}},
+				instanceOn(0, "b"))},
 			"*.lab=web/0@b:60000 *.y.org/a=web/0@b:60000 x.org=web/0@b:60000"},
-		{"two ports, one route", []app.Status{webApp([]app.Route{{Host: "w"}, {Host: "w", Port: 8080}, {Host: "w", Port: 9090}}, instanceOn(0, "b"))}, "w.lab=web/0@b:60000,web/0@b:60001"},
+		{"two ports, one route",
+			[]app.Status{webApp([]app.Route{{Host: "w"}, {Host: "w", Port: 8080}, {Host: "w", Port: 9090}}, instanceOn(0, "b"))},
+			"w.lab=web/0@b:60000,web/0@b:60001"},
 		{"two apps, one route", []app.Status{
 			webApp(w, instanceOn(1, "b"), instanceOn(0, "b")),
-			{App: app.App{Name: "also", Routing: app.Routing{Routes: w}}, Instances: []app.Instance{with(instanceOn(5, "b"), func(i *app.Instance) { i.App = "also" })}},
+			{App: app.App{Name: "also", Routing: app.Routing{Routes: w}}, Instances: []app.Instance{
+				with(instanceOn(5, "b"), func(i *app.Instance) { i.App = "also" }),
+			}},
 		}, "w.lab=also/5@b:60010,web/0@b:60000,web/1@b:60002"},
 		{"host too long", []app.Status{webApp([]app.Route{{Host: strings.Repeat("a", 260)}}, instanceOn(0, "b"))}, ""},
 	}
@@ -102,9 +118,11 @@ func TestAppURLs(t *testing.T) {
 		want      string
 	}{
 		{webApp(nil, instanceOn(0, "b")), "http://lab:8080", "[http://web.lab:8080 http://web-9090.lab:8080]"},
-		{webApp([]app.Route{{Host: "web"}, {Host: "web-8080", Port: 8080}, {Host: "web-9090", Port: 9090}}, instanceOn(0, "b")), "http://lab", "[http://web.lab http://web-9090.lab]"},
+		{webApp([]app.Route{{Host: "web"}, {Host: "web-8080", Port: 8080}, {Host: "web-9090", Port: 9090}}, instanceOn(0, "b")), "http://lab",
+			"[http://web.lab http://web-9090.lab]"},
 		{webApp([]app.Route{{Host: "web-8080", Port: 8080}}, instanceOn(0, "b")), "http://lab", "[http://web-8080.lab]"},
-		{webApp([]app.Route{{Host: "w", Path: "/a"}, {Host: "x.org", Port: 9090}, {Host: "w", Path: "/a/", Port: 1}}), "https://lab", "[https://w.lab/a https://x.org]"},
+		{webApp([]app.Route{{Host: "w", Path: "/a"}, {Host: "x.org", Port: 9090}, {Host: "w", Path: "/a/", Port: 1}}), "https://lab",
+			"[https://w.lab/a https://x.org]"},
 		{app.Status{App: app.App{Name: "web"}}, "", "[http://web.lab]"},
 		{app.Status{App: app.App{Name: "web", Routing: app.Routing{NoRoutes: true}}}, "http://lab", "[]"},
 	}
@@ -121,7 +139,8 @@ func TestPreferTunnels(t *testing.T) {
 	s := webApp([]app.Route{{Host: "w"}}, instanceOn(0, "b"), older, instanceOn(2, "c"))
 	shared := s.Instances
 	router.PreferTunnels(&s, map[string]netip.Prefix{"b": netip.MustParsePrefix("10.0.0.0/24")})
-	if got, want := formatTable(router.BuildTable([]app.Status{s}, "lab", nil)), "w.lab=web/0@10.0.0.1:8080,web/1@b:60002,web/2@c:60004"; got != want {
+	got, want := formatTable(router.BuildTable([]app.Status{s}, "lab", nil)), "w.lab=web/0@10.0.0.1:8080,web/1@b:60002,web/2@c:60004"
+	if got != want {
 		t.Errorf("\n got %s\nwant %s", got, want)
 	}
 	if shared[0].Ports[0].Host != 60000 {

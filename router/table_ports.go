@@ -27,7 +27,8 @@ func (p Ports) Has(port int) bool { return port != 0 && (port == p.HTTP || port 
 func localhostRules(s *app.Status, ports Ports) []hostRule {
 	var rules []hostRule
 	plain := 0
-	if i := slices.IndexFunc(s.App.PortRoutes, func(r app.PortRoute) bool { return r.Protocol == app.TCP && r.ExternalPort == ports.HTTP }); i >= 0 {
+	i := slices.IndexFunc(s.App.PortRoutes, func(r app.PortRoute) bool { return r.Protocol == app.TCP && r.ExternalPort == ports.HTTP })
+	if i >= 0 {
 		plain = s.App.PortRoutes[i].Port
 	}
 	for _, r := range s.App.PortRoutes {

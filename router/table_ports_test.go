@@ -26,7 +26,8 @@ func portApp(name string, since int64, routes ...app.PortRoute) app.Status {
 // that asked for the router's port, and the next one when that is gone.
 func TestLocalhost(t *testing.T) {
 	b := router.NewTableBuilder("lab", router.Ports{HTTP: 80, HTTPS: 443}, nil)
-	web, second := portApp("web", 1, app.PortRoute{ExternalPort: 80, Port: 9090}), portApp("a", 2, app.PortRoute{ExternalPort: 80}, app.PortRoute{ExternalPort: 443}, app.PortRoute{ExternalPort: 5432})
+	web, second := portApp("web", 1, app.PortRoute{ExternalPort: 80, Port: 9090}),
+		portApp("a", 2, app.PortRoute{ExternalPort: 80}, app.PortRoute{ExternalPort: 443}, app.PortRoute{ExternalPort: 5432})
 	one := portApp("one", 3, app.PortRoute{ExternalPort: 80, Address: netip.MustParseAddr("10.0.0.1")})
 	for _, s := range []*app.Status{&second, &web, &one} {
 		b.Set(s)
@@ -39,7 +40,9 @@ func TestLocalhost(t *testing.T) {
 		return strings.Join(append(all, fmt.Sprint("https", table.LookupPort("localhost", 443), table.LookupPort("localhost", 5432))), ", ")
 	}
 	table := b.Table()
-	if got, want := who(table), "localhost[web], LocalHost:8080[web], 127.0.0.1[web], [::1]:80[web], 10.0.0.1:80[one], web[], localhost.example[], [], https[a] []"; got != want {
+	if got, want := who(table),
+		"localhost[web], LocalHost:8080[web], 127.0.0.1[web], [::1]:80[web], "+
+			"10.0.0.1:80[one], web[], localhost.example[], [], https[a] []"; got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}
 	for _, r := range table.Routes() {

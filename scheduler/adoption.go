@@ -39,7 +39,9 @@ func (a *adoption) add(in app.Instance, exists bool) {
 		a.addTask(in, stray)
 		return
 	}
-	spec.AppStatus = app.AppStatus{Revision: spec.Revision, CreatedAt: spec.CreatedAt, HostLabel: spec.HostLabel, ProjectHosts: spec.ProjectHosts}
+	spec.AppStatus = app.AppStatus{
+		Revision: spec.Revision, CreatedAt: spec.CreatedAt, HostLabel: spec.HostLabel, ProjectHosts: spec.ProjectHosts,
+	}
 	if !slices.ContainsFunc(a.revisions, func(r app.Revision) bool { return r.App.Name == spec.Name && r.App.Revision == spec.Revision }) {
 		a.revisions = append(a.revisions, app.Revision{App: spec, At: time.Now().UTC(), Cause: "adopted"})
 	}
@@ -49,7 +51,9 @@ func (a *adoption) add(in app.Instance, exists bool) {
 	}
 	spec.Instances = instances
 	a.apps[in.App] = spec
-	a.placements = append(a.placements, app.Placement{ID: in.ID, App: in.App, Index: in.Index, Cell: in.Cell, Revision: in.Revision, At: time.Now().UTC()})
+	a.placements = append(a.placements, app.Placement{
+		ID: in.ID, App: in.App, Index: in.Index, Cell: in.Cell, Revision: in.Revision, At: time.Now().UTC(),
+	})
 	a.adopted = append(a.adopted, in)
 }
 
@@ -68,5 +72,7 @@ func (a *adoption) addTask(in app.Instance, stray app.Assignment) {
 }
 
 func (a *adoption) change() app.StoreChange {
-	return app.StoreChange{PutTasks: a.tasks, PutApps: slices.Collect(maps.Values(a.apps)), PutRevisions: a.revisions, PutPlacements: a.placements}
+	return app.StoreChange{
+		PutTasks: a.tasks, PutApps: slices.Collect(maps.Values(a.apps)), PutRevisions: a.revisions, PutPlacements: a.placements,
+	}
 }

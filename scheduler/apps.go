@@ -83,7 +83,9 @@ func (s *Scheduler) findApp(name string) (app.App, bool) {
 
 // changeApp writes the app that update returns, and then calls emit for the events. The
 // error is app.ErrNotFound if there is no such app.
-func (s *Scheduler) changeApp(name string, update func(app.App) (app.App, app.StoreChange, error), emit func(before, after app.App)) (app.App, error) {
+func (s *Scheduler) changeApp(
+	name string, update func(app.App) (app.App, app.StoreChange, error), emit func(before, after app.App),
+) (app.App, error) {
 	s.writeMu.Lock()
 	defer s.writeMu.Unlock()
 	before, ok := s.findApp(name)
@@ -145,7 +147,9 @@ func (s *Scheduler) SetClient(ctx context.Context, name, client string, connecte
 func scaleTo(instances int) func(app.App) (app.App, app.StoreChange, error) {
 	return func(a app.App) (app.App, app.StoreChange, error) {
 		if a.Global {
-			return a, app.StoreChange{}, app.Invalid("app %q runs one instance on each cell, so it can't be scaled: 'ltc stop %s' stops it, and 'ltc update %s --global=false' lets you choose the number", a.Name, a.Name, a.Name)
+			return a, app.StoreChange{}, app.Invalid("app %q runs one instance on each cell, so it can't be scaled: "+
+				"'ltc stop %s' stops it, and 'ltc update %s --global=false' lets you choose the number",
+				a.Name, a.Name, a.Name)
 		}
 		a.Instances = instances
 		return a, app.StoreChange{}, nil
@@ -182,7 +186,8 @@ func (s *Scheduler) Update(ctx context.Context, a app.App, o app.RolloutOptions)
 func (s *Scheduler) prepareUpdate(ctx context.Context, a app.App, o app.RolloutOptions) func(app.App) (app.App, app.StoreChange, error) {
 	return func(now app.App) (app.App, app.StoreChange, error) {
 		if a.Revision != now.Revision {
-			return now, app.StoreChange{}, fmt.Errorf("app %q is at revision %d and not at %d: it was %w", a.Name, now.Revision, a.Revision, app.ErrConflict)
+			return now, app.StoreChange{}, fmt.Errorf("app %q is at revision %d and not at %d: it was %w",
+				a.Name, now.Revision, a.Revision, app.ErrConflict)
 		}
 		a.AppStatus = now.AppStatus
 		a, err := s.withExternalPorts(a, now)
@@ -219,7 +224,9 @@ func (s *Scheduler) newRevision(now, a app.App, o app.RolloutOptions, cause stri
 	a.Rollout = newRollout(now, a.Revision, o)
 	r := app.Revision{App: a, At: time.Now().UTC(), Cause: cause}
 	r.App.Rollout = nil
-	return a, app.StoreChange{PutRevisions: []app.Revision{r}, DeleteRevisions: s.unneededRevisions(revisions, now.Revision, a.Rollout.From)}, nil
+	return a, app.StoreChange{
+		PutRevisions: []app.Revision{r}, DeleteRevisions: s.unneededRevisions(revisions, now.Revision, a.Rollout.From),
+	}, nil
 }
 
 func newRollout(now app.App, to uint64, o app.RolloutOptions) *app.Rollout {
@@ -352,7 +359,9 @@ func (s *Scheduler) Restart(ctx context.Context, name string, index int) (app.Ap
 		return now, c, nil
 	}, func(_, after app.App) {
 		if index >= 0 {
-			s.cfg.EmitEvent(app.Event{Kind: app.EventInstanceRestarted, App: name, Index: index, Actor: app.ActorFromContext(ctx), Message: "its container is replaced"})
+			s.cfg.EmitEvent(app.Event{
+				Kind: app.EventInstanceRestarted, App: name, Index: index, Actor: app.ActorFromContext(ctx), Message: "its container is replaced",
+			})
 			return
 		}
 		s.emitAppEvent(ctx, app.EventAppUpdated, name, "the containers of all instances are replaced")

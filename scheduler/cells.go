@@ -114,8 +114,10 @@ func (s *Scheduler) Drain(ctx context.Context, cell string, maxInFlight int) err
 	if err := s.checkCellExists(cell); err != nil {
 		return err
 	}
-	e := app.Event{Kind: app.EventCellDraining, Cell: cell, Actor: app.ActorFromContext(ctx), Message: "its instances move to other cells and it gets no new ones"}
-	return s.commitDrain(app.StoreChange{PutDrains: []app.CellDrain{{Cell: cell, Draining: true, MaxInFlight: maxInFlight, At: time.Now().UTC()}}}, e)
+	e := app.Event{Kind: app.EventCellDraining, Cell: cell, Actor: app.ActorFromContext(ctx),
+		Message: "its instances move to other cells and it gets no new ones"}
+	return s.commitDrain(
+		app.StoreChange{PutDrains: []app.CellDrain{{Cell: cell, Draining: true, MaxInFlight: maxInFlight, At: time.Now().UTC()}}}, e)
 }
 
 // Undrain makes a cell available for scheduling again.

@@ -30,15 +30,20 @@ func parseCron(expr, zone string) (cronSchedule, error) {
 		return cronSchedule{}, app.Invalid("there is no time zone %.60q: write it as Europe/Berlin, or leave it out for UTC", zone)
 	}
 	if len(expr) > app.MaxCronBytes || strings.Contains(expr, "TZ=") {
-		return cronSchedule{}, app.Invalid("invalid schedule %.60q: use at most %d characters, and set the time zone separately", expr, app.MaxCronBytes)
+		return cronSchedule{}, app.Invalid("invalid schedule %.60q: use at most %d characters, and set the time zone separately",
+			expr, app.MaxCronBytes)
 	}
-	parser, err := cron.TryNewParser(cron.SecondOptional | cron.Minute | cron.Hour | cron.Dom | cron.Month | cron.Dow | cron.Descriptor | cron.DowOrDom)
+	parser, err := cron.TryNewParser(
+		cron.SecondOptional | cron.Minute | cron.Hour | cron.Dom | cron.Month | cron.Dow | cron.Descriptor | cron.DowOrDom)
 	if err != nil {
 		return cronSchedule{}, err
 	}
 	parsed, err := parser.Parse("CRON_TZ=UTC " + strings.TrimSpace(expr))
 	if err != nil {
-		return cronSchedule{}, app.Invalid("invalid schedule %.60q: write it as \"MINUTE HOUR DAY MONTH WEEKDAY\", such as \"30 4 * * *\", or as @hourly, @daily or @every 10m (%v)", expr, err)
+		return cronSchedule{},
+			app.Invalid("invalid schedule %.60q: "+
+				"write it as \"MINUTE HOUR DAY MONTH WEEKDAY\", such as \"30 4 * * *\", or as @hourly, @daily or @every 10m (%v)",
+				expr, err)
 	}
 	spec, ok := parsed.(*cron.SpecSchedule)
 	if !ok { // @every, which doesn't depend on clocks

@@ -142,7 +142,8 @@ func TestCatchUp(t *testing.T) {
 
 // FuzzParseCron checks that no expression panics, and that times only move forward.
 func FuzzParseCron(f *testing.F) {
-	for _, s := range []string{"* * * * *", "*/5 0-23 1,15 JAN-DEC SUN", "@every 1h30m", "@weekly", "0 0 L * ?", "1-0 * * * *", "* * * * * *", "@every -1s", "*/0 * * * *", "0 0 31 2 *"} {
+	for _, s := range []string{"* * * * *", "*/5 0-23 1,15 JAN-DEC SUN", "@every 1h30m", "@weekly",
+		"0 0 L * ?", "1-0 * * * *", "* * * * * *", "@every -1s", "*/0 * * * *", "0 0 31 2 *"} {
 		f.Add(s, "Europe/Berlin")
 		f.Add(s, "")
 	}

@@ -39,7 +39,8 @@ func TestOpenRequestsAreShownAndCutsReported(t *testing.T) {
 		}
 		return in.OpenRequests.Total() > 0
 	})
-	if left := time.Until(in.DrainUntil); !in.Draining || in.OpenRequests.String() != "1 upload and 2 WebSockets" || left > 5*time.Minute || left < 4*time.Minute {
+	left := time.Until(in.DrainUntil)
+	if !in.Draining || in.OpenRequests.String() != "1 upload and 2 WebSockets" || left > 5*time.Minute || left < 4*time.Minute {
 		t.Errorf("got %+v, want one that waits five minutes for an upload and two WebSockets", in)
 	}
 	a.Stopped, a.DrainTimeout = true, app.Duration(time.Millisecond)

@@ -21,13 +21,16 @@ const unplaceableEventInterval = time.Minute
 
 // emitAppEvent emits an event about a whole app, with the user of ctx as its actor.
 func (s *Scheduler) emitAppEvent(ctx context.Context, kind, name, format string, args ...any) {
-	s.cfg.EmitEvent(app.Event{Kind: kind, App: name, Index: app.NoIndex, Actor: app.ActorFromContext(ctx), Message: fmt.Sprintf(format, args...)})
+	s.cfg.EmitEvent(app.Event{
+		Kind: kind, App: name, Index: app.NoIndex, Actor: app.ActorFromContext(ctx), Message: fmt.Sprintf(format, args...),
+	})
 }
 
 // emitRolloutStarted emits an event if an app has a rollout to its current revision.
 func (s *Scheduler) emitRolloutStarted(ctx context.Context, a app.App) {
 	if r := a.Rollout; r != nil && r.To == a.Revision && !r.Ended() {
-		s.emitAppEvent(ctx, app.EventRolloutStarted, a.Name, "%s update of %d instances from revision %d to %d%s", r.Strategy, a.DesiredInstances(), r.From, r.To, r.Strategy.Caveat(&a))
+		s.emitAppEvent(ctx, app.EventRolloutStarted, a.Name, "%s update of %d instances from revision %d to %d%s",
+			r.Strategy, a.DesiredInstances(), r.From, r.To, r.Strategy.Caveat(&a))
 	}
 }
 
@@ -71,7 +74,9 @@ func (s *Scheduler) emitPlanEvents(d placement.Decision, cells []app.Cell) {
 		es = append(es, e)
 	}
 	s.emitLimited(append(es, s.placementEvents(d.Start, cells)...))
-	kinds := map[app.RolloutState]string{app.RolloutPaused: app.EventRolloutPaused, app.RolloutDone: app.EventRolloutDone, app.RolloutFailed: app.EventRolloutFailed}
+	kinds := map[app.RolloutState]string{
+		app.RolloutPaused: app.EventRolloutPaused, app.RolloutDone: app.EventRolloutDone, app.RolloutFailed: app.EventRolloutFailed,
+	}
 	for _, t := range d.Rollouts {
 		if kind := kinds[t.State]; kind != "" {
 			s.emitAppEvent(context.Background(), kind, t.App, "%s", rolloutText(t))
@@ -175,7 +180,8 @@ func (c *eventLimiter) closeWindows(now time.Time) (es []app.Event) {
 		}
 		delete(c.counts, k)
 		if l.suppressed > 0 {
-			es = append(es, app.Event{Kind: k.kind, App: k.app, Index: app.NoIndex, Count: l.suppressed, Message: fmt.Sprintf("and %d more within %s", l.suppressed, now.Sub(l.since).Round(time.Second))})
+			es = append(es, app.Event{Kind: k.kind, App: k.app, Index: app.NoIndex, Count: l.suppressed,
+				Message: fmt.Sprintf("and %d more within %s", l.suppressed, now.Sub(l.since).Round(time.Second))})
 		}
 	}
 	slices.SortFunc(es, func(a, b app.Event) int {
@@ -258,7 +264,8 @@ func cellEvent(c app.Cell, was app.CellState) (app.Event, bool) {
 	switch {
 	case c.State == app.CellAlive && was == "":
 		e.Kind = app.EventCellJoined
-		e.Message = fmt.Sprintf("at %s, with %d MiB memory, %d MiB disk and room for %d containers", c.Address, c.Capacity.MemoryMB, c.Capacity.DiskMB, c.Capacity.Containers)
+		e.Message = fmt.Sprintf("at %s, with %d MiB memory, %d MiB disk and room for %d containers",
+			c.Address, c.Capacity.MemoryMB, c.Capacity.DiskMB, c.Capacity.Containers)
 	case c.State == app.CellAlive:
 		e.Kind, e.Message = app.EventCellBack, "it answers again"
 	case c.State == app.CellSuspect:

@@ -41,20 +41,26 @@ func TestReportDiffer(t *testing.T) {
 		before, after []app.Instance
 		want          string
 	}{
-		"nothing":                {none, none, ""},
-		"the same":               {list(run(app.Running)), list(run(app.Running)), ""},
-		"claimed":                {none, list(run(app.Claimed)), "instance.claimed instance.started"},
-		"quick":                  {none, list(run(app.Running)), "instance.claimed instance.running"},
-		"pulled":                 {list(run(app.Claimed)), list(run(app.Claimed, pulls)), "instance.pulling"},
-		"still pulled":           {list(run(app.Claimed, pulls)), list(run(app.Claimed, pulls)), ""},
-		"started":                {list(run(app.Claimed, pulls, crashes(1, ""))), list(run(app.Claimed, crashes(1, ""), started)), "instance.started"},
-		"came up":                {list(run(app.Claimed)), list(run(app.Running)), "instance.running"},
-		"crashed":                {list(run(app.Running)), list(run(app.Crashed, crashes(1, "exited"))), "instance.crashed"},
-		"crashed and came up":    {list(run(app.Running)), list(run(app.Running, crashes(1, "exited"))), "instance.crashed instance.running"},
-		"twice between":          {list(run(app.Running)), list(run(app.Running, crashes(2, "exited"))), "instance.crashed instance.running"},
-		"loops":                  {list(run(app.Crashed, crashes(5, "exited"))), list(run(app.Crashed, crashes(6, "exited"))), ""},
-		"loops on":               {list(run(app.Crashed, crashes(7, "exited"))), list(run(app.Crashed, crashes(8, "exited"))), "instance.crashed"},
-		"loops for a new reason": {list(run(app.Crashed, crashes(5, "exited"))), list(run(app.Crashed, crashes(6, "killed"))), "instance.crashed"},
+		"nothing":      {none, none, ""},
+		"the same":     {list(run(app.Running)), list(run(app.Running)), ""},
+		"claimed":      {none, list(run(app.Claimed)), "instance.claimed instance.started"},
+		"quick":        {none, list(run(app.Running)), "instance.claimed instance.running"},
+		"pulled":       {list(run(app.Claimed)), list(run(app.Claimed, pulls)), "instance.pulling"},
+		"still pulled": {list(run(app.Claimed, pulls)), list(run(app.Claimed, pulls)), ""},
+		"started": {
+			list(run(app.Claimed, pulls, crashes(1, ""))), list(run(app.Claimed, crashes(1, ""), started)), "instance.started",
+		},
+		"came up":             {list(run(app.Claimed)), list(run(app.Running)), "instance.running"},
+		"crashed":             {list(run(app.Running)), list(run(app.Crashed, crashes(1, "exited"))), "instance.crashed"},
+		"crashed and came up": {list(run(app.Running)), list(run(app.Running, crashes(1, "exited"))), "instance.crashed instance.running"},
+		"twice between":       {list(run(app.Running)), list(run(app.Running, crashes(2, "exited"))), "instance.crashed instance.running"},
+		"loops":               {list(run(app.Crashed, crashes(5, "exited"))), list(run(app.Crashed, crashes(6, "exited"))), ""},
+		"loops on": {
+			list(run(app.Crashed, crashes(7, "exited"))), list(run(app.Crashed, crashes(8, "exited"))), "instance.crashed",
+		},
+		"loops for a new reason": {
+			list(run(app.Crashed, crashes(5, "exited"))), list(run(app.Crashed, crashes(6, "killed"))), "instance.crashed",
+		},
 		"up in a loop":           {list(run(app.Crashed, crashes(5, ""))), list(run(app.Running, crashes(5, ""))), ""},
 		"not ready":              {list(run(app.Running)), list(run(app.Running, unready)), "instance.unready"},
 		"starts slowly":          {list(run(app.Claimed)), list(run(app.Running, unready)), "instance.running"},
@@ -132,7 +138,8 @@ func TestEventLimiter(t *testing.T) {
 	var c eventLimiter
 	var es []app.Event
 	for i := range 1000 {
-		es = append(es, app.Event{Kind: app.EventInstancePlaced, App: "web", Index: i}, app.Event{Kind: app.EventInstanceClaimed, App: "db", Index: i})
+		es = append(es, app.Event{Kind: app.EventInstancePlaced, App: "web", Index: i},
+			app.Event{Kind: app.EventInstanceClaimed, App: "db", Index: i})
 	}
 	now := time.Now()
 	if got := c.limit(append(es, app.Event{Kind: app.EventAppCreated, App: "web"}), now); len(got) != 2*maxEventsPerWindow+1 {
@@ -152,7 +159,9 @@ func TestEventLimiter(t *testing.T) {
 
 func TestUnplaceableEventOncePerApp(t *testing.T) {
 	var got []string
-	s := &Scheduler{unplaceableEvents: map[string]unplaceableEvent{}, cfg: Config{EmitEvent: func(e app.Event) { got = append(got, fmt.Sprint(e.App, e.Count, e.Message)) }}}
+	s := &Scheduler{unplaceableEvents: map[string]unplaceableEvent{}, cfg: Config{EmitEvent: func(e app.Event) {
+		got = append(got, fmt.Sprint(e.App, e.Count, e.Message))
+	}}}
 	refused := func(n int, why string) (rs []app.Unplaceable) {
 		for i := range n {
 			rs = append(rs, app.Unplaceable{App: "web", Index: i, Reason: why})
@@ -173,7 +182,9 @@ func TestUnplaceableEventOncePerApp(t *testing.T) {
 }
 
 func TestChangedFieldsHideValues(t *testing.T) {
-	a := app.App{Name: "web", Spec: app.Spec{Image: "nginx", Env: map[string]string{"PASSWORD": "hunter2"}}, AppStatus: app.AppStatus{Revision: 1}}
+	a := app.App{
+		Name: "web", Spec: app.Spec{Image: "nginx", Env: map[string]string{"PASSWORD": "hunter2"}}, AppStatus: app.AppStatus{Revision: 1},
+	}
 	b := a
 	b.Image, b.Env, b.Revision = "nginx:2", map[string]string{"PASSWORD": "hunter3"}, 2
 	if got := changedFields(a, b); got != "image, env" {

@@ -42,7 +42,9 @@ func TestDisabledFeatureStopsApps(t *testing.T) {
 	if !placed("pushed", 1)() || !placed("bundled", 1)() {
 		t.Errorf("other apps stopped, too: %+v", s.Statuses())
 	}
-	if a, err := s.Create(ctx, app.App{Name: "late", Spec: app.Spec{Image: "redis", Digest: digest}, Scale: app.Scale{Instances: 1}}.WithDefaults()); err != nil || a.DisabledBy != app.FeatureDockerImages {
+	if a, err := s.Create(ctx, app.App{
+		Name: "late", Spec: app.Spec{Image: "redis", Digest: digest}, Scale: app.Scale{Instances: 1},
+	}.WithDefaults()); err != nil || a.DisabledBy != app.FeatureDockerImages {
 		t.Errorf("an app that was created while it is disabled: %+v %v", a, err)
 	}
 	if a, err := s.Scale(ctx, "other", 3); err != nil || a.DesiredInstances() != 0 {

@@ -75,7 +75,9 @@ type reportKey struct{ cell, id string }
 
 func newIndex() index {
 	return index{placementsByApp: map[string]placementSet{}, placementsByCell: map[string]placementSet{},
-		reportedByApp: map[string]map[reportKey]*app.Instance{}, globalApps: map[string]bool{}, unprovenApps: map[string]bool{}, nextProvenCheck: map[string]time.Time{}, changedApps: map[string]bool{}, changedCells: map[string]bool{}, usageByCell: map[string]cellUsage{}}
+		reportedByApp: map[string]map[reportKey]*app.Instance{}, globalApps: map[string]bool{}, unprovenApps: map[string]bool{},
+		nextProvenCheck: map[string]time.Time{}, changedApps: map[string]bool{},
+		changedCells: map[string]bool{}, usageByCell: map[string]cellUsage{}}
 }
 
 // putNested sets m[of][key].
@@ -161,7 +163,8 @@ func (s *Scheduler) internStrings(is, was *app.Instance) {
 		p := s.placements.get(is.ID)
 		was = &app.Instance{ID: p.ID, App: p.App, Cell: p.Cell}
 	}
-	for _, pair := range [][2]*string{{&is.ID, &was.ID}, {&is.App, &was.App}, {&is.Cell, &was.Cell}, {&is.GUID, &was.GUID}, {&is.IP, &was.IP}, {&is.Host, &was.Host}, {(*string)(&is.State), (*string)(&was.State)}} {
+	for _, pair := range [][2]*string{{&is.ID, &was.ID}, {&is.App, &was.App}, {&is.Cell, &was.Cell},
+		{&is.GUID, &was.GUID}, {&is.IP, &was.IP}, {&is.Host, &was.Host}, {(*string)(&is.State), (*string)(&was.State)}} {
 		if *pair[0] == *pair[1] {
 			*pair[0] = *pair[1]
 		}
@@ -204,7 +207,8 @@ func (s *Scheduler) publishDifference(was, is *app.Instance) {
 
 // samePlanInput reports whether a and b are the same for a plan.
 func samePlanInput(a, b app.Instance) bool {
-	return a.ID == b.ID && a.State == b.State && a.Unready == b.Unready && a.Stopping == b.Stopping && a.Crashes == b.Crashes && a.Stray == b.Stray
+	return a.ID == b.ID && a.State == b.State && a.Unready == b.Unready &&
+		a.Stopping == b.Stopping && a.Crashes == b.Crashes && a.Stray == b.Stray
 }
 
 // reportedInstance returns the instance of a placement as its cell reports it.

@@ -21,14 +21,17 @@ type portRouteOwner struct {
 // the same route before the change (had), or the first free one in the range. taken returns
 // what uses the port of a route, or "", and shared whether a route can have it nevertheless.
 // The error is app.ErrPortInUse if a requested port is taken, or no port is free.
-func assignPorts(routes, had []app.PortRoute, taken func(app.PortRoute) string, shared func(app.PortRoute) bool, from portRange) ([]app.PortRoute, error) {
+func assignPorts(
+	routes, had []app.PortRoute, taken func(app.PortRoute) string, shared func(app.PortRoute) bool, from portRange,
+) ([]app.PortRoute, error) {
 	routes = slices.Clone(routes)
 	for _, r := range routes {
 		if r.ExternalPort == 0 || shared(r) {
 			continue
 		}
 		if who := taken(r); who != "" {
-			return nil, portError("cannot add the %s route %s: port %d is %s; choose another, or auto for any free port", r.Protocol, r, r.ExternalPort, who)
+			return nil, portError("cannot add the %s route %s: port %d is %s; choose another, or auto for any free port",
+				r.Protocol, r, r.ExternalPort, who)
 		}
 	}
 	for i := range routes {
@@ -46,7 +49,8 @@ func assignPorts(routes, had []app.PortRoute, taken func(app.PortRoute) string, 
 		}); at >= 0 {
 			r.ExternalPort = had[at].ExternalPort
 		} else if r.ExternalPort = from.firstFree(free); r.ExternalPort == 0 {
-			return nil, portError("no port from %d to %d is free for a %s route: choose one outside this range, or extend it with --tcp-ports", from.first, from.last, r.Protocol)
+			return nil, portError("no port from %d to %d is free for a %s route: choose one outside this range, or extend it with --tcp-ports",
+				from.first, from.last, r.Protocol)
 		}
 	}
 	return routes, nil

@@ -256,7 +256,9 @@ func (s *Scheduler) cellNetwork(cell string) *app.CellNetwork {
 	if !ok {
 		return nil
 	}
-	n := &app.CellNetwork{Range: s.network.Range, Subnet: c.Subnet, NoHostPorts: c.NoHostPorts, Domains: s.network.Domains, Egress: map[string]app.Egress{}}
+	n := &app.CellNetwork{
+		Range: s.network.Range, Subnet: c.Subnet, NoHostPorts: c.NoHostPorts, Domains: s.network.Domains, Egress: map[string]app.Egress{},
+	}
 	n.Nodes, n.Sources = app.MergeNodes(slices.Collect(maps.Values(s.network.Nodes))...), s.network.ContainerSources(cell)
 	for name, p := range s.projects {
 		if p.Egress != nil {

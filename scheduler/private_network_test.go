@@ -30,7 +30,9 @@ func TestPrivateNetwork(t *testing.T) {
 	if err != nil || !web.App.Address.IsValid() {
 		t.Fatalf("the address of web is %v: %v", web.App.Address, err)
 	}
-	db, err := s.Create(t.Context(), app.App{Name: "db.shop", Spec: app.Spec{Image: "img", MemoryMB: 64}, Scale: app.Scale{Instances: 1}}.WithDefaults())
+	db, err := s.Create(t.Context(), app.App{
+		Name: "db.shop", Spec: app.Spec{Image: "img", MemoryMB: 64}, Scale: app.Scale{Instances: 1},
+	}.WithDefaults())
 	if err != nil || !db.Address.IsValid() || db.Address == web.App.Address {
 		t.Errorf("db got the address %v, %v; web has %v", db.Address, err, web.App.Address)
 	}
@@ -130,7 +132,9 @@ func TestCellsLearnWhatProjectsMayConnectTo(t *testing.T) {
 		}
 		feed := s.Subscribe(changes.Key{Kind: changes.DesiredState, Name: "a"})
 		feed.Next()
-		if _, err := s.ChangeProject(t.Context(), "shop", func(p app.Project) app.Project { return p.WithEgress(app.Egress{Allow: []app.EgressRule{r}}) }); err != nil {
+		if _, err := s.ChangeProject(t.Context(), "shop", func(p app.Project) app.Project {
+			return p.WithEgress(app.Egress{Allow: []app.EgressRule{r}})
+		}); err != nil {
 			t.Fatal(err)
 		}
 		if told, _ := feed.Next(); len(told) == 0 {

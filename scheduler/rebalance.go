@@ -24,7 +24,9 @@ func (s *Scheduler) RebalanceStatus() app.RebalanceStatus {
 	moves := placement.PlanRebalance(f, 0)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return app.RebalanceStatus{Running: s.rebalancing.maxInFlight > 0, InFlight: len(s.rebalancing.moving), Moves: append([]app.RebalanceMove{}, moves...)}
+	return app.RebalanceStatus{
+		Running: s.rebalancing.maxInFlight > 0, InFlight: len(s.rebalancing.moving), Moves: append([]app.RebalanceMove{}, moves...),
+	}
 }
 
 // Rebalance moves instances until cells and zones are balanced as if everything had been
@@ -45,7 +47,8 @@ func (s *Scheduler) Rebalance(ctx context.Context, maxInFlight int) (app.Rebalan
 	s.mu.Lock()
 	s.rebalancing.maxInFlight = maxInFlight
 	s.mu.Unlock()
-	s.cfg.EmitEvent(app.Event{Kind: app.EventRebalanceStarted, Index: app.NoIndex, Actor: app.ActorFromContext(ctx), Message: fmt.Sprintf("%d instances to move", len(b.Moves))})
+	s.cfg.EmitEvent(app.Event{Kind: app.EventRebalanceStarted, Index: app.NoIndex,
+		Actor: app.ActorFromContext(ctx), Message: fmt.Sprintf("%d instances to move", len(b.Moves))})
 	s.planRequested.Notify()
 	b.Running = true
 	return b, nil
@@ -90,7 +93,9 @@ func (s *Scheduler) startMoves(cells []app.Cell) error {
 	}
 	for _, m := range moves {
 		s.cfg.Log.Info("instance moves", "app", m.App, "instance", m.Index, "cell", m.To, "reason", m.Reason)
-		s.cfg.EmitEvent(app.Event{Kind: app.EventInstanceMoved, App: m.App, Index: m.Index, Cell: m.To, Instance: m.ID, Message: "from " + m.From + ": " + m.Reason})
+		s.cfg.EmitEvent(app.Event{
+			Kind: app.EventInstanceMoved, App: m.App, Index: m.Index, Cell: m.To, Instance: m.ID, Message: "from " + m.From + ": " + m.Reason,
+		})
 	}
 	if done {
 		s.cfg.EmitEvent(app.Event{Kind: app.EventRebalanceEnded, Index: app.NoIndex, Message: "nothing left to move"})
@@ -109,7 +114,8 @@ func (s *Scheduler) remainingMoves() int {
 // rebalanceToNewCell starts a slow rebalance when a cell joins, if Config.RebalanceNewCells
 // is set. It ignores the cells that join after a start of the brain. The caller holds s.mu.
 func (s *Scheduler) rebalanceToNewCell(was, is app.Cell) {
-	if s.cfg.RebalanceNewCells && is.State == app.CellAlive && (was.State == "" || was.State == app.CellDead) && time.Since(s.started) > s.cfg.RestartGrace {
+	if s.cfg.RebalanceNewCells && is.State == app.CellAlive &&
+		(was.State == "" || was.State == app.CellDead) && time.Since(s.started) > s.cfg.RestartGrace {
 		s.rebalancing.maxInFlight = max(s.rebalancing.maxInFlight, 1)
 	}
 }

@@ -269,7 +269,9 @@ func TestAdoptAndDiscardStrays(t *testing.T) {
 		old := webApp(2)
 		old.Revision = 4
 		id := fmt.Sprint("old", i)
-		report.Instances = append(report.Instances, app.Instance{ID: id, App: "web", Index: i, Revision: 4, Cell: "a", State: app.Running, Stray: true})
+		report.Instances = append(report.Instances, app.Instance{
+			ID: id, App: "web", Index: i, Revision: 4, Cell: "a", State: app.Running, Stray: true,
+		})
 		report.Strays = append(report.Strays, app.Assignment{ID: id, Index: i, App: old})
 	}
 	report.Instances = append(report.Instances, app.Instance{ID: "x", App: "other", Cell: "a", State: app.Running, Stray: true})

@@ -35,14 +35,17 @@ func newLargeCluster(b testing.TB, apps, each int) *largeCluster {
 			Capacity: app.Resources{MemoryMB: 64 << 10, DiskMB: 1 << 20, Containers: 600}})
 	}
 	changed := make(chan struct{})
-	s, err := New(Config{Store: discardStore{}, Members: func() ([]app.Cell, <-chan struct{}) { return l.cells, changed }, RestartGrace: time.Minute,
+	s, err := New(Config{Store: discardStore{},
+		Members: func() ([]app.Cell, <-chan struct{}) { return l.cells, changed }, RestartGrace: time.Minute,
 		Placement: placement.Options{MaxStartsPerCell: 64}, Log: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		b.Fatal(err)
 	}
 	l.Scheduler, l.feed = s, s.Subscribe(changes.Key{Kind: changes.Routes})
 	for i := range apps {
-		if _, err := s.Create(context.Background(), app.App{Name: fmt.Sprintf("app-%05d", i), Spec: app.Spec{Image: "img", MemoryMB: 128}, Scale: app.Scale{Instances: each}}.WithDefaults()); err != nil {
+		if _, err := s.Create(context.Background(), app.App{
+			Name: fmt.Sprintf("app-%05d", i), Spec: app.Spec{Image: "img", MemoryMB: 128}, Scale: app.Scale{Instances: each},
+		}.WithDefaults()); err != nil {
 			b.Fatal(err)
 		}
 	}

@@ -177,7 +177,9 @@ func New(cfg Config) (*Scheduler, error) {
 		apps: map[string]app.App{}, revisions: map[app.RevisionKey]app.Revision{}, specs: map[app.RevisionKey]*app.App{},
 		drains: map[string]app.CellDrain{}, placements: placementSet{}, draining: map[string]drainingInstance{},
 		unplaceable: map[instanceKey]app.Unplaceable{}, reports: map[string]app.CellReport{}, discardStrays: map[string]map[string]bool{},
-		volumes: map[string]app.StoredVolume{}, heldVolumes: map[string]string{}, secrets: map[string]secretVersions{}, logDrains: map[string]app.StoredLogDrain{}, addresses: map[netip.Addr]string{}, knownCells: map[string]app.Cell{}, projects: map[string]app.Project{}, unplaceableEvents: map[string]unplaceableEvent{}, reportDiffer: reportDiffer{map[string]time.Time{}},
+		volumes: map[string]app.StoredVolume{}, heldVolumes: map[string]string{}, secrets: map[string]secretVersions{},
+		logDrains: map[string]app.StoredLogDrain{}, addresses: map[netip.Addr]string{}, knownCells: map[string]app.Cell{},
+		projects: map[string]app.Project{}, unplaceableEvents: map[string]unplaceableEvent{}, reportDiffer: reportDiffer{map[string]time.Time{}},
 		reservedVolumes: map[string]app.StoredVolume{}, records: newRecordCounter(), heldBack: map[string]int{},
 		incomplete: len(desired.Damaged) > 0,
 		tasks:      newTaskIndex(), index: newIndex(), rebalancing: rebalancing{moving: map[string]bool{}}, features: app.DefaultFeatures(),
@@ -188,8 +190,10 @@ func New(cfg Config) (*Scheduler, error) {
 		s.network.Range = cfg.NetworkRange
 	}
 	s.planner = placement.NewPlanner(cfg.Placement, s.specs)
-	s.applyCommitted(app.StoreChange{PutApps: desired.Apps, PutPlacements: desired.Placements, PutRevisions: desired.Revisions, PutDrains: desired.Drains,
-		PutTasks: desired.Tasks, PutSchedules: desired.Schedules, PutVolumes: desired.Volumes, PutFeatures: desired.Features, PutProjects: desired.Projects, PutSecrets: desired.Secrets, PutLogDrains: desired.LogDrains})
+	s.applyCommitted(app.StoreChange{PutApps: desired.Apps, PutPlacements: desired.Placements,
+		PutRevisions: desired.Revisions, PutDrains: desired.Drains,
+		PutTasks: desired.Tasks, PutSchedules: desired.Schedules, PutVolumes: desired.Volumes, PutFeatures: desired.Features,
+		PutProjects: desired.Projects, PutSecrets: desired.Secrets, PutLogDrains: desired.LogDrains})
 	return s, nil
 }
 

@@ -17,7 +17,9 @@ import (
 
 // webApp returns an app with n instances of 256 MiB each.
 func webApp(n int) app.App {
-	return app.App{Name: "web", Spec: app.Spec{Image: "img", MemoryMB: 256}, Scale: app.Scale{Instances: n}, AppStatus: app.AppStatus{Revision: 1}}.WithDefaults()
+	return app.App{
+		Name: "web", Spec: app.Spec{Image: "img", MemoryMB: 256}, Scale: app.Scale{Instances: n}, AppStatus: app.AppStatus{Revision: 1},
+	}.WithDefaults()
 }
 
 func aliveCell(id string, memoryMB int) app.Cell {
@@ -246,7 +248,8 @@ func TestRestartMovesNothing(t *testing.T) {
 
 func TestMissingCellReplacedAfterGrace(t *testing.T) {
 	st := storetest.Open(t)
-	if err := st.Commit(app.StoreChange{PutApps: []app.App{webApp(1)}, PutRevisions: []app.Revision{{App: webApp(1)}}, PutPlacements: []app.Placement{{ID: "p", App: "web", Cell: "lost", Revision: 1}}}); err != nil {
+	if err := st.Commit(app.StoreChange{PutApps: []app.App{webApp(1)}, PutRevisions: []app.Revision{{App: webApp(1)}},
+		PutPlacements: []app.Placement{{ID: "p", App: "web", Cell: "lost", Revision: 1}}}); err != nil {
 		t.Fatal(err)
 	}
 	s := start(t, st, newFakeMembers(aliveCell("a", 512)), 300*time.Millisecond)

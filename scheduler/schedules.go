@@ -187,7 +187,9 @@ func (w *taskTx) newScheduledTask(sch *app.Schedule) app.Task {
 func (w *taskTx) skipRun(sch app.Schedule, r app.ScheduleRun, why string) {
 	r.Note = strings.TrimPrefix(r.Note+"; "+why, "; ")
 	w.recordRun(sch, r)
-	w.events = append(w.events, app.Event{Kind: app.EventScheduleSkipped, Task: sch.Name, Index: app.NoIndex, Message: "schedule " + sch.Name + " skipped a run: " + why})
+	w.events = append(w.events, app.Event{
+		Kind: app.EventScheduleSkipped, Task: sch.Name, Index: app.NoIndex, Message: "schedule " + sch.Name + " skipped a run: " + why,
+	})
 }
 
 // recordRun adds r to the history of a schedule.

@@ -204,7 +204,9 @@ func (s *Scheduler) RemoveSecret(_ context.Context, name string) error {
 		return fmt.Errorf("%s %q %w", kind, shown, app.ErrNotFound)
 	}
 	if len(users) > 0 {
-		return conflictError{fmt.Sprintf("the %s %s is in use by %s: remove it there first, for example with '%s'", kind, shown, strings.Join(users, ", "), remove)}
+		return conflictError{
+			fmt.Sprintf("the %s %s is in use by %s: remove it there first, for example with '%s'", kind, shown, strings.Join(users, ", "), remove),
+		}
 	}
 	var c app.StoreChange
 	for _, v := range versions {
@@ -246,7 +248,8 @@ func (s *Scheduler) checkSecrets(a *app.App) error {
 		switch {
 		case slices.ContainsFunc(s.secrets[name], func(v app.StoredSecret) bool { return v.Version == version }):
 		case len(s.secrets[name]) > 0: // in a rollback
-			return app.Invalid("the version of the %s %s that this revision used was deleted: update the app instead, which uses the newest one", kind, shown)
+			return app.Invalid("the version of the %s %s that this revision used was deleted: update the app instead, which uses the newest one",
+				kind, shown)
 		default:
 			return app.Invalid("there is no %s %s: add it with '%s'", kind, shown, add)
 		}

@@ -63,7 +63,8 @@ func TestSecrets(t *testing.T) {
 	if changed, apps := set("key.shop", "v1"); changed || len(apps) > 0 {
 		t.Errorf("the same value: %v %v", changed, apps)
 	}
-	if changed, apps, err := s.SetSecret(ctx, app.StoredSecret{Name: "key.shop", Version: "v2"}, true); !changed || !slices.Equal(apps, []string{"web.shop"}) || err != nil || versionOf("web.shop") != "v1" {
+	if changed, apps, err := s.SetSecret(ctx, app.StoredSecret{Name: "key.shop", Version: "v2"}, true); !changed ||
+		!slices.Equal(apps, []string{"web.shop"}) || err != nil || versionOf("web.shop") != "v1" {
 		t.Errorf("a dry run: %v %v %v", changed, apps, err)
 	}
 	if changed, apps := set("key.shop", "v2"); !changed || !slices.Equal(apps, []string{"web.shop"}) || versionOf("web.shop") != "v2" {

@@ -73,7 +73,8 @@ func (s *Scheduler) volumeUser(v app.StoredVolume) string {
 	}
 	for p := range placed {
 		spec := s.specOf(p)
-		if p.Cell == v.Cell && p.Ended == nil && slices.ContainsFunc(spec.NamedVolumes(), func(o app.Volume) bool { return v.Is(o.Key(p.App, p.Index)) }) {
+		if p.Cell == v.Cell && p.Ended == nil &&
+			slices.ContainsFunc(spec.NamedVolumes(), func(o app.Volume) bool { return v.Is(o.Key(p.App, p.Index)) }) {
 			return fmt.Sprintf("instance %d of app %s", p.Index, p.App)
 		}
 	}

@@ -147,7 +147,9 @@ func (s *Scheduler) withUnclaimed(all []app.Instance, name string) []app.Instanc
 	for i, ok := range placed {
 		if !ok {
 			r := s.unplaceable[instanceKey{name, i}]
-			all = append(all, app.Instance{App: name, Index: i, Revision: a.Revision, State: app.Unclaimed, Since: a.CreatedAt, Reason: r.Reason, Cause: r.Cause})
+			all = append(all, app.Instance{
+				App: name, Index: i, Revision: a.Revision, State: app.Unclaimed, Since: a.CreatedAt, Reason: r.Reason, Cause: r.Cause,
+			})
 		}
 	}
 	return all
@@ -161,7 +163,8 @@ func (s *Scheduler) Cells() []app.Cell {
 	cells := make([]app.Cell, 0, len(s.knownCells))
 	for _, id := range slices.Sorted(maps.Keys(s.knownCells)) {
 		c := s.knownCells[id]
-		c.Used, c.Draining, c.HostStatus, c.HostResources = s.usageOf(id).reserved, s.drains[id].Draining, s.reports[id].HostStatus, s.reports[id].HostResources
+		c.Used, c.Draining, c.HostStatus, c.HostResources = s.usageOf(id).reserved,
+			s.drains[id].Draining, s.reports[id].HostStatus, s.reports[id].HostResources
 		cells = append(cells, c)
 	}
 	return cells
@@ -187,7 +190,9 @@ func (s *Scheduler) Usage() (byApp, byCell map[string]app.InstanceUsage) {
 		byApp[name] = app.InstanceUsage{}
 	}
 	add := func(u app.InstanceUsage, in *app.Instance) app.InstanceUsage {
-		return app.InstanceUsage{MemoryBytes: u.MemoryBytes + in.MemoryBytes, CPUPercent: u.CPUPercent + in.CPUPercent, DiskBytes: u.DiskBytes + in.DiskBytes}
+		return app.InstanceUsage{
+			MemoryBytes: u.MemoryBytes + in.MemoryBytes, CPUPercent: u.CPUPercent + in.CPUPercent, DiskBytes: u.DiskBytes + in.DiskBytes,
+		}
 	}
 	for cell, r := range s.reports {
 		for i := range r.Instances {
@@ -254,7 +259,8 @@ func (s *Scheduler) DesiredState(cell string) (app.CellDesiredState, error) {
 	defer s.mu.Unlock()
 	w := app.CellDesiredState{StoreID: s.cfg.Store.ID(), Domain: s.cfg.Domain, Assignments: []app.Assignment{},
 		Tasks: s.taskAssignments(cell), ReportInterval: app.Duration(app.ReportInterval(len(s.knownCells))),
-		DiscardStrays: slices.Sorted(maps.Keys(s.discardStrays[cell])), DeleteVolumes: s.volumesToDelete(cell), PruneImages: s.imagePrune, Network: s.cellNetwork(cell)}
+		DiscardStrays: slices.Sorted(maps.Keys(s.discardStrays[cell])),
+		DeleteVolumes: s.volumesToDelete(cell), PruneImages: s.imagePrune, Network: s.cellNetwork(cell)}
 	placed := s.index.placementsByCell[cell].sorted()
 	w.Assignments = slices.Grow(w.Assignments, len(placed))
 	for _, p := range placed {

@@ -32,9 +32,12 @@ func advanceTask(t app.Task, seen attemptReport, now time.Time) (app.Task, bool)
 	case run.State == app.Completed && run.Task != nil:
 		return endAttempt(recordStart(t, run), *run.Task, run.Reason, now), true
 	case seen.cellLost && cur.StartedAt.IsZero():
-		return endAttempt(t, app.AttemptStatus{Failed: true}, fmt.Sprintf("cell %s was lost before it said that the task had started: it may have done its work, a part of it, or nothing", cur.Cell), now), true
+		return endAttempt(t, app.AttemptStatus{Failed: true},
+			fmt.Sprintf("cell %s was lost before it said that the task had started: it may have done its work, a part of it, or nothing", cur.Cell),
+			now), true
 	case seen.cellLost:
-		return endAttempt(t, app.AttemptStatus{Failed: true}, fmt.Sprintf("cell %s was lost while the task was running there", cur.Cell), now), true
+		return endAttempt(t, app.AttemptStatus{Failed: true},
+			fmt.Sprintf("cell %s was lost while the task was running there", cur.Cell), now), true
 	case run.State == app.Running && cur.StartedAt.IsZero():
 		t = recordStart(t, run)
 		t.State = app.Running

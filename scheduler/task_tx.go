@@ -26,7 +26,8 @@ type taskTx struct {
 }
 
 func (s *Scheduler) newTaskTx(now time.Time) *taskTx {
-	return &taskTx{s: s, now: now.UTC(), tasks: map[string]app.Task{}, schedules: map[string]app.Schedule{}, deleted: map[string]bool{}, nextExpiry: s.tasks.nextExpiry}
+	return &taskTx{s: s, now: now.UTC(), tasks: map[string]app.Task{},
+		schedules: map[string]app.Schedule{}, deleted: map[string]bool{}, nextExpiry: s.tasks.nextExpiry}
 }
 
 // change returns the collected changes.
@@ -156,7 +157,8 @@ func (w *taskTx) applyReports(seen map[string]attemptReport) {
 		case t.State == app.Completed:
 			w.events = append(w.events, taskEvent(app.EventTaskFailed, t, t.Reason))
 		case t.State == app.Pending:
-			w.events = append(w.events, taskEvent(app.EventTaskFailed, t, fmt.Sprintf("%s; the next attempt is in %s", t.Reason, retryDelay(len(t.Attempts)))))
+			w.events = append(w.events,
+				taskEvent(app.EventTaskFailed, t, fmt.Sprintf("%s; the next attempt is in %s", t.Reason, retryDelay(len(t.Attempts)))))
 		}
 	}
 }

@@ -25,7 +25,8 @@ type taskIndex struct {
 }
 
 func newTaskIndex() taskIndex {
-	return taskIndex{byName: map[string]app.Task{}, active: map[string]bool{}, unplaceable: map[string]string{}, deadSince: map[string]time.Time{}, pendingCallbacks: map[string]bool{}, schedules: map[string]app.Schedule{}}
+	return taskIndex{byName: map[string]app.Task{}, active: map[string]bool{}, unplaceable: map[string]string{},
+		deadSince: map[string]time.Time{}, pendingCallbacks: map[string]bool{}, schedules: map[string]app.Schedule{}}
 }
 
 // applyTasks applies the tasks and schedules of c to the state in memory. The caller holds
@@ -216,7 +217,8 @@ func (s *Scheduler) assignTasks(c *app.StoreChange, placed []placement.Task, now
 		t := assignTask(s.tasks.byName[p.Name], p.Cell, now.UTC())
 		c.PutTasks = append(c.PutTasks, t)
 		events = append(events, createVolumes(c, at, &t.App, 0, p.Cell)...)
-		events = append(events, taskEvent(app.EventTaskPlaced, t, fmt.Sprintf("attempt %d of %d goes to cell %s", len(t.Attempts), t.Retries+1, p.Cell)))
+		events = append(events,
+			taskEvent(app.EventTaskPlaced, t, fmt.Sprintf("attempt %d of %d goes to cell %s", len(t.Attempts), t.Retries+1, p.Cell)))
 	}
 	return events
 }
@@ -259,7 +261,8 @@ func (s *Scheduler) taskStatus(t app.Task) app.Task {
 	case t.State == app.Pending && t.Reason == "":
 		t.Reason = s.tasks.unplaceable[t.Name]
 	case cur != nil && !s.tasks.deadSince[cur.Cell].IsZero():
-		t.Reason = fmt.Sprintf("cell %s does not answer: unless it is back by %s, the task is considered lost", cur.Cell, s.tasks.deadSince[cur.Cell].Add(s.cfg.RestartGrace).UTC().Format(time.TimeOnly+" MST"))
+		t.Reason = fmt.Sprintf("cell %s does not answer: unless it is back by %s, the task is considered lost",
+			cur.Cell, s.tasks.deadSince[cur.Cell].Add(s.cfg.RestartGrace).UTC().Format(time.TimeOnly+" MST"))
 	}
 	return t
 }

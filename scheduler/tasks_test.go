@@ -113,7 +113,8 @@ func TestTaskLifecycle(t *testing.T) {
 	}
 	reportAttempt(t, s, "a", as, app.Completed, func(in *app.Instance) { exits(0)(in); in.Task.Result, in.Task.LastLogSeq = "42", 7 })
 	x := waitTaskState(t, s, "job", app.Completed)
-	if x.Failed || *x.ExitCode != 0 || x.Result != "42" || x.LastAttempt().LastLogSeq != 7 || x.LastAttempt().GUID != "g" || x.EndedAt.IsZero() {
+	if x.Failed || *x.ExitCode != 0 || x.Result != "42" ||
+		x.LastAttempt().LastLogSeq != 7 || x.LastAttempt().GUID != "g" || x.EndedAt.IsZero() {
 		t.Errorf("%+v", x)
 	}
 	if w, err := s.DesiredState("a"); err != nil || len(w.Tasks) != 0 {
@@ -135,12 +136,14 @@ func TestTaskRetries(t *testing.T) {
 	submit(t, s, job("once"))
 	submit(t, s, job("twice", func(x *app.Task) { x.Retries = 1 }))
 	reportAttempt(t, s, "a", attempt(t, s, "a", "once"), app.Completed, exits(3))
-	if x := waitTaskState(t, s, "once", app.Completed); !x.Failed || *x.ExitCode != 3 || x.Reason != "exited with code 3" || len(x.Attempts) != 1 {
+	if x := waitTaskState(t, s, "once", app.Completed); !x.Failed ||
+		*x.ExitCode != 3 || x.Reason != "exited with code 3" || len(x.Attempts) != 1 {
 		t.Errorf("%+v", x)
 	}
 	first := attempt(t, s, "a", "twice")
 	reportAttempt(t, s, "a", first, app.Completed, exits(3))
-	if x := waitTaskState(t, s, "twice", app.Pending); !strings.Contains(x.Reason, "attempt 1 of 2 failed: exited with code 3") || !x.RetryAt.After(x.Attempts[0].At) {
+	if x := waitTaskState(t, s, "twice", app.Pending); !strings.Contains(x.Reason, "attempt 1 of 2 failed: exited with code 3") ||
+		!x.RetryAt.After(x.Attempts[0].At) {
 		t.Errorf("%+v", x)
 	}
 	second := attempt(t, s, "a", "twice")

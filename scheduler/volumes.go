@@ -187,13 +187,16 @@ func (s *Scheduler) applyVolumeReport(r app.CellReport, c *app.StoreChange) (eve
 		case !v.IsValid() || !app.IsVolumeID(v.ID):
 		case !ok && at[v.VolumeKey] == "":
 			at[v.VolumeKey] = r.Cell
-			c.PutVolumes = append(c.PutVolumes, app.StoredVolume{ID: v.ID, VolumeKey: v.VolumeKey, Cell: r.Cell, CreatedAt: time.Now().UTC(), Provisioned: true})
+			c.PutVolumes = append(c.PutVolumes, app.StoredVolume{
+				ID: v.ID, VolumeKey: v.VolumeKey, Cell: r.Cell, CreatedAt: time.Now().UTC(), Provisioned: true,
+			})
 			events = append(events, volumeEvent(app.EventVolumeCreated, v.VolumeKey, r.Cell, "volume %s was found on cell %s", v.VolumeKey, r.Cell))
 		case ok && known.Cell == r.Cell && !known.Provisioned:
 			known.Provisioned = true
 			c.PutVolumes = append(c.PutVolumes, known)
 		case ok && known.Cell != r.Cell && known.Is(v.VolumeKey) && !known.Removing && !s.mayHaveVolume(known):
-			events = append(events, volumeEvent(app.EventVolumeMoved, v.VolumeKey, r.Cell, "volume %s was moved from cell %s to cell %s", v.VolumeKey, known.Cell, r.Cell))
+			events = append(events, volumeEvent(app.EventVolumeMoved, v.VolumeKey, r.Cell,
+				"volume %s was moved from cell %s to cell %s", v.VolumeKey, known.Cell, r.Cell))
 			known.Cell, known.Provisioned = r.Cell, true
 			c.PutVolumes = append(c.PutVolumes, known)
 		}
@@ -236,7 +239,8 @@ func (s *Scheduler) Volumes() []app.VolumeStatus {
 	all, users := make([]app.VolumeStatus, 0, len(s.volumes)), s.volumeUsers()
 	for id, v := range s.volumes {
 		apps := usersOf(v, users)
-		st := app.VolumeStatus{StoredVolume: v, Apps: apps, State: s.volumeState(v, len(apps) > 0), Bytes: told[id][v.Cell].Bytes, Conflicts: told[id][v.Cell].Conflicts, CellUnavailable: s.cellUnavailable(v.Cell), Dir: volumeDir(v.ID, v.VolumeKey)}
+		st := app.VolumeStatus{StoredVolume: v, Apps: apps, State: s.volumeState(v, len(apps) > 0), Bytes: told[id][v.Cell].Bytes,
+			Conflicts: told[id][v.Cell].Conflicts, CellUnavailable: s.cellUnavailable(v.Cell), Dir: volumeDir(v.ID, v.VolumeKey)}
 		delete(told[id], v.Cell)
 		all = append(all, st)
 	}

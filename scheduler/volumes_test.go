@@ -51,7 +51,8 @@ func TestVolumesPersist(t *testing.T) {
 	if v := s.Volumes(); len(v) != 2 || v[0].State != app.VolumeInUse || v[0].Bytes != 7 || v[0].Cell != "a" || v[1].Provisioned {
 		t.Errorf("got %+v", v)
 	}
-	if err := s.RemoveVolume(ctx, id); !errors.Is(err, app.ErrConflict) || !strings.Contains(err.Error(), "web/data/0 is in use by instance 0 of app web") {
+	if err := s.RemoveVolume(ctx, id); !errors.Is(err, app.ErrConflict) ||
+		!strings.Contains(err.Error(), "web/data/0 is in use by instance 0 of app web") {
 		t.Errorf("remove one in use: %v", err)
 	}
 
@@ -119,7 +120,9 @@ func TestVolumesPersist(t *testing.T) {
 // run is like start, but returns a function that stops the Scheduler.
 func run(t *testing.T, st scheduler.Store, g *fakeMembers) (s *scheduler.Scheduler, end func()) {
 	t.Helper()
-	s, err := scheduler.New(scheduler.Config{Store: st, Members: g.get, Domain: "d.test", RestartGrace: 10 * time.Millisecond, Log: slog.New(slog.DiscardHandler)})
+	s, err := scheduler.New(scheduler.Config{
+		Store: st, Members: g.get, Domain: "d.test", RestartGrace: 10 * time.Millisecond, Log: slog.New(slog.DiscardHandler),
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -170,7 +173,8 @@ func TestVolumesBecomeShared(t *testing.T) {
 		return placedOn(s, "web") == old.Cell && placedOn(s, "other.shop") == old.Cell+" "+old.Cell
 	})
 	all := s.Volumes()
-	if len(all) != 1 || all[0].ID != old.ID || all[0].VolumeKey.String() != "data.shop" || strings.Join(all[0].Apps, " ") != "other.shop web" || all[0].State != app.VolumeInUse {
+	if len(all) != 1 || all[0].ID != old.ID || all[0].VolumeKey.String() != "data.shop" ||
+		strings.Join(all[0].Apps, " ") != "other.shop web" || all[0].State != app.VolumeInUse {
 		t.Errorf("got %+v, want %s as the only volume, of both apps", all, old.ID)
 	}
 	w, err := s.DesiredState(old.Cell)
@@ -204,7 +208,9 @@ func TestVolumesBecomeShared(t *testing.T) {
 	if err := s.Remove(ctx, "web", true); err != nil || s.Volumes()[0].State != app.VolumeInUse {
 		t.Errorf("one of two apps removed: %v, %+v", err, s.Volumes())
 	}
-	nightly := app.Schedule{Name: "nightly.shop", Cron: "0 0 1 1 *", Task: job("x", func(x *app.Task) { x.App.Volumes = other.Volumes })}.WithDefaults()
+	nightly := app.Schedule{
+		Name: "nightly.shop", Cron: "0 0 1 1 *", Task: job("x", func(x *app.Task) { x.App.Volumes = other.Volumes }),
+	}.WithDefaults()
 	if _, err := s.CreateSchedule(ctx, nightly); err != nil {
 		t.Fatal(err)
 	}
@@ -214,7 +220,8 @@ func TestVolumesBecomeShared(t *testing.T) {
 	if _, err := s.Create(ctx, other); err != nil {
 		t.Fatal(err)
 	}
-	if err := errors.Join(s.RemoveSchedule(ctx, nightly.Name), s.Remove(ctx, "other.shop", true)); err != nil || s.Volumes()[0].State != app.VolumeRemoving {
+	if err := errors.Join(s.RemoveSchedule(ctx, nightly.Name), s.Remove(ctx, "other.shop", true)); err != nil ||
+		s.Volumes()[0].State != app.VolumeRemoving {
 		t.Errorf("the last app removed: %v, %+v", err, s.Volumes())
 	}
 }

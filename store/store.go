@@ -299,7 +299,8 @@ func (s *Store) Check() error {
 			errs = append(errs, err)
 		}
 		var st app.StoreState
-		for _, d := range slices.Concat(each(s, tx, bucketApps, &st.Apps), each(s, tx, bucketPlacements, &st.Placements), each(s, tx, bucketRevisions, &st.Revisions)) {
+		for _, d := range slices.Concat(each(s, tx, bucketApps, &st.Apps),
+			each(s, tx, bucketPlacements, &st.Placements), each(s, tx, bucketRevisions, &st.Revisions)) {
 			errs = append(errs, fmt.Errorf("%s %q can't be read", d.Kind, d.Key))
 		}
 		for _, a := range st.Apps {

@@ -30,7 +30,9 @@ func TestCommitIsSeenByLoad(t *testing.T) {
 		{"empty", app.StoreChange{}, app.StoreState{}},
 		{"one of all", app.StoreChange{PutApps: []app.App{web, api}, PutPlacements: []app.Placement{p},
 			PutRevisions: []app.Revision{web12, api1, web2}, PutDrains: []app.CellDrain{drain}},
-			app.StoreState{Apps: []app.App{api, web}, Placements: []app.Placement{p}, Revisions: []app.Revision{api1, web2, web12}, Drains: []app.CellDrain{drain}}},
+			app.StoreState{
+				Apps: []app.App{api, web}, Placements: []app.Placement{p}, Revisions: []app.Revision{api1, web2, web12}, Drains: []app.CellDrain{drain},
+			}},
 		{"deletes, an app with its revisions", app.StoreChange{DeleteApps: []string{"api"}, DeletePlacements: []string{"p1"},
 			DeleteRevisions: []app.RevisionKey{{App: "web", Number: 2}}, DeleteDrains: []string{"a"}},
 			app.StoreState{Apps: []app.App{web}, Revisions: []app.Revision{web12}}},
@@ -147,12 +149,15 @@ func created(name string) app.StoreChange {
 func TestTasksAndSchedules(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "brain.db")
 	code := 3
-	task := app.Task{Name: "job", App: app.App{Name: "job", Spec: app.Spec{Env: map[string]string{"A": "b"}}}, TaskOptions: app.TaskOptions{Retries: 1},
-		State: app.Completed, ExitCode: &code, Attempts: []app.Attempt{{ID: "x", Cell: "c"}}, Callback: &app.CallbackStatus{Attempts: 2}}
+	task := app.Task{Name: "job", App: app.App{Name: "job", Spec: app.Spec{Env: map[string]string{"A": "b"}}},
+		TaskOptions: app.TaskOptions{Retries: 1},
+		State:       app.Completed, ExitCode: &code, Attempts: []app.Attempt{{ID: "x", Cell: "c"}}, Callback: &app.CallbackStatus{Attempts: 2}}
 	schedule := app.Schedule{Name: "tick", Cron: "@daily", Task: task, History: []app.ScheduleRun{{Task: "tick-1"}}}
 	t.Run("before", func(t *testing.T) {
 		s := storetest.OpenAt(t, path)
-		if err := s.Commit(app.StoreChange{PutTasks: []app.Task{task, {Name: "gone"}}, PutSchedules: []app.Schedule{schedule, {Name: "gone"}}}); err != nil {
+		if err := s.Commit(app.StoreChange{
+			PutTasks: []app.Task{task, {Name: "gone"}}, PutSchedules: []app.Schedule{schedule, {Name: "gone"}},
+		}); err != nil {
 			t.Fatal(err)
 		}
 		if err := s.Commit(app.StoreChange{DeleteTasks: []string{"gone"}, DeleteSchedules: []string{"gone"}}); err != nil {

@@ -96,7 +96,8 @@ func (c *Client) SendRouterReport(ctx context.Context, r app.RouterReport) error
 // AppsCertificate requests a certificate (PEM) for the names in the signing
 // request.
 func (c *Client) AppsCertificate(ctx context.Context, cell string, csr []byte) ([]byte, error) {
-	out, err := call[api.CertificateRenewal](ctx, c, http.MethodPost, cellPath(cell)+"/apps-certificate", api.CertificateRenewal{CSR: string(csr)})
+	out, err := call[api.CertificateRenewal](ctx, c, http.MethodPost,
+		cellPath(cell)+"/apps-certificate", api.CertificateRenewal{CSR: string(csr)})
 	return []byte(out.Certificate), err
 }
 

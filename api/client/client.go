@@ -230,7 +230,8 @@ func (c *Client) responseError(resp *http.Response) error {
 	if err == nil && json.Unmarshal(b, &body) == nil && body.Error.Code != "" {
 		return body.Error.Err()
 	}
-	return api.Errorf(app.ErrUnavailable, "unexpected response %[2]q from %[1]s: check that this is the address of the brain's API", c.base, resp.Status)
+	return api.Errorf(app.ErrUnavailable, "unexpected response %[2]q from %[1]s: check that this is the address of the brain's API",
+		c.base, resp.Status)
 }
 
 // networkError turns an error of the HTTP client into a message for users.
@@ -245,14 +246,27 @@ func (c *Client) networkError(ctx context.Context, err error) error {
 	var name *net.DNSError
 	var alert *net.OpError
 	switch {
-	case errors.As(err, &alert) && alert.Op == "remote error" && strings.Contains(alert.Error(), "certificate"): // crypto/tls has no type for this error
-		return &api.Error{Message: fmt.Sprintf("the brain at %s rejected the client certificate (%v)", c.base, alert.Err), Kinds: []error{app.ErrUnauthorized, err}}
+	// crypto/tls has no type for this error
+	case errors.As(err, &alert) && alert.Op == "remote error" && strings.Contains(alert.Error(), "certificate"):
+		return &api.Error{
+			Message: fmt.Sprintf("the brain at %s rejected the client certificate (%v)", c.base, alert.Err),
+			Kinds:   []error{app.ErrUnauthorized, err},
+		}
 	case isUntrusted(err):
-		return &api.Error{Message: fmt.Sprintf("the brain at %s has an unexpected certificate: either it was reinstalled, or someone is intercepting the connection (%v)", c.base, err), Kinds: []error{api.ErrUntrusted, err}}
+		return &api.Error{
+			Message: fmt.Sprintf(
+				"the brain at %s has an unexpected certificate: either it was reinstalled, or someone is intercepting the connection (%v)",
+				c.base, err),
+			Kinds: []error{api.ErrUntrusted, err},
+		}
 	case errors.As(err, &name):
-		return &api.Error{Message: fmt.Sprintf("can't resolve the address of the brain at %s: check its name (%v)", c.base, err), Kinds: []error{app.ErrUnavailable, err}}
+		return &api.Error{Message: fmt.Sprintf("can't resolve the address of the brain at %s: check its name (%v)", c.base, err), Kinds: []error{
+			app.ErrUnavailable, err,
+		}}
 	}
-	return &api.Error{Message: fmt.Sprintf("can't reach the brain at %s: check that it is running (%v)", c.base, err), Kinds: []error{app.ErrUnavailable, err}}
+	return &api.Error{
+		Message: fmt.Sprintf("can't reach the brain at %s: check that it is running (%v)", c.base, err), Kinds: []error{app.ErrUnavailable, err},
+	}
 }
 
 // timeoutError is the cause of requests that exceed the timeout.

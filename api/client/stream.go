@@ -41,7 +41,9 @@ func (c *Client) streamFrom(ctx context.Context, method, path string, body []byt
 }
 
 // streamWithHeader is streamFrom, and first calls header with that of the response.
-func (c *Client) streamWithHeader(ctx context.Context, method, path string, body []byte, header func(http.Header) error, fn func([]byte) error) error {
+func (c *Client) streamWithHeader(
+	ctx context.Context, method, path string, body []byte, header func(http.Header) error, fn func([]byte) error,
+) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	slow := time.AfterFunc(c.timeout, func() { cancel(c.timeoutError()) })

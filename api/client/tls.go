@@ -64,7 +64,9 @@ func verifyByHash(chain []*x509.Certificate, hash [sha256.Size]byte) error {
 		}
 	}
 	if !found {
-		return &tls.CertificateVerificationError{UnverifiedCertificates: chain, Err: errors.New("the server's certificate chain doesn't contain the CA with the expected hash")}
+		return &tls.CertificateVerificationError{
+			UnverifiedCertificates: chain, Err: errors.New("the server's certificate chain doesn't contain the CA with the expected hash"),
+		}
 	}
 	if _, err := chain[0].Verify(opts); err != nil {
 		return &tls.CertificateVerificationError{UnverifiedCertificates: chain, Err: err}

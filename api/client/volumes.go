@@ -12,7 +12,9 @@ import (
 )
 
 // BackUpVolume saves a copy of a volume, and calls progress until it is complete.
-func (c *Client) BackUpVolume(ctx context.Context, id string, r api.VolumeBackupRequest, progress func(app.VolumeProgress)) (app.VolumeBackup, error) {
+func (c *Client) BackUpVolume(
+	ctx context.Context, id string, r api.VolumeBackupRequest, progress func(app.VolumeProgress),
+) (app.VolumeBackup, error) {
 	last, err := c.copyVolume(ctx, "/volumes/"+url.PathEscape(id)+"/backup", r, progress)
 	if err != nil || last.Backup == nil {
 		return app.VolumeBackup{}, err
@@ -27,7 +29,9 @@ func (c *Client) MoveVolume(ctx context.Context, id string, r api.VolumeMoveRequ
 }
 
 // RestoreVolume makes a volume from a backup, calls progress until it is complete, and returns its cell.
-func (c *Client) RestoreVolume(ctx context.Context, backup string, r api.VolumeRestoreRequest, progress func(app.VolumeProgress)) (cell string, err error) {
+func (c *Client) RestoreVolume(
+	ctx context.Context, backup string, r api.VolumeRestoreRequest, progress func(app.VolumeProgress),
+) (cell string, err error) {
 	last, err := c.copyVolume(ctx, "/volume-backups/"+url.PathEscape(backup)+"/restore", r, progress)
 	return last.Cell, err
 }
@@ -48,7 +52,9 @@ func (c *Client) RemoveVolumeBackup(ctx context.Context, name string) error {
 }
 
 // copyVolume makes a request that responds with its progress, and returns the last line.
-func (c *Client) copyVolume(ctx context.Context, path string, in any, progress func(app.VolumeProgress)) (last app.VolumeProgress, err error) {
+func (c *Client) copyVolume(
+	ctx context.Context, path string, in any, progress func(app.VolumeProgress),
+) (last app.VolumeProgress, err error) {
 	body, err := json.Marshal(in)
 	if err != nil {
 		return last, err

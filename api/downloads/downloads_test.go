@@ -23,7 +23,8 @@ func TestCLIDownloads(t *testing.T) {
 	if len(own.SHA256) != 64 || own.Size == 0 {
 		t.Errorf("got %+v", own)
 	}
-	if _, err := p.CLIDownload("darwin", "arm64"); !errors.Is(err, app.ErrNotFound) || !strings.Contains(err.Error(), runtime.GOOS+"/"+runtime.GOARCH) {
+	if _, err := p.CLIDownload("darwin", "arm64"); !errors.Is(err, app.ErrNotFound) ||
+		!strings.Contains(err.Error(), runtime.GOOS+"/"+runtime.GOARCH) {
 		t.Errorf("got %v", err)
 	}
 	path := filepath.Join(dir, "lattice-windows-amd64.exe")

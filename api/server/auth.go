@@ -120,7 +120,8 @@ func (s *server) authorizeUser(c *gin.Context, who Caller, r route, known bool) 
 	case who.Role == RoleViewer:
 		s.respondError(c, api.Errorf(api.ErrForbidden, "%s has read-only access: ask an admin to do this", who.Name))
 	case who.Role == RoleEditor:
-		s.respondError(c, api.Errorf(api.ErrForbidden, "this concerns the whole cluster, and %s can only change apps: ask an admin to do it", who.Name))
+		s.respondError(c,
+			api.Errorf(api.ErrForbidden, "this concerns the whole cluster, and %s can only change apps: ask an admin to do it", who.Name))
 	default:
 		s.respondError(c, api.Errorf(api.ErrForbidden, "a join token is required"))
 	}
@@ -162,7 +163,8 @@ func (s *server) authorizeCell(c *gin.Context) {
 	case err != nil:
 		s.respondError(c, err)
 	case cell == "" || cell != c.Param("id"):
-		s.respondError(c, api.Errorf(api.ErrForbidden, "cell %.100q can't act for cell %.100q: use the cell's own certificate", cell, c.Param("id")))
+		s.respondError(c,
+			api.Errorf(api.ErrForbidden, "cell %.100q can't act for cell %.100q: use the cell's own certificate", cell, c.Param("id")))
 	default:
 		claimConn(c.Request, Caller{Role: RoleCell})
 		c.Set(callerContextKey, in)

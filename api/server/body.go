@@ -121,7 +121,8 @@ func decodeError(err error, v any) error {
 	case errors.As(err, &kind) && kind.Field == "":
 		return api.Errorf(api.ErrMalformed, "the request body must be %s, not %s", jsonTypeName(kind.Type), kind.Value)
 	case errors.As(err, &kind):
-		return api.Errorf(api.ErrMalformed, "%q must be %s, not %s", jsonPath(kind.Field), jsonTypeName(kind.Type), kind.Value) // of what is in a map or list, Field is the whole
+		// of what is in a map or list, Field is the whole
+		return api.Errorf(api.ErrMalformed, "%q must be %s, not %s", jsonPath(kind.Field), jsonTypeName(kind.Type), kind.Value)
 	}
 	if field, ok := strings.CutPrefix(err.Error(), "json: unknown field "); ok { // encoding/json has no type for this error
 		return api.Errorf(api.ErrMalformed, "unknown field %s: check its spelling", field)

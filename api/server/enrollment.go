@@ -53,7 +53,8 @@ func (s *server) joinCell(c *gin.Context) {
 		return
 	}
 	if !cellID.MatchString(r.Cell) {
-		s.respondError(c, app.Invalid("invalid cell ID %.100q: use 1 to 128 letters, digits, dots, - and _, starting with a letter or digit", r.Cell))
+		s.respondError(c,
+			app.Invalid("invalid cell ID %.100q: use 1 to 128 letters, digits, dots, - and _, starting with a letter or digit", r.Cell))
 		return
 	}
 	r.Token = bearerToken(c.GetHeader("Authorization"))

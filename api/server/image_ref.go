@@ -31,7 +31,8 @@ func validateImage(ref string) error {
 	case len(ref) > reference.RepositoryNameTotalLengthMax:
 		return app.Invalid("the image name %.200q is too long: the limit is %d characters", ref, reference.RepositoryNameTotalLengthMax)
 	}
-	return app.Invalid("invalid image name %.200q: use NAME, NAME:TAG or HOST[:PORT]/NAME[:TAG], such as nginx:1.27 or registry.example.com:5000/team/app", ref)
+	return app.Invalid(
+		"invalid image name %.200q: use NAME, NAME:TAG or HOST[:PORT]/NAME[:TAG], such as nginx:1.27 or registry.example.com:5000/team/app", ref)
 }
 
 // lowerName returns an image reference in lower case, except for its tag.

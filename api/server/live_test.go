@@ -50,7 +50,9 @@ func largeCluster(b *testing.B, cells, perCell int) (*scheduler.Scheduler, []app
 	const perApp = 20
 	all := make([]app.Cell, cells)
 	for i := range all {
-		all[i] = app.Cell{ID: fmt.Sprintf("cell-%04d", i), State: app.CellAlive, Capacity: app.Resources{MemoryMB: 64 << 10, DiskMB: 1 << 20, Containers: 600}}
+		all[i] = app.Cell{
+			ID: fmt.Sprintf("cell-%04d", i), State: app.CellAlive, Capacity: app.Resources{MemoryMB: 64 << 10, DiskMB: 1 << 20, Containers: 600},
+		}
 	}
 	s, err := scheduler.New(scheduler.Config{Store: discardStore{}, Members: func() ([]app.Cell, <-chan struct{}) { return all, nil },
 		RestartGrace: time.Minute, Placement: placement.Options{MaxStartsPerCell: 1000}, Log: slog.New(slog.DiscardHandler)})
@@ -86,7 +88,9 @@ func largeCluster(b *testing.B, cells, perCell int) (*scheduler.Scheduler, []app
 		}
 		reports[i].Cell = c.ID
 		for _, as := range w.Assignments {
-			reports[i].Instances = append(reports[i].Instances, app.Instance{ID: as.ID, App: as.App.Name, Index: as.Index, Cell: c.ID, State: app.Running, Revision: 1, MemoryBytes: 1 << 20})
+			reports[i].Instances = append(reports[i].Instances, app.Instance{
+				ID: as.ID, App: as.App.Name, Index: as.Index, Cell: c.ID, State: app.Running, Revision: 1, MemoryBytes: 1 << 20,
+			})
 		}
 		if err := s.Report(reports[i]); err != nil {
 			b.Fatal(err)

@@ -156,7 +156,8 @@ func (ss *loginSessions) redeemLink(code string) (Caller, error) {
 	l, ok := ss.links[key]
 	delete(ss.links, key)
 	if !ok || !ss.now().Before(l.expiresAt) {
-		return Caller{}, app.Unauthorized("the login link was already used or is older than %s: run 'ltc dashboard' to get a new one", loginLinkTTL)
+		return Caller{},
+			app.Unauthorized("the login link was already used or is older than %s: run 'ltc dashboard' to get a new one", loginLinkTTL)
 	}
 	return l.caller, nil
 }

@@ -25,7 +25,8 @@ type Projects interface {
 }
 
 func (s *server) listProjects(c *gin.Context) {
-	s.writeJSON(c, http.StatusOK, nonNil(visible(c, s.cfg.Projects.Projects(), func(p app.Project) string { return app.JoinName("", p.Name) })))
+	s.writeJSON(c, http.StatusOK,
+		nonNil(visible(c, s.cfg.Projects.Projects(), func(p app.Project) string { return app.JoinName("", p.Name) })))
 }
 
 func (s *server) changeProject(c *gin.Context) {
@@ -62,11 +63,14 @@ func (who Caller) NotFound(name string) error {
 func (who Caller) checkBuild(r app.BuildRequest) error {
 	project := cmp.Or(r.Project, app.DefaultProject)
 	if !who.HasProject(project) {
-		return api.Errorf(api.ErrForbidden, "%s has no access to the project %s, only to %s: choose it with --project", who.Name, project, who.projectsText())
+		return api.Errorf(api.ErrForbidden, "%s has no access to the project %s, only to %s: choose it with --project",
+			who.Name, project, who.projectsText())
 	}
 	for _, image := range []string{r.Image, r.Builder} {
 		if repo, own := app.ClusterRepo(image); image != "" && own && !who.Rights().HasRepo(repo) {
-			return api.Errorf(api.ErrForbidden, "%s can't use the image %s: of the cluster's images, only those named %s%s/NAME belong to the project", who.Name, image, app.ClusterImagePrefix, project)
+			return api.Errorf(api.ErrForbidden,
+				"%s can't use the image %s: of the cluster's images, only those named %s%s/NAME belong to the project",
+				who.Name, image, app.ClusterImagePrefix, project)
 		}
 	}
 	return nil
@@ -102,7 +106,8 @@ func checkScope(c *gin.Context, who Caller, of scope) error {
 	case of == ofName:
 		return who.NotFound(c.Param("name"))
 	}
-	return api.Errorf(api.ErrForbidden, "%s only has access to %s, and this concerns all projects: ask an admin to do it", who.Name, who.projectsText())
+	return api.Errorf(api.ErrForbidden, "%s only has access to %s, and this concerns all projects: ask an admin to do it",
+		who.Name, who.projectsText())
 }
 
 // visible returns the elements of list that the caller has access to. name returns the unique
@@ -125,10 +130,13 @@ func (s *server) checkChange(c *gin.Context, before, after app.App) error {
 	}
 	project := app.ProjectOf(after.Name)
 	if !who.HasProject(project) {
-		return api.Errorf(api.ErrForbidden, "%s has no access to the project %s, only to %s: choose it with --project, or add it to the name", who.Name, project, who.projectsText())
+		return api.Errorf(api.ErrForbidden, "%s has no access to the project %s, only to %s: choose it with --project, or add it to the name",
+			who.Name, project, who.projectsText())
 	}
 	if repo, own := app.ClusterRepo(after.Image); own && after.Image != before.Image && !who.Rights().HasRepo(repo) {
-		return api.Errorf(api.ErrForbidden, "%s can't use the image %s: of the cluster's images, only those named %s%s/NAME belong to the project", who.Name, after.Image, app.ClusterImagePrefix, project)
+		return api.Errorf(api.ErrForbidden,
+			"%s can't use the image %s: of the cluster's images, only those named %s%s/NAME belong to the project",
+			who.Name, after.Image, app.ClusterImagePrefix, project)
 	}
 	for _, other := range after.PlacementRules.Avoid { // it would tell where that runs
 		if !slices.Contains(before.PlacementRules.Avoid, other) && !who.Sees(other) {

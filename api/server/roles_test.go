@@ -33,8 +33,10 @@ func TestEveryPathChecksRole(t *testing.T) {
 		t.Fatalf("the engine has %d routes, want %d", len(routes), want)
 	}
 	own := []string{"POST /api/v1/session/link", "DELETE /api/v1/session"} // what a viewer may do is about itself
-	secret := []string{"/api/v1/users", "/api/v1/tokens", "/api/v1/support", "/api/v1/debug-logs", "/api/v1/store", "/api/v1/ssh-keys", "/api/v1/services/:name", "/api/v1/apps/:name/exec", "/api/v1/tasks/:name/exec"}
-	forCells := []string{"/work", "/report", "/routing", "/cells/:id/router", "/apps-certificate", "/cells/:id/logs", "/log-cursors", "/membership", "/ring", "/certificate", "/sessions", "/sessions/:session", "/cells/:id/secrets/:secret"}
+	secret := []string{"/api/v1/users", "/api/v1/tokens", "/api/v1/support", "/api/v1/debug-logs", "/api/v1/store",
+		"/api/v1/ssh-keys", "/api/v1/services/:name", "/api/v1/apps/:name/exec", "/api/v1/tasks/:name/exec"}
+	forCells := []string{"/work", "/report", "/routing", "/cells/:id/router", "/apps-certificate", "/cells/:id/logs",
+		"/log-cursors", "/membership", "/ring", "/certificate", "/sessions", "/sessions/:session", "/cells/:id/secrets/:secret"}
 	for _, r := range routes {
 		if r.Path == "/api/v1/ping" || r.Path == "/api/v1/openapi.yaml" || r.Method+" "+r.Path == "POST /api/v1/session" {
 			continue
@@ -54,7 +56,8 @@ func TestEveryPathChecksRole(t *testing.T) {
 			}
 		}
 		looks := r.Method == "GET" && right == "Bearer "+user && !slices.Contains(secret, r.Path) || slices.Contains(own, r.Method+" "+r.Path)
-		if got, want := ask(s, r.Method, r.Path, "Bearer "+viewerToken), looks && !strings.HasSuffix(r.Path, "/in/the/table"); (got != 403) != want {
+		if got, want := ask(s, r.Method, r.Path, "Bearer "+viewerToken), looks &&
+			!strings.HasSuffix(r.Path, "/in/the/table"); (got != 403) != want {
 			t.Errorf("%s %s as a viewer: got %d", r.Method, r.Path, got)
 		}
 		for _, tt := range []struct {

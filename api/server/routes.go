@@ -207,7 +207,9 @@ func respondOrWatch[T any](s *server, c *gin.Context, keys []changes.Key, get fu
 	}
 	if watching {
 		feed := s.cfg.Apps.Subscribe(keys...)
-		s.watch(c, s.stream, watchSource{changed: feed.Changed, get: func() (any, error) { return get() }, interval: viewInterval, release: feed.Close})
+		s.watch(c, s.stream, watchSource{
+			changed: feed.Changed, get: func() (any, error) { return get() }, interval: viewInterval, release: feed.Close,
+		})
 		return
 	}
 	v, err := get()

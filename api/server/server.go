@@ -132,7 +132,8 @@ func (s *server) newEngine() *gin.Engine {
 		s.respondError(c, api.Errorf(app.ErrNotFound, "unknown API path %.200q", c.Request.URL.Path))
 	})
 	e.NoMethod(func(c *gin.Context) {
-		s.respondError(c, api.Errorf(api.ErrMethodNotAllowed, "method %s is not allowed for %.200q: use %s", c.Request.Method, c.Request.URL.Path, c.Writer.Header().Get("Allow")))
+		s.respondError(c, api.Errorf(api.ErrMethodNotAllowed, "method %s is not allowed for %.200q: use %s",
+			c.Request.Method, c.Request.URL.Path, c.Writer.Header().Get("Allow")))
 	})
 	for _, r := range s.routes() {
 		s.paths[r.method+" "+r.path] = r
@@ -167,7 +168,8 @@ func (s *server) respondPanic(c *gin.Context, v any) {
 	if c.Writer.Written() {
 		panic(http.ErrAbortHandler) // cuts the connection, so that the response isn't mistaken for complete
 	}
-	s.writeJSON(c, http.StatusInternalServerError, api.NewErrorBody(api.Errorf(api.ErrInternal, "internal error: see request %s in the brain's log, and please report this bug", id)))
+	s.writeJSON(c, http.StatusInternalServerError,
+		api.NewErrorBody(api.Errorf(api.ErrInternal, "internal error: see request %s in the brain's log, and please report this bug", id)))
 	c.Abort()
 }
 

@@ -215,7 +215,9 @@ func (s *server) listSSHKeys(c *gin.Context) {
 // sshKeysFor returns the keys that the caller may see and remove: all for admins, and for others
 // their own.
 func (s *server) sshKeysFor(who Caller) []api.SSHKey {
-	return slices.DeleteFunc(slices.Clone(s.cfg.SSHKeys.SSHKeys()), func(k api.SSHKey) bool { return who.Role != RoleAdmin && k.User != who.Name })
+	return slices.DeleteFunc(slices.Clone(s.cfg.SSHKeys.SSHKeys()), func(k api.SSHKey) bool {
+		return who.Role != RoleAdmin && k.User != who.Name
+	})
 }
 
 func (s *server) addSSHKey(c *gin.Context) {

@@ -18,7 +18,9 @@ import (
 type VolumeCopies interface {
 	BackUpVolume(ctx context.Context, id string, stop bool, progress func(app.VolumeProgress)) (app.VolumeBackup, error)
 	MoveVolume(ctx context.Context, id, cell string, progress func(app.VolumeProgress)) error
-	RestoreVolume(ctx context.Context, backup string, key app.VolumeKey, cell string, progress func(app.VolumeProgress)) (onCell string, err error)
+	RestoreVolume(
+		ctx context.Context, backup string, key app.VolumeKey, cell string, progress func(app.VolumeProgress),
+	) (onCell string, err error)
 
 	// PlanVolumeBackups sets when a volume is backed up.
 	PlanVolumeBackups(id string, p app.VolumeBackupPlan) error

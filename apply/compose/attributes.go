@@ -15,37 +15,46 @@ import (
 
 // converted are the attributes that the converter or the loader reads.
 const converted = `
-	name version include include.[].path include.[].env_file include.[].project_directory volumes volumes.* volumes.*.name volumes.*.external volumes.*.external.name volumes.*.driver volumes.*.driver_opts volumes.*.driver_opts.*
+	name version include include.[].path include.[].env_file include.[].project_directory volumes volumes.* volumes.*.name
+	volumes.*.external volumes.*.external.name volumes.*.driver volumes.*.driver_opts volumes.*.driver_opts.*
 	networks networks.* networks.*.name networks.*.external networks.*.external.name
 	secrets secrets.* secrets.*.name secrets.*.file secrets.*.environment secrets.*.external secrets.*.external.name
 	configs configs.* configs.*.name configs.*.file configs.*.environment configs.*.content configs.*.external configs.*.external.name
 	services services.*
-	.image .build .build.context .build.dockerfile .build.dockerfile_inline .build.args .build.args.* .build.target .build.no_cache .build.secrets .build.secrets.[].source .build.secrets.[].target
-	.command .entrypoint .environment .environment.* .env_file .env_file.[].path .env_file.[].required .env_file.[].format .extends .extends.file .extends.service
+	.image .build .build.context .build.dockerfile .build.dockerfile_inline .build.args .build.args.* .build.target .build.no_cache
+	.build.secrets .build.secrets.[].source .build.secrets.[].target
+	.command .entrypoint .environment .environment.* .env_file .env_file.[].path .env_file.[].required .env_file.[].format .extends
+	.extends.file .extends.service
 	.ports .ports.[].target .ports.[].published .ports.[].protocol .ports.[].host_ip .expose
 	.volumes .volumes.[].type .volumes.[].source .volumes.[].target .volumes.[].read_only .volumes.[].bind .volumes.[].volume .volumes_from
 	.volumes.[].tmpfs .volumes.[].tmpfs.size .volumes.[].tmpfs.mode .tmpfs .storage_opt
 	.secrets .secrets.[].source .secrets.[].target .secrets.[].uid .secrets.[].gid .secrets.[].mode
 	.configs .configs.[].source .configs.[].target .configs.[].uid .configs.[].gid .configs.[].mode
-	.healthcheck .healthcheck.test .healthcheck.interval .healthcheck.timeout .healthcheck.retries .healthcheck.start_period .healthcheck.start_interval .healthcheck.disable
+	.healthcheck .healthcheck.test .healthcheck.interval .healthcheck.timeout .healthcheck.retries .healthcheck.start_period
+	.healthcheck.start_interval .healthcheck.disable
 	.devices .devices.[].source .devices.[].target .devices.[].permissions
 	.gpus .gpus.[].driver .gpus.[].count .gpus.[].device_ids .gpus.[].capabilities .runtime
-	.deploy .deploy.mode .deploy.replicas .scale .deploy.resources .deploy.resources.limits .deploy.resources.limits.cpus .deploy.resources.limits.memory .deploy.resources.limits.pids
-	.deploy.resources.reservations .deploy.resources.reservations.devices .deploy.resources.reservations.devices.[].driver .deploy.resources.reservations.devices.[].count
+	.deploy .deploy.mode .deploy.replicas .scale .deploy.resources .deploy.resources.limits .deploy.resources.limits.cpus
+	.deploy.resources.limits.memory .deploy.resources.limits.pids
+	.deploy.resources.reservations .deploy.resources.reservations.devices .deploy.resources.reservations.devices.[].driver
+	.deploy.resources.reservations.devices.[].count
 	.deploy.resources.reservations.devices.[].device_ids .deploy.resources.reservations.devices.[].capabilities
 	.restart .deploy.restart_policy .deploy.restart_policy.condition .deploy.restart_policy.max_attempts
 	.depends_on .depends_on.* .depends_on.*.condition .depends_on.*.required .profiles
 	.container_name .hostname .domainname .links .network_mode .networks .networks.* .networks.*.aliases .networks.*.ipv4_address
 	.mem_limit .cpus .cpu_shares .cpu_period .cpu_quota .pids_limit .shm_size .ulimits .ulimits.* .ulimits.*.soft .ulimits.*.hard
-	.working_dir .user .group_add .privileged .cap_add .cap_drop .read_only .sysctls .sysctls.* .init .stdin_open .tty .stop_signal .stop_grace_period
+	.working_dir .user .group_add .privileged .cap_add .cap_drop .read_only .sysctls .sysctls.* .init .stdin_open .tty .stop_signal
+	.stop_grace_period
 	.security_opt .build.network .volumes.[].bind.recursive networks.*.internal
 	.extra_hosts .extra_hosts.* .dns .dns_search .logging .logging.driver .logging.options .logging.options.*`
 
 // harmless are attributes without which a service does the same: those that only Swarm or Windows knows, that only
 // matter for speed, or with several networks.
 const harmless = `
-	.deploy.endpoint_mode .deploy.placement .deploy.update_config .deploy.rollback_config .deploy.restart_policy.delay .deploy.restart_policy.window
-	.deploy.resources.reservations.cpus .deploy.resources.reservations.generic_resources networks.*.attachable .ports.[].mode .ports.[].name .ports.[].app_protocol
+	.deploy.endpoint_mode .deploy.placement .deploy.update_config .deploy.rollback_config .deploy.restart_policy.delay
+	.deploy.restart_policy.window
+	.deploy.resources.reservations.cpus .deploy.resources.reservations.generic_resources networks.*.attachable .ports.[].mode
+	.ports.[].name .ports.[].app_protocol
 	.isolation .credential_spec .cpu_count .cpu_percent .build.isolation
 	.build.cache_from .build.cache_to .build.no_cache_filter .build.pull .build.provenance .build.sbom
 	.volumes.[].consistency .volumes.[].bind.selinux .volumes.[].bind.create_host_path
@@ -60,11 +69,13 @@ type difference struct {
 }
 
 var differences = []difference{
-	{".labels .label_file .annotations .deploy.labels networks.*.labels volumes.*.labels secrets.*.labels configs.*.labels .volumes.[].volume.labels", "",
+	{".labels .label_file .annotations .deploy.labels networks.*.labels " +
+		"volumes.*.labels secrets.*.labels configs.*.labels .volumes.[].volume.labels", "",
 		"there is no Docker in which programs such as Traefik could find them; each app has a route of its own"},
 	{".build.labels .build.tags", "", "the image is only known by its name in the cluster"},
 	{".build.platforms", "", "the image is built for the platform of the cell"},
-	{".build.secrets.[].uid .build.secrets.[].gid .build.secrets.[].mode", "", "write uid, gid and mode into the RUN --mount of the Dockerfile"},
+	{".build.secrets.[].uid .build.secrets.[].gid .build.secrets.[].mode",
+		"", "write uid, gid and mode into the RUN --mount of the Dockerfile"},
 	{".build.extra_hosts .build.shm_size .build.ulimits", "default", "build steps have the network and the limits of the build"},
 	{".attach", "true", "'compose up' shows its output, too"},
 	{".develop", "", "changes aren't watched: apply the file again after one"},
@@ -86,11 +97,13 @@ var differences = []difference{
 	{".volumes.[].bind.propagation", "private rprivate", "what is mounted in the directory later appears after a restart"},
 	{".volumes.[].volume.nocopy", "", "a new volume starts with the files of the image"},
 	{".dns_opt", "", "the name server of the cell needs no options"},
-	{".mac_address .networks.*.mac_address .networks.*.link_local_ips .networks.*.interface_name", "eth0", "it gets one network interface, eth0, with other addresses"},
+	{".mac_address .networks.*.mac_address .networks.*.link_local_ips .networks.*.interface_name",
+		"eth0", "it gets one network interface, eth0, with other addresses"},
 	{".networks.*.ipv6_address networks.*.enable_ipv6", "", "services have IPv4 addresses"},
 	{".networks.*.driver_opts networks.*.driver_opts .networks.*.use_service_name_alias", "true", "the private network has no such options"},
 	{"networks.*.driver", "bridge overlay default", "services get no addresses in your own network: it reaches their published ports"},
-	{"networks.*.ipam", "default map[driver:default]", "services get addresses in 10.0.0.0/8: change settings that name the range, such as trusted proxies"},
+	{"networks.*.ipam", "default map[driver:default]",
+		"services get addresses in 10.0.0.0/8: change settings that name the range, such as trusted proxies"},
 	{"jobs", "", "nothing runs them: 'ltc schedule' runs a container at set times, and 'ltc run' once"},
 }
 
@@ -107,7 +120,8 @@ var refusals = []struct{ attributes, advice string }{
 	{".build.additional_contexts", "copy what the build needs into its context"},
 	{".build.ssh", "builds can't use the keys of your machine: clone what the build needs into its context before"},
 	{".build.privileged .build.entitlements", "build steps get no privileges on a cell"},
-	{"secrets.*.driver secrets.*.driver_opts secrets.*.template_driver configs.*.template_driver", "only Swarm has it: use file or environment"},
+	{"secrets.*.driver secrets.*.driver_opts secrets.*.template_driver configs.*.template_driver",
+		"only Swarm has it: use file or environment"},
 }
 
 // supported returns the paths of all attributes that the converter handles.

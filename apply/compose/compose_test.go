@@ -90,19 +90,25 @@ volumes:
 		Name: "web", Spec: app.Spec{
 			Image: "nginx:1.29", Args: []string{"nginx", "-g", "daemon off;"}, Dir: "/srv", User: "1000:1000",
 			Ports: []int{80, 9090}, MemoryMB: 256,
-			Env:       map[string]string{"OVER": "caller", "DOLLAR": "a$b", "DEFAULT": "fallback", "GONE": "", "FROM_CALLER": "yes"},
-			Readiness: &app.Check{Type: app.CheckCommand, Command: "curl -f localhost", Interval: 30 * second, Timeout: 30 * second}, StartTimeout: 600 * second,
-		}, Scale: app.Scale{Instances: 3, StopGrace: 30 * second, Restart: app.RestartOnFailure}, Routing: app.Routing{PortRoutes: []app.PortRoute{{ExternalPort: 8080, Port: 80}}},
+			Env:          map[string]string{"OVER": "caller", "DOLLAR": "a$b", "DEFAULT": "fallback", "GONE": "", "FROM_CALLER": "yes"},
+			Readiness:    &app.Check{Type: app.CheckCommand, Command: "curl -f localhost", Interval: 30 * second, Timeout: 30 * second},
+			StartTimeout: 600 * second,
+		}, Scale: app.Scale{Instances: 3, StopGrace: 30 * second, Restart: app.RestartOnFailure},
+		Routing: app.Routing{PortRoutes: []app.PortRoute{{ExternalPort: 8080, Port: 80}}},
 	}.WithDefaults()
 	if !reflect.DeepEqual(web.App, want) || !web.HasInstances || !slices.Equal(web.DependsOn, []manifest.Dependency{{App: "db"}}) {
 		t.Errorf("got  %+v\nwant %+v", web, want)
 	}
-	check := app.Check{Type: app.CheckCommand, Exec: []string{"pg_isready", "-U", "it's me"}, Interval: 2 * second, Timeout: 3 * second, Failures: 4}
+	check := app.Check{
+		Type: app.CheckCommand, Exec: []string{"pg_isready", "-U", "it's me"}, Interval: 2 * second, Timeout: 3 * second, Failures: 4,
+	}
 	want = app.App{
 		Name: "db", Spec: app.Spec{
 			Image: "postgres:17", Command: []string{"docker-entrypoint.sh", "postgres"}, MemoryMB: 954, CPUWeight: 50,
-			Env:     map[string]string{"USER": "me", "PASSWORD": "other"},
-			Volumes: []app.Volume{{Source: "data", Path: "/var/lib/data", Shared: true}, {Source: "nfs://10.0.0.1/export", Path: "/share", ReadOnly: true}, {Source: "path_scratch", Path: "/scratch"}}, Check: app.Check{Type: app.CheckNone}, Readiness: &check, StartTimeout: 600 * second,
+			Env: map[string]string{"USER": "me", "PASSWORD": "other"},
+			Volumes: []app.Volume{{Source: "data", Path: "/var/lib/data", Shared: true},
+				{Source: "nfs://10.0.0.1/export", Path: "/share", ReadOnly: true}, {Source: "path_scratch", Path: "/scratch"}},
+			Check: app.Check{Type: app.CheckNone}, Readiness: &check, StartTimeout: 600 * second,
 		}, Scale: app.Scale{Instances: 1, Restart: app.RestartOnFailure}, Routing: app.Routing{NoRoutes: true},
 	}.WithDefaults()
 	if !reflect.DeepEqual(db.App, want) || db.HasInstances {
@@ -154,7 +160,8 @@ volumes: {data: {}}
 	}
 	all := "UNSUPPORTED\n" + strings.Join(p.Unsupported, "\n") + "\nNOTES\n" + strings.Join(p.Notes, "\n")
 	for _, want := range []string{
-		"service web: cap_add SYS_TIME", "service web: cap_add SYS_MODULE: containers can't load kernel modules", "docker.sock: there is no Docker here", "service web: sysctls vm.max_map_count",
+		"service web: cap_add SYS_TIME", "service web: cap_add SYS_MODULE: containers can't load kernel modules",
+		"docker.sock: there is no Docker here", "service web: sysctls vm.max_map_count",
 		"service web: pid: services don't see", "service web: external_links: 'ltc connect'",
 		"service web: network_mode container:gone: there is no such service",
 		"NOTES", "service web: runtime: apps run with runc", "service web: labels: there is no Docker",
@@ -233,10 +240,12 @@ services:
 	}
 	want := app.ContainerOptions{
 		ExtraHosts: map[string]string{"host.docker.internal": app.HostGateway, "db": "10.0.0.1"}, StopSignal: "SIGINT", ShmMB: 256,
-		Tmpfs: []string{"/run", "/tmp:size=64m", "/cache:size=1048576,mode=755"}, ReadOnly: true, Sysctls: map[string]string{"net.core.somaxconn": "1024"},
+		Tmpfs:    []string{"/run", "/tmp:size=64m", "/cache:size=1048576,mode=755"},
+		ReadOnly: true, Sysctls: map[string]string{"net.core.somaxconn": "1024"},
 		Ulimits: map[string]app.Ulimit{"nproc": {Soft: 100, Hard: 100}, "nofile": {Soft: 1000, Hard: 2000}, "memlock": {Soft: -1, Hard: -1}},
 		CapAdd:  []string{"NET_ADMIN"}, CapDrop: []string{"ALL"}, Init: new(true), StdinOpen: true, TTY: true, NoNetwork: true,
-		Hostname: "shop", GroupAdd: []string{"audio", "44"}, DNSSearch: []string{"example.com"}, DNS: []string{"10.0.0.53"}, PIDsLimit: 200, CPULimit: 500,
+		Hostname: "shop", GroupAdd: []string{"audio", "44"}, DNSSearch: []string{"example.com"},
+		DNS: []string{"10.0.0.53"}, PIDsLimit: 200, CPULimit: 500,
 	}
 	if got := p.Specs[0].App; !reflect.DeepEqual(got.ContainerOptions, want) || got.Validate() != nil {
 		t.Errorf("got  %+v, %v\nwant %+v", got.ContainerOptions, got.Validate(), want)
@@ -277,7 +286,8 @@ func TestTasksComeFirst(t *testing.T) {
 services:
   admin: {image: x, depends_on: [db]}
   db: {image: x}
-  migrate: {image: x, restart: "on-failure:3", ports: ["80:80"], healthcheck: {test: "true"}, depends_on: {db: {condition: service_healthy}}}
+  migrate: {image: x, restart: "on-failure:3", ports: ["80:80"], healthcheck: {test: "true"},
+    depends_on: {db: {condition: service_healthy}}}
   web: {image: x, depends_on: {migrate: {condition: service_completed_successfully}}}
 `, nil)
 	if err != nil {
@@ -304,7 +314,8 @@ services:
 
 func TestRestart(t *testing.T) {
 	for text, want := range map[string]app.RestartPolicy{
-		``: app.RestartOnFailure, `restart: "no"`: app.RestartNever, `restart: always`: app.RestartAlways, `restart: unless-stopped`: app.RestartAlways,
+		``: app.RestartOnFailure, `restart: "no"`: app.RestartNever,
+		`restart: always`: app.RestartAlways, `restart: unless-stopped`: app.RestartAlways,
 		`restart: "on-failure:3"`: "on-failure:3", `deploy: {restart_policy: {condition: none}}`: app.RestartNever,
 		`restart: "no", deploy: {restart_policy: {condition: on-failure, max_attempts: 2, delay: 5s}}`: "on-failure:2",
 		`restart: "no", deploy: {restart_policy: {condition: any, max_attempts: 3}}`:                   app.RestartAlways,
@@ -348,11 +359,13 @@ volumes:
 		}
 	}
 	web := apps["web-front"]
-	if web.Hostname != "mail.example.com" || web.DiskMB != 2048 || !slices.Equal(web.Aliases, []string{"web.front", "mail", "mail.example.com"}) {
+	if web.Hostname != "mail.example.com" || web.DiskMB != 2048 ||
+		!slices.Equal(web.Aliases, []string{"web.front", "mail", "mail.example.com"}) {
 		t.Errorf("got %+v", web)
 	}
 	for name, want := range map[string]string{
-		"db": "data:/data:shared /srv/a:/a", "backup": "data:/data:ro,shared other:/a:shared", "logs": "data:/data:shared /srv/a:/a", "bound": "/srv/b:/b memory:/m:shared",
+		"db": "data:/data:shared /srv/a:/a", "backup": "data:/data:ro,shared other:/a:shared",
+		"logs": "data:/data:shared /srv/a:/a", "bound": "/srv/b:/b memory:/m:shared",
 	} {
 		var got []string
 		for _, v := range apps[name].Volumes {
@@ -378,7 +391,8 @@ networks:
 		t.Fatal(err)
 	}
 	all := strings.Join(p.Notes, "\n")
-	for _, want := range []string{"services a, b: cpuset: it may use all CPUs", "service b: labels: ", "networks.lan.driver: services get no addresses in your own network", "networks.lan.ipam: "} {
+	for _, want := range []string{"services a, b: cpuset: it may use all CPUs",
+		"service b: labels: ", "networks.lan.driver: services get no addresses in your own network", "networks.lan.ipam: "} {
 		if !strings.Contains(all, want) {
 			t.Errorf("no note with %q in\n%s", want, all)
 		}
@@ -406,7 +420,8 @@ services:
 	for _, s := range p.Specs {
 		got = append(got, fmt.Sprint(s.App.Name, " ", s.App.Image, " ", s.Build != nil && s.Build.Image == s.App.Image))
 	}
-	if want := "admin cluster/shop-web false, db postgres false, other cluster/shop-other true, web cluster/shop-web true, worker cluster/shop-web true"; strings.Join(got, ", ") != want {
+	if want := "admin cluster/shop-web false, db postgres false, other cluster/shop-other true, " +
+		"web cluster/shop-web true, worker cluster/shop-web true"; strings.Join(got, ", ") != want {
 		t.Errorf("got  %s\nwant %s", strings.Join(got, ", "), want)
 	}
 }
@@ -435,7 +450,8 @@ func TestLoadErrors(t *testing.T) {
 
 func FuzzLoad(f *testing.F) {
 	f.Add("services:\n  web:\n    image: x\n    ports: ['80-82:80-82', 9/udp]\n    healthcheck: {test: [CMD, x], interval: 1s}\n")
-	f.Add("name: x\nservices:\n  a: {image: '${A:-b}', command: a 'b c', depends_on: [b], deploy: {replicas: 0}}\n  b: {build: ., mem_limit: 1g, environment: [A, B=c]}\n")
+	f.Add("name: x\nservices:\n  a: {image: '${A:-b}', command: a 'b c', depends_on: [b], deploy: {replicas: 0}}\n" +
+		"  b: {build: ., mem_limit: 1g, environment: [A, B=c]}\n")
 	f.Add("services: &a\n  web: {<<: *a}\n")
 	dir := f.TempDir()
 	f.Fuzz(func(t *testing.T, text string) {

@@ -83,11 +83,15 @@ func (c converter) bind(a *app.App, v types.ServiceVolumeConfig) {
 		if err != nil && path.Ext(v.Source) != "" {
 			c.addNote("volumes %s: there is no such file, so the service gets an empty directory, as with Docker", v.Source)
 		}
-		a.Volumes = append(a.Volumes, app.Volume{Source: c.folderVolume(v.Source), Path: path.Clean(v.Target), ReadOnly: v.ReadOnly, Shared: true, Folder: v.Source})
+		a.Volumes = append(a.Volumes, app.Volume{
+			Source: c.folderVolume(v.Source), Path: path.Clean(v.Target), ReadOnly: v.ReadOnly, Shared: true, Folder: v.Source,
+		})
 		return
 	}
 	if f.Writable {
-		c.addNote("volumes %s: if the service changes the file, the change is deleted with its container; mount the directory to keep it, or append :ro", v.Source)
+		c.addNote("volumes %s: if the service changes the file, the change is deleted with its container; "+
+			"mount the directory to keep it, or append :ro",
+			v.Source)
 	}
 	a.ConfigFiles = append(a.ConfigFiles, f)
 }
@@ -128,7 +132,8 @@ func FolderVolumeName(dir, folder string) string {
 
 // isTimeZone reports whether a path is that of the machine's time zone, or of all time zones.
 func isTimeZone(source string) bool {
-	return source == "/etc/localtime" || source == "/etc/timezone" || source == "/usr/share/zoneinfo" || strings.HasPrefix(source, "/usr/share/zoneinfo/")
+	return source == "/etc/localtime" || source == "/etc/timezone" ||
+		source == "/usr/share/zoneinfo" || strings.HasPrefix(source, "/usr/share/zoneinfo/")
 }
 
 // isHostPath reports whether the source of a volume means a place on the machine where the container

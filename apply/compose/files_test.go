@@ -27,7 +27,8 @@ func TestFilesOfThisMachine(t *testing.T) {
 	dir := t.TempDir()
 	project := filepath.Join(dir, "project")
 	for name, text := range map[string]string{"project/nginx.conf": "x", "project/site/index.html": "x", "other/a.conf": "x"} {
-		if err := errors.Join(os.MkdirAll(filepath.Dir(filepath.Join(dir, name)), 0o755), os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600)); err != nil {
+		if err := errors.Join(os.MkdirAll(filepath.Dir(filepath.Join(dir, name)), 0o755),
+			os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600)); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -35,21 +36,41 @@ func TestFilesOfThisMachine(t *testing.T) {
 		t.Fatal(err)
 	}
 	for volume, want := range map[string]any{
-		"./data:/var/lib/mysql":                                        app.Volume{Source: "data", Path: "/var/lib/mysql", Shared: true, Folder: project + "/data"},
-		".:/code":                                                      app.Volume{Source: "project", Path: "/code", Shared: true, Folder: project},
-		"./db/data:/data":                                              app.Volume{Source: "db_data", Path: "/data", Shared: true, Folder: project + "/db/data"},
-		"./db/named:/data":                                             app.Volume{Source: "db_named-" + sum(project+"/db/named"), Path: "/data", Shared: true, Folder: project + "/db/named"},
-		"../other/x:/data:ro":                                          app.Volume{Source: "x", Path: "/data", ReadOnly: true, Shared: true, Folder: dir + "/other/x"},
-		"~/minecraft_data:/data":                                       app.Volume{Source: "minecraft_data", Path: "/data", Shared: true, Folder: home + "/minecraft_data"},
-		"/app/node_modules":                                            app.Volume{Source: "path_app_node-modules-82e5e9c8", Path: "/app/node_modules"},
-		"./nginx.config:/etc/a.cfg":                                    "so the service gets an empty directory",
-		"/srv/media/:/media":                                           app.Volume{Source: "/srv/media", Path: "/media"},
-		"./nginx.conf:/etc/nginx/nginx.conf":                           app.ConfigFile{Path: "/etc/nginx/nginx.conf", Source: project + "/nginx.conf", Writable: true},
-		"./nginx.conf:/etc/nginx/nginx.conf:readonly":                  app.ConfigFile{Path: "/etc/nginx/nginx.conf", Source: project + "/nginx.conf"},
-		project + "/nginx.conf:/nginx.conf:ro":                         app.ConfigFile{Path: "/nginx.conf", Source: project + "/nginx.conf"},
-		"${CONF:-../other/a.conf}:/a.conf:ro":                          app.ConfigFile{Path: "/a.conf", Source: dir + "/other/a.conf"},
-		"./site/:/usr/share/nginx/html/:ro":                            app.ConfigFile{Path: "/usr/share/nginx/html", Source: project + "/site"},
-		dir + "/other/a.conf:/a.conf:ro":                               app.Volume{Source: dir + "/other/a.conf", Path: "/a.conf", ReadOnly: true},
+		"./data:/var/lib/mysql": app.Volume{
+			Source: "data", Path: "/var/lib/mysql", Shared: true, Folder: project + "/data",
+		},
+		".:/code": app.Volume{
+			Source: "project", Path: "/code", Shared: true, Folder: project,
+		},
+		"./db/data:/data": app.Volume{
+			Source: "db_data", Path: "/data", Shared: true, Folder: project + "/db/data",
+		},
+		"./db/named:/data": app.Volume{
+			Source: "db_named-" + sum(project+"/db/named"), Path: "/data", Shared: true, Folder: project + "/db/named",
+		},
+		"../other/x:/data:ro": app.Volume{
+			Source: "x", Path: "/data", ReadOnly: true, Shared: true, Folder: dir + "/other/x",
+		},
+		"~/minecraft_data:/data": app.Volume{
+			Source: "minecraft_data", Path: "/data", Shared: true, Folder: home + "/minecraft_data",
+		},
+		"/app/node_modules": app.Volume{
+			Source: "path_app_node-modules-82e5e9c8", Path: "/app/node_modules",
+		},
+		"./nginx.config:/etc/a.cfg": "so the service gets an empty directory",
+		"/srv/media/:/media":        app.Volume{Source: "/srv/media", Path: "/media"},
+		"./nginx.conf:/etc/nginx/nginx.conf": app.ConfigFile{
+			Path: "/etc/nginx/nginx.conf", Source: project + "/nginx.conf", Writable: true,
+		},
+		"./nginx.conf:/etc/nginx/nginx.conf:readonly": app.ConfigFile{
+			Path: "/etc/nginx/nginx.conf", Source: project + "/nginx.conf",
+		},
+		project + "/nginx.conf:/nginx.conf:ro": app.ConfigFile{Path: "/nginx.conf", Source: project + "/nginx.conf"},
+		"${CONF:-../other/a.conf}:/a.conf:ro":  app.ConfigFile{Path: "/a.conf", Source: dir + "/other/a.conf"},
+		"./site/:/usr/share/nginx/html/:ro":    app.ConfigFile{Path: "/usr/share/nginx/html", Source: project + "/site"},
+		dir + "/other/a.conf:/a.conf:ro": app.Volume{
+			Source: dir + "/other/a.conf", Path: "/a.conf", ReadOnly: true,
+		},
 		"{type: bind, source: /srv/media, target: /media}":             app.Volume{Source: "/srv/media", Path: "/media"},
 		"/etc/localtime:/etc/localtime":                                app.ConfigFile{Path: "/etc/localtime", Source: "/etc/localtime"},
 		"/usr/share/zoneinfo/No/Where:/etc/localtime:ro":               "so the image's is used",
@@ -58,7 +79,9 @@ func TestFilesOfThisMachine(t *testing.T) {
 		if !strings.HasPrefix(volume, "{") {
 			volume = "'" + volume + "'"
 		}
-		p, err := compose.Load(t.Context(), project, []compose.File{{Name: "c.yaml", Content: []byte("services: {web: {image: x, volumes: [" + volume + "]}}\nvolumes: {db_named: {}}")}}, nil)
+		p, err := compose.Load(t.Context(), project,
+			[]compose.File{{Name: "c.yaml", Content: []byte("services: {web: {image: x, volumes: [" + volume + "]}}\nvolumes: {db_named: {}}")}},
+			nil)
 		if err != nil {
 			t.Errorf("%s: %v", volume, err)
 			continue
@@ -113,7 +136,8 @@ configs:
 	}
 	got[0].Source = ""
 	want := []app.ConfigFile{
-		{Path: "/site", Mode: "0444"}, {Path: "/etc/app.conf", Content: "port=80\n", Mode: "0440", User: "103:0"}, {Path: "/token", Content: "t", Mode: "0444"},
+		{Path: "/site", Mode: "0444"}, {Path: "/etc/app.conf", Content: "port=80\n", Mode: "0440", User: "103:0"},
+		{Path: "/token", Content: "t", Mode: "0444"},
 	}
 	if !slices.Equal(got, want) {
 		t.Errorf("got  %+v\nwant %+v", got, want)

@@ -49,7 +49,8 @@ volumes: {state: {}}
 		t.Errorf("directories: %+v", v)
 	}
 	for name, want := range map[string][]string{
-		"media": {"/dev/dri", "/dev/ttyUSB0:/dev/modem:rw", "acme.example/tuner=0"}, "model": {"gpu=2"}, "all": {"gpu=all"}, "video": {"/dev/dri"}, "chosen": {"nvidia.com/gpu=0", "acme.example/gpu=1"}, "old": {"nvidia.com/gpu=0", "nvidia.com/gpu=1"},
+		"media": {"/dev/dri", "/dev/ttyUSB0:/dev/modem:rw", "acme.example/tuner=0"}, "model": {"gpu=2"}, "all": {"gpu=all"},
+		"video": {"/dev/dri"}, "chosen": {"nvidia.com/gpu=0", "acme.example/gpu=1"}, "old": {"nvidia.com/gpu=0", "nvidia.com/gpu=1"},
 	} {
 		if got := apps[name].Devices; !slices.Equal(got, want) {
 			t.Errorf("devices of %s: got %q, want %q", name, got, want)

@@ -41,19 +41,22 @@ func TestFilesOutsideOfTheProject(t *testing.T) {
 	}
 	web := func(settings string) string { return "services: {web: {image: x, " + settings + "}}\n" }
 	for text, want := range map[string]string{
-		web(`volumes: ["./own:/a", "./harmless:/b", "./dir:/c", "../missing:/d"], env_file: own, build: dir`):               "",
-		web(`volumes: ["` + top + `/home/dir:/on-the-cell"]`):                                                               "",
-		web(`volumes: ["../home/key:/k:ro", "../home/dir:/d"]`):                                                             "home/dir home/key",
-		web(`volumes: ["./link:/k", "./up/sub:/d:ro"]`):                                                                     "home/dir/sub home/key",
-		web(`volumes: ["..:/all"]`):                                                                                         ".",
-		web(`env_file: ["${HOME_DIR}/vars"], label_file: [link]`):                                                           "home/key home/vars",
-		web(`env_file: ["` + top + `/shop/up/../key"]`):                                                                     "home/key",
-		web(`build: ../home/dir`):                                                                                           "home/dir",
-		web(`configs: [c]`) + "configs: {c: {file: ../home/key}}":                                                           "home/key",
-		web(`secrets: [s]`) + "secrets: {s: {file: link}, unused: {file: ../home/vars}}":                                    "home/key",
-		web(`build: {context: dir, secrets: [s]}`) + "secrets: {s: {file: ../home/key}}":                                    "home/key",
-		web(`extends: {file: sub/chain.yaml, service: base}`):                                                               "base/base.yaml",
-		"include: [sub/nested.yaml]":                                                                                        "other/.env other/compose.yaml",
+		web(`volumes: ["./own:/a", "./harmless:/b", "./dir:/c", "../missing:/d"], env_file: own, build: dir`): "",
+		web(`volumes: ["` + top + `/home/dir:/on-the-cell"]`):                                                 "",
+		web(`volumes: ["../home/key:/k:ro", "../home/dir:/d"]`):                                               "home/dir home/key",
+		web(`volumes: ["./link:/k", "./up/sub:/d:ro"]`):                                                       "home/dir/sub home/key",
+
+		web(`volumes: ["..:/all"]`):                                                      ".",
+		web(`env_file: ["${HOME_DIR}/vars"], label_file: [link]`):                        "home/key home/vars",
+		web(`env_file: ["` + top + `/shop/up/../key"]`):                                  "home/key",
+		web(`build: ../home/dir`):                                                        "home/dir",
+		web(`configs: [c]`) + "configs: {c: {file: ../home/key}}":                        "home/key",
+		web(`secrets: [s]`) + "secrets: {s: {file: link}, unused: {file: ../home/vars}}": "home/key",
+		web(`build: {context: dir, secrets: [s]}`) + "secrets: {s: {file: ../home/key}}": "home/key",
+		web(`extends: {file: sub/chain.yaml, service: base}`):                            "base/base.yaml",
+
+		"include: [sub/nested.yaml]": "other/.env other/compose.yaml",
+
 		"include: [{path: [inner.yaml], env_file: [../home/vars]}]":                                                         "home/vars",
 		"include: [{path: inner.yaml, project_directory: ../other}]":                                                        "other/.env",
 		web(`logging: {driver: syslog, options: {syslog-address: "tcp+tls://logs:6514", syslog-tls-ca-cert: ../home/key}}`): "home/key",

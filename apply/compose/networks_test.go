@@ -32,7 +32,8 @@ func TestPorts(t *testing.T) {
 			routes = append(routes, r.String())
 		}
 		notes, unsupported := strings.Join(p.Notes, "\n"), strings.Join(p.Unsupported, "\n")
-		if got := strings.Join(routes, " "); got != c.routes || !strings.Contains(notes, c.note) || !strings.Contains(unsupported, c.unsupported) ||
+		got := strings.Join(routes, " ")
+		if got != c.routes || !strings.Contains(notes, c.note) || !strings.Contains(unsupported, c.unsupported) ||
 			(notes == "") != (c.note == "") || (unsupported == "") != (c.unsupported == "") {
 			t.Errorf("%s: got routes %q, notes %q, unsupported %q", c.ports, got, notes, unsupported)
 		}
@@ -120,7 +121,9 @@ networks:
 	for _, s := range p.Specs {
 		got[s.App.Name] = strings.Join(s.App.Networks, " ")
 	}
-	if want := map[string]string{"plain": "", "same": "", "front": "shop_default web", "proxy": "shop_back web", "old": "traefik_default", "host": ""}; !reflect.DeepEqual(got, want) {
+	if want := map[string]string{
+		"plain": "", "same": "", "front": "shop_default web", "proxy": "shop_back web", "old": "traefik_default", "host": "",
+	}; !reflect.DeepEqual(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}
 	if len(p.Notes)+len(p.Unsupported) > 0 {

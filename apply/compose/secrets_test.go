@@ -23,7 +23,8 @@ secrets:
 		t.Fatalf("got %+v, %v", p, err)
 	}
 	b := p.Specs[0].Build
-	if want := map[string]string{"npm.rc": "npm_rc", "token": "shared"}; !reflect.DeepEqual(b.Secrets, want) || b.Validate() != nil || b.Inline != "FROM x" || len(p.Secrets) != 1 {
+	want := map[string]string{"npm.rc": "npm_rc", "token": "shared"}
+	if !reflect.DeepEqual(b.Secrets, want) || b.Validate() != nil || b.Inline != "FROM x" || len(p.Secrets) != 1 {
 		t.Errorf("got %v, %v, %v", b.Secrets, b.Validate(), p.Secrets)
 	}
 }
@@ -47,7 +48,8 @@ secrets:
 		t.Fatalf("got %+v, %v", p, err)
 	}
 	want := []app.SecretFile{
-		{Secret: "db_password", Path: "/run/secrets/db.password", Mode: "0444"}, {Secret: "tls", Path: "/etc/tls/key", Mode: "0400", User: "103:0"},
+		{Secret: "db_password", Path: "/run/secrets/db.password", Mode: "0444"},
+		{Secret: "tls", Path: "/etc/tls/key", Mode: "0400", User: "103:0"},
 		{Secret: "shared_key", Path: "/run/secrets/a/b", Mode: "0444", User: "0:7"},
 	}
 	if got := p.Specs[0].App.Secrets; !slices.Equal(got, want) {

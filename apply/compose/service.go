@@ -38,7 +38,9 @@ func (c converter) addUnsupported(format string, args ...any) {
 func (c converter) spec() manifest.Spec {
 	s := c.service
 	a := app.App{
-		Name: AppName(s.Name), Spec: app.Spec{Image: s.Image, Command: s.Entrypoint, Args: s.Command, Dir: s.WorkingDir, User: s.User, Privileged: s.Privileged, MemoryMB: c.memory(), CPUWeight: cpuWeight(s.CPUShares), Env: environment(s.Environment)},
+		Name: AppName(s.Name),
+		Spec: app.Spec{Image: s.Image, Command: s.Entrypoint, Args: s.Command, Dir: s.WorkingDir, User: s.User,
+			Privileged: s.Privileged, MemoryMB: c.memory(), CPUWeight: cpuWeight(s.CPUShares), Env: environment(s.Environment)},
 		Scale: app.Scale{Instances: 1}, Routing: app.Routing{Aliases: c.aliases(), Networks: c.networks(), Addresses: c.addresses()},
 	}
 	if s.StopGracePeriod != nil {
@@ -206,7 +208,8 @@ func (c converter) makeTask(s *manifest.Spec) {
 	a.Check, a.Startup, a.Readiness, a.Restart = app.Check{Type: app.CheckNone}, nil, nil, app.RestartAlways
 	a.PortRoutes, a.NoRoutes, a.Instances = nil, true, 1
 	s.Task = &app.TaskOptions{TTL: app.Duration(app.MaxTaskTTL)}
-	if policy, most, limited := strings.Cut(c.service.Restart, ":"); policy == "on-failure" || policy == "always" || policy == "unless-stopped" {
+	policy, most, limited := strings.Cut(c.service.Restart, ":")
+	if policy == "on-failure" || policy == "always" || policy == "unless-stopped" {
 		s.Task.Retries = app.MaxTaskRetries
 		if n, err := strconv.Atoi(most); limited && err == nil && n >= 0 {
 			s.Task.Retries = min(n, app.MaxTaskRetries)
@@ -241,7 +244,8 @@ func (c converter) build(s *manifest.Spec, a *app.App) {
 		setKey(&secrets, cmp.Or(use.Target, use.Source), c.secretName(use.Source))
 	}
 	s.Build = &manifest.Build{Dir: b.Context, Build: app.Build{
-		Image: a.Image, Source: filepath.Base(b.Context), Dockerfile: filepath.ToSlash(b.Dockerfile), Inline: b.DockerfileInline, Target: b.Target, Args: environment(b.Args),
+		Image: a.Image, Source: filepath.Base(b.Context), Dockerfile: filepath.ToSlash(b.Dockerfile),
+		Inline: b.DockerfileInline, Target: b.Target, Args: environment(b.Args),
 		NoCache: b.NoCache, Secrets: secrets,
 	}}
 }

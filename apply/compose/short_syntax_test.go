@@ -64,16 +64,20 @@ func TestEnvFiles(t *testing.T) {
 	write("raw.env", "RAW='a $b' # c\nFROM_CALLER\n")
 	write("bad.env", "A=1\nB='s3cr3t\n")
 	env := map[string]string{"USER": "root", "SHELL": "/bin/sh", "FROM_CALLER": "yes"}
-	text := `services: {web: {image: x, env_file: [./a.env, {path: raw.env, format: raw}, {path: none.env, required: false}], environment: {X: "2"}}}`
+	text := `services: {web: {image: x, env_file: [./a.env, {path: raw.env, format: ` +
+		`raw}, {path: none.env, required: false}], environment: {X: "2"}}}`
 	p, err := compose.Load(t.Context(), dir, []compose.File{{Name: "compose.yaml", Content: []byte(text)}}, env)
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := map[string]string{"USER": "me", "HOME": "/home/me", "SHELL_IS": "/bin/sh", "QUOTED": "a $b", "X": "2", "FROM_CALLER": "yes", "RAW": "'a $b' # c"}
+	want := map[string]string{
+		"USER": "me", "HOME": "/home/me", "SHELL_IS": "/bin/sh", "QUOTED": "a $b", "X": "2", "FROM_CALLER": "yes", "RAW": "'a $b' # c",
+	}
 	if got := p.Specs[0].App.Env; !reflect.DeepEqual(got, want) {
 		t.Errorf("got  %q\nwant %q", got, want)
 	}
-	_, err = compose.Load(t.Context(), dir, []compose.File{{Name: "compose.yaml", Content: []byte(`services: {web: {image: x, env_file: bad.env}}`)}}, env)
+	_, err = compose.Load(t.Context(), dir,
+		[]compose.File{{Name: "compose.yaml", Content: []byte(`services: {web: {image: x, env_file: bad.env}}`)}}, env)
 	if err == nil || !strings.Contains(err.Error(), "line ") || strings.Contains(err.Error(), "s3cr3t") {
 		t.Errorf("got %v", err)
 	}

@@ -18,7 +18,9 @@ func (c converter) volumes(a *app.App) {
 		v = c.localBind(v)
 		switch {
 		case v.Type == types.VolumeTypeBind && path.Base(v.Source) == "docker.sock":
-			c.addUnsupported("volumes %s: there is no Docker here: leave the service out if it only manages containers; routes, logs and updates are part of Lattice", v.Source)
+			c.addUnsupported("volumes %s: there is no Docker here: "+
+				"leave the service out if it only manages containers; routes, logs and updates are part of Lattice",
+				v.Source)
 		case v.Type == types.VolumeTypeBind:
 			c.bind(a, v)
 		case v.Type == types.VolumeTypeTmpfs:
@@ -57,7 +59,9 @@ func (c converter) inheritedVolumes() []types.ServiceVolumeConfig {
 		}
 		for _, v := range other.Volumes {
 			v.ReadOnly = v.ReadOnly || mode == "ro"
-			if !slices.ContainsFunc(slices.Concat(all, c.service.Volumes), func(o types.ServiceVolumeConfig) bool { return path.Clean(o.Target) == path.Clean(v.Target) }) {
+			if !slices.ContainsFunc(slices.Concat(all, c.service.Volumes), func(o types.ServiceVolumeConfig) bool {
+				return path.Clean(o.Target) == path.Clean(v.Target)
+			}) {
 				all = append(all, v)
 			}
 		}
@@ -97,7 +101,8 @@ func (c converter) addNamedVolume(a *app.App, v types.ServiceVolumeConfig) {
 		c.addNote("volumes %s: it is on disk", v.Source)
 		source = c.projectVolume(v.Source, config)
 	case !nfs && (config.Driver != "" && config.Driver != "local" || len(config.DriverOpts) > 0):
-		c.addUnsupported("volumes %s: the only supported driver is local with NFS (driver_opts: type: nfs, o: addr=HOST, device: :/PATH)", v.Source)
+		c.addUnsupported("volumes %s: the only supported driver is local with NFS (driver_opts: type: nfs, o: addr=HOST, device: :/PATH)",
+			v.Source)
 		return
 	case !nfs:
 		source = c.projectVolume(v.Source, config)

@@ -227,7 +227,8 @@ func lrpRun(what string, data json.RawMessage) (runAction, error) {
 		}
 	}
 	if len(own) != 1 {
-		return runAction{}, app.Invalid("%s: it runs %d processes, but an app has one: start the others from a script, or create an app for each", what, len(own))
+		return runAction{},
+			app.Invalid("%s: it runs %d processes, but an app has one: start the others from a script, or create an app for each", what, len(own))
 	}
 	return own[0], nil
 }

@@ -18,10 +18,13 @@ func TestParseLRP(t *testing.T) {
   "ports": [8080, 2222], "log_guid": "web", "log_source": "APP", "metrics_guid": "web", "annotation": "mine",
   "setup": {"download": {"from": "http://x/healthcheck.tgz", "to": "/tmp"}},
   "action": {"parallel": {"actions": [
-    {"run": {"path": "/lattice-app", "args": ["--quiet", "x y"], "dir": "/srv", "user": "vcap", "env": [{"name": "PORT", "value": "8080"}]}},
+    {"run": {"path": "/lattice-app", "args": ["--quiet", "x y"], "dir": "/srv", "user": "vcap",
+      "env": [{"name": "PORT", "value": "8080"}]}},
     {"run": {"path": "/tmp/diego-sshd", "args": ["-address=0.0.0.0:2222"]}}]}},
-  "monitor": {"timeout": {"timeout": 1000000000, "action": {"run": {"path": "/tmp/healthcheck", "args": ["-timeout", "2s", "-port", "8080", "-uri", "/health"]}}}},
-  "routes": {"cf-router": [{"hostnames": ["web.local.lattice.cf", "www.example.com/shop"], "port": 8080}], "diego-ssh": {}, "tcp-router": []}
+  "monitor": {"timeout": {"timeout": 1000000000,
+    "action": {"run": {"path": "/tmp/healthcheck", "args": ["-timeout", "2s", "-port", "8080", "-uri", "/health"]}}}},
+  "routes": {"cf-router": [{"hostnames": ["web.local.lattice.cf", "www.example.com/shop"], "port": 8080}],
+    "diego-ssh": {}, "tcp-router": []}
 }`
 	s, unused, err := manifest.ParseLRP([]byte(text))
 	if err != nil {
@@ -33,21 +36,26 @@ func TestParseLRP(t *testing.T) {
 			Env: map[string]string{"A": "1", "PORT": "8080"}, StartTimeout: app.Duration(90 * time.Second), DiskMB: 64, MemoryMB: 128, CPUWeight: 50,
 			Ports: []int{8080, 2222}, Check: app.Check{Type: app.CheckHTTP, Port: 8080, Path: "/health", Timeout: app.Duration(2 * time.Second)},
 		}, Scale: app.Scale{Instances: 2},
-		Routing: app.Routing{Routes: []app.Route{{Host: "web.local.lattice.cf", Port: 8080}, {Host: "www.example.com", Path: "/shop", Port: 8080}}},
+		Routing: app.Routing{
+			Routes: []app.Route{{Host: "web.local.lattice.cf", Port: 8080}, {Host: "www.example.com", Path: "/shop", Port: 8080}},
+		},
 	}.WithDefaults()
 	if !reflect.DeepEqual(s.App, want) {
 		t.Errorf("got  %+v\nwant %+v", s.App, want)
 	}
-	if got := strings.Join(unused, "|"); !strings.Contains(got, "setup") || !strings.Contains(got, "annotation") || !strings.Contains(got, "tcp-router") || strings.Contains(got, "ssh") {
+	if got := strings.Join(unused, "|"); !strings.Contains(got, "setup") ||
+		!strings.Contains(got, "annotation") || !strings.Contains(got, "tcp-router") || strings.Contains(got, "ssh") {
 		t.Errorf("got %q", unused)
 	}
 }
 
 func TestParseLRPMinimal(t *testing.T) {
-	s, unused, err := manifest.ParseLRP([]byte(`{"process_guid":"w","rootfs":"docker://registry:5000/me/w","action":{"run":{"path":"sh","args":["-c","true"]}},
+	s, unused, err := manifest.ParseLRP(
+		[]byte(`{"process_guid":"w","rootfs":"docker://registry:5000/me/w","action":{"run":{"path":"sh","args":["-c","true"]}},
 		"monitor":{"run":{"path":"test","args":["-f","it's"]}}}`))
 	want := app.Check{Type: app.CheckCommand, Exec: []string{"test", "-f", "it's"}, Timeout: app.Duration(time.Second)}
-	if err != nil || len(unused) > 0 || s.App.Image != "registry:5000/me/w" || !s.App.NoRoutes || s.App.Instances != 0 || !reflect.DeepEqual(s.App.Check, want) {
+	if err != nil || len(unused) > 0 || s.App.Image != "registry:5000/me/w" ||
+		!s.App.NoRoutes || s.App.Instances != 0 || !reflect.DeepEqual(s.App.Check, want) {
 		t.Errorf("got %+v, %q, %v", s.App, unused, err)
 	}
 }
@@ -60,8 +68,11 @@ func TestParseLRPErrors(t *testing.T) {
 		{`{"process_guid":"w","rootfs":"preloaded:cflinuxfs2"}`, "only container images"},
 		{`{"process_guid":"w","rootfs":"docker:///x"}`, "action: it must be"},
 		{`{"process_guid":"w","rootfs":"docker:///x","action":{"download":{}}}`, `the action "download" is not supported`},
-		{`{"process_guid":"w","rootfs":"docker:///x","action":{"serial":{"actions":[{"run":{"path":"a"}},{"run":{"path":"b"}}]}}}`, "runs 2 processes"},
-		{`{"process_guid":"w","rootfs":"docker:///x","action":{"run":{"path":"a"}},"monitor":{"run":{"path":"/tmp/healthcheck","args":["-port","x"]}}}`, "invalid value"},
+		{`{"process_guid":"w","rootfs":"docker:///x","action":{"serial":{"actions":[{"run":{"path":"a"}},{"run":{"path":"b"}}]}}}`,
+			"runs 2 processes"},
+		{`{"process_guid":"w","rootfs":"docker:///x","action":{"run":{"path":"a"}},` +
+			`"monitor":{"run":{"path":"/tmp/healthcheck","args":["-port","x"]}}}`,
+			"invalid value"},
 		{`{"process_guid":"w","rootfs":"docker:///x","action":{"run":{"path":"a"}},"routes":{"cf-router":7}}`, "cf-router"},
 		{`{"process_guid":7}`, "process_guid must be string"},
 	} {
@@ -72,7 +83,8 @@ func TestParseLRPErrors(t *testing.T) {
 }
 
 func FuzzParseLRP(f *testing.F) {
-	f.Add([]byte(`{"process_guid":"w","rootfs":"docker:///x#y","action":{"try":{"action":{"run":{"path":"a"}}}},"routes":{"cf-router":[{"hostnames":["a/b"],"port":1}]}}`))
+	f.Add([]byte(`{"process_guid":"w","rootfs":"docker:///x#y","action":{"try":{"action":{"run":{"path":"a"}}}},` +
+		`"routes":{"cf-router":[{"hostnames":["a/b"],"port":1}]}}`))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		s, _, err := manifest.ParseLRP(data)
 		if err == nil && (s.App.Name == "" || s.App.Image == "" || len(s.App.Command) == 0) {

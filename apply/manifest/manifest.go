@@ -87,7 +87,8 @@ func documents(data []byte) ([]*yaml.Node, error) {
 
 // appendSpec decodes node as an app and appends it.
 func appendSpec(all []Spec, node *yaml.Node) ([]Spec, error) {
-	s := Spec{App: app.App{Scale: app.Scale{Instances: 1}, Spec: app.Spec{MemoryMB: app.DefaultMemoryMB}}, HasInstances: yaml.HasField(node, "instances")}
+	s := Spec{App: app.App{Scale: app.Scale{Instances: 1}, Spec: app.Spec{MemoryMB: app.DefaultMemoryMB}},
+		HasInstances: yaml.HasField(node, "instances")}
 	if err := yaml.Decode(node, &s.App, readOnlyFields...); err != nil {
 		return nil, err
 	}
@@ -149,5 +150,7 @@ func nullFields(node *yaml.Node, key string) []string {
 // IsCompose reports whether data is a Compose file.
 func IsCompose(data []byte) bool {
 	docs, err := documents(data)
-	return err == nil && slices.ContainsFunc(docs, func(n *yaml.Node) bool { return yaml.HasField(n, "services") || yaml.HasField(n, "include") })
+	return err == nil && slices.ContainsFunc(docs, func(n *yaml.Node) bool {
+		return yaml.HasField(n, "services") || yaml.HasField(n, "include")
+	})
 }

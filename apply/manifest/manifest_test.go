@@ -135,9 +135,12 @@ func TestWriteRoundTrip(t *testing.T) {
 	a := app.App{
 		Name: "web", Spec: app.Spec{
 			Image: "nginx", MemoryMB: 64, DiskMB: 10, Command: []string{"sh", "-c", "echo 'x: y' # no\n", ""}, Args: []string{"yes", "1.10"},
-			Env:   map[string]string{"A": "1.10", "B": "line\nline\n", "C": "", "D": "null", "E": "  x", "F": "a\tb", "G": "*x", "H": "{{y}}", "I": "\x1b[1m"},
+			Env: map[string]string{
+				"A": "1.10", "B": "line\nline\n", "C": "", "D": "null", "E": "  x", "F": "a\tb", "G": "*x", "H": "{{y}}", "I": "\x1b[1m",
+			},
 			Ports: []int{80}, Readiness: &app.Check{Type: app.CheckHTTP, Path: "/r"},
-		}, Scale: app.Scale{Instances: 2}, Routing: app.Routing{NoRoutes: true}, AppStatus: app.AppStatus{Revision: 7, Stopped: true}, ApplySet: "shop",
+		}, Scale: app.Scale{Instances: 2}, Routing: app.Routing{NoRoutes: true},
+		AppStatus: app.AppStatus{Revision: 7, Stopped: true}, ApplySet: "shop",
 	}.WithDefaults()
 	text, err := manifest.Write([]app.App{a, {Name: "b", Spec: app.Spec{Image: "x"}}}, true)
 	if err != nil {

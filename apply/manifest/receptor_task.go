@@ -38,7 +38,8 @@ func ParseReceptorTask(text []byte) (t app.Task, ignored []string, err error) {
 	if err := errors.Join(json.Unmarshal(text, &r), json.Unmarshal(text, &fields)); err != nil {
 		return t, nil, err
 	}
-	known := []string{"task_guid", "rootfs", "action", "env", "cpu_weight", "memory_mb", "disk_mb", "privileged", "result_file", "completion_callback_url", "egress_rules"}
+	known := []string{"task_guid", "rootfs", "action", "env", "cpu_weight", "memory_mb",
+		"disk_mb", "privileged", "result_file", "completion_callback_url", "egress_rules"}
 	for _, name := range slices.Sorted(maps.Keys(fields)) {
 		switch {
 		case slices.Contains(ignoredFields, name):
@@ -51,7 +52,9 @@ func ParseReceptorTask(text []byte) (t app.Task, ignored []string, err error) {
 		return t, nil, err
 	}
 	t = app.Task{Name: r.GUID, TaskOptions: app.TaskOptions{ResultFile: r.ResultFile, CallbackURL: r.Callback}}
-	t.App = app.App{Name: r.GUID, Scale: app.Scale{Instances: 1}, Spec: app.Spec{MemoryMB: r.MemoryMB, DiskMB: r.DiskMB, CPUWeight: r.CPUWeight, Privileged: r.Privileged, Env: map[string]string{}}}
+	t.App = app.App{Name: r.GUID, Scale: app.Scale{Instances: 1}, Spec: app.Spec{
+		MemoryMB: r.MemoryMB, DiskMB: r.DiskMB, CPUWeight: r.CPUWeight, Privileged: r.Privileged, Env: map[string]string{},
+	}}
 	for _, v := range r.Env {
 		t.App.Env[v.Name] = v.Value
 	}

@@ -11,7 +11,9 @@ import (
 
 // What is written must be the same when it's read again, by older parsers too.
 func TestFromJSON(t *testing.T) {
-	want := map[string]string{"a": "yes", "b": "1.10", "c": "\x7f\u0085\ufeff\u2028\x1b", "d": "x\n y\n\n", "e": " ", "f": "😀", "yes": "a:b"}
+	want := map[string]string{
+		"a": "yes", "b": "1.10", "c": "\x7f\u0085\ufeff\u2028\x1b", "d": "x\n y\n\n", "e": " ", "f": "😀", "yes": "a:b",
+	}
 	data, err := json.Marshal(want)
 	if err != nil {
 		t.Fatal(err)

@@ -49,7 +49,8 @@ func TestRegistryCaller(t *testing.T) {
 			r.Header.Set(app.BuildHeader, "1")
 		}
 		who, err := d.RegistryCaller(r, func(name string) (app.Task, error) { return builds[name], nil })
-		if tt.want == "" && !errors.Is(err, app.ErrUnauthorized) || tt.want != "" && (err != nil || who.Name != tt.want || who.ReadOnly != tt.readOnly) {
+		if tt.want == "" && !errors.Is(err, app.ErrUnauthorized) ||
+			tt.want != "" && (err != nil || who.Name != tt.want || who.ReadOnly != tt.readOnly) {
 			t.Errorf("%s: got %+v, %v", tt.what, who, err)
 		}
 	}

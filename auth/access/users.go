@@ -69,7 +69,9 @@ func (u Directory) Users() []api.UserStatus {
 }
 
 func userStatus(u auth.User) api.UserStatus {
-	return api.UserStatus{Name: u.Name, Role: string(u.Role), Projects: u.Projects, Password: u.Password, CreatedAt: u.Created, ChangedAt: u.Changed}
+	return api.UserStatus{
+		Name: u.Name, Role: string(u.Role), Projects: u.Projects, Password: u.Password, CreatedAt: u.Created, ChangedAt: u.Changed,
+	}
 }
 
 func (u Directory) AddUser(r api.UserRequest) (api.NewUser, error) {

@@ -19,7 +19,9 @@ func appWork(grace time.Duration, made bool) app.CellDesiredState {
 			Check: app.Check{Type: app.CheckNone}, Volumes: []app.Volume{{Source: "data", Path: "/data"}},
 		}, Scale: app.Scale{Instances: 1, StopGrace: app.Duration(grace)}, AppStatus: app.AppStatus{Revision: 1},
 	}.WithDefaults()
-	return app.CellDesiredState{StoreID: "s", Assignments: []app.Assignment{{ID: "p", App: a, Volumes: []app.AssignedVolume{{ID: "aaaaaaaa", Name: "data", MustExist: made}}}}}
+	return app.CellDesiredState{StoreID: "s", Assignments: []app.Assignment{
+		{ID: "p", App: a, Volumes: []app.AssignedVolume{{ID: "aaaaaaaa", Name: "data", MustExist: made}}},
+	}}
 }
 
 // sendAndWait sends w and returns when the agent has applied it.

@@ -18,10 +18,11 @@ const (
 	minDiskScanInterval       = 2 * time.Second  // for instances with a disk limit
 	maxDiskScanInterval       = time.Minute      // for instances with a disk limit
 	unlimitedDiskScanInterval = 30 * time.Second // for instances without a limit, where the figure is only displayed
-	diskScanPauseFactor       = 1000             // the pause is this many times the duration of the last scan, so that scans take at most 0.1 % of the time
-	diskScanTimeout           = 10 * time.Second // per scan
-	maxDiskScans              = 2                // at the same time
-	firstDiskScanDelay        = time.Second      // after the start, so that there is a figure soon
+	// the pause is this many times the duration of the last scan, so that scans take at most 0.1 % of the time
+	diskScanPauseFactor = 1000
+	diskScanTimeout     = 10 * time.Second // per scan
+	maxDiskScans        = 2                // at the same time
+	firstDiskScanDelay  = time.Second      // after the start, so that there is a figure soon
 )
 
 // enforceDiskQuota measures the disk usage of the container periodically and
@@ -34,7 +35,8 @@ func (in *instance) enforceDiskQuota(ctx context.Context) error {
 		switch {
 		case errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil && a.DiskMB > 0 && !warned:
 			warned = true
-			in.agent.cfg.Log.Warn("instance has too many files to enforce its disk limit", "app", a.Name, "instance", in.rec.Assignment.Index, "took", took)
+			in.agent.cfg.Log.Warn("instance has too many files to enforce its disk limit",
+				"app", a.Name, "instance", in.rec.Assignment.Index, "took", took)
 		case errors.Is(err, safefs.ErrTooDeep) && a.DiskMB > 0: // or it could hide any amount of data down there
 			return &causedError{fmt.Errorf("its disk usage can't be measured: %w", safefs.ErrTooDeep), app.CauseDisk}
 		case err == nil:

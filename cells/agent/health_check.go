@@ -91,7 +91,9 @@ func (in *instance) watchLiveness(ctx context.Context, c app.Check) error {
 	for d := randomOffset(every); backoff.Sleep(ctx, d); d = jitter(every) {
 		err := in.probe(ctx, c)
 		if s.record(err == nil) {
-			return &causedError{fmt.Errorf("no longer healthy, %s: %w", failedChecks(s.failures), in.explainFailure(ctx, c, err)), app.CauseUnhealthy}
+			return &causedError{
+				fmt.Errorf("no longer healthy, %s: %w", failedChecks(s.failures), in.explainFailure(ctx, c, err)), app.CauseUnhealthy,
+			}
 		}
 	}
 	return ctx.Err()
@@ -130,7 +132,8 @@ func (in *instance) watchReadiness(ctx context.Context, c app.Check) {
 			in.reportUnready(app.CauseReadyTimeout, fmt.Sprintf("not ready within %s: %v", limit, err))
 		case !s.healthy && (!starting || time.Since(begun) > unreadyNotice):
 			in.reportUnready(app.CauseUnready, "not ready: "+err.Error())
-		case !s.healthy && d >= min(startupInterval(c), probeInterval(c, app.DefaultCheckInterval)): // it takes long enough for the user to notice
+			// it takes long enough for the user to notice
+		case !s.healthy && d >= min(startupInterval(c), probeInterval(c, app.DefaultCheckInterval)):
 			in.reportUnready("", "not ready: "+err.Error())
 		}
 		d = readinessDelay(c, d, s.healthy, starting && time.Since(begun) < limit)

@@ -38,8 +38,10 @@ type instance struct {
 	pauseMu   sync.RWMutex // held for writing while the container is paused; for reading during starts and health checks
 	persistMu sync.Mutex   // held while the record is written; lock it before mu
 
-	mu       sync.Mutex // guards the fields below
-	rec      record     // written by run, and by monitorHealth while the container runs; updateAssignment may change Assignment at any time, so read that with assignment()
+	mu sync.Mutex // guards the fields below
+	// written by run, and by monitorHealth while the container runs; updateAssignment may change Assignment at any
+	// time, so read that with assignment()
+	rec      record
 	status   app.Instance
 	lastCPU  time.Duration
 	lastTime time.Time
@@ -103,7 +105,8 @@ func (in *instance) run(life, ctx context.Context) {
 		if ctx.Err() != nil {
 			break
 		}
-		if end := (*exitError)(nil); errors.As(err, &end) && !in.assignment().App.Restart.StartsAgain(end.cause == app.CauseCompleted, in.crashesWith(ran).Crashes) {
+		end := (*exitError)(nil)
+		if errors.As(err, &end) && !in.assignment().App.Restart.StartsAgain(end.cause == app.CauseCompleted, in.crashesWith(ran).Crashes) {
 			in.recordEnd(end)
 			continue
 		}
@@ -152,7 +155,8 @@ func (in *instance) supervise(ctx context.Context) error {
 		}
 		if ctx.Err() == nil {
 			in.logEvent(app.SourceHealth, err.Error())
-			in.updateStatus(func(v *app.Instance) { v.Unready, v.Reason, v.Cause = true, err.Error(), causeOf(err) }) // no new requests while it stops
+			// no new requests while it stops
+			in.updateStatus(func(v *app.Instance) { v.Unready, v.Reason, v.Cause = true, err.Error(), causeOf(err) })
 			in.stopContainer()
 		}
 		stopWaiting()
@@ -205,7 +209,8 @@ func (in *instance) start(ctx context.Context) error {
 		return fmt.Errorf("allocate an address for the instance: %w", err)
 	}
 	if err := in.persistAndStart(ctx, a, img, runtimeInfo{
-		guid: guid, host: cfg.Host, domain: in.agent.clusterDomain(), index: in.rec.Assignment.Index, lease: lease, mounts: mounts, hostMounts: hostFiles, files: files, secrets: secrets, services: services,
+		guid: guid, host: cfg.Host, domain: in.agent.clusterDomain(), index: in.rec.Assignment.Index,
+		lease: lease, mounts: mounts, hostMounts: hostFiles, files: files, secrets: secrets, services: services,
 		nameserver: in.agent.nameserver(a), private: cfg.PrivateNetwork.Contains(lease.IP),
 	}); err != nil {
 		return errors.Join(err, cfg.Network.Release(context.WithoutCancel(ctx), guid))
@@ -257,7 +262,8 @@ func (in *instance) persistAndStart(ctx context.Context, a app.App, img cells.Im
 	in.pauseMu.RLock()
 	defer in.pauseMu.RUnlock()
 	err = in.persist(func(r *record) {
-		r.GUID, r.Lease, r.Domain, r.StopSignal, r.HealthyAt, r.Unready, r.RetryAt = p.guid, p.lease, p.domain, s.StopSignal, time.Time{}, false, time.Time{}
+		r.GUID, r.Lease, r.Domain, r.StopSignal, r.HealthyAt, r.Unready, r.RetryAt = p.guid,
+			p.lease, p.domain, s.StopSignal, time.Time{}, false, time.Time{}
 		if in.isTask() {
 			r.Run.StartedAt = time.Now().UTC()
 		}
@@ -321,7 +327,8 @@ func (in *instance) recordEnd(end *exitError) {
 	status.Reason, status.Cause = end.reason, end.cause
 	in.tryPersist(func(r *record) { r.Ended = &status }) // first, so that it isn't started again
 	in.updateStatus(func(v *app.Instance) { *v = status })
-	in.logEvent(app.SourceCell, end.reason+"; it isn't started again, because the app's restart policy is "+in.assignment().App.Restart.String())
+	in.logEvent(app.SourceCell,
+		end.reason+"; it isn't started again, because the app's restart policy is "+in.assignment().App.Restart.String())
 }
 
 // forgetContainer releases what a removed container has used, although the instance is still
@@ -414,7 +421,8 @@ func (in *instance) stopContainer() (killed string) {
 	if !forced {
 		return ""
 	}
-	killed = fmt.Sprintf("it was still running %s after %s: let the app end on this signal, or give it more time with --stop-grace", grace, signal)
+	killed = fmt.Sprintf("it was still running %s after %s: let the app end on this signal, or give it more time with --stop-grace",
+		grace, signal)
 	in.logEvent(app.SourceCell, "killed the container: "+killed)
 	return killed
 }
@@ -462,7 +470,8 @@ func (in *instance) persist(change func(*record)) error {
 // cell the instance would just be started or probed again.
 func (in *instance) tryPersist(change func(*record)) {
 	if err := in.persist(change); err != nil {
-		in.agent.cfg.Log.Error("can't save the instance's record", "app", in.assignment().App.Name, "instance", in.rec.Assignment.Index, "err", err)
+		in.agent.cfg.Log.Error("can't save the instance's record",
+			"app", in.assignment().App.Name, "instance", in.rec.Assignment.Index, "err", err)
 	}
 }
 

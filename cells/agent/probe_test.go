@@ -134,7 +134,8 @@ func TestRoutedRequest(t *testing.T) {
 		at := netip.MustParseAddrPort(s.Listener.Addr().String())
 		return cells.Lease{IP: at.Addr(), Ports: []app.PortMapping{{Container: int(at.Port())}}}
 	}
-	http1, h2c, https := server(false, (*http.Protocols).SetHTTP1), server(false, (*http.Protocols).SetUnencryptedHTTP2), server(true, (*http.Protocols).SetHTTP1)
+	http1, h2c, https := server(false, (*http.Protocols).SetHTTP1),
+		server(false, (*http.Protocols).SetUnencryptedHTTP2), server(true, (*http.Protocols).SetHTTP1)
 	asH2C := &app.RouteOptions{Protocol: app.ProtocolH2C}
 	for _, tt := range []struct {
 		name   string
@@ -145,15 +146,18 @@ func TestRoutedRequest(t *testing.T) {
 		want   string
 	}{
 		{"no route of its own", http1, app.Check{}, nil, "lab.test", "HTTP/1.1 web-shop.lab.test https"},
-		{"the first route", http1, app.Check{}, []app.Route{{Host: "a.example.com"}, {Host: "b.example.com"}}, "lab.test", "HTTP/1.1 a.example.com https"},
+		{"the first route", http1, app.Check{}, []app.Route{{Host: "a.example.com"}, {Host: "b.example.com"}},
+			"lab.test", "HTTP/1.1 a.example.com https"},
 		{"a short one", http1, app.Check{}, []app.Route{{Host: "a"}}, "lab.test", "HTTP/1.1 a.lab.test https"},
 		{"a wildcard", http1, app.Check{}, []app.Route{{Host: "*.example.com"}}, "lab.test", "HTTP/1.1 www.example.com https"},
 		{"one to the port", http1, app.Check{}, []app.Route{{Host: "a.x", Port: 1}, {Host: "b.x"}}, "lab.test", "HTTP/1.1 b.x https"},
-		{"none to the port", http1, app.Check{}, []app.Route{{Host: "a.x", Port: 1, Options: asH2C}, {Host: "b.x", Port: 2}}, "lab.test", "HTTP/1.1 a.x https"},
+		{"none to the port", http1, app.Check{},
+			[]app.Route{{Host: "a.x", Port: 1, Options: asH2C}, {Host: "b.x", Port: 2}}, "lab.test", "HTTP/1.1 a.x https"},
 		{"as told", http1, app.Check{Host: "c.x"}, []app.Route{{Host: "a.x"}}, "lab.test", "HTTP/1.1 c.x https"},
 		{"HTTP/2", h2c, app.Check{}, []app.Route{{Host: "a.x", Options: asH2C}}, "lab.test", "HTTP/2.0 a.x https"},
 		{"TLS", https, app.Check{HTTPS: true}, []app.Route{{Host: "a.x"}}, "lab.test", "HTTP/1.1 a.x https"},
-		{"started while the domain was unknown", http1, app.Check{}, []app.Route{{Host: "a.x"}}, "", fmt.Sprintf("HTTP/1.1 %s:%d ", http1.IP, http1.Ports[0].Container)},
+		{"started while the domain was unknown",
+			http1, app.Check{}, []app.Route{{Host: "a.x"}}, "", fmt.Sprintf("HTTP/1.1 %s:%d ", http1.IP, http1.Ports[0].Container)},
 	} {
 		tt.check.Type, tt.check.Timeout = app.CheckHTTP, app.Duration(10*time.Second)
 		a := app.App{Name: "web.shop", Routing: app.Routing{Routes: tt.routes}}

@@ -136,7 +136,8 @@ func (r recordStore) load() ([]record, error) {
 		}
 		rec, err := r.read(f.Name())
 		if err != nil {
-			errs = append(errs, damagedRecord{strings.TrimSuffix(f.Name(), ".json"), fmt.Errorf("the record of an instance, %s, can't be read: %w", r.path(strings.TrimSuffix(f.Name(), ".json")), err)})
+			errs = append(errs, damagedRecord{strings.TrimSuffix(f.Name(), ".json"), fmt.Errorf("the record of an instance, %s, can't be read: %w",
+				r.path(strings.TrimSuffix(f.Name(), ".json")), err)})
 			continue
 		}
 		recs = append(recs, rec)

@@ -9,9 +9,10 @@ import (
 
 // The restart policy: how long to wait before an instance is started again.
 const (
-	immediateRestarts  = 3                // crashes that are followed by an immediate restart
-	minCrashDelay      = 10 * time.Second // after the next crash; doubles each time
-	minStartRetryDelay = time.Second      // after the first failed start; doubles each time. There is no immediate retry, because it would fail as well
+	immediateRestarts = 3                // crashes that are followed by an immediate restart
+	minCrashDelay     = 10 * time.Second // after the next crash; doubles each time
+	// after the first failed start; doubles each time. There is no immediate retry, because it would fail as well
+	minStartRetryDelay = time.Second
 	maxRestartDelay    = 5 * time.Minute
 	CrashReset         = 5 * time.Minute // an instance that was healthy for this long starts with a clean slate
 )
@@ -19,8 +20,9 @@ const (
 // crashCounter counts the crashes of an instance since it was last healthy for
 // CrashReset.
 type crashCounter struct {
-	Crashes      int `json:"crashes"`
-	FailedStarts int `json:"failed_starts,omitempty"` // the part of Crashes where no process was started: no image, no such command, a full disk
+	Crashes int `json:"crashes"`
+	// the part of Crashes where no process was started: no image, no such command, a full disk
+	FailedStarts int `json:"failed_starts,omitempty"`
 }
 
 // afterCrash returns the counter after one more crash. ran says whether there

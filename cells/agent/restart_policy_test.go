@@ -85,7 +85,9 @@ func TestClockChange(t *testing.T) {
 }
 
 func TestNextStartText(t *testing.T) {
-	for d, want := range map[time.Duration]string{0: "restarting now", time.Second: "next start in 1s", 5 * time.Minute: "next start in 5m0s"} {
+	for d, want := range map[time.Duration]string{
+		0: "restarting now", time.Second: "next start in 1s", 5 * time.Minute: "next start in 5m0s",
+	} {
 		if got := nextStartText(d); got != want {
 			t.Errorf("nextStartText(%v) = %q, want %q", d, got, want)
 		}

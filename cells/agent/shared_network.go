@@ -21,7 +21,8 @@ func (in *instance) joinNetwork(ctx context.Context, guid string, ports []int) (
 		changed := in.agent.statusChanged.Changed()
 		if l, ok := in.agent.runningLease(owner, as.Index); ok {
 			if l.HostNetwork {
-				return cells.Lease{}, fmt.Errorf("%s uses the network of its cell, which this app has to ask for itself: set host_network in place of network_of", owner)
+				return cells.Lease{},
+					fmt.Errorf("%s uses the network of its cell, which this app has to ask for itself: set host_network in place of network_of", owner)
 			}
 			l = cells.Lease{GUID: guid, App: as.App.Name, IP: l.IP, NetworkOf: l.GUID, Ports: []app.PortMapping{}}
 			for _, port := range ports {

@@ -74,7 +74,8 @@ func buildSpec(a app.App, img cells.Image, p runtimeInfo) (cells.Spec, error) {
 		GUID: p.guid, App: a.Name, Index: p.index, Image: img.Name,
 		Args: command, Env: env, Dir: cmp.Or(a.Dir, img.Dir, "/"), User: cmp.Or(a.User, img.User),
 		MemoryMB: a.MemoryMB, CPUWeight: a.CPUWeight, MaxPIDs: cmp.Or(a.PIDsLimit, app.MaxPIDs), Volumes: withoutMounts(img.Volumes, a, p.files),
-		Mounts: p.mounts, HostMounts: p.hostMounts, Secrets: p.secrets, Files: p.files, Privileged: a.Privileged, Lease: p.lease, Nameserver: p.nameserver, ContainerOptions: containerOptions(a, img),
+		Mounts: p.mounts, HostMounts: p.hostMounts, Secrets: p.secrets, Files: p.files, Privileged: a.Privileged,
+		Lease: p.lease, Nameserver: p.nameserver, ContainerOptions: containerOptions(a, img),
 	}, nil
 }
 

@@ -19,7 +19,9 @@ func TestBuildSpec(t *testing.T) {
 	img := cells.Image{Name: "img", Entrypoint: []string{"/run"}, Cmd: []string{"-v"}, Env: []string{"PATH=/bin", "PORT=1", "A=image"},
 		User: "web", Dir: "/srv", Ports: []int{80, 443}, StopSignal: "SIGQUIT"}
 	p := runtimeInfo{guid: "g", host: "10.1.1.1", domain: "d.test", index: 2,
-		lease: cells.Lease{GUID: "g", IP: netip.MustParseAddr("172.30.0.5"), Ports: []app.PortMapping{{Container: 80, Host: 61000}, {Container: 443, Host: 61001}}}}
+		lease: cells.Lease{
+			GUID: "g", IP: netip.MustParseAddr("172.30.0.5"), Ports: []app.PortMapping{{Container: 80, Host: 61000}, {Container: 443, Host: 61001}},
+		}}
 	for _, c := range []struct {
 		name string
 		app  app.App
@@ -28,18 +30,30 @@ func TestBuildSpec(t *testing.T) {
 		is   any
 	}{
 		{"the image's command", app.App{}, img, func(s cells.Spec) any { return s.Args }, []string{"/run", "-v"}},
-		{"the user's replaces both", app.App{Spec: app.Spec{Command: []string{"sh"}}}, img, func(s cells.Spec) any { return s.Args }, []string{"sh"}},
-		{"the user's arguments replace the image's", app.App{Spec: app.Spec{Args: []string{"-q"}}}, img, func(s cells.Spec) any { return s.Args }, []string{"/run", "-q"}},
-		{"a command with arguments", app.App{Spec: app.Spec{Command: []string{"sh"}, Args: []string{"-c", "ls"}}}, img, func(s cells.Spec) any { return s.Args }, []string{"sh", "-c", "ls"}},
-		{"arguments alone", app.App{Spec: app.Spec{Args: []string{"ls"}}}, cells.Image{}, func(s cells.Spec) any { return s.Args }, []string{"ls"}},
+		{"the user's replaces both", app.App{Spec: app.Spec{Command: []string{"sh"}}},
+			img, func(s cells.Spec) any { return s.Args }, []string{"sh"}},
+		{"the user's arguments replace the image's",
+			app.App{Spec: app.Spec{Args: []string{"-q"}}}, img, func(s cells.Spec) any { return s.Args }, []string{"/run", "-q"}},
+		{"a command with arguments", app.App{Spec: app.Spec{Command: []string{"sh"}, Args: []string{"-c", "ls"}}},
+			img, func(s cells.Spec) any { return s.Args }, []string{"sh", "-c", "ls"}},
+		{"arguments alone", app.App{Spec: app.Spec{Args: []string{"ls"}}},
+			cells.Image{}, func(s cells.Spec) any { return s.Args }, []string{"ls"}},
 		{"the image's user and directory", app.App{}, img, func(s cells.Spec) any { return s.User + s.Dir }, "web/srv"},
-		{"the user's user and directory", app.App{Spec: app.Spec{User: "7", Dir: "/x"}}, img, func(s cells.Spec) any { return s.User + s.Dir }, "7/x"},
+		{"the user's user and directory",
+			app.App{Spec: app.Spec{User: "7", Dir: "/x"}}, img, func(s cells.Spec) any { return s.User + s.Dir }, "7/x"},
 		{"the root directory", app.App{}, cells.Image{Cmd: []string{"a"}}, func(s cells.Spec) any { return s.Dir }, "/"},
 		{"the image's stop signal", app.App{}, img, func(s cells.Spec) any { return s.StopSignal }, "SIGQUIT"},
-		{"the user's stop signal", app.App{Spec: app.Spec{ContainerOptions: app.ContainerOptions{StopSignal: "SIGINT"}}}, img, func(s cells.Spec) any { return s.StopSignal }, "SIGINT"},
-		{"the cell's address", app.App{Spec: app.Spec{ContainerOptions: app.ContainerOptions{ExtraHosts: map[string]string{"cell": app.HostGateway, "db": "10.0.0.1"}}}}, img,
+		{"the user's stop signal", app.App{Spec: app.Spec{ContainerOptions: app.ContainerOptions{StopSignal: "SIGINT"}}},
+			img, func(s cells.Spec) any { return s.StopSignal }, "SIGINT"},
+		{"the cell's address",
+			app.App{
+				Spec: app.Spec{ContainerOptions: app.ContainerOptions{ExtraHosts: map[string]string{"cell": app.HostGateway, "db": "10.0.0.1"}}},
+			},
+			img,
 			func(s cells.Spec) any { return s.ExtraHosts }, map[string]string{"cell": "169.254.1.1", "db": "10.0.0.1"}},
-		{"a tmpfs instead of a volume of the image", app.App{Spec: app.Spec{ContainerOptions: app.ContainerOptions{Tmpfs: []string{"/cache:size=1m"}}}}, cells.Image{Cmd: []string{"a"}, Volumes: []string{"/cache/", "/data"}},
+		{"a tmpfs instead of a volume of the image",
+			app.App{Spec: app.Spec{ContainerOptions: app.ContainerOptions{Tmpfs: []string{"/cache:size=1m"}}}},
+			cells.Image{Cmd: []string{"a"}, Volumes: []string{"/cache/", "/data"}},
 			func(s cells.Spec) any { return s.Volumes }, []string{"/data"}},
 		{"the default stop signal", app.App{}, cells.Image{Cmd: []string{"a"}}, func(s cells.Spec) any { return s.StopSignal }, "SIGTERM"},
 	} {
@@ -56,8 +70,9 @@ func TestBuildSpec(t *testing.T) {
 }
 
 func TestEnvironment(t *testing.T) {
-	a := app.App{Name: "web", Spec: app.Spec{MemoryMB: 64, Env: map[string]string{"A": "user", "EMPTY": "", "CF_INSTANCE_INDEX": "9"}}, AppStatus: app.AppStatus{Revision: 3},
-		Routing: app.Routing{Routes: []app.Route{{Host: "www"}, {Host: "x.y", Path: "/z"}}}}
+	a := app.App{Name: "web", Spec: app.Spec{MemoryMB: 64, Env: map[string]string{"A": "user", "EMPTY": "", "CF_INSTANCE_INDEX": "9"}},
+		AppStatus: app.AppStatus{Revision: 3},
+		Routing:   app.Routing{Routes: []app.Route{{Host: "www"}, {Host: "x.y", Path: "/z"}}}}
 	p := runtimeInfo{guid: "g", host: "10.1.1.1", domain: "d.test", index: 2,
 		lease: cells.Lease{IP: netip.MustParseAddr("172.30.0.5"), Ports: []app.PortMapping{{Container: 80, Host: 61000}}}}
 	env, err := environment(a, cells.Image{Env: []string{"PORT=1", "A=image", "B=image"}}, p)
@@ -73,7 +88,8 @@ func TestEnvironment(t *testing.T) {
 	}
 	p.private = true
 	private, err := environment(a, cells.Image{}, p)
-	if err != nil || !slices.Contains(private, "CF_INSTANCE_ADDR=172.30.0.5:80") || !slices.Contains(private, `CF_INSTANCE_PORTS=[{"external":80,"internal":80}]`) {
+	if err != nil || !slices.Contains(private, "CF_INSTANCE_ADDR=172.30.0.5:80") ||
+		!slices.Contains(private, `CF_INSTANCE_PORTS=[{"external":80,"internal":80}]`) {
 		t.Errorf("in a private network: %q, %v", private, err)
 	}
 	seen := map[string]bool{}
@@ -88,7 +104,8 @@ func TestEnvironment(t *testing.T) {
 				URIs   []string `json:"application_uris"`
 				Limits map[string]int
 			}
-			if err := json.Unmarshal([]byte(value), &v); err != nil || !slices.Equal(v.URIs, []string{"www.d.test", "x.y/z"}) || v.Limits["mem"] != 64 {
+			if err := json.Unmarshal([]byte(value), &v); err != nil ||
+				!slices.Equal(v.URIs, []string{"www.d.test", "x.y/z"}) || v.Limits["mem"] != 64 {
 				t.Errorf("VCAP_APPLICATION = %s, %v", value, err)
 			}
 		}

@@ -55,9 +55,12 @@ func (in *instance) runAttempt(ctx context.Context) (taskResult, bool) {
 	before := !in.rec.Run.StartedAt.IsZero()
 	switch {
 	case before && in.rec.GUID == "":
-		return failedResult("its container is gone: cell %s was stopped or reset while the task was starting or running, so the task may have completed, partly or not at all", in.agent.cfg.ID), true
+		return failedResult("its container is gone: "+
+			"cell %s was stopped or reset while the task was starting or running, so the task may have completed, partly or not at all",
+			in.agent.cfg.ID), true
 	case !before && in.rec.Assignment.Task.AlreadyStarted:
-		return failedResult("cell %s lost its records of the task, which was running there: the task may have completed, partly or not at all", in.agent.cfg.ID), true
+		return failedResult("cell %s lost its records of the task, which was running there: the task may have completed, partly or not at all",
+			in.agent.cfg.ID), true
 	case !before:
 		if err := in.startTask(ctx); err != nil {
 			end := failedResult("%s", explainError(err, in.agent.cfg.ID))

@@ -217,7 +217,8 @@ func agentWith(t *testing.T, h *fakeHost, rt cells.Runtime) (b *fakeBrain, stop 
 	if err != nil {
 		t.Fatal(err)
 	}
-	a := New(Config{ID: "c", Dir: h.dir, Runtime: rt, Network: h, Brain: b, Volumes: v, LastLogSeq: func(string) uint64 { return 9 }, Log: slog.New(slog.DiscardHandler)})
+	a := New(Config{ID: "c", Dir: h.dir, Runtime: rt, Network: h, Brain: b, Volumes: v,
+		LastLogSeq: func(string) uint64 { return 9 }, Log: slog.New(slog.DiscardHandler)})
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
 	go func() { ended <- a.Run(ctx) }()
@@ -317,7 +318,8 @@ func TestTaskIsNeverStartedTwice(t *testing.T) {
 				left.exit(0)
 			}
 			in := b.waitFor(t, "has ended", inState(app.Completed))
-			if lost := moment == "before start"; lost != in.Task.Failed || lost != strings.Contains(in.Reason, "its container is gone") || !lost && (in.Task.Result != "42" || *in.Task.ExitCode != 0) {
+			if lost := moment == "before start"; lost != in.Task.Failed ||
+				lost != strings.Contains(in.Reason, "its container is gone") || !lost && (in.Task.Result != "42" || *in.Task.ExitCode != 0) {
 				t.Errorf("%+v %+v", in, in.Task)
 			}
 			if want := map[bool]int{true: 0, false: 1}[moment == "before start"]; left.starts != want {
@@ -336,7 +338,8 @@ func TestTaskStartedBeforeIsNotStartedAgain(t *testing.T) {
 	h := &fakeHost{dir: t.TempDir(), containers: map[string]*cells.Exit{}}
 	b, _ := runAgent(t, h)
 	b.work <- taskWork(func(o *app.TaskAssignment) { o.AlreadyStarted = true })
-	if in := b.waitFor(t, "has ended", inState(app.Completed)); !in.Task.Failed || !strings.Contains(in.Reason, "lost its records") || h.starts != 0 {
+	in := b.waitFor(t, "has ended", inState(app.Completed))
+	if !in.Task.Failed || !strings.Contains(in.Reason, "lost its records") || h.starts != 0 {
 		t.Errorf("started %d times: %+v", h.starts, in)
 	}
 }
@@ -345,7 +348,8 @@ func TestTaskThatFailsToStartNeverRan(t *testing.T) {
 	h := &fakeHost{dir: t.TempDir(), containers: map[string]*cells.Exit{}, startErr: cells.ErrCommand}
 	b, _ := runAgent(t, h)
 	b.work <- taskWork()
-	if in := b.waitFor(t, "has ended", inState(app.Completed)); !in.Task.Failed || in.Reason != cells.ErrCommand.Error() || !in.Task.StartedAt.IsZero() || in.GUID != "" {
+	in := b.waitFor(t, "has ended", inState(app.Completed))
+	if !in.Task.Failed || in.Reason != cells.ErrCommand.Error() || !in.Task.StartedAt.IsZero() || in.GUID != "" {
 		t.Errorf("%+v %+v", in, in.Task)
 	}
 }
@@ -380,7 +384,8 @@ func TestTaskTimeout(t *testing.T) {
 	h := &fakeHost{dir: t.TempDir(), containers: map[string]*cells.Exit{}}
 	b, _ := runAgent(t, h)
 	b.work <- taskWork(func(o *app.TaskAssignment) { o.Timeout = app.Duration(50 * time.Millisecond) })
-	if in := b.waitFor(t, "has ended", inState(app.Completed)); !in.Task.Failed || in.Task.ExitCode != nil || !strings.Contains(in.Reason, "did not end within 50ms") {
+	in := b.waitFor(t, "has ended", inState(app.Completed))
+	if !in.Task.Failed || in.Task.ExitCode != nil || !strings.Contains(in.Reason, "did not end within 50ms") {
 		t.Errorf("%+v", in)
 	}
 }

@@ -61,7 +61,9 @@ type volumeClaims struct {
 }
 
 func newVolumeClaims() *volumeClaims {
-	return &volumeClaims{wake: notify.NewSignal(), claimedBy: map[claim]string{}, frozen: map[string]bool{}, measuredAt: map[string]time.Time{}}
+	return &volumeClaims{
+		wake: notify.NewSignal(), claimedBy: map[claim]string{}, frozen: map[string]bool{}, measuredAt: map[string]time.Time{},
+	}
 }
 
 // setToDelete sets the volumes to be deleted as soon as no instance uses them.
@@ -224,7 +226,9 @@ func (in *instance) openVolume(ctx context.Context, v app.Volume) (dir string, e
 	}
 	dir, err = in.agent.cfg.Volumes.Open(as.Volumes[i].ID, key, as.Volumes[i].MustExist)
 	if errors.Is(err, app.ErrNotFound) {
-		return "", fmt.Errorf("volume %s is missing on cell %s: restore its directory (docs/volumes.md), or start with an empty one: ltc stop %s, ltc volumes remove %s, ltc start %s", key, in.agent.cfg.ID, as.App.Name, key, as.App.Name)
+		return "", fmt.Errorf("volume %s is missing on cell %s: "+
+			"restore its directory (docs/volumes.md), or start with an empty one: ltc stop %s, ltc volumes remove %s, ltc start %s",
+			key, in.agent.cfg.ID, as.App.Name, key, as.App.Name)
 	}
 	return dir, err
 }

@@ -76,7 +76,8 @@ func TestClaimsOfSharedVolumes(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		return app.Assignment{ID: id, Index: index, App: app.App{Name: name, Spec: app.Spec{Volumes: []app.Volume{v}}}, Volumes: []app.AssignedVolume{{ID: "aaaaaaaa", Name: "data"}}}
+		return app.Assignment{ID: id, Index: index, App: app.App{Name: name, Spec: app.Spec{Volumes: []app.Volume{v}}},
+			Volumes: []app.AssignedVolume{{ID: "aaaaaaaa", Name: "data"}}}
 	}
 	first := assignment("1", "web", 0, ":shared")
 	for _, c := range []struct {

@@ -68,7 +68,8 @@ func (r *buildLog) explainError(err error, memoryMB int, killed bool) error {
 	}
 	text := fmt.Sprintf("the step %s failed with exit code %d", failed.name, exit.ExitCode)
 	if killed {
-		text = fmt.Sprintf("the step %s was killed because the build exceeded its memory limit of %d MiB: increase it with --memory-mb", failed.name, memoryMB)
+		text = fmt.Sprintf("the step %s was killed because the build exceeded its memory limit of %d MiB: increase it with --memory-mb",
+			failed.name, memoryMB)
 	}
 	lines := strings.Split(strings.TrimRight(string(failed.tail), "\n"), "\n")
 	lines = lines[max(0, len(lines)-lastLines):]
@@ -84,7 +85,9 @@ const registryRequest = ` "http://`
 // trimNoise removes BuildKit's internal context from an error.
 func trimNoise(err error) error {
 	text := err.Error()
-	for _, noise := range []string{"failed to solve: ", "failed to read dockerfile: ", "failed to load cache key: ", "dockerfile parse error on "} {
+	for _, noise := range []string{
+		"failed to solve: ", "failed to read dockerfile: ", "failed to load cache key: ", "dockerfile parse error on ",
+	} {
 		text = strings.ReplaceAll(text, noise, "")
 	}
 	if i := strings.LastIndex(text, registryRequest); i >= 0 { // followed by the error message

@@ -45,7 +45,8 @@ func watchDisk(ctx context.Context, dir string, most int64, end context.CancelCa
 		var now int64
 		var took time.Duration
 		if now, took, err = diskUsage(ctx, dir); err == nil && now-before > most {
-			end(fmt.Errorf("the build created %d MiB of files and exceeded its disk limit of %d MiB: increase it with --disk-mb", (now-before)>>20, most>>20))
+			end(fmt.Errorf("the build created %d MiB of files and exceeded its disk limit of %d MiB: increase it with --disk-mb",
+				(now-before)>>20, most>>20))
 			return
 		}
 		if !backoff.Sleep(ctx, max(2*time.Second, 20*took)) { // uses at most a twentieth of one CPU

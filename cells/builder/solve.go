@@ -170,7 +170,8 @@ func (e *engine) shareSource(ctx context.Context, dir string, b app.Build) (*ses
 	}
 	dockerfile := files
 	if b.Inline != "" {
-		if err := errors.Join(os.MkdirAll(inlineDir, 0o755), os.WriteFile(filepath.Join(inlineDir, b.DockerfilePath()), []byte(b.Inline), 0o600)); err != nil {
+		if err := errors.Join(os.MkdirAll(inlineDir, 0o755),
+			os.WriteFile(filepath.Join(inlineDir, b.DockerfilePath()), []byte(b.Inline), 0o600)); err != nil {
 			return nil, err
 		}
 		if dockerfile, err = fsutil.NewFS(inlineDir); err != nil {

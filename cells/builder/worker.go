@@ -114,7 +114,8 @@ func snapshotter(dir string) (name string, s snapshots.Snapshotter, err error) {
 // newExecutor returns an executor that runs build steps with runc, in the
 // cgroup and network of this container.
 func newExecutor(dir, runc string, nets map[pb.NetMode]network.Provider) (executor.Executor, error) {
-	exe, err := runcexecutor.New(runcexecutor.Opt{Root: dir, CommandCandidates: []string{runc}, Rootless: true, ProcessMode: oci.ProcessSandbox}, nets)
+	exe, err := runcexecutor.New(
+		runcexecutor.Opt{Root: dir, CommandCandidates: []string{runc}, Rootless: true, ProcessMode: oci.ProcessSandbox}, nets)
 	if err != nil {
 		return nil, fmt.Errorf("prepare the execution of build steps: %w", err)
 	}

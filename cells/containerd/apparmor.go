@@ -64,7 +64,8 @@ func chooseProfile(wanted string, privileged, mayMount bool, loaded []string) (s
 	case wanted == "":
 		return "", nil
 	}
-	return "", fmt.Errorf("the AppArmor profile %s is not loaded on this cell: enable AppArmor there, and load it with apparmor_parser", wanted)
+	return "", fmt.Errorf("the AppArmor profile %s is not loaded on this cell: enable AppArmor there, and load it with apparmor_parser",
+		wanted)
 }
 
 // load loads our profiles if necessary, and returns the names of all profiles in the kernel.

@@ -68,7 +68,8 @@ func (w *blobWriter) Write(p []byte) (int, error) {
 	n, err := w.Writer.Write(p)
 	if w.written += n; w.written >= flushBytes {
 		w.written = 0
-		_ = unix.SyncFileRange(int(w.data.Fd()), 0, 0, unix.SYNC_FILE_RANGE_WRITE) // this only starts the write; errors show up when the store syncs
+		// this only starts the write; errors show up when the store syncs
+		_ = unix.SyncFileRange(int(w.data.Fd()), 0, 0, unix.SYNC_FILE_RANGE_WRITE)
 	}
 	return n, err
 }

@@ -88,7 +88,9 @@ func (r *Runtime) prepareBuild(s cells.Spec, spec *specs.Spec, base uint32) erro
 	}
 	// The whole folder is mounted, because runc needs to find itself in it.
 	spec.Mounts = append(spec.Mounts,
-		specs.Mount{Destination: filepath.Dir(app.BuildProgram), Type: "bind", Source: r.cfg.Bin, Options: []string{"bind", "ro", "nosuid", "nodev"}},
+		specs.Mount{
+			Destination: filepath.Dir(app.BuildProgram), Type: "bind", Source: r.cfg.Bin, Options: []string{"bind", "ro", "nosuid", "nodev"},
+		},
 		specs.Mount{Destination: buildCacheDir, Type: "bind", Source: cache, Options: []string{"rbind", "rw", "nodev"}})
 	spec.Process.Env = append(spec.Process.Env, fmt.Sprintf("LATTICE_BUILD_CACHE_MB=%d", r.cfg.BuildCacheMB))
 	allowNesting(spec)

@@ -137,7 +137,8 @@ func cgroupDir(list string, v2 bool) (dir string, ok bool) {
 		controller = ""
 	}
 	for line := range strings.SplitSeq(list, "\n") {
-		if f := strings.SplitN(line, ":", 3); len(f) == 3 && f[1] == controller && !strings.HasPrefix(f[2], "/..") { // else it's outside of our namespace
+		// else it's outside of our namespace
+		if f := strings.SplitN(line, ":", 3); len(f) == 3 && f[1] == controller && !strings.HasPrefix(f[2], "/..") {
 			return filepath.Join(cgroupMount, controller, f[2]), true
 		}
 	}

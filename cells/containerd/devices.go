@@ -137,7 +137,9 @@ func addDevicePath(spec *specs.Spec, d app.Device) error {
 			Path: filepath.Join(d.Target, rel), Type: kind, Major: major, Minor: minor, FileMode: &mode,
 			UID: &spec.Process.User.UID, GID: &spec.Process.User.GID,
 		})
-		spec.Linux.Resources.Devices = append(spec.Linux.Resources.Devices, specs.LinuxDeviceCgroup{Allow: true, Type: kind, Major: &major, Minor: &minor, Access: d.Access})
+		spec.Linux.Resources.Devices = append(spec.Linux.Resources.Devices, specs.LinuxDeviceCgroup{
+			Allow: true, Type: kind, Major: &major, Minor: &minor, Access: d.Access,
+		})
 	})
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
@@ -209,7 +211,9 @@ func (r *Runtime) mountDevices(spec *specs.Spec, guid string, base uint32) error
 		if err != nil {
 			return fmt.Errorf("create the device node %s: %w", d.Path, err)
 		}
-		spec.Mounts = append(spec.Mounts, specs.Mount{Destination: d.Path, Type: "bind", Source: dir.Path(node), Options: []string{"bind", "nosuid", "noexec"}})
+		spec.Mounts = append(spec.Mounts, specs.Mount{
+			Destination: d.Path, Type: "bind", Source: dir.Path(node), Options: []string{"bind", "nosuid", "noexec"},
+		})
 	}
 	spec.Linux.Devices = nil
 	return nil

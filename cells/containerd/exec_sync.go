@@ -89,7 +89,8 @@ func waitForExec(ctx context.Context, p client.Process, s cells.Spec) (code int,
 		return int(e.ExitCode()), nil
 	case <-ctx.Done():
 	}
-	for _, sig := range []syscall.Signal{syscall.SIGTERM, syscall.SIGKILL} { // at the first one, lattice-init kills all that belongs to the command
+	// at the first one, lattice-init kills all that belongs to the command
+	for _, sig := range []syscall.Signal{syscall.SIGTERM, syscall.SIGKILL} {
 		kctx, cancel := context.WithTimeout(wctx, execKillTimeout/2)
 		if err := p.Kill(kctx, sig); err == nil {
 			select {

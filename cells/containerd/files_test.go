@@ -124,7 +124,8 @@ func TestFiles(t *testing.T) {
 	}
 	d := describe(t, cfg, r, "owners", with, "/etc/app.conf", "/etc/conf.d", "/etc/own.conf")
 	for path, want := range map[string]string{
-		"/etc/app.conf": "1000:50 -r--------", "/etc/own.conf": "1000:1000 -rw-r-----", "/etc/conf.d/sub/b.conf": "1000:1000 -rw-r-----", "/etc/conf.d/sub": "1000:1000 drwxr-xr-x",
+		"/etc/app.conf": "1000:50 -r--------", "/etc/own.conf": "1000:1000 -rw-r-----",
+		"/etc/conf.d/sub/b.conf": "1000:1000 -rw-r-----", "/etc/conf.d/sub": "1000:1000 drwxr-xr-x",
 	} {
 		if d.Owners[path] != want {
 			t.Errorf("%s is %s, want %s", path, d.Owners[path], want)

@@ -16,7 +16,8 @@ import (
 func TestShortenRuncError(t *testing.T) {
 	tests := []struct{ text, want string }{
 		{
-			"failed to create shim task: OCI runtime create failed: runc create failed: unable to start container process: error during container init: mounting \"x\": busy\n",
+			"failed to create shim task: OCI runtime create failed: runc create failed: " +
+				"unable to start container process: error during container init: mounting \"x\": busy\n",
 			`mounting "x": busy`,
 		},
 		{"ttrpc: closed", "ttrpc: closed"},

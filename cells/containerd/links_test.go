@@ -43,7 +43,8 @@ func uploadArchive(t *testing.T, cfg containerd.Config, r *containerd.Runtime, p
 		mustAll(t, w.WriteHeader(&h))
 	}
 	mustAll(t, w.Close())
-	img := must(mutate.AppendLayers(mutate.MediaType(empty.Image, types.OCIManifestSchema1), static.NewLayer(b.Bytes(), types.OCIUncompressedLayer)))
+	img := must(mutate.AppendLayers(mutate.MediaType(empty.Image, types.OCIManifestSchema1),
+		static.NewLayer(b.Bytes(), types.OCIUncompressedLayer)))
 	digest := must(img.Digest()).String()
 	at, _ := cfg.Registry()
 	mustAll(t, remote.Write(must(name.ParseReference(at.Host+"/"+app.FilesRepo+"@"+digest)), img, remote.WithTransport(http.DefaultTransport)))
@@ -126,7 +127,8 @@ func TestAllowedPathReplacedByLink(t *testing.T) {
 	r, top := open(t, config(t)), must(filepath.EvalSymlinks(t.TempDir()))
 	writeFile(t, top+"/private/marker", "marker")
 	writeFile(t, top+"/disk/media/film", "film")
-	mustAll(t, os.Chmod(top+"/disk/media/film", 0o644), os.Symlink("disk/media", top+"/media"), os.Symlink("../../private", top+"/media/inner"))
+	mustAll(t, os.Chmod(top+"/disk/media/film", 0o644),
+		os.Symlink("disk/media", top+"/media"), os.Symlink("../../private", top+"/media/inner"))
 	mount := func(root string) func(*cells.Spec) {
 		return func(s *cells.Spec) {
 			s.HostMounts = []cells.HostMount{{Dir: root, Root: root, Writable: []string{root, top + "/media"}, Path: "/mnt"}}
@@ -134,7 +136,8 @@ func TestAllowedPathReplacedByLink(t *testing.T) {
 	}
 	run(t, r, "owners-link", mount(top+"/media"), "cat", "/mnt/film")
 	for i, root := range []string{top + "/media/inner", top + "/disk/media/inner"} {
-		if err := tryStart(t, r, fmt.Sprint("link-", i), mount(root), "exit", "0"); err == nil || !strings.Contains(err.Error(), "which apps can change") {
+		err := tryStart(t, r, fmt.Sprint("link-", i), mount(root), "exit", "0")
+		if err == nil || !strings.Contains(err.Error(), "which apps can change") {
 			t.Errorf("%s: got %v", root, err)
 		}
 	}
@@ -167,7 +170,8 @@ func TestDeviceBehindLink(t *testing.T) {
 	}
 	run(t, r, "udev", with("of-root"), "head", "/dev/marker")
 	for i, name := range []string{"of-app", "dev/zero"} {
-		if err := tryStart(t, r, fmt.Sprint("link-", i), with(name), "exit", "0"); err == nil || !strings.Contains(err.Error(), "doesn't belong to root") {
+		err := tryStart(t, r, fmt.Sprint("link-", i), with(name), "exit", "0")
+		if err == nil || !strings.Contains(err.Error(), "doesn't belong to root") {
 			t.Errorf("%s: got %v", name, err)
 		}
 	}

@@ -20,7 +20,9 @@ func TestListeners(t *testing.T) {
 		args []string
 		want string
 	}{
-		"on-ports":  {[]string{"listen", "tcp4", ":8080", "tcp6", "[::1]:3000", "tcp", ":9090", "unix", "/tmp/also"}, "[::1]:3000 port 8080 port 9090"},
+		"on-ports": {
+			[]string{"listen", "tcp4", ":8080", "tcp6", "[::1]:3000", "tcp", ":9090", "unix", "/tmp/also"}, "[::1]:3000 port 8080 port 9090",
+		},
 		"on-socket": {[]string{"listen", "unix", "/tmp/web app.sock"}, "the Unix socket /tmp/web app.sock"},
 		"nowhere":   {[]string{"listen"}, ""},
 	} {

@@ -61,7 +61,8 @@ func runTests(m *testing.M) int {
 			return 1
 		}
 	}
-	if out, err := exec.Command("cc", "-std=gnu11", "-O2", "-Wall", "-Wextra", "-Werror", "-static", "-o", filepath.Join(dir, "lattice-init"), "../init/init.c").CombinedOutput(); err != nil {
+	if out, err := exec.Command("cc", "-std=gnu11", "-O2", "-Wall", "-Wextra", "-Werror", "-static",
+		"-o", filepath.Join(dir, "lattice-init"), "../init/init.c").CombinedOutput(); err != nil {
 		fmt.Fprintf(os.Stderr, "build lattice-init for the tests: %v\n%s", err, out)
 		return 1
 	}

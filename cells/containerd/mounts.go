@@ -57,7 +57,9 @@ func (r *Runtime) supportsIDMap(dir string) bool {
 		return false
 	}
 	defer unix.Close(tree)
-	return unix.MountSetattr(tree, "", unix.AT_EMPTY_PATH, &unix.MountAttr{Attr_set: unix.MOUNT_ATTR_IDMAP, Userns_fd: uint64(userns.Fd())}) == nil
+	return unix.MountSetattr(tree, "", unix.AT_EMPTY_PATH, &unix.MountAttr{
+		Attr_set: unix.MOUNT_ATTR_IDMAP, Userns_fd: uint64(userns.Fd()),
+	}) == nil
 }
 
 // prepareVolume copies the image's content into an empty volume, and moves the
@@ -162,7 +164,8 @@ func moveContent(dir *safefs.Dir) error {
 		}
 	}
 	owner := st.Sys().(*syscall.Stat_t)
-	return errors.Join(dir.Lchown(".", int(owner.Uid), int(owner.Gid)), dir.Chmod(".", st.Mode()), setVolumeBase(dir, 0), safefs.RemoveAll(staged))
+	return errors.Join(dir.Lchown(".", int(owner.Uid), int(owner.Gid)),
+		dir.Chmod(".", st.Mode()), setVolumeBase(dir, 0), safefs.RemoveAll(staged))
 }
 
 // chownTree moves the owners of a volume's files to the IDs with the given base.

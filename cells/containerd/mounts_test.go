@@ -94,7 +94,8 @@ func TestMounts(t *testing.T) {
 	}
 
 	// Nested volumes, at paths that don't exist in the image.
-	run(t, r, "nested", withMounts("web", cells.Mount{Dir: volume("outer"), Path: "/new/outer"}, cells.Mount{Dir: volume("inner"), Path: "/new/outer/inner"}),
+	run(t, r, "nested",
+		withMounts("web", cells.Mount{Dir: volume("outer"), Path: "/new/outer"}, cells.Mount{Dir: volume("inner"), Path: "/new/outer/inner"}),
 		"write", "/new/outer/inner/file", "x")
 	if got := owner(t, filepath.Join(dir, "inner/file")); got != "0:0" {
 		t.Errorf("the file in the nested volume belongs to %s", got)
@@ -191,7 +192,8 @@ func TestPrivileged(t *testing.T) {
 		t.Error(err)
 	}
 	// The next container of the same app is isolated again.
-	if d := describe(t, cfg, r, "usual", nil); strings.HasPrefix(d.UIDMap, "0 0 ") || strings.Contains(strings.Join(strings.Fields(d.UIDMap), " "), "0 0 ") {
+	if d := describe(t, cfg, r, "usual", nil); strings.HasPrefix(d.UIDMap, "0 0 ") ||
+		strings.Contains(strings.Join(strings.Fields(d.UIDMap), " "), "0 0 ") {
 		t.Errorf("its users are %q on the host", d.UIDMap)
 	}
 	if err := r.Remove(t.Context(), "usual"); err != nil {

@@ -82,7 +82,8 @@ func (r *Runtime) killOrphanShim(pid int, id string) error {
 	if err := unix.Kill(pid, unix.SIGKILL); err != nil && !errors.Is(err, unix.ESRCH) {
 		return fmt.Errorf("kill shim %s: %w", id, err)
 	}
-	for deadline := time.Now().Add(shimCleanupTimeout); unix.Kill(pid, 0) == nil && r.runningShims()[pid] == id && time.Now().Before(deadline); {
+	for deadline := time.Now().Add(shimCleanupTimeout); unix.Kill(pid, 0) == nil &&
+		r.runningShims()[pid] == id && time.Now().Before(deadline); {
 		time.Sleep(5 * time.Millisecond)
 	}
 	return nil

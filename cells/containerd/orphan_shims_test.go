@@ -15,7 +15,9 @@ func TestOrphanShimsAreKilled(t *testing.T) {
 	cfg := config(t)
 	shim := &exec.Cmd{
 		Path: os.Args[0], Env: append(os.Environ(), "LATTICE_TEST_SLEEP=1"),
-		Args: []string{filepath.Join(cfg.Bin, "lattice-shim"), "-namespace", "lattice", "-id", "orphan", "-address", filepath.Join(cfg.State, "grpc.sock")},
+		Args: []string{
+			filepath.Join(cfg.Bin, "lattice-shim"), "-namespace", "lattice", "-id", "orphan", "-address", filepath.Join(cfg.State, "grpc.sock"),
+		},
 	}
 	if err := shim.Start(); err != nil {
 		t.Fatal(err)

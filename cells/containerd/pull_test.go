@@ -45,7 +45,9 @@ func registry(t *testing.T) (host string, stop func()) {
 	}
 	dir := t.TempDir()
 	config := filepath.Join(dir, "config.yml")
-	text := fmt.Sprintf("version: 0.1\nlog:\n  accesslog:\n    disabled: true\n  level: error\nstorage:\n  filesystem:\n    rootdirectory: %s\nhttp:\n  addr: %s\n", dir, host)
+	text := fmt.Sprintf("version: 0.1\nlog:\n  accesslog:\n    disabled: true\n"+
+		"  level: error\nstorage:\n  filesystem:\n    rootdirectory: %s\nhttp:\n  addr: %s\n",
+		dir, host)
 	if err := os.WriteFile(config, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -126,7 +128,8 @@ func TestPull(t *testing.T) {
 		t.Errorf("got %+v, %v, want the first one", img, err)
 	}
 
-	if _, err := r.Pull(t.Context(), host+"/shop/web:2", nil); !errors.Is(err, cells.ErrImage) || !strings.Contains(err.Error(), "has no such image or tag") {
+	if _, err := r.Pull(t.Context(), host+"/shop/web:2", nil); !errors.Is(err, cells.ErrImage) ||
+		!strings.Contains(err.Error(), "has no such image or tag") {
 		t.Errorf("got %v, want that the tag is unknown", err)
 	}
 

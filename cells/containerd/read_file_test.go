@@ -59,7 +59,8 @@ func reads(t *testing.T, r *containerd.Runtime) {
 			t.Errorf("%s: got %q, %v, want %q, %v", tt.path, got, err, tt.want, tt.err)
 		}
 	}
-	if _, err := r.ReadFile(t.Context(), "results", "/data/volume", 5); !errors.Is(err, app.ErrInvalid) || !strings.HasPrefix(err.Error(), "/data/volume has 6 bytes") {
+	if _, err := r.ReadFile(t.Context(), "results", "/data/volume", 5); !errors.Is(err, app.ErrInvalid) ||
+		!strings.HasPrefix(err.Error(), "/data/volume has 6 bytes") {
 		t.Errorf("too large: %v", err)
 	}
 	ours, err := os.ReadFile("/etc/passwd")

@@ -173,7 +173,8 @@ func TestReopen(t *testing.T) {
 	}
 	r = open(t, cfg)
 	// No Pull is needed: the image of the earlier process is still there.
-	if err := r.Start(t.Context(), cells.Spec{GUID: "again", App: "a", Image: "bundled/" + imageName, Args: []string{"/bin/app", "exit", "0"}, CPUWeight: 1}); err != nil {
+	if err := r.Start(t.Context(),
+		cells.Spec{GUID: "again", App: "a", Image: "bundled/" + imageName, Args: []string{"/bin/app", "exit", "0"}, CPUWeight: 1}); err != nil {
 		t.Error(err)
 	}
 }

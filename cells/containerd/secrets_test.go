@@ -22,7 +22,9 @@ func TestSecrets(t *testing.T) {
 	d := describe(t, cfg, r, "secrets", func(s *cells.Spec) {
 		s.Env = append(s.Env, "KEY="+secret)
 		s.User, s.ReadOnly, s.Tmpfs = "alice", true, []string{"/run"}
-		s.Secrets = []cells.SecretFile{file("/run/secrets/key", "0444", ""), file("/etc/app/key", "0400", "alice"), file("/root/key", "440", "7:8")}
+		s.Secrets = []cells.SecretFile{
+			file("/run/secrets/key", "0444", ""), file("/etc/app/key", "0400", "alice"), file("/root/key", "440", "7:8"),
+		}
 	}, "/run/secrets/key", "/etc/app/key", "/root/key")
 	want := map[string]string{"/run/secrets/key": "0:0 -r--r--r--", "/etc/app/key": "1000:1000 -r--------", "/root/key": "7:8 -r--r-----"}
 	if !maps.Equal(d.Owners, want) {
@@ -37,7 +39,8 @@ func TestSecrets(t *testing.T) {
 			t.Errorf("%s is writable", path)
 		}
 	}
-	if _, out, err := r.ExecSync(t.Context(), "secrets", []string{"/bin/app", "cat", "/proc/self/environ"}); !strings.Contains(out, "KEY="+secret) {
+	if _, out, err := r.ExecSync(t.Context(), "secrets",
+		[]string{"/bin/app", "cat", "/proc/self/environ"}); !strings.Contains(out, "KEY="+secret) {
 		t.Errorf("a command's environment is %q, %v; want the container's", out, err)
 	}
 	err := filepath.WalkDir(cfg.Root, func(path string, e fs.DirEntry, err error) error {
@@ -57,7 +60,8 @@ func TestSecrets(t *testing.T) {
 		t.Fatal(err)
 	}
 	mounts, err := os.ReadFile("/proc/self/mountinfo")
-	if left, _ := os.ReadDir(filepath.Join(cfg.State, "secrets")); err != nil || len(left) > 0 || strings.Contains(string(mounts), cfg.State+"/secrets") {
+	left, _ := os.ReadDir(filepath.Join(cfg.State, "secrets"))
+	if err != nil || len(left) > 0 || strings.Contains(string(mounts), cfg.State+"/secrets") {
 		t.Errorf("left behind: %v, %v", left, err)
 	}
 }

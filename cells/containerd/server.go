@@ -82,7 +82,8 @@ func startServer(ctx context.Context, root, state string, log *slog.Logger) (_ *
 		}
 	}()
 	if len(s.shimSockets) > maxSocketDir {
-		return nil, fmt.Errorf("the path of directory %s is too long for the sockets in it: use one with at most %d characters", state, maxSocketDir-2)
+		return nil, fmt.Errorf("the path of directory %s is too long for the sockets in it: use one with at most %d characters",
+			state, maxSocketDir-2)
 	}
 	// Without a timeout, a second process with the same folders would wait
 	// forever.
@@ -139,7 +140,9 @@ func openToUsers(state, own string) error {
 				return err
 			}
 		default:
-			return fmt.Errorf("containers can't start in %s, because only some users may enter %s: allow it with `chmod o+x %s`, or set another --state-dir", state, dir, dir)
+			return fmt.Errorf(
+				"containers can't start in %s, because only some users may enter %s: allow it with `chmod o+x %s`, or set another --state-dir",
+				state, dir, dir)
 		}
 	}
 	return nil

@@ -40,7 +40,8 @@ func (r *Runtime) joinNetwork(spec *specs.Spec, guid string, pid int) error {
 			spec.Linux.Namespaces[i].Path = ns
 		}
 	}
-	maps.DeleteFunc(spec.Linux.Sysctl, func(name, _ string) bool { return strings.HasPrefix(name, "net.") }) // the other container has set them
+	// the other container has set them
+	maps.DeleteFunc(spec.Linux.Sysctl, func(name, _ string) bool { return strings.HasPrefix(name, "net.") })
 	target := filepath.Join(r.hostMountsDir(), guid+"-sys")
 	if err := errors.Join(os.MkdirAll(target, 0o711), mountSysfs(ns, target)); err != nil {
 		return fmt.Errorf("mount /sys of the network: %w", err)

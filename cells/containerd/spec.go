@@ -41,7 +41,9 @@ var etcFiles = []string{"hosts", "hostname", "resolv.conf"}
 
 // ociSpec returns the container's spec for runc. uidBase is the host ID of its
 // root user.
-func (r *Runtime) ociSpec(s cells.Spec, img *image, u *user.ExecUser, uidBase uint32, users userNamespace, vols []volume) (*specs.Spec, error) {
+func (r *Runtime) ociSpec(
+	s cells.Spec, img *image, u *user.ExecUser, uidBase uint32, users userNamespace, vols []volume,
+) (*specs.Spec, error) {
 	ids := idMappings(uidBase)
 	out := &specs.Spec{
 		Version:  specs.Version,
@@ -106,7 +108,9 @@ func useHostNetwork(s *specs.Spec) {
 	maps.DeleteFunc(s.Linux.Sysctl, func(name, _ string) bool { return strings.HasPrefix(name, "net.") }) // they are the host's
 	for i, m := range s.Mounts {
 		if m.Type == "sysfs" { // only the owner of the network may mount it
-			s.Mounts[i] = specs.Mount{Destination: m.Destination, Type: "bind", Source: "/sys", Options: []string{"rbind", "ro", "nosuid", "noexec", "nodev"}}
+			s.Mounts[i] = specs.Mount{
+				Destination: m.Destination, Type: "bind", Source: "/sys", Options: []string{"rbind", "ro", "nosuid", "noexec", "nodev"},
+			}
 		}
 	}
 }
@@ -181,7 +185,8 @@ func rlimits(o app.ContainerOptions) []specs.POSIXRlimit {
 // hostLimit returns the highest limit that processes on this host can have. Only where Lattice
 // itself runs in a container, as with Proxmox, may root not raise them.
 func hostLimit(name string) uint64 {
-	resource, known := map[string]int{"memlock": unix.RLIMIT_MEMLOCK, "nofile": unix.RLIMIT_NOFILE, "nproc": unix.RLIMIT_NPROC, "core": unix.RLIMIT_CORE, "stack": unix.RLIMIT_STACK}[name]
+	resource, known := map[string]int{"memlock": unix.RLIMIT_MEMLOCK, "nofile": unix.RLIMIT_NOFILE,
+		"nproc": unix.RLIMIT_NPROC, "core": unix.RLIMIT_CORE, "stack": unix.RLIMIT_STACK}[name]
 	var own unix.Rlimit
 	if !known || mayRaiseLimits() || unix.Getrlimit(resource, &own) != nil {
 		return math.MaxUint64
@@ -198,7 +203,9 @@ func (r *Runtime) baseMounts(s cells.Spec, vols []volume) []specs.Mount {
 	out := []specs.Mount{
 		{Destination: "/proc", Type: "proc", Source: "proc", Options: plain},
 		{Destination: "/dev", Type: "tmpfs", Source: "tmpfs", Options: []string{"nosuid", "strictatime", "mode=755", "size=65536k"}},
-		{Destination: "/dev/pts", Type: "devpts", Source: "devpts", Options: []string{"nosuid", "noexec", "newinstance", "ptmxmode=0666", "mode=0620", "gid=5", maxTerminals}},
+		{Destination: "/dev/pts", Type: "devpts", Source: "devpts", Options: []string{
+			"nosuid", "noexec", "newinstance", "ptmxmode=0666", "mode=0620", "gid=5", maxTerminals,
+		}},
 		{Destination: "/dev/shm", Type: "tmpfs", Source: "shm", Options: append(shm, plain...)},
 		{Destination: "/dev/mqueue", Type: "mqueue", Source: "mqueue", Options: plain},
 		{Destination: "/sys", Type: "sysfs", Source: "sysfs", Options: append([]string{"ro"}, plain...)},
@@ -206,7 +213,8 @@ func (r *Runtime) baseMounts(s cells.Spec, vols []volume) []specs.Mount {
 	}
 	for _, t := range s.Tmpfs {
 		at, options, _ := strings.Cut(t, ":")
-		out = append(out, specs.Mount{Destination: at, Type: "tmpfs", Source: "tmpfs", Options: append(slices.Clone(plain), strings.FieldsFunc(options, func(r rune) bool { return r == ',' })...)})
+		out = append(out, specs.Mount{Destination: at, Type: "tmpfs", Source: "tmpfs", Options: append(slices.Clone(plain),
+			strings.FieldsFunc(options, func(r rune) bool { return r == ',' })...)})
 	}
 	for _, program := range []string{helperName, initName} { // at cells.HelperPath and cells.InitPath
 		out = append(out, specs.Mount{

@@ -66,7 +66,8 @@ type runcError struct {
 func (e *runcError) Error() string { return e.text }
 func (e *runcError) Unwrap() error { return e.err }
 
-var runcNoise = regexp.MustCompile(`(?s)^.*(?:runc (?:create|start) failed: |unable to start container process: |error during container init: )`)
+var runcNoise = regexp.MustCompile(
+	`(?s)^.*(?:runc (?:create|start) failed: |unable to start container process: |error during container init: )`)
 
 func shortenRuncError(text string) string {
 	return strings.TrimSpace(strings.ReplaceAll(runcNoise.ReplaceAllString(text, ""), "\n", " "))

@@ -56,7 +56,9 @@ type description struct {
 }
 
 // describe starts a container that describes itself.
-func describe(t *testing.T, cfg containerd.Config, r *containerd.Runtime, guid string, change func(*cells.Spec), files ...string) description {
+func describe(
+	t *testing.T, cfg containerd.Config, r *containerd.Runtime, guid string, change func(*cells.Spec), files ...string,
+) description {
 	t.Helper()
 	start(t, r, guid, change, append([]string{"describe"}, files...)...)
 	var d description
@@ -173,7 +175,9 @@ func TestExecAsAnotherUser(t *testing.T) {
 	r := open(t, cfg)
 	start(t, r, "web", func(s *cells.Spec) { s.User = "alice" }, "run")
 	for user, want := range map[string]string{"": "Uid:\t1000\t", "root": "Uid:\t0\t", "alice:staff": "Gid:\t50\t"} {
-		p, err := r.Exec(t.Context(), "web", cells.Command{Args: []string{"/bin/app", "cat", "/proc/self/status", "hostname"}, User: user, Dir: "/etc"})
+		p, err := r.Exec(t.Context(), "web", cells.Command{
+			Args: []string{"/bin/app", "cat", "/proc/self/status", "hostname"}, User: user, Dir: "/etc",
+		})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -285,7 +289,8 @@ func TestBadCommand(t *testing.T) {
 		{"no-x-bit", func(s *cells.Spec) { s.Args = []string{"/bin/plain"} }, `"/bin/plain" is not executable`},
 		{"folder", func(s *cells.Spec) { s.Args = []string{"/bin"} }, `"/bin" is`},
 		{"unknown-user", func(s *cells.Spec) { s.User = "bob" }, `user "bob" is not in the image`},
-		{"not-for-this-user", func(s *cells.Spec) { s.Args, s.User = []string{"/bin/of-root"}, "alice" }, `"/bin/of-root" is not executable for user "alice"`},
+		{"not-for-this-user", func(s *cells.Spec) { s.Args, s.User = []string{"/bin/of-root"}, "alice" },
+			`"/bin/of-root" is not executable for user "alice"`},
 		{"without-init", func(s *cells.Spec) { s.Args, s.Init = []string{"nonsense"}, new(false) }, `"nonsense" is not in the image's PATH`},
 		{"file-as-dir", func(s *cells.Spec) { s.Dir = "/etc/passwd" }, `working directory "/etc/passwd"`},
 	}
@@ -331,18 +336,22 @@ func TestContainerOptions(t *testing.T) {
 	start(t, r, "options", func(s *cells.Spec) {
 		s.ContainerOptions = app.ContainerOptions{
 			ExtraHosts: map[string]string{"db": "10.0.0.9"}, ShmMB: 96, Tmpfs: []string{"/run:size=1m,mode=750,uid=1000", "/tmp/x"}, ReadOnly: true,
-			Ulimits: map[string]app.Ulimit{"nofile": {Soft: 2000, Hard: 2000}, "core": {}, "memlock": {Soft: 4096, Hard: 4096}}, Sysctls: map[string]string{"net.core.somaxconn": "4321"},
+			Ulimits: map[string]app.Ulimit{"nofile": {Soft: 2000, Hard: 2000}, "core": {}, "memlock": {Soft: 4096, Hard: 4096}},
+			Sysctls: map[string]string{"net.core.somaxconn": "4321"},
 			CapDrop: []string{"ALL"}, CapAdd: []string{"CHOWN", "SYS_NICE"},
 			Hostname: "shop", DNSSearch: []string{"example.com"}, GroupAdd: []string{"44"}, CPULimit: 500,
 		}
-	}, "cat", "/etc/hostname", "/etc/resolv.conf", "/etc/hosts", "/proc/self/mounts", "/proc/self/limits", "/proc/self/status", "/proc/sys/net/core/somaxconn")
+	}, "cat", "/etc/hostname", "/etc/resolv.conf", "/etc/hosts", "/proc/self/mounts",
+		"/proc/self/limits", "/proc/self/status", "/proc/sys/net/core/somaxconn")
 	var got []string
 	for line := range strings.Lines(outputReader(t, cfg, "options", "\n4321\n")) {
 		got = append(got, strings.Join(strings.Fields(line), " "))
 	}
 	for _, want := range []string{
-		"shop", "search example.com", "Groups: 44", "10.0.0.9 db", " / overlay ro,", "/dev/shm tmpfs rw,nosuid,nodev,noexec,relatime,size=98304k", "/run tmpfs rw,nosuid,nodev,noexec,relatime,size=1024k,mode=750", "/tmp/x tmpfs rw",
-		"Max open files 2000 2000", "Max core file size 0 0", "Max locked memory 4096 4096", "CapEff: 0000000000800001", "CapBnd: 0000000000800001",
+		"shop", "search example.com", "Groups: 44", "10.0.0.9 db", " / overlay ro,", "/dev/shm tmpfs rw,nosuid,nodev,noexec,relatime,size=98304k",
+		"/run tmpfs rw,nosuid,nodev,noexec,relatime,size=1024k,mode=750", "/tmp/x tmpfs rw",
+		"Max open files 2000 2000", "Max core file size 0 0", "Max locked memory 4096 4096",
+		"CapEff: 0000000000800001", "CapBnd: 0000000000800001",
 	} {
 		if !slices.ContainsFunc(got, func(line string) bool { return strings.Contains(line, want) }) {
 			t.Errorf("no %q in\n%s", want, strings.Join(got, "\n"))

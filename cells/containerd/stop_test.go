@@ -87,7 +87,8 @@ func TestRemoveLeavesNothing(t *testing.T) {
 	for _, l := range leftovers(t, r, cfg) {
 		t.Errorf("left behind: %s", l)
 	}
-	if got := strings.Join(net.calls, " "); got != "restore attach:gone-1 attach:gone-2 release:gone-1 release:gone-2 release:gone-2 release:never-was" {
+	got := strings.Join(net.calls, " ")
+	if got != "restore attach:gone-1 attach:gone-2 release:gone-1 release:gone-2 release:gone-2 release:never-was" {
 		t.Errorf("network calls: %s", got)
 	}
 }

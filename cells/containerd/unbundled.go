@@ -34,7 +34,8 @@ func Unpack(dir string) (bin string, err error) {
 		}
 	}
 	if len(missing) > 0 {
-		return "", fmt.Errorf("this lattice binary was built without bundled programs, and there is no %s next to it (%s) or on PATH: build it with make, or install them",
+		return "", fmt.Errorf("this lattice binary was built without bundled programs, "+
+			"and there is no %s next to it (%s) or on PATH: build it with make, or install them",
 			strings.Join(missing, ", no "), filepath.Dir(self))
 	}
 	return bin, nil

@@ -71,7 +71,9 @@ func mergeFile(base, user, volume string) fileAction {
 
 // mergeFiles copies a stream of tarball.WriteContent to a volume. base is what
 // was copied before, by path.
-func mergeFiles(ctx context.Context, open func() (io.ReadCloser, error), volume *safefs.Dir, base map[string]string) (cells.VolumeFiles, error) {
+func mergeFiles(
+	ctx context.Context, open func() (io.ReadCloser, error), volume *safefs.Dir, base map[string]string,
+) (cells.VolumeFiles, error) {
 	after := cells.VolumeFiles{Files: map[string]string{}}
 	toCopy := map[string]bool{}
 	err := eachFile(open, func(name string, h *tar.Header, content io.Reader) error {

@@ -73,7 +73,8 @@ func runBuildpacks(ctx context.Context) (out app.BuildResult, err error) {
 	cmd.Stdout, cmd.Stderr = io.MultiWriter(os.Stdout, tail), io.MultiWriter(os.Stderr, tail)
 	if err := cmd.Run(); err != nil {
 		if buildcontext.OOMKills() > before {
-			return out, fmt.Errorf("a buildpack was killed because the build exceeded its memory limit of %d MiB: increase it with --memory-mb", order.MemoryMB)
+			return out, fmt.Errorf("a buildpack was killed because the build exceeded its memory limit of %d MiB: increase it with --memory-mb",
+				order.MemoryMB)
 		}
 		return out, explainExit(err, tail)
 	}
@@ -102,7 +103,8 @@ func registryCredentials(token string) string {
 func creatorArgs(b app.Build) ([]string, error) {
 	name := localRegistry + "/" + strings.TrimPrefix(b.Image, app.ClusterImagePrefix)
 	repo, _, _ := strings.Cut(strings.TrimPrefix(b.Image, app.ClusterImagePrefix), ":")
-	args := []string{"-app=/workspace", "-layers=/layers", "-platform=/platform", "-report=/layers/report.toml", "-cache-image=" + localRegistry + "/" + repo + ":" + cacheTag}
+	args := []string{"-app=/workspace", "-layers=/layers", "-platform=/platform", "-report=/layers/report.toml", "-cache-image=" +
+		localRegistry + "/" + repo + ":" + cacheTag}
 	run, err := runImage()
 	if err != nil {
 		return nil, err

@@ -33,7 +33,9 @@ func shell(line string, isLine bool) error {
 	case path == "" && isLine:
 		return runWithoutShell(line, env)
 	case path == "":
-		return &notFoundError{"this image has no shell: run one of its programs with `ltc exec APP -- /PATH/OF/PROGRAM`, or copy its files with `ltc cp APP:/PATH .`"}
+		return &notFoundError{
+			"this image has no shell: run one of its programs with `ltc exec APP -- /PATH/OF/PROGRAM`, or copy its files with `ltc cp APP:/PATH .`",
+		}
 	case isLine:
 		return execProgram(path, []string{filepath.Base(path), "-c", line}, env)
 	}

@@ -19,9 +19,10 @@ const (
 	dialTimeout     = 2 * time.Second  // for connecting to a cell
 	responseTimeout = 5 * time.Second  // for the response headers
 	stallTimeout    = 15 * time.Second // a transfer without any data for this long is aborted
-	peerRetryDelay  = 10 * time.Minute // a layer requested again within this time comes from the brain, since the first result must have been unusable
-	maxPeers        = 3                // cells to try per layer
-	maxRequested    = 10_000           // layers to remember
+	// a layer requested again within this time comes from the brain, since the first result must have been unusable
+	peerRetryDelay = 10 * time.Minute
+	maxPeers       = 3      // cells to try per layer
+	maxRequested   = 10_000 // layers to remember
 )
 
 // A Client is the transport for the brain's registry. It downloads layers from

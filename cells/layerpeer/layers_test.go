@@ -40,7 +40,8 @@ type ca struct {
 func newCA(t *testing.T) *ca {
 	t.Helper()
 	c := &ca{t: t}
-	about := &x509.Certificate{SerialNumber: big.NewInt(1), IsCA: true, BasicConstraintsValid: true, NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour)}
+	about := &x509.Certificate{SerialNumber: big.NewInt(1), IsCA: true, BasicConstraintsValid: true,
+		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour)}
 	var der []byte
 	der, c.key = c.sign(about, about, nil)
 	var err error
@@ -71,7 +72,8 @@ func (c *ca) sign(about, by *x509.Certificate, with *ecdsa.PrivateKey) ([]byte, 
 func (c *ca) trust(cell string, members *sync.Map) layerpeer.PeerTLS {
 	c.t.Helper()
 	der, key := c.sign(&x509.Certificate{
-		SerialNumber: big.NewInt(2), Subject: pkix.Name{CommonName: cell}, NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour),
+		SerialNumber: big.NewInt(2), Subject: pkix.Name{CommonName: cell},
+		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour),
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
 	}, c.cert, c.key)
 	cert := &tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}
@@ -247,9 +249,10 @@ func TestServer(t *testing.T) {
 	s := &layerStore{layers: map[string][]byte{digestOf(content): content}, hold: make(chan struct{})}
 	at := serve(t, s, cluster.trust("a", members))
 	ask := func(who layerpeer.PeerTLS, method, path string) (int, error) {
-		tr := &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true, GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
-			return who.Certificate(), nil
-		}}}
+		tr := &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true,
+			GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
+				return who.Certificate(), nil
+			}}}
 		defer tr.CloseIdleConnections()
 		req, err := http.NewRequest(method, "https://"+at+path, nil)
 		if err != nil {
@@ -266,13 +269,16 @@ func TestServer(t *testing.T) {
 	b := cluster.trust("b", members)
 	for _, tt := range []struct{ method, path string }{
 		{"GET", "/"}, {"GET", app.LayersPath}, {"GET", app.LayersPath + "sha256:abc"}, {"GET", app.LayersPath + "../../etc/passwd"},
-		{"POST", app.LayersPath + digestOf(content)}, {"GET", app.LayersPath + digestOf([]byte("other"))}, {"DELETE", app.LayersPath + digestOf(content)},
+		{"POST", app.LayersPath + digestOf(content)}, {"GET", app.LayersPath + digestOf([]byte("other"))},
+		{"DELETE", app.LayersPath + digestOf(content)},
 	} {
 		if code, err := ask(b, tt.method, tt.path); code != http.StatusNotFound {
 			t.Errorf("%s %s: %d %v", tt.method, tt.path, code, err)
 		}
 	}
-	for what, who := range map[string]layerpeer.PeerTLS{"a removed cell": cluster.trust("evil", members), "a cell of another cluster": newCA(t).trust("b", members)} {
+	for what, who := range map[string]layerpeer.PeerTLS{
+		"a removed cell": cluster.trust("evil", members), "a cell of another cluster": newCA(t).trust("b", members),
+	} {
 		if code, err := ask(who, "GET", app.LayersPath+digestOf(content)); err == nil {
 			t.Errorf("%s gets %d", what, code)
 		}

@@ -66,7 +66,8 @@ func (g *Server) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	defer r.Close()
 	w.Header().Set("Content-Type", "application/octet-stream")
 	w.Header().Set("Content-Length", strconv.FormatInt(size, 10))
-	if n, err := io.CopyBuffer(deadlineWriter{w, req, http.NewResponseController(w)}, onlyReader{r}, make([]byte, 128<<10)); err != nil || n != size {
+	if n, err := io.CopyBuffer(deadlineWriter{w, req, http.NewResponseController(w)},
+		onlyReader{r}, make([]byte, 128<<10)); err != nil || n != size {
 		panic(http.ErrAbortHandler) // closes the connection, so that the client notices that the layer is incomplete
 	}
 }

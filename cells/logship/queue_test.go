@@ -17,7 +17,8 @@ func TestLogQueueWaitsForBrain(t *testing.T) {
 		q.Append([]app.LogLine{line("a", i+1)})
 	}
 	lines, n := q.nextBatch(map[string]uint64{})
-	if n != queueBatchSize || len(lines) != n+1 || !lines[0].IsDropNotice() || lines[0].Seq != 2 || lines[0].Text != "2 access log lines dropped: the brain was unreachable for too long" || lines[1].Seq != 3 {
+	if n != queueBatchSize || len(lines) != n+1 || !lines[0].IsDropNotice() || lines[0].Seq != 2 ||
+		lines[0].Text != "2 access log lines dropped: the brain was unreachable for too long" || lines[1].Seq != 3 {
 		t.Errorf("got %d of %d lines, the first %+v", len(lines), n, lines[0])
 	}
 	if lines, _ = q.nextBatch(map[string]uint64{"a": 2}); len(lines) != queueBatchSize || lines[0].Seq != 3 {

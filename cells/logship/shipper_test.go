@@ -248,7 +248,8 @@ func TestOvertakenShipperReportsLoss(t *testing.T) {
 	fill(t, w, 3000)
 	b.set(func(b *brain) { b.down = false })
 	got := losses(await(t, b, "guid", 3010))
-	if len(got) != 1 || !strings.HasSuffix(got[0], "lines dropped: the log of this instance grew faster than it could be delivered (limit 1 MiB)") {
+	if len(got) != 1 ||
+		!strings.HasSuffix(got[0], "lines dropped: the log of this instance grew faster than it could be delivered (limit 1 MiB)") {
 		t.Errorf("loss notices: %q", got)
 	}
 }
@@ -263,7 +264,8 @@ func TestBatchesAreBounded(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := w.LineWriter(app.Stdout, app.SourceApp).Add(time.Now(), []byte(strings.Repeat(text, min(30_000, 2<<20/len(text))))); err != nil {
+		if err := w.LineWriter(app.Stdout, app.SourceApp).Add(time.Now(),
+			[]byte(strings.Repeat(text, min(30_000, 2<<20/len(text))))); err != nil {
 			t.Fatal(err)
 		}
 		if err := errors.Join(w.Append(time.Now(), app.Stdout, app.SourceApp, "end"), w.Close()); err != nil {

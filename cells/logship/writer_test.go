@@ -115,7 +115,8 @@ func TestLogIsBounded(t *testing.T) {
 	}
 	got := logshiptest.ReadAll(t, dir, 0)
 	inOrder(t, 0, got)
-	if want := fmt.Sprintf("%d earlier lines are no longer kept: the log of an instance is limited to 1 MiB", got[0].Seq); got[0].Text != want {
+	want := fmt.Sprintf("%d earlier lines are no longer kept: the log of an instance is limited to 1 MiB", got[0].Seq)
+	if got[0].Text != want {
 		t.Errorf("begins with %q, want %q", got[0].Text, want)
 	}
 	if n := diskUse(t, dir); n < 800<<10 {

@@ -180,5 +180,6 @@ func askServer(ctx context.Context, server upstream, q *dns.Msg) *dns.Msg {
 }
 
 func answers(r, q *dns.Msg) bool {
-	return r.Response && len(r.Question) == 1 && strings.EqualFold(r.Question[0].Name, q.Question[0].Name) && r.Question[0].Qtype == q.Question[0].Qtype
+	return r.Response && len(r.Question) == 1 &&
+		strings.EqualFold(r.Question[0].Name, q.Question[0].Name) && r.Question[0].Qtype == q.Question[0].Qtype
 }

@@ -57,7 +57,8 @@ func newMachine(t testing.TB, resolvConf string) machine {
 	ready, done, err := os.Pipe()
 	check(t, err)
 	defer ready.Close()
-	cmd := exec.Command("unshare", "--net", "--mount", "sh", "-c", "mount --bind "+conf+" /etc/resolv.conf && ip link set lo up && echo && exec sleep infinity >&-")
+	cmd := exec.Command("unshare", "--net", "--mount", "sh", "-c",
+		"mount --bind "+conf+" /etc/resolv.conf && ip link set lo up && echo && exec sleep infinity >&-")
 	cmd.Stdout, cmd.Stderr = done, os.Stderr
 	check(t, cmd.Start())
 	done.Close()

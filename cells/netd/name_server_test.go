@@ -26,17 +26,22 @@ func twoProjects() control.Config {
 		PrivateNetwork: cells.PrivateNetwork{
 			Range: netip.MustParsePrefix("10.210.0.0/16"), Subnet: netip.MustParsePrefix("10.210.1.0/24"),
 			Services: []cells.Service{
-				{App: "db", Address: ip("10.210.200.1"), Instances: []cells.ServiceInstance{{Index: 0, IP: ip("10.210.1.10")}, {Index: 2, IP: ip("10.210.2.12")}}},
+				{App: "db", Address: ip("10.210.200.1"), Instances: []cells.ServiceInstance{
+					{Index: 0, IP: ip("10.210.1.10")}, {Index: 2, IP: ip("10.210.2.12")},
+				}},
 				{App: "web", Address: ip("10.210.200.2"), Aliases: []string{"My_Web", "api", "www.example.com", "db"}, Networks: []string{"proxy"}},
 				{App: "db.shop", Address: ip("10.210.200.3"), Aliases: []string{"api"}, Clients: []string{"default"}},
 				{App: "mail.shop", Address: ip("10.210.200.5"), Aliases: []string{"smtp"}, Clients: []string{"web.default"}},
 				{App: "cache.shop", Address: ip("10.210.200.4"), Aliases: []string{"api"}},
-				{App: "notes.wiki", Address: ip("10.210.200.6"), Aliases: []string{"wiki", "web", "db.shop", "api.example.com", "x.apps.test", "com", "localhost", "www.news"}, Networks: []string{"other", "proxy"}},
+				{App: "notes.wiki", Address: ip("10.210.200.6"), Aliases: []string{
+					"wiki", "web", "db.shop", "api.example.com", "x.apps.test", "com", "localhost", "www.news",
+				}, Networks: []string{"other", "proxy"}},
 				{App: "db.wiki", Address: ip("10.210.200.7")},
 			},
 		},
-		Containers: map[netip.Addr]string{ip("10.210.1.2"): "task.default", ip("10.210.1.3"): "task.shop", ip("10.210.1.4"): "", ip("10.210.1.6"): "web.default", ip("10.210.1.7"): "notes.wiki"},
-		Domains:    []string{"apps.test"}, Hosts: []string{"*.wild.example.org", "shop.example.org"}, Router: ip("192.0.2.80"),
+		Containers: map[netip.Addr]string{ip("10.210.1.2"): "task.default", ip("10.210.1.3"): "task.shop",
+			ip("10.210.1.4"): "", ip("10.210.1.6"): "web.default", ip("10.210.1.7"): "notes.wiki"},
+		Domains: []string{"apps.test"}, Hosts: []string{"*.wild.example.org", "shop.example.org"}, Router: ip("192.0.2.80"),
 		ProjectHosts: map[string][]string{"shop": {"*.shop.example.org", "api.example.org"}},
 	}
 }
@@ -180,7 +185,9 @@ func FuzzAnswer(f *testing.F) {
 	}
 	c := twoProjects()
 	for i := range 1000 {
-		c.Services[0].Instances = append(c.Services[0].Instances, cells.ServiceInstance{Index: i, IP: netip.AddrFrom4([4]byte{10, 210, byte(i >> 8), byte(i)})})
+		c.Services[0].Instances = append(c.Services[0].Instances, cells.ServiceInstance{
+			Index: i, IP: netip.AddrFrom4([4]byte{10, 210, byte(i >> 8), byte(i)}),
+		})
 	}
 	table := &table{&c, newNames(&c), control.NameServer}
 	f.Fuzz(func(t *testing.T, data []byte) {
@@ -236,7 +243,9 @@ func TestContainersFindNames(t *testing.T) {
 	cell := newMachine(t, "")
 	c := twoProjects()
 	for i := range 40 { // more than fit without TCP
-		c.Services[1].Instances = append(c.Services[1].Instances, cells.ServiceInstance{Index: i, IP: netip.AddrFrom4([4]byte{10, 210, 3, byte(i + 1)})})
+		c.Services[1].Instances = append(c.Services[1].Instances, cells.ServiceInstance{
+			Index: i, IP: netip.AddrFrom4([4]byte{10, 210, 3, byte(i + 1)}),
+		})
 	}
 	cell.start(c) // before there is any container, and so no address to listen on
 	web, shop := cell.addContainer("10.210.1.2"), cell.addContainer("10.210.1.3")
@@ -316,7 +325,8 @@ func (m machine) serveDNS(at, ip string) {
 func TestForwardsToTheHostsResolver(t *testing.T) {
 	programs := lookups(t)
 	cell := newMachine(t, "")
-	cell.ip("link add uplink type veth peer name network", "link set uplink up", "link set network up", "addr add fe80::53/64 dev uplink nodad", "addr add 192.0.2.1/24 dev uplink")
+	cell.ip("link add uplink type veth peer name network",
+		"link set uplink up", "link set network up", "addr add fe80::53/64 dev uplink nodad", "addr add 192.0.2.1/24 dev uplink")
 	cell.serveDNS("127.0.0.1:53", "198.51.100.1")
 	cell.serveDNS("[fe80::53%uplink]:53", "198.51.100.2")
 	cell.serveDNS("192.0.2.1:53", "198.51.100.2")

@@ -154,7 +154,9 @@ func (t *tunnel) setPeers() error {
 			continue // its endpoint may have moved
 		}
 		every := keepalive
-		c := wgtypes.PeerConfig{PublicKey: k, PersistentKeepaliveInterval: &every, ReplaceAllowedIPs: true, AllowedIPs: []net.IPNet{*toIPNet(p.Subnet)}}
+		c := wgtypes.PeerConfig{
+			PublicKey: k, PersistentKeepaliveInterval: &every, ReplaceAllowedIPs: true, AllowedIPs: []net.IPNet{*toIPNet(p.Subnet)},
+		}
 		if p.Endpoint.IsValid() {
 			c.Endpoint = net.UDPAddrFromAddrPort(p.Endpoint)
 		}
@@ -172,7 +174,9 @@ func (t *tunnel) setPeers() error {
 func (t *tunnel) stopKeepalives(peers []wgtypes.Peer) error {
 	var change wgtypes.Config
 	for _, p := range peers {
-		change.Peers = append(change.Peers, wgtypes.PeerConfig{PublicKey: p.PublicKey, UpdateOnly: true, PersistentKeepaliveInterval: new(time.Duration)})
+		change.Peers = append(change.Peers, wgtypes.PeerConfig{
+			PublicKey: p.PublicKey, UpdateOnly: true, PersistentKeepaliveInterval: new(time.Duration),
+		})
 	}
 	return t.wg.ConfigureDevice(t.config.Interface, change)
 }
@@ -200,7 +204,8 @@ func (t *tunnel) setRoutes() error {
 	for _, p := range t.config.Peers {
 		dst := toIPNet(p.Subnet)
 		old = slices.DeleteFunc(old, func(r netlink.Route) bool { return r.Dst.String() == dst.String() })
-		errs = append(errs, netlink.RouteReplace(&netlink.Route{LinkIndex: t.link.Attrs().Index, Dst: dst, Src: self.AsSlice(), Scope: netlink.SCOPE_LINK}))
+		errs = append(errs,
+			netlink.RouteReplace(&netlink.Route{LinkIndex: t.link.Attrs().Index, Dst: dst, Src: self.AsSlice(), Scope: netlink.SCOPE_LINK}))
 	}
 	for _, r := range old {
 		errs = append(errs, netlink.RouteDel(&r))

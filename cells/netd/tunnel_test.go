@@ -222,7 +222,8 @@ func TestTunnel(t *testing.T) {
 		second := map[*site]*site{a: b, b: a}[first]
 		key, err := wgtypes.GeneratePrivateKey()
 		check(t, err)
-		a.config.PrivateKey, b.config.Peers[0].PublicKey, c.config.Peers[0].PublicKey = key.String(), key.PublicKey().String(), key.PublicKey().String()
+		a.config.PrivateKey, b.config.Peers[0].PublicKey, c.config.Peers[0].PublicKey = key.String(),
+			key.PublicKey().String(), key.PublicKey().String()
 		first.apply()
 		began = time.Now()
 		second.apply()

@@ -162,7 +162,9 @@ func (n *Network) configureInterfaces(in *netlink.Handle, ip netip.Addr) error {
 	if err := in.LinkSetUp(&netlink.Device{LinkAttrs: netlink.LinkAttrs{Name: "lo", Index: loIndex}}); err != nil {
 		return fmt.Errorf("set lo of the container up: %w", err)
 	}
-	neighbor := &netlink.Neigh{LinkIndex: index, Family: unix.AF_INET, State: netlink.NUD_PERMANENT, IP: gateway.AsSlice(), HardwareAddr: macFor(gateway)}
+	neighbor := &netlink.Neigh{
+		LinkIndex: index, Family: unix.AF_INET, State: netlink.NUD_PERMANENT, IP: gateway.AsSlice(), HardwareAddr: macFor(gateway),
+	}
 	if err := in.NeighSet(neighbor); err != nil {
 		return fmt.Errorf("set hardware address of the container's gateway: %w", err)
 	}

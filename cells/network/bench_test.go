@@ -86,7 +86,9 @@ func BenchmarkVirtualAddress(b *testing.B) {
 	for i := range 1000 {
 		s := cells.Service{App: fmt.Sprintf("app%d.p%d", i, i/5), Address: netip.AddrFrom4([4]byte{10, 190, byte(i / 250), byte(i % 250)})}
 		for j := range 1 + i%9 {
-			s.Instances = append(s.Instances, cells.ServiceInstance{Index: j, IP: netip.AddrFrom4([4]byte{10, 150, byte(i / 20), byte(10*(i%20) + j)})})
+			s.Instances = append(s.Instances, cells.ServiceInstance{
+				Index: j, IP: netip.AddrFrom4([4]byte{10, 150, byte(i / 20), byte(10*(i%20) + j)}),
+			})
 		}
 		p.Services = append(p.Services, s)
 	}

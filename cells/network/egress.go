@@ -88,7 +88,9 @@ func allowed(r app.EgressRule) (rules [][]expr.Any) {
 		kinds = [][]expr.Any{nil}
 	}
 	for _, a := range r.Addresses() {
-		to := []expr.Any{ipAddress(destinationOffset, reg1), &expr.Range{Op: expr.CmpOpEq, Register: reg1, FromData: a.First.AsSlice(), ToData: a.Last.AsSlice()}}
+		to := []expr.Any{
+			ipAddress(destinationOffset, reg1), &expr.Range{Op: expr.CmpOpEq, Register: reg1, FromData: a.First.AsSlice(), ToData: a.Last.AsSlice()},
+		}
 		for _, kind := range kinds {
 			rules = append(rules, concatExprs(to, kind, verdict(expr.VerdictAccept, "")))
 		}
@@ -142,7 +144,8 @@ func (n *Network) RefusedConnections() ([]cells.RefusedConnection, error) {
 		}
 		n.refused[key] = now
 		all = append(all, cells.RefusedConnection{
-			From: netip.AddrFrom4([4]byte(key[:4])), To: netip.AddrPortFrom(netip.AddrFrom4([4]byte(key[4:8])), binaryutil.BigEndian.Uint16(key[12:14])),
+			From:     netip.AddrFrom4([4]byte(key[:4])),
+			To:       netip.AddrPortFrom(netip.AddrFrom4([4]byte(key[4:8])), binaryutil.BigEndian.Uint16(key[12:14])),
 			Protocol: protocolNames[key[8]],
 		})
 	}

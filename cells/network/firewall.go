@@ -36,7 +36,8 @@ func (b firewallConflict) fixCommand(links string) string {
 		rule := "iptables -I INPUT -i " + links + "+ -p %s --dport 53 -j ACCEPT"
 		return fmt.Sprintf(rule+" && "+rule, "udp", "tcp")
 	case b.input:
-		return fmt.Sprintf(`nft 'insert rule %s %s %s iifname "%s*" meta l4proto { tcp, udp } th dport 53 accept'`, b.family, b.table, b.chain, links)
+		return fmt.Sprintf(`nft 'insert rule %s %s %s iifname "%s*" meta l4proto { tcp, udp } th dport 53 accept'`,
+			b.family, b.table, b.chain, links)
 	case b.legacy:
 		tool = "iptables-legacy"
 	case b.family != "ip" || b.table != "filter" || b.chain != "FORWARD": // not created by iptables-nft
@@ -73,11 +74,17 @@ func (n *Network) Warning() string {
 	var warnings []string
 	if len(n.conflicts) > 0 {
 		chains, fixes := n.describe(n.conflicts)
-		warnings = append(warnings, fmt.Sprintf("containers are reachable but can't open connections to each other or to other hosts, because %s drops forwarded packets; to allow them, run: %s", chains, fixes))
+		warnings = append(warnings,
+			fmt.Sprintf("containers are reachable but can't open connections to each other or to other hosts, "+
+				"because %s drops forwarded packets; to allow them, run: %s",
+				chains, fixes))
 	}
 	if len(n.inputConflicts) > 0 && n.private.Range.IsValid() {
 		chains, fixes := n.describe(n.inputConflicts)
-		warnings = append(warnings, fmt.Sprintf("apps can't find each other by name, because %s drops packets to this host; to allow them, restart the apps after you ran: %s", chains, fixes))
+		warnings = append(warnings,
+			fmt.Sprintf(
+				"apps can't find each other by name, because %s drops packets to this host; to allow them, restart the apps after you ran: %s",
+				chains, fixes))
 	}
 	return strings.Join(warnings, "; also, ")
 }
@@ -227,7 +234,8 @@ func beginsWithInterface(cond []expr.Any, key expr.MetaKey, prefix string) bool 
 	}
 	meta, ok1 := cond[0].(*expr.Meta)
 	cmp, ok2 := cond[1].(*expr.Cmp)
-	return ok1 && ok2 && meta.Key == key && cmp.Op == expr.CmpOpEq && strings.HasPrefix(prefix, string(cmp.Data)) // a whole name ends with a zero byte
+	// a whole name ends with a zero byte
+	return ok1 && ok2 && meta.Key == key && cmp.Op == expr.CmpOpEq && strings.HasPrefix(prefix, string(cmp.Data))
 }
 
 // conditions returns the expressions of a rule that decide whether it matches.

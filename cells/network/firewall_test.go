@@ -9,10 +9,19 @@ import (
 
 func TestBesideAnotherFirewall(t *testing.T) {
 	for _, fw := range []struct{ name, make, list string }{
-		{"Nft", `nft 'add table inet guard; add chain inet guard through { type filter hook forward priority 10; policy drop; }; add rule inet guard through ct mark 7 accept'`, "nft list table inet guard"},
-		{"NftLastRule", `nft 'add table ip guard; add chain ip guard through { type filter hook forward priority 0; }; add rule ip guard through iifname "docker0" accept; add rule ip guard through counter reject'`, "nft -s list table ip guard"},
-		{"Docker", "iptables -P FORWARD DROP && iptables -N DOCKER-USER && iptables -A FORWARD -j DOCKER-USER && iptables -A FORWARD -o docker0 -m conntrack --ctstate RELATED,ESTABLISHED -j ACCEPT && iptables -t nat -A POSTROUTING -s 172.17.0.0/16 ! -o docker0 -j MASQUERADE", "iptables-save"},
-		{"Legacy", "iptables-legacy -P FORWARD DROP && iptables-legacy -A FORWARD -o docker0 -m conntrack --ctstate RELATED,ESTABLISHED -j ACCEPT", "iptables-legacy-save"},
+		{"Nft", `nft 'add table inet guard; add chain inet guard through { type filter hook forward priority 10; ` +
+			`policy drop; }; add rule inet guard through ct mark 7 accept'`,
+			"nft list table inet guard"},
+		{"NftLastRule", `nft 'add table ip guard; add chain ip guard through { type filter hook forward priority 0; ` +
+			`}; add rule ip guard through iifname "docker0" accept; add rule ip guard through counter reject'`,
+			"nft -s list table ip guard"},
+		{"Docker",
+			"iptables -P FORWARD DROP && iptables -N DOCKER-USER && iptables -A FORWARD -j DOCKER-USER && iptables -A FORWARD -o docker0 -m " +
+				"conntrack --ctstate RELATED,ESTABLISHED -j ACCEPT && iptables -t nat -A POSTROUTING -s 172.17.0.0/16 ! -o docker0 -j MASQUERADE",
+			"iptables-save"},
+		{"Legacy",
+			"iptables-legacy -P FORWARD DROP && iptables-legacy -A FORWARD -o docker0 -m conntrack --ctstate RELATED,ESTABLISHED -j ACCEPT",
+			"iptables-legacy-save"},
 		{"LegacyLastRule", "iptables-legacy -A FORWARD -s 10.0.0.1 -j ACCEPT && iptables-legacy -A FORWARD -j REJECT", "iptables-legacy-save"},
 	} {
 		t.Run(fw.name, func(t *testing.T) {

@@ -294,7 +294,8 @@ func (n *Network) repairLinks(ctx context.Context) (lost []cells.Lease, err erro
 		return nil, err
 	}
 	if links[n.prefix] != nil {
-		return nil, fmt.Errorf("containers of a build before 0.1.0 are on the bridge %s: run 0.1.0, restart their apps, and upgrade then", n.prefix)
+		return nil,
+			fmt.Errorf("containers of a build before 0.1.0 are on the bridge %s: run 0.1.0, restart their apps, and upgrade then", n.prefix)
 	}
 	errs := []error{n.deleteStrayLinks(ctx, links)}
 	for _, lease := range n.attachedLeases() {

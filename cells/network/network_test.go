@@ -335,7 +335,8 @@ func TestSpoofedSourceIsDropped(t *testing.T) {
 		}
 		a.ip("addr add " + b.lease.IP.String() + "/32 dev lo")
 		a.ip("route replace default via 169.254.1.1 dev eth0 onlink src " + b.lease.IP.String())
-		run(t, "nft add table ip count; nft 'add chain ip count forward { type filter hook forward priority 0; }; add rule ip count forward iifname "+n.linkName(a.lease.IP)+" counter'")
+		run(t, "nft add table ip count; nft 'add chain ip count forward { type filter hook forward priority 0; "+
+			"}; add rule ip count forward iifname "+n.linkName(a.lease.IP)+" counter'")
 		a.cannotReach(outsideIP + ":80")
 		if rule := run(t, "nft list table ip count"); !strings.Contains(rule, "counter packets 0 ") {
 			t.Errorf("packets with another container's address were forwarded:\n%s", rule)

@@ -92,7 +92,8 @@ func (n *Network) usableServices(p cells.PrivateNetwork) []cells.Service {
 	return slices.DeleteFunc(slices.Clone(p.Services), func(s cells.Service) bool {
 		bad := !p.Range.Contains(s.Address) || slices.ContainsFunc(s.Instances, func(in cells.ServiceInstance) bool { return !in.IP.Is4() })
 		if bad {
-			n.log.Error("an app can't be reached by its name: its addresses must be IPv4 addresses of the private network", "app", s.App, "addr", s.Address, "network", p.Range)
+			n.log.Error("an app can't be reached by its name: its addresses must be IPv4 addresses of the private network",
+				"app", s.App, "addr", s.Address, "network", p.Range)
 		}
 		return bad
 	})
@@ -444,7 +445,8 @@ func (s staleConnections) MatchConntrackFlow(f *netlink.ConntrackFlow) bool {
 // network that the container may not connect to.
 func (s staleConnections) isRefused(e app.Egress, f *netlink.ConntrackFlow) bool {
 	to, ok := netip.AddrFromSlice(f.Forward.DstIP.To4())
-	return ok && !s.private.Range.Contains(to) && to != cells.HostAddress && !e.Allows(protocolNames[f.Forward.Protocol], netip.AddrPortFrom(to, f.Forward.DstPort))
+	return ok && !s.private.Range.Contains(to) && to != cells.HostAddress &&
+		!e.Allows(protocolNames[f.Forward.Protocol], netip.AddrPortFrom(to, f.Forward.DstPort))
 }
 
 func ipString(ip net.IP) string { return string(ip.To4()) }

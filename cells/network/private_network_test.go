@@ -87,7 +87,8 @@ func TestProjects(t *testing.T) {
 			early.reaches(at(db), "db1", early.lease.IP.String())
 			web2.reaches(at(shopDB), "db2", web2.lease.IP.String())
 			web1.reaches(db1.at(hostIP), "db1", web1.lease.IP.String())
-			for _, addr := range []string{at(shopDB), db2.direct(), db2.at(hostIP), at(empty), "10.140.1.1:80", hostIP + ":7443", "10.128.1.1:7443", "169.254.1.1:7443", outsideIP + ":7443", "169.254.169.254:80"} {
+			for _, addr := range []string{at(shopDB), db2.direct(), db2.at(hostIP), at(empty), "10.140.1.1:80",
+				hostIP + ":7443", "10.128.1.1:7443", "169.254.1.1:7443", outsideIP + ":7443", "169.254.169.254:80"} {
 				web1.refused(addr)
 			}
 			web2.refused(at(db))
@@ -318,7 +319,9 @@ func TestAppsShareANetwork(t *testing.T) {
 		p := privateNetwork()
 		check(t, n.SetPrivateNetwork(t.Context(), p))
 		vpn, web := newAppContainer(t, n, "vpn", "vpn"), newAppContainer(t, n, "web", "web")
-		far := cells.Service{App: "far", Address: netip.MustParseAddr("10.191.0.9"), Instances: []cells.ServiceInstance{{IP: netip.MustParseAddr("10.129.0.5")}}}
+		far := cells.Service{
+			App: "far", Address: netip.MustParseAddr("10.191.0.9"), Instances: []cells.ServiceInstance{{IP: netip.MustParseAddr("10.129.0.5")}},
+		}
 		guest := far
 		guest.App, guest.Address = "guest", netip.MustParseAddr("10.191.0.8")
 		p.Services = []cells.Service{service("vpn", 1, vpn), service("torrent", 2, vpn), far, guest}
@@ -441,8 +444,10 @@ func TestAppsOnAnotherCell(t *testing.T) {
 
 func TestNamesBlockedByAnotherFirewall(t *testing.T) {
 	for _, fw := range []struct{ name, make string }{
-		{"Iptables", "iptables -P INPUT DROP && iptables -N ufw-input && iptables -A INPUT -j ufw-input && iptables -A ufw-input -m conntrack --ctstate RELATED,ESTABLISHED -j ACCEPT && iptables -A ufw-input -i lo -j ACCEPT && iptables -A FORWARD -i lat-+ -j ACCEPT"},
-		{"Nft", `nft 'add table inet guard; add chain inet guard in { type filter hook input priority 10; }; add rule inet guard in ct state established accept; add rule inet guard in reject'`},
+		{"Iptables", "iptables -P INPUT DROP && iptables -N ufw-input && iptables -A INPUT -j ufw-input && iptables -A ufw-input -m conntrack " +
+			"--ctstate RELATED,ESTABLISHED -j ACCEPT && iptables -A ufw-input -i lo -j ACCEPT && iptables -A FORWARD -i lat-+ -j ACCEPT"},
+		{"Nft", `nft 'add table inet guard; add chain inet guard in { type filter hook input priority 10; ` +
+			`}; add rule inet guard in ct state established accept; add rule inet guard in reject'`},
 	} {
 		t.Run(fw.name, func(t *testing.T) {
 			onHost(t, func(t *testing.T) {

@@ -106,8 +106,10 @@ func (n *Network) privateChains(private netip.Prefix) []ruleChain {
 		straight     = ctBits(expr.CtKeySTATUS, ctStatusDNAT, expr.CmpOpEq)
 		metadata     = inPrefix(destinationOffset, expr.CmpOpEq, netip.PrefixFrom(netip.AddrFrom4([4]byte{169, 254, 169, 254}), 32))
 		hostPorts    = concatExprs(protocol(unix.IPPROTO_TCP), portBetween(uint16(n.cfg.FirstPort), uint16(n.cfg.LastPort)))
-		fromStranger = []expr.Any{ipAddress(sourceOffset, reg1), &expr.Lookup{SourceRegister: reg1, SetName: nodesSet, SetID: setID(nodesSet), Invert: true}}
-		notFromHost  = []expr.Any{
+		fromStranger = []expr.Any{
+			ipAddress(sourceOffset, reg1), &expr.Lookup{SourceRegister: reg1, SetName: nodesSet, SetID: setID(nodesSet), Invert: true},
+		}
+		notFromHost = []expr.Any{
 			&expr.Fib{Register: reg1, FlagSADDR: true, ResultADDRTYPE: true},
 			&expr.Cmp{Op: expr.CmpOpNeq, Register: reg1, Data: binaryutil.NativeEndian.PutUint32(unix.RTN_LOCAL)},
 		}
@@ -115,7 +117,9 @@ func (n *Network) privateChains(private netip.Prefix) []ruleChain {
 		filter      = nftables.ChainTypeFilter
 		nat         = nftables.ChainTypeNAT
 		balancers   [][]expr.Any
-		notFibLocal = []expr.Any{fibLocal()[0], &expr.Cmp{Op: expr.CmpOpNeq, Register: reg1, Data: binaryutil.NativeEndian.PutUint32(unix.RTN_LOCAL)}}
+		notFibLocal = []expr.Any{
+			fibLocal()[0], &expr.Cmp{Op: expr.CmpOpNeq, Register: reg1, Data: binaryutil.NativeEndian.PutUint32(unix.RTN_LOCAL)},
+		}
 	)
 	for _, size := range sizes {
 		balancers = append(balancers, n.dnatToInstance(size))
@@ -139,7 +143,8 @@ func (n *Network) privateChains(private netip.Prefix) []ruleChain {
 			concatExprs(protocol(unix.IPPROTO_UDP), toControlPort(), refuse),
 		}},
 		{n.chain("foreign", filter, nftables.ChainHookPrerouting, nftables.ChainPriorityRaw),
-			[][]expr.Any{concatExprs(ifname(expr.MetaKeyIIFNAME, expr.CmpOpNeq, n.prefix), inPrefix(sourceOffset, expr.CmpOpEq, private), noRouteBack(), verdict(expr.VerdictDrop, ""))}},
+			[][]expr.Any{concatExprs(ifname(expr.MetaKeyIIFNAME, expr.CmpOpNeq, n.prefix),
+				inPrefix(sourceOffset, expr.CmpOpEq, private), noRouteBack(), verdict(expr.VerdictDrop, ""))}},
 		{n.chain("strangers", filter, nftables.ChainHookPrerouting, nftables.ChainPriorityRaw), [][]expr.Any{concatExprs(
 			ifname(expr.MetaKeyIIFNAME, expr.CmpOpNeq, n.prefix), hostPorts, fromStranger,
 			fibLocal(), notFromHost, verdict(expr.VerdictDrop, ""),
@@ -198,7 +203,9 @@ func protocol(p byte) []expr.Any {
 func portBetween(first, last uint16) []expr.Any {
 	return []expr.Any{
 		&expr.Payload{DestRegister: reg1, Base: expr.PayloadBaseTransportHeader, Offset: 2, Len: 2},
-		&expr.Range{Op: expr.CmpOpEq, Register: reg1, FromData: binaryutil.BigEndian.PutUint16(first), ToData: binaryutil.BigEndian.PutUint16(last)},
+		&expr.Range{
+			Op: expr.CmpOpEq, Register: reg1, FromData: binaryutil.BigEndian.PutUint16(first), ToData: binaryutil.BigEndian.PutUint16(last),
+		},
 	}
 }
 
@@ -274,7 +281,9 @@ func (n *Network) portRules() (rules [][]expr.Any) {
 func inPrefix(offset uint32, op expr.CmpOp, p netip.Prefix) []expr.Any {
 	match := []expr.Any{ipAddress(offset, reg1)}
 	if !p.IsSingleIP() {
-		match = append(match, &expr.Bitwise{SourceRegister: reg1, DestRegister: reg1, Len: 4, Mask: ipNet(p.Addr(), p.Bits()).Mask, Xor: make([]byte, 4)})
+		match = append(match, &expr.Bitwise{
+			SourceRegister: reg1, DestRegister: reg1, Len: 4, Mask: ipNet(p.Addr(), p.Bits()).Mask, Xor: make([]byte, 4),
+		})
 	}
 	return append(match, &expr.Cmp{Op: op, Register: reg1, Data: p.Masked().Addr().AsSlice()})
 }

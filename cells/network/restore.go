@@ -97,7 +97,8 @@ func (n *Network) reserveNumbers(l cells.Lease) error {
 		}
 		if !n.ports.reserve(at) {
 			n.releaseNumbers(&allocation{lease: cells.Lease{IP: l.IP, Ports: l.Ports[:i]}})
-			return fmt.Errorf("%w: container %s has host port %d, which is already in use: remove one of the two containers", app.ErrConflict, l.GUID, p.Host)
+			return fmt.Errorf("%w: container %s has host port %d, which is already in use: remove one of the two containers",
+				app.ErrConflict, l.GUID, p.Host)
 		}
 	}
 	return nil

@@ -75,7 +75,8 @@ func (n *Network) chooseSubnet(s savedState) (netip.Prefix, error) {
 			return p, nil
 		}
 	}
-	return netip.Prefix{}, errors.New("no free subnet for containers: all candidates overlap with routes of this host; set one in the configuration")
+	return netip.Prefix{},
+		errors.New("no free subnet for containers: all candidates overlap with routes of this host; set one in the configuration")
 }
 
 // FreeRange returns a range for the private network of a new cluster: the first

@@ -100,7 +100,8 @@ func mountNFS(ctx context.Context, host, dir, at, options string) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, mountTimeout)
 	defer cancel()
-	if _, err := net.DefaultResolver.LookupHost(ctx, strings.Trim(host, "[]")); err != nil { // the error of mount.nfs would be hard to understand
+	// the error of mount.nfs would be hard to understand
+	if _, err := net.DefaultResolver.LookupHost(ctx, strings.Trim(host, "[]")); err != nil {
 		return fmt.Errorf("the cell can't resolve the NFS server %s: %w", host, err)
 	}
 	var out bytes.Buffer
@@ -128,9 +129,11 @@ func explainMountError(host, dir, output string, late bool, err error) error {
 	case has("unknown filesystem type", "no such device", "protocol not supported") && !kernelHasNFS():
 		return errors.New("the kernel of the cell has no NFS client: it needs the nfs module")
 	case late, has("timed out", "connection refused", "no route to host", "network is unreachable", "unable to receive"):
-		return fmt.Errorf("the NFS server %s does not respond: is it running, and does its firewall allow the cell on TCP port 2049? (%s)", host, firstLine(output, err))
+		return fmt.Errorf("the NFS server %s does not respond: is it running, and does its firewall allow the cell on TCP port 2049? (%s)",
+			host, firstLine(output, err))
 	case has("access denied", "permission denied", "not permitted"):
-		return fmt.Errorf("the NFS server %s denies access to %s: does it exist, and is it exported to the cell's address? (%s)", host, dir, firstLine(output, err))
+		return fmt.Errorf("the NFS server %s denies access to %s: does it exist, and is it exported to the cell's address? (%s)",
+			host, dir, firstLine(output, err))
 	case has("no such file or directory", "does not exist"):
 		return fmt.Errorf("the NFS server %s has no directory %s (%s)", host, dir, firstLine(output, err))
 	}

@@ -132,9 +132,12 @@ func TestMountsAreSharedAndReleased(t *testing.T) {
 // TestMountFailuresAreExplained uses messages of mount.nfs from nfs-common 2.6.
 func TestMountFailuresAreExplained(t *testing.T) {
 	for told, want := range map[string]string{
-		"mount.nfs: Connection refused for 10.0.0.1:/export on /x":                                       "the NFS server 10.0.0.1 does not respond",
-		"mount.nfs: Connection timed out for 10.0.0.1:/export on /x":                                     "the NFS server 10.0.0.1 does not respond",
-		"mount.nfs: No route to host for 10.0.0.1:/export on /x":                                         "the NFS server 10.0.0.1 does not respond",
+		"mount.nfs: " +
+			"Connection refused for 10.0.0.1:/export on /x": "the NFS server 10.0.0.1 does not respond",
+		"mount.nfs: " +
+			"Connection timed out for 10.0.0.1:/export on /x": "the NFS server 10.0.0.1 does not respond",
+		"mount.nfs: " +
+			"No route to host for 10.0.0.1:/export on /x": "the NFS server 10.0.0.1 does not respond",
 		"mount.nfs: access denied by server while mounting 10.0.0.1:/export":                             "denies access to /export",
 		"mount.nfs: mounting 10.0.0.1:/export failed, reason given by server: No such file or directory": "has no directory /export",
 		"mount.nfs: something else\nand more":                                                            "mount.nfs failed: something else",
@@ -154,7 +157,8 @@ func TestUnreachableNFSServer(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := v.Mount(t.Context(), app.Volume{Source: "nfs://no-such-host.invalid/export", Path: "/x"}, "me"); err == nil || !strings.Contains(err.Error(), "can't resolve") && !strings.Contains(err.Error(), "install nfs-common") {
+	if _, err := v.Mount(t.Context(), app.Volume{Source: "nfs://no-such-host.invalid/export", Path: "/x"}, "me"); err == nil ||
+		!strings.Contains(err.Error(), "can't resolve") && !strings.Contains(err.Error(), "install nfs-common") {
 		t.Errorf("unknown host: %v", err)
 	}
 	_, err = v.Mount(t.Context(), app.Volume{Source: "nfs://127.0.0.1:1/export", Path: "/x"}, "me")

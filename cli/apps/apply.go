@@ -42,7 +42,8 @@ apply of the same set created and that are no longer in any file.`,
 	a.files.registerSet(cmd)
 	a.wait.RegisterFor(cmd, cmdutil.DefaultRolloutTimeout)
 	cmd.Flags().BoolVar(&a.prune, "prune", false, "remove apps of the set that are no longer in any file")
-	cmd.Flags().BoolVar(&a.force, "force", false, "don't ask before removing apps, changing a project that was applied from another directory, or uploading more than 100 MB of files")
+	cmd.Flags().BoolVar(&a.force, "force", false,
+		"don't ask before removing apps, changing a project that was applied from another directory, or uploading more than 100 MB of files")
 	cmd.Flags().BoolVar(&dry, "dry-run", false, "show what would change and where instances would run, without doing it")
 	a.out = cmdutil.FormatFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {

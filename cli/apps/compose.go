@@ -90,7 +90,8 @@ always built.`,
 	}
 	cmd.Flags().BoolVarP(&detach, "detach", "d", false, "run in the background, without showing their output")
 	cmd.Flags().BoolVar(&orphans, "remove-orphans", false, "remove services that are no longer in the files")
-	cmd.Flags().BoolVar(&force, "force", false, "don't ask before removing services, changing a project that was applied from another directory, or uploading more than 100 MB of files")
+	cmd.Flags().BoolVar(&force, "force", false,
+		"don't ask before removing services, changing a project that was applied from another directory, or uploading more than 100 MB of files")
 	cmd.Flags().StringArrayVar(&scale, "scale", nil, "run N instances of a service: `SERVICE=N`; may be repeated")
 	cmd.Flags().Bool("build", false, "no effect; images are always built")
 	cmd.RunE = func(cmd *cobra.Command, services []string) error {
@@ -212,7 +213,8 @@ func (c *composeCmd) exec() *cobra.Command {
 		Short: "Run a command in a service",
 		Long: "Run a command in a service's first running instance, or in the one given by --index, and exit with the " +
 			"command's exit code.",
-		Example:               c.st.Program + " compose exec web sh\n" + c.st.Program + " compose exec -u root -w /var/www web ls -l\n" + c.st.Program + " compose exec -T db pg_dump app > dump.sql",
+		Example: c.st.Program + " compose exec web sh\n" + c.st.Program +
+			" compose exec -u root -w /var/www web ls -l\n" + c.st.Program + " compose exec -T db pg_dump app > dump.sql",
 		Args:                  cmdutil.RangeArgs(2, -1, "SERVICE and a command"),
 		DisableFlagsInUseLine: true,
 	}

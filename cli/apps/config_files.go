@@ -39,7 +39,8 @@ listed in app files.`,
 			return err
 		}
 		if len(args) == 1 {
-			return cmdutil.PrintList(st, *out, s.App.ConfigFiles, func(f app.ConfigFile) string { return f.Path }, configFilesTable, s.App.Name+" has no config files.")
+			return cmdutil.PrintList(st, *out, s.App.ConfigFiles,
+				func(f app.ConfigFile) string { return f.Path }, configFilesTable, s.App.Name+" has no config files.")
 		}
 		return printConfigFile(ctx, st, b, s.App, path.Clean(args[1]))
 	})
@@ -50,7 +51,8 @@ func configFilesTable(files []app.ConfigFile) *cmdutil.Table {
 	var t cmdutil.Table
 	t.Header("Path", "Mode", "Owner", "Writable", "Content")
 	for _, f := range files {
-		t.Row(cmdutil.Styled(f.Path, cmdutil.Bold), cmp.Or(f.Mode, "as copied"), cmp.Or(f.User, "the app's user"), map[bool]string{true: "yes", false: "no"}[f.Writable], app.ShortDigest(f.Digest))
+		t.Row(cmdutil.Styled(f.Path, cmdutil.Bold), cmp.Or(f.Mode, "as copied"), cmp.Or(f.User, "the app's user"),
+			map[bool]string{true: "yes", false: "no"}[f.Writable], app.ShortDigest(f.Digest))
 	}
 	return &t
 }

@@ -53,8 +53,10 @@ and 'apply'.`,
 	cmd.Flags().StringVar(&builder, "builder", "", "build with the buildpacks in `IMAGE` instead of a Dockerfile")
 	dry, out := dryRunFlag(cmd), cmdutil.FormatFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if err := cmp.Or(f.Conflict(cmd), w.Check(cmd), login.Check(cmd), cmdutil.MutuallyExclusive(cmd, "global", "instances"), cmdutil.MutuallyExclusive(cmd, "image-file", "registry-username"), cmdutil.MutuallyExclusive(cmd, "image-file", "dry-run"),
-			cmdutil.MutuallyExclusive(cmd, "build", "image-file"), cmdutil.MutuallyExclusive(cmd, "build", "registry-username"), cmdutil.MutuallyExclusive(cmd, "build", "dry-run")); err != nil {
+		if err := cmp.Or(f.Conflict(cmd), w.Check(cmd), login.Check(cmd), cmdutil.MutuallyExclusive(cmd, "global", "instances"),
+			cmdutil.MutuallyExclusive(cmd, "image-file", "registry-username"), cmdutil.MutuallyExclusive(cmd, "image-file", "dry-run"),
+			cmdutil.MutuallyExclusive(cmd, "build", "image-file"), cmdutil.MutuallyExclusive(cmd, "build", "registry-username"),
+			cmdutil.MutuallyExclusive(cmd, "build", "dry-run")); err != nil {
 			return err
 		}
 		if builder != "" && buildDir == "" {

@@ -13,8 +13,9 @@ func newExec(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "exec APP|TASK -- COMMAND ARGS…",
 		Short: "Run a command in an instance",
-		Long: `Run a command in an instance of an app, or in a task, within its limits. It runs without a shell, so it works in images that have none. Standard input
-and output are connected to the command.
+		Long: `Run a command in an instance of an app, or in a task, within its limits. It runs without
+a shell, so it works in images that have none. Standard input and output are connected
+to the command.
 
 The exit code is the command's own, or 128+N if signal N ended it, 127 if the image has
 no such program, 255 if the session broke.`,

@@ -105,7 +105,9 @@ func splitColons(text string) (parts []string, err error) {
 
 // startForwards starts all forwards or none. They run until ctx ends. If one fails
 // later, it calls broken. wait waits until all have stopped.
-func startForwards(ctx context.Context, st *cmdutil.Streams, in execTarget, all []forward, broken context.CancelCauseFunc) (wait func(), err error) {
+func startForwards(
+	ctx context.Context, st *cmdutil.Streams, in execTarget, all []forward, broken context.CancelCauseFunc,
+) (wait func(), err error) {
 	var running sync.WaitGroup
 	for _, f := range all {
 		start := forwardLocal
@@ -154,7 +156,8 @@ func forwardLocal(ctx context.Context, st *cmdutil.Streams, in execTarget, f for
 			}
 			conns.Go(func() {
 				defer func() { <-slots }()
-				if err := forwardConn(ctx, in, conn.(*net.TCPConn), app.SessionRequest{Kind: app.SessionDial, Host: f.connect.host, Port: f.connect.port}); err != nil {
+				if err := forwardConn(ctx, in, conn.(*net.TCPConn),
+					app.SessionRequest{Kind: app.SessionDial, Host: f.connect.host, Port: f.connect.port}); err != nil {
 					st.Warn("connection to %s: %v", f.connect, err)
 				}
 			})

@@ -17,7 +17,9 @@ func TestParseForward(t *testing.T) {
 			t.Errorf("%s: got %+v %v, want %+v", text, got, err, want)
 		}
 	}
-	for _, text := range []string{"", "1", "1:2", "a:h:1", "1:h:0", "1:h:99999", "1::2", "1:h:2:3:4", "[::1:1:h:2", "[::1]1:h:2", "-1:h:2", "1:h:http"} {
+	for _, text := range []string{
+		"", "1", "1:2", "a:h:1", "1:h:0", "1:h:99999", "1::2", "1:h:2:3:4", "[::1:1:h:2", "[::1]1:h:2", "-1:h:2", "1:h:http",
+	} {
 		if got, err := parseForward(text); err == nil {
 			t.Errorf("%s: got %+v, want an error", text, got)
 		}

@@ -33,9 +33,13 @@ unreachable, lines are queued on the brain's disk.`,
 	cmd.AddCommand(newLogDrainAdd(st),
 		&cobra.Command{
 			Use: "remove DRAIN…", Aliases: []string{"rm", "delete"}, Short: "Remove log drains", Example: st.Program + " log-drain remove central",
-			Args: cmdutil.RangeArgs(1, -1, "at least one DRAIN"), RunE: cmdutil.RemoveEach(st, "log drains", (*client.Client).RemoveLogDrain, "%s removed."),
+			Args: cmdutil.RangeArgs(1, -1, "at least one DRAIN"),
+			RunE: cmdutil.RemoveEach(st, "log drains", (*client.Client).RemoveLogDrain, "%s removed."),
 		},
-		cmdutil.ListCommand(st, &cobra.Command{Use: "list", Aliases: []string{"ls"}, Short: "List log drains and their backlog", Example: st.Program + " log-drain list"}, list))
+		cmdutil.ListCommand(st,
+			&cobra.Command{
+				Use: "list", Aliases: []string{"ls"}, Short: "List log drains and their backlog", Example: st.Program + " log-drain list",
+			}, list))
 	return cmdutil.ListCommand(st, cmd, list)
 }
 

@@ -37,7 +37,8 @@ func logFilterFlags(cmd *cobra.Command) func(now time.Time) (app.LogFilter, erro
 			}
 			t, ok := parseLogTime(text, now)
 			if !ok {
-				return app.LogFilter{}, fmt.Errorf(`--%s %s: write how long ago, like 15m or 2d, or a time like 14:30 or "2026-12-24 14:30"`, name, text)
+				return app.LogFilter{},
+					fmt.Errorf(`--%s %s: write how long ago, like 15m or 2d, or a time like 14:30 or "2026-12-24 14:30"`, name, text)
 			}
 			v.Set(name, t.Format(time.RFC3339Nano))
 		}

@@ -54,7 +54,8 @@ func (p *progress) Update(s app.Status) {
 		if in.Stray || len(s.Instances) > maxDetailedInstances && in.State != app.Crashed {
 			continue
 		}
-		if in.Crashes > 0 && !in.Unready && !in.Stopping && (in.State == app.Claimed || in.State == app.Running) && in.Cause != app.CauseClosedPort && !listensElsewhere(in) {
+		if in.Crashes > 0 && !in.Unready && !in.Stopping && (in.State == app.Claimed || in.State == app.Running) &&
+			in.Cause != app.CauseClosedPort && !listensElsewhere(in) {
 			continue // the crash was reported, and the end says whether it runs
 		}
 		if in.State == app.Unclaimed && in.Reason == "" || in.Stopping && p.newApp {
@@ -108,7 +109,9 @@ func stateText(s *cmdutil.Screen, in app.Instance, revision bool) string {
 
 // listensElsewhere reports whether a starting instance listens, but not where it should.
 func listensElsewhere(in app.Instance) bool {
-	return in.Cause == app.CauseStarting && slices.ContainsFunc(in.ClosedPorts, func(c app.ClosedPort) bool { return c.Instead != app.Listener{} })
+	return in.Cause == app.CauseStarting && slices.ContainsFunc(in.ClosedPorts, func(c app.ClosedPort) bool {
+		return c.Instead != app.Listener{}
+	})
 }
 
 // Log prints a log line of the app.

@@ -13,8 +13,11 @@ import (
 // Whoever waits for an instance to leave sees what for, and how long it may take.
 func TestProgressOfOpenRequests(t *testing.T) {
 	now := time.Now()
-	leaving := app.Instance{App: "web", State: app.Running, Cell: "c1", Draining: true, OpenRequests: app.OpenRequests{Uploads: 1}, DrainUntil: now.Add(4 * time.Minute)}
-	s := app.Status{App: app.App{Name: "web", Scale: app.Scale{Instances: 1}}, Instances: []app.Instance{{App: "web", State: app.Running, Cell: "c1"}, leaving}}
+	leaving := app.Instance{App: "web", State: app.Running, Cell: "c1", Draining: true,
+		OpenRequests: app.OpenRequests{Uploads: 1}, DrainUntil: now.Add(4 * time.Minute)}
+	s := app.Status{App: app.App{Name: "web", Scale: app.Scale{Instances: 1}}, Instances: []app.Instance{
+		{App: "web", State: app.Running, Cell: "c1"}, leaving,
+	}}
 	if got, want := summary(s, now), "web: 1 of 1 running, waiting for 1 upload on web/0, up to 4m0s"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}

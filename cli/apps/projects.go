@@ -35,7 +35,8 @@ such as the services in a Compose file. The app db in the project shop is called
 default project have no suffix.
 
 Use --project to choose where names are looked up, and 'target --project' to make that choice permanent.`,
-		Example: st.Program + " projects\n" + st.Program + " --project shop logs db\n" + st.Program + " logs db.shop\n" + st.Program + " projects allow shop ports",
+		Example: st.Program + " projects\n" + st.Program + " --project shop logs db\n" +
+			st.Program + " logs db.shop\n" + st.Program + " projects allow shop ports",
 	}
 	cmd.AddCommand(newProjectsAllow(st), newProjectsDisallow(st), newProjectsEgress(st), newProjectsQuota(st))
 	cmd.AddCommand(newProjectsAddDomain(st), newProjectsRemoveDomain(st))
@@ -87,7 +88,8 @@ func projectsTable(all []project) *cmdutil.Table {
 		if len(names) > 0 {
 			apps = fmt.Sprintf("%d: %s", len(names), strings.Join(names, ", "))
 		}
-		t.Row(cmdutil.Styled(p.Name, cmdutil.Bold), apps, cmdutil.OrDash(permissionsText(p.Allowed)), cmdutil.OrDash(strings.Join(p.Domains, ", ")),
+		t.Row(cmdutil.Styled(p.Name, cmdutil.Bold), apps,
+			cmdutil.OrDash(permissionsText(p.Allowed)), cmdutil.OrDash(strings.Join(p.Domains, ", ")),
 			cmdutil.OrDash(p.AppliedFrom))
 	}
 	return &t

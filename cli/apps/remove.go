@@ -68,7 +68,10 @@ func confirmPatterns(ctx context.Context, st *cmdutil.Streams, b *client.Client,
 		return found, err
 	}
 	if !st.CanPrompt() {
-		return nil, &cmdutil.Failure{Code: cmdutil.ExitSyntax, Err: fmt.Errorf("this would remove %s: %s", app.CountText(len(found), "app"), strings.Join(found, ", ")), Hint: "confirm it with --force"}
+		return nil, &cmdutil.Failure{
+			Code: cmdutil.ExitSyntax, Err: fmt.Errorf("this would remove %s: %s", app.CountText(len(found), "app"), strings.Join(found, ", ")),
+			Hint: "confirm it with --force",
+		}
 	}
 	if !st.Confirm(fmt.Sprintf("Remove %s: %s?", app.CountText(len(found), "app"), strings.Join(found, ", "))) {
 		return nil, cmdutil.Fail(cmdutil.ExitCommand, errors.New("no apps were removed"))

@@ -22,8 +22,9 @@ func newRestart(st *cmdutil.Streams) *cobra.Command {
 		Short:   "Restart apps or single instances without downtime",
 		Long: `Restart apps or single instances without downtime: each old container keeps running until
 its replacement is healthy.`,
-		Example: st.Program + " restart web\n" + st.Program + " restart web/2\n" + st.Program + " restart web -i 2\n" + st.Program + " restart 'shop-*'",
-		Args:    cmdutil.RangeArgs(1, -1, "APP or APP/INDEX"),
+		Example: st.Program + " restart web\n" + st.Program + " restart web/2\n" +
+			st.Program + " restart web -i 2\n" + st.Program + " restart 'shop-*'",
+		Args: cmdutil.RangeArgs(1, -1, "APP or APP/INDEX"),
 	}
 	w.RegisterFor(cmd, cmdutil.DefaultRolloutTimeout)
 	cmd.Flags().IntVarP(&only, "index", "i", cmdutil.EveryInstance, "only restart the instance with this `INDEX`")

@@ -34,7 +34,8 @@ make a new revision. 'rollback' returns to an earlier one.`,
 		if err != nil {
 			return fmt.Errorf("revisions of %s: %w", args[0], err)
 		}
-		return cmdutil.PrintList(st, *out, history(revisions, s.App), func(p pastRevision) string { return strconv.FormatUint(p.App.Revision, 10) }, historyTable, "")
+		return cmdutil.PrintList(st, *out, history(revisions, s.App),
+			func(p pastRevision) string { return strconv.FormatUint(p.App.Revision, 10) }, historyTable, "")
 	})
 	return cmd
 }

@@ -63,7 +63,8 @@ func routesTable(routes []app.RouteStatus) *cmdutil.Table {
 		options, traffic := strings.Join(r.Options, ", "), connectionsText(r.Connections)
 		if len(r.Backends) == 0 || r.Problem != "" {
 			why := cmp.Or(r.Problem, "no healthy instance")
-			t.Row(cmdutil.Styled(routeName(r), cmdutil.Bold), strings.Join(r.Apps, ", "), "-", "-", "-", cmdutil.Styled(why, cmdutil.Red), "-", options, traffic)
+			t.Row(cmdutil.Styled(routeName(r), cmdutil.Bold), strings.Join(r.Apps, ", "),
+				"-", "-", "-", cmdutil.Styled(why, cmdutil.Red), "-", options, traffic)
 		}
 		for i, b := range r.Backends {
 			name := cmdutil.Styled(routeName(r), cmdutil.Bold)

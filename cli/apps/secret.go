@@ -35,7 +35,8 @@ A secret belongs to a project. Its apps find it at /run/secrets/SECRET if they w
 			st.Program + " secret list",
 	}
 	cmd.AddCommand(newSecretSet(st), newSecretRemove(st),
-		cmdutil.ListCommand(st, &cobra.Command{Use: "list", Short: "List secrets, without their content", Example: st.Program + " secret list"}, list))
+		cmdutil.ListCommand(st,
+			&cobra.Command{Use: "list", Short: "List secrets, without their content", Example: st.Program + " secret list"}, list))
 	return cmdutil.ListCommand(st, cmd, list)
 }
 
@@ -105,7 +106,9 @@ func setSecret(ctx context.Context, st *cmdutil.Streams, c *client.Client, name 
 }
 
 // awaitSecret reports the change of a secret or service, and waits until its apps have it.
-func awaitSecret(ctx context.Context, st *cmdutil.Streams, c *client.Client, name string, change api.SecretChange, wait cmdutil.WaitFlags) error {
+func awaitSecret(
+	ctx context.Context, st *cmdutil.Streams, c *client.Client, name string, change api.SecretChange, wait cmdutil.WaitFlags,
+) error {
 	if !change.Changed {
 		st.Success(name, "%s unchanged.", name)
 		return nil

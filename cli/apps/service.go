@@ -41,7 +41,8 @@ variable VCAP_SERVICES, as in Cloud Foundry.`,
 		Example: st.Program + " service remove db",
 		Args:    cmdutil.RangeArgs(1, -1, "at least one SERVICE"),
 		RunE:    cmdutil.RemoveEach(st, "services", (*client.Client).RemoveService, "%s removed."),
-	}, cmdutil.ListCommand(st, &cobra.Command{Use: "list", Short: "List services, without their credentials", Example: st.Program + " service list"}, list))
+	}, cmdutil.ListCommand(st,
+		&cobra.Command{Use: "list", Short: "List services, without their credentials", Example: st.Program + " service list"}, list))
 	return cmdutil.ListCommand(st, cmd, list)
 }
 
@@ -53,7 +54,8 @@ func servicesTable(all []app.Service) *cmdutil.Table {
 		if s.App != "" {
 			target = fmt.Sprintf("%s:%d", s.App, s.Port)
 		}
-		t.Row(cmdutil.Styled(s.Name, cmdutil.Bold), cmdutil.OrDash(target), cmdutil.OrDash(strings.Join(s.Tags, ", ")), cmdutil.LocalTime(s.ChangedAt), cmdutil.OrDash(strings.Join(s.UsedBy, ", ")))
+		t.Row(cmdutil.Styled(s.Name, cmdutil.Bold), cmdutil.OrDash(target), cmdutil.OrDash(strings.Join(s.Tags, ", ")),
+			cmdutil.LocalTime(s.ChangedAt), cmdutil.OrDash(strings.Join(s.UsedBy, ", ")))
 	}
 	return &t
 }
@@ -107,7 +109,8 @@ func (f *serviceFlags) applyTo(s *app.Service, cmd *cobra.Command, in io.Reader)
 	}
 	s.Credentials = nil
 	if json.Unmarshal(data, &s.Credentials) != nil { // its error would quote them
-		return cmdutil.Fail(cmdutil.ExitSyntax, fmt.Errorf(`the credentials must be a JSON object of at most %s, such as {"password": "…"}`, app.SizeText(app.MaxServiceBytes)))
+		return cmdutil.Fail(cmdutil.ExitSyntax,
+			fmt.Errorf(`the credentials must be a JSON object of at most %s, such as {"password": "…"}`, app.SizeText(app.MaxServiceBytes)))
 	}
 	return nil
 }
@@ -120,8 +123,9 @@ func newServiceCreate(st *cmdutil.Streams) *cobra.Command {
 		Long: `Add a service. With --app, the service is an app in the project, and its credentials
 include a host name that stays
 the same wherever that app runs.`,
-		Example: st.Program + " service create mail --credentials mail.json\n" + st.Program + " service create db --app postgres --credentials - < login.json",
-		Args:    cmdutil.RangeArgs(1, 1, "SERVICE"),
+		Example: st.Program + " service create mail --credentials mail.json\n" +
+			st.Program + " service create db --app postgres --credentials - < login.json",
+		Args: cmdutil.RangeArgs(1, 1, "SERVICE"),
 	}
 	f.register(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -134,7 +138,8 @@ the same wherever that app runs.`,
 			return err
 		}
 		if _, err = c.Service(cmd.Context(), s.Name); err == nil {
-			return &cmdutil.Failure{Code: cmdutil.ExitCommand, Err: fmt.Errorf("the service %s exists already", s.Name), Hint: "'" + st.Program + " service update' changes it"}
+			return &cmdutil.Failure{Code: cmdutil.ExitCommand, Err: fmt.Errorf("the service %s exists already", s.Name), Hint: "'" +
+				st.Program + " service update' changes it"}
 		}
 		if errors.Is(err, app.ErrNotFound) {
 			_, err = c.SetService(cmd.Context(), s.Name, s.ServiceSpec)
@@ -231,7 +236,9 @@ func newServiceUnbind(st *cmdutil.Streams) *cobra.Command {
 }
 
 // bindingCommand returns a command that changes the bindings of an app, and waits for its rollout.
-func bindingCommand(st *cmdutil.Streams, change func(ctx context.Context, c *client.Client, a *app.App, service string) error) *cobra.Command {
+func bindingCommand(st *cmdutil.Streams, change func(
+	ctx context.Context, c *client.Client, a *app.App, service string,
+) error) *cobra.Command {
 	var w cmdutil.WaitFlags
 	cmd := &cobra.Command{Args: cmdutil.RangeArgs(2, 2, "APP and the NAME of a service")}
 	w.RegisterFor(cmd, cmdutil.DefaultRolloutTimeout)

@@ -54,7 +54,8 @@ the port's host key.`,
 		},
 	}
 	index := indexFlag(cmd)
-	cmd.Flags().StringArrayVarP(&f.local, "local", "L", nil, "forward a local port to the instance: `[LISTEN:]PORT:HOST:PORT`; may be repeated")
+	cmd.Flags().StringArrayVarP(&f.local, "local", "L", nil,
+		"forward a local port to the instance: `[LISTEN:]PORT:HOST:PORT`; may be repeated")
 	cmd.Flags().StringArrayVarP(&f.remote, "remote", "R", nil,
 		"forward a port in the instance to this machine: `[LISTEN:]PORT:HOST:PORT`; may be repeated")
 	cmd.Flags().BoolVarP(&f.forwardOnly, "no-shell", "N", false, "only forward ports, without a shell")
@@ -127,7 +128,8 @@ func printHostKey(ctx context.Context, st *cmdutil.Streams, out cmdutil.Format) 
 		return err
 	}
 	if info.SSH == nil {
-		return &cmdutil.Failure{Code: cmdutil.ExitCommand, Err: errors.New("the brain has no SSH port: port 2222 was in use when it started, or --ssh is off"),
+		return &cmdutil.Failure{Code: cmdutil.ExitCommand,
+			Err:  errors.New("the brain has no SSH port: port 2222 was in use when it started, or --ssh is off"),
 			Hint: "'" + st.Program + " ssh APP' works without it"}
 	}
 	if out != cmdutil.AsTable {

@@ -51,7 +51,9 @@ func newSSHKeyAdd(st *cmdutil.Streams) *cobra.Command {
 		}
 		k, err := c.AddSSHKey(cmd.Context(), api.SSHKeyRequest{Name: name, Key: text})
 		if err != nil {
-			return &cmdutil.Failure{Code: cmdutil.ExitCode(err), Err: fmt.Errorf("add the key: %w", err), Hint: "'" + st.Program + " ssh-key list' lists the keys"}
+			return &cmdutil.Failure{
+				Code: cmdutil.ExitCode(err), Err: fmt.Errorf("add the key: %w", err), Hint: "'" + st.Program + " ssh-key list' lists the keys",
+			}
 		}
 		if *out != cmdutil.AsTable {
 			return out.Encode(st.Out, k)

@@ -76,7 +76,8 @@ func updateArgs(cmd *cobra.Command, got []string) error {
 	case before < 1:
 		return cmdutil.UsageError(cmd, "%s needs APP", cmd.Name())
 	case before > 1:
-		return cmdutil.UsageError(cmd, "%s takes only APP, but also got %q: use --image to change the image, or put '--' before a start command", cmd.Name(), got[1])
+		return cmdutil.UsageError(cmd, "%s takes only APP, but also got %q: use --image to change the image, or put '--' before a start command",
+			cmd.Name(), got[1])
 	case dashed && len(got) == 1:
 		return cmdutil.UsageError(cmd, "there is no command after '--': use --image-command to return to that of the image")
 	case dashed && cmd.Flags().Changed("image-command"):
@@ -204,7 +205,9 @@ func (u *updateCmd) awaitRollout(ctx context.Context, a app.App) error {
 
 // awaitRollout waits until a runs its newest revision, and calls done with a message about
 // the result.
-func awaitRollout(ctx context.Context, st *cmdutil.Streams, b *client.Client, a app.App, wait cmdutil.WaitFlags, done func(app.Status, string) error) error {
+func awaitRollout(ctx context.Context, st *cmdutil.Streams, b *client.Client, a app.App, wait cmdutil.WaitFlags, done func(
+	app.Status, string,
+) error) error {
 	r := a.Rollout
 	if r == nil {
 		return fmt.Errorf("the brain started no rollout of %s", a.Name)

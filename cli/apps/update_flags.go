@@ -217,7 +217,8 @@ func (f *updateFlags) changeRoutes(a *app.App, set cmdutil.RouteSet) error {
 		n := len(a.Routes)
 		a.Routes = slices.DeleteFunc(a.Routes, func(have app.Route) bool { return set.Same(have, r) && (r.Port == 0 || r.Port == have.Port) })
 		if len(a.Routes) == n {
-			return fmt.Errorf("--remove-route %s: %s has no such route; it has %s", text, a.Name, app.App{Routing: app.Routing{Routes: a.Routes, NoRoutes: n == 0}}.RoutesText())
+			return fmt.Errorf("--remove-route %s: %s has no such route; it has %s",
+				text, a.Name, app.App{Routing: app.Routing{Routes: a.Routes, NoRoutes: n == 0}}.RoutesText())
 		}
 	}
 	for _, text := range f.addRoutes {

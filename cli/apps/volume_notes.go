@@ -11,7 +11,8 @@ import (
 // noteImageVolumes says which data of a new app outlive its containers although the user didn't ask for it.
 func noteImageVolumes(st *cmdutil.Streams, a app.App) {
 	if paths := pathsOf(a.ImplicitVolumes()); len(paths) > 0 {
-		st.Info("note: data in %s is kept in a volume, because the image declares it; if it's only a cache, add --volume none:%s", strings.Join(paths, ", "), paths[0])
+		st.Info("note: data in %s is kept in a volume, because the image declares it; if it's only a cache, add --volume none:%s",
+			strings.Join(paths, ", "), paths[0])
 	}
 }
 

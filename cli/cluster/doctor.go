@@ -52,7 +52,8 @@ The exit code is 1 if anything is broken. Warnings don't count.`,
 			writeFindings(st.Out, fs, st.Quiet)
 		}
 		if n := countFindings(fs, app.FindingBroken); n > 0 {
-			return &cmdutil.Failure{Code: cmdutil.ExitFailed, Err: fmt.Errorf("%d of %d checks failed", n, len(fs)), Hint: "the arrow under each problem shows how to fix it"}
+			return &cmdutil.Failure{Code: cmdutil.ExitFailed, Err: fmt.Errorf("%d of %d checks failed", n, len(fs)),
+				Hint: "the arrow under each problem shows how to fix it"}
 		}
 		return nil
 	}
@@ -96,7 +97,9 @@ func diagnoseCluster(ctx context.Context, program string, b *client.Client) ([]a
 	fs = append(fs, checkRouter(ctx, info.RouterURL))
 	own, err := b.Diagnose(ctx)
 	if err != nil {
-		fs = append(fs, app.Finding{Check: "brain's host", State: app.FindingUnknown, Message: fmt.Sprintf("the brain can't check its host: %v", err)})
+		fs = append(fs, app.Finding{
+			Check: "brain's host", State: app.FindingUnknown, Message: fmt.Sprintf("the brain can't check its host: %v", err),
+		})
 	}
 	fs = append(fs, own...)
 	f := doctor.ClusterInput{Program: program, Now: time.Now(), Client: cmdutil.CurrentVersion(), Brain: info.Version}
@@ -124,7 +127,8 @@ func diagnoseCluster(ctx context.Context, program string, b *client.Client) ([]a
 
 // checkRouter sends a request to the router from here. Any response is good.
 func checkRouter(ctx context.Context, url string) app.Finding {
-	f := app.Finding{Check: "router from here", State: app.FindingWarning, Fix: "make the domain resolve to the router, in DNS or /etc/hosts, and open its port in the firewalls"}
+	f := app.Finding{Check: "router from here", State: app.FindingWarning,
+		Fix: "make the domain resolve to the router, in DNS or /etc/hosts, and open its port in the firewalls"}
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
@@ -176,7 +180,8 @@ func writeFindings(w *cmdutil.Screen, fs []app.Finding, quiet bool) {
 	fs = slices.Clone(fs)
 	slices.SortStableFunc(fs, func(a, b app.Finding) int { return cmp.Compare(rank(a), rank(b)) })
 	marks := map[app.FindingState]cmdutil.Field{
-		app.FindingOK: {Text: "✓", Style: cmdutil.Green}, app.FindingUnknown: {Text: "?", Style: cmdutil.Cyan}, app.FindingWarning: {Text: "!", Style: cmdutil.Yellow}, app.FindingBroken: {Text: "✗", Style: cmdutil.Red},
+		app.FindingOK: {Text: "✓", Style: cmdutil.Green}, app.FindingUnknown: {Text: "?", Style: cmdutil.Cyan},
+		app.FindingWarning: {Text: "!", Style: cmdutil.Yellow}, app.FindingBroken: {Text: "✗", Style: cmdutil.Red},
 	}
 	for _, f := range fs {
 		if quiet && rank(f) < slices.Index(order, app.FindingWarning) {
@@ -190,6 +195,7 @@ func writeFindings(w *cmdutil.Screen, fs []app.Finding, quiet bool) {
 	}
 	if !quiet {
 		fmt.Fprintf(w, "\n%d ok, %d unknown, %d warnings, %d broken\n",
-			countFindings(fs, app.FindingOK), countFindings(fs, app.FindingUnknown), countFindings(fs, app.FindingWarning), countFindings(fs, app.FindingBroken))
+			countFindings(fs, app.FindingOK), countFindings(fs, app.FindingUnknown),
+			countFindings(fs, app.FindingWarning), countFindings(fs, app.FindingBroken))
 	}
 }

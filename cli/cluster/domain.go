@@ -50,7 +50,8 @@ To let such users add routes in the domain, use 'projects add-domain'.`,
 			},
 		}),
 		&cobra.Command{
-			Use: "remove DOMAIN…", Aliases: []string{"rm"}, Short: "Remove domains", Example: st.Program + " domain remove example.com", Args: cmdutil.RangeArgs(1, -1, "DOMAIN"),
+			Use: "remove DOMAIN…", Aliases: []string{"rm"}, Short: "Remove domains",
+			Example: st.Program + " domain remove example.com", Args: cmdutil.RangeArgs(1, -1, "DOMAIN"),
 			RunE: cmdutil.RemoveEach(st, "domains", (*client.Client).RemoveDomain, "Domain %s removed."),
 		},
 	)

@@ -147,7 +147,8 @@ func (d *drainWaiter) checkDraining(ctx context.Context) error {
 	}
 	i := slices.IndexFunc(cells, func(c api.CellStatus) bool { return c.ID == d.cell })
 	if i >= 0 && !cells[i].Draining {
-		return cmdutil.Fail(cmdutil.ExitCommand, fmt.Errorf("draining %s was cancelled by 'undrain' with %s left", d.cell, app.InstancesText(len(d.left))))
+		return cmdutil.Fail(cmdutil.ExitCommand,
+			fmt.Errorf("draining %s was cancelled by 'undrain' with %s left", d.cell, app.InstancesText(len(d.left))))
 	}
 	return nil
 }

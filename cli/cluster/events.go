@@ -171,11 +171,14 @@ func subjectOn(name, cell string) string {
 // eventStyle returns a colour by severity.
 func eventStyle(kind string) cmdutil.Style {
 	switch kind {
-	case app.EventInstanceCrashed, app.EventInstanceRefused, app.EventRolloutFailed, app.EventCellDead, app.EventTaskFailed, app.EventTaskRefused, app.EventsLost:
+	case app.EventInstanceCrashed, app.EventInstanceRefused, app.EventRolloutFailed,
+		app.EventCellDead, app.EventTaskFailed, app.EventTaskRefused, app.EventsLost:
 		return cmdutil.Red
-	case app.EventInstanceUnready, app.EventInstanceKilled, app.EventInstanceCut, app.EventTaskKilled, app.EventCellSuspect, app.EventCellDraining, app.EventCellRevoked, app.EventRolloutPaused, app.EventInstanceDropped:
+	case app.EventInstanceUnready, app.EventInstanceKilled, app.EventInstanceCut, app.EventTaskKilled,
+		app.EventCellSuspect, app.EventCellDraining, app.EventCellRevoked, app.EventRolloutPaused, app.EventInstanceDropped:
 		return cmdutil.Yellow
-	case app.EventInstanceRunning, app.EventInstanceReady, app.EventCellJoined, app.EventCellBack, app.EventRolloutDone, app.EventTaskSucceeded:
+	case app.EventInstanceRunning, app.EventInstanceReady, app.EventCellJoined,
+		app.EventCellBack, app.EventRolloutDone, app.EventTaskSucceeded:
 		return cmdutil.Green
 	}
 	return cmdutil.Plain

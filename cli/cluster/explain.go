@@ -82,7 +82,9 @@ func (t *explainer) explain(ctx context.Context, name string) (explain.Explanati
 	}
 	task, err := t.brain.Task(ctx, t.st.FullName(name))
 	if errors.Is(err, app.ErrNotFound) {
-		return explain.Explanation{}, &cmdutil.Failure{Code: cmdutil.ExitCommand, Err: fmt.Errorf("no app, task or cell has that name"), Hint: "'list', 'tasks' and 'cells' list the names"}
+		return explain.Explanation{}, &cmdutil.Failure{
+			Code: cmdutil.ExitCommand, Err: fmt.Errorf("no app, task or cell has that name"), Hint: "'list', 'tasks' and 'cells' list the names",
+		}
 	}
 	if err != nil {
 		return explain.Explanation{}, err

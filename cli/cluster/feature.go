@@ -26,7 +26,8 @@ cluster or built in it are not affected.`,
 		Args:    cmdutil.OnlySubcommands,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	cmd.AddCommand(newFeatureSet(st, "enable", "Enable a feature", true), newFeatureSet(st, "disable", "Disable a feature", false), newFeatureList(st))
+	cmd.AddCommand(newFeatureSet(st, "enable", "Enable a feature", true),
+		newFeatureSet(st, "disable", "Disable a feature", false), newFeatureList(st))
 	return cmd
 }
 

@@ -58,7 +58,9 @@ a time.`,
 			return printMoves(st, *out, r, err, fmt.Sprintf("Nothing was moved. '%s rebalance' moves them.", st.Program))
 		}
 		r, err := b.Rebalance(cmd.Context(), maxInFlight)
-		return printMoves(st, *out, r, err, fmt.Sprintf("Moving %d at a time. '%s rebalance --dry-run' shows what is left, '%s rebalance --stop' stops it.", maxInFlight, st.Program, st.Program))
+		return printMoves(st, *out, r, err,
+			fmt.Sprintf("Moving %d at a time. '%s rebalance --dry-run' shows what is left, '%s rebalance --stop' stops it.",
+				maxInFlight, st.Program, st.Program))
 	}
 	return cmd
 }

@@ -83,14 +83,16 @@ func runSelfTest(ctx context.Context, st *cmdutil.Streams, b *client.Client, inf
 			if st.Quiet && err == nil {
 				return
 			}
-			fmt.Fprintf(st.Out, "%s  %s (%.1f s)%s\n", st.Out.Paint(mark.Style, fmt.Sprintf("%-6s", mark.Text)), name, took.Seconds(), st.Out.Sanitize(why))
+			fmt.Fprintf(st.Out, "%s  %s (%.1f s)%s\n", st.Out.Paint(mark.Style, fmt.Sprintf("%-6s", mark.Text)),
+				name, took.Seconds(), st.Out.Sanitize(why))
 		},
 	})
 	switch {
 	case err != nil:
 		return fmt.Errorf("test: %w", err)
 	case failed > 0:
-		return &cmdutil.Failure{Code: cmdutil.ExitFailed, Err: fmt.Errorf("test: %d failed, %d passed", failed, passed), Hint: "find the cause with: " + st.Program + " doctor"}
+		return &cmdutil.Failure{Code: cmdutil.ExitFailed, Err: fmt.Errorf("test: %d failed, %d passed", failed, passed),
+			Hint: "find the cause with: " + st.Program + " doctor"}
 	}
 	if !st.Quiet {
 		fmt.Fprintf(st.Out, "%s in %.0f s\n", st.Out.Paint(cmdutil.Green, fmt.Sprintf("All %d passed", passed)), time.Since(began).Seconds())

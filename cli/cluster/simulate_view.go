@@ -44,7 +44,8 @@ func spreadTable(s simulate.Stage) *cmdutil.Table {
 	var t cmdutil.Table
 	t.Header("Zone", "Cells", "Instances", "Memory", "Dev/mean", "Disk", "CPU", "Containers")
 	row := func(zone string, z simulate.UsageSummary) {
-		t.Row(cmdutil.Styled(zone, cmdutil.Bold), z.Cells, z.Instances, rangeText(z.Memory), fmt.Sprintf("%.3f", z.Memory.CV()), rangeText(z.Disk), rangeText(z.CPU), rangeText(z.Containers))
+		t.Row(cmdutil.Styled(zone, cmdutil.Bold), z.Cells, z.Instances, rangeText(z.Memory),
+			fmt.Sprintf("%.3f", z.Memory.CV()), rangeText(z.Disk), rangeText(z.CPU), rangeText(z.Containers))
 	}
 	for _, zone := range slices.Sorted(maps.Keys(s.Zones)) {
 		row(zone, s.Zones[zone])
@@ -103,6 +104,7 @@ func writeRefusals(st *cmdutil.Streams, s simulate.Stage) {
 		fmt.Fprintf(st.Out, "%s: %s\n", st.Out.Paint(cmdutil.Red, who+" would have no room"), r.Reason)
 	}
 	if len(s.NotDrained) > 0 {
-		fmt.Fprintf(st.Out, "%s: %s\n", st.Out.Paint(cmdutil.Red, "can't be drained"), strings.Join(s.NotDrained[:min(len(s.NotDrained), maxShownRefusals)], " "))
+		fmt.Fprintf(st.Out, "%s: %s\n", st.Out.Paint(cmdutil.Red, "can't be drained"),
+			strings.Join(s.NotDrained[:min(len(s.NotDrained), maxShownRefusals)], " "))
 	}
 }

@@ -71,7 +71,8 @@ type supportBundle struct {
 // collect gathers diagnostics from this machine and the cluster.
 func (b *supportBundle) collect(ctx context.Context, st *cmdutil.Streams, h hostFlags) {
 	b.secrets = map[string]bool{}
-	b.files["client.txt"] = fmt.Appendf(nil, "%s %s\n%s/%s\n%s\n", st.Program, cmdutil.CurrentVersion(), runtime.GOOS, runtime.GOARCH, b.now.UTC().Format(time.RFC3339))
+	b.files["client.txt"] = fmt.Appendf(nil, "%s %s\n%s/%s\n%s\n", st.Program,
+		cmdutil.CurrentVersion(), runtime.GOOS, runtime.GOARCH, b.now.UTC().Format(time.RFC3339))
 	cfg, err := h.config()
 	if b.failed("settings of this machine", err); err == nil {
 		b.add("host/doctor.json", doctor.Host(ctx, cfg))

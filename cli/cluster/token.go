@@ -88,7 +88,8 @@ func tokenTable(tokens []api.JoinTokenStatus) *cmdutil.Table {
 		if token.Uses > 0 {
 			used += fmt.Sprintf("/%d", token.Uses)
 		}
-		t.Row(cmdutil.Styled(token.ID, cmdutil.Bold), state, cmdutil.LocalTime(token.CreatedAt), cmdutil.LocalTime(token.ExpiresAt), used, cmdutil.OrDash(strings.Join(token.Cells, " ")))
+		t.Row(cmdutil.Styled(token.ID, cmdutil.Bold), state, cmdutil.LocalTime(token.CreatedAt),
+			cmdutil.LocalTime(token.ExpiresAt), used, cmdutil.OrDash(strings.Join(token.Cells, " ")))
 	}
 	return &t
 }

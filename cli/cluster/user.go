@@ -115,8 +115,9 @@ func newUserUpdate(st *cmdutil.Streams) *cobra.Command {
 		Short: "Change a user's role and projects",
 		Long: `Change a user's role, or the projects they are limited to. Their token and password stay the same,
 			but their open sessions end immediately.`,
-		Example: st.Program + " user update ann --role viewer\n" + st.Program + " user update ann --project shop --project blog\n" + st.Program + " user update ann --project '*'",
-		Args:    cmdutil.RangeArgs(1, 1, "NAME"),
+		Example: st.Program + " user update ann --role viewer\n" + st.Program +
+			" user update ann --project shop --project blog\n" + st.Program + " user update ann --project '*'",
+		Args: cmdutil.RangeArgs(1, 1, "NAME"),
 	}
 	f.register(cmd, "[unchanged]")
 	cmd.RunE = cmdutil.WithClient(func(ctx context.Context, c *client.Client, args []string) error {

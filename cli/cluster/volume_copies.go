@@ -146,7 +146,8 @@ func confirmRestore(st *cmdutil.Streams, cmd *cobra.Command, c *client.Client, b
 	}
 	i := slices.IndexFunc(backups, func(b app.VolumeBackup) bool { return b.Name == backup })
 	if i < 0 {
-		return &cmdutil.Failure{Code: cmdutil.ExitCommand, Err: fmt.Errorf("backup %q %w", backup, app.ErrNotFound), Hint: "'" + st.Program + " volumes backups' lists the backups"}
+		return &cmdutil.Failure{Code: cmdutil.ExitCommand, Err: fmt.Errorf("backup %q %w", backup, app.ErrNotFound), Hint: "'" +
+			st.Program + " volumes backups' lists the backups"}
 	}
 	if volume == "" {
 		volume = backups[i].Volume.String()
@@ -159,7 +160,8 @@ func confirmRestore(st *cmdutil.Streams, cmd *cobra.Command, c *client.Client, b
 		return nil
 	}
 	if !st.CanPrompt() {
-		return &cmdutil.Failure{Code: cmdutil.ExitSyntax, Err: fmt.Errorf("this would replace the volume %s", volume), Hint: "confirm it with --force, or restore it as another one with --as"}
+		return &cmdutil.Failure{Code: cmdutil.ExitSyntax, Err: fmt.Errorf("this would replace the volume %s", volume),
+			Hint: "confirm it with --force, or restore it as another one with --as"}
 	}
 	if !st.Confirm(fmt.Sprintf("Replace the volume %s by the backup of %s?", volume, backups[i].At.Local().Format(time.DateTime))) {
 		return cmdutil.Fail(cmdutil.ExitCommand, errors.New("nothing was changed"))
@@ -198,7 +200,9 @@ func newVolumesBackups(st *cmdutil.Streams) *cobra.Command {
 }
 
 // eachVolume calls do for the volumes that names refer to.
-func eachVolume(st *cmdutil.Streams, cmd *cobra.Command, names []string, done string, do func(*client.Client, app.VolumeStatus) error) error {
+func eachVolume(st *cmdutil.Streams, cmd *cobra.Command, names []string, done string, do func(
+	*client.Client, app.VolumeStatus,
+) error) error {
 	c, err := cmdutil.Client()
 	if err != nil {
 		return err

@@ -30,7 +30,8 @@ a new app with the same name reuses it.`,
 		Name: func(v app.VolumeStatus) string { return v.VolumeKey.String() }, App: func(v app.VolumeStatus) string { return v.Owner() },
 		None: "No volumes. Create one with an app: " + st.Program + " create APP IMAGE --volume NAME:/PATH",
 	}
-	cmd.AddCommand(cmdutil.ListCommand(st, &cobra.Command{Use: "list", Short: "List volumes", Example: st.Program + " volumes list"}, list), newVolumesRemove(st),
+	cmd.AddCommand(cmdutil.ListCommand(st, &cobra.Command{Use: "list", Short: "List volumes", Example: st.Program + " volumes list"}, list),
+		newVolumesRemove(st),
 		newVolumesBackup(st), newVolumesBackups(st), newVolumesRestore(st), newVolumesMove(st))
 	return cmdutil.ListCommand(st, cmd, list)
 }
@@ -131,7 +132,8 @@ func selectVolumes(st *cmdutil.Streams, all []app.VolumeStatus, names []string, 
 		exact := slices.ContainsFunc(all, func(v app.VolumeStatus) bool { return v.VolumeKey.String() == full })
 		matches := func(v app.VolumeStatus) bool {
 			key := v.VolumeKey.String()
-			return (cell == "" || v.Cell == cell) && (v.ID == name || key == full || !exact && strings.HasPrefix(key, strings.TrimSuffix(full, "/")+"/"))
+			return (cell == "" || v.Cell == cell) &&
+				(v.ID == name || key == full || !exact && strings.HasPrefix(key, strings.TrimSuffix(full, "/")+"/"))
 		}
 		var found []app.VolumeStatus
 		for _, v := range all {
@@ -142,8 +144,10 @@ func selectVolumes(st *cmdutil.Streams, all []app.VolumeStatus, names []string, 
 		if len(found) == 0 {
 			return nil, fmt.Errorf("volume %q %w", name, app.ErrNotFound)
 		}
-		if i := slices.IndexFunc(found, func(v app.VolumeStatus) bool { return v.State == app.VolumeSpare }); i >= 0 && len(found) > 1 && cell == "" {
-			return nil, cmdutil.Fail(cmdutil.ExitSyntax, fmt.Errorf("%s exists on %s and on another cell: choose one with --cell or by its ID", found[i].VolumeKey, found[i].Cell))
+		i := slices.IndexFunc(found, func(v app.VolumeStatus) bool { return v.State == app.VolumeSpare })
+		if i >= 0 && len(found) > 1 && cell == "" {
+			return nil, cmdutil.Fail(cmdutil.ExitSyntax,
+				fmt.Errorf("%s exists on %s and on another cell: choose one with --cell or by its ID", found[i].VolumeKey, found[i].Cell))
 		}
 		chosen = append(chosen, found...)
 	}

@@ -56,7 +56,8 @@ func (f *checkFlags) check() (app.Check, error) {
 		var ok bool
 		c.Type = app.CheckHTTP
 		if ok = parseCheckURL(f.url, &c); !ok {
-			return c, fmt.Errorf("--%s-url %q: must be PORT:/PATH, such as 8080:/health, or a URL such as https://www.example.com:8443/health", f.prefix, f.url)
+			return c, fmt.Errorf("--%s-url %q: must be PORT:/PATH, such as 8080:/health, or a URL such as https://www.example.com:8443/health",
+				f.prefix, f.url)
 		}
 	}
 	return c, nil

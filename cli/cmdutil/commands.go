@@ -53,7 +53,9 @@ func ListCommand[T any](st *Streams, cmd *cobra.Command, l List[T]) *cobra.Comma
 // RemoveEach returns a RunE function that removes each of its arguments, in the order given,
 // up to the first failure. done is the message for one, with a %s for its name. items names them
 // in a hint for those that don't exist.
-func RemoveEach(st *Streams, items string, remove func(*client.Client, context.Context, string) error, done string) func(*cobra.Command, []string) error {
+func RemoveEach(st *Streams, items string, remove func(
+	*client.Client, context.Context, string,
+) error, done string) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, names []string) error {
 		c, err := Client()
 		if err != nil {

@@ -71,7 +71,8 @@ func ExitCode(err error) int {
 		return ExitSyntax
 	case errors.Is(err, app.ErrImageUnavailable):
 		return ExitImage
-	case errors.Is(err, ErrNoTarget), errors.Is(err, app.ErrUnauthorized), errors.Is(err, app.ErrUnavailable), errors.Is(err, api.ErrUntrusted):
+	case errors.Is(err, ErrNoTarget), errors.Is(err, app.ErrUnauthorized),
+		errors.Is(err, app.ErrUnavailable), errors.Is(err, api.ErrUntrusted):
 		return ExitBadTarget
 	case errors.Is(err, app.ErrNotFound), errors.Is(err, app.ErrExists), errors.Is(err, app.ErrConflict):
 		return ExitCommand

@@ -84,7 +84,9 @@ func LoadTargets() (targetConfig, error) {
 		err = errors.Join(err, fmt.Errorf("the current target, %s, is damaged", file.Current))
 	}
 	if err != nil {
-		return ts, &Failure{Code: ExitFile, Err: fmt.Errorf("read the target file %s: %w", path, err), Hint: "fix the file, or delete it and set the target again"}
+		return ts, &Failure{
+			Code: ExitFile, Err: fmt.Errorf("read the target file %s: %w", path, err), Hint: "fix the file, or delete it and set the target again",
+		}
 	}
 	if ts.Current = file.Current; file.Targets.All != nil {
 		ts.Targets = file.Targets.All
@@ -184,7 +186,8 @@ func ParseTargetURL(s string) (string, error) {
 	case err != nil || u.Hostname() == "":
 		return "", Fail(ExitSyntax, fmt.Errorf("invalid brain URL %q: it must look like https://10.0.0.5:7443", s))
 	case u.Scheme != "https":
-		return "", Fail(ExitSyntax, fmt.Errorf("the URL of a brain must start with https://, not %s://: otherwise the token would be sent unencrypted", u.Scheme))
+		return "", Fail(ExitSyntax,
+			fmt.Errorf("the URL of a brain must start with https://, not %s://: otherwise the token would be sent unencrypted", u.Scheme))
 	case u.User != nil || u.RawQuery != "" || u.Fragment != "" || u.Path != "":
 		return "", Fail(ExitSyntax, fmt.Errorf("the URL of a brain must be just https://HOST:PORT; pass the token with --token-file"))
 	}

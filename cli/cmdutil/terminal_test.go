@@ -54,10 +54,13 @@ func TestTableAligns(t *testing.T) {
 
 func TestTexts(t *testing.T) {
 	for got, want := range map[string]string{
-		app.SizeText(0): "0", app.SizeText(1023): "1023B", app.SizeText(1024): "1K", app.SizeText(1536 << 10): "1.5M", app.SizeText(1<<20 - 1): "1M", app.SizeText(1 << 62): "4096P",
+		app.SizeText(0): "0", app.SizeText(1023): "1023B", app.SizeText(1024): "1K",
+		app.SizeText(1536 << 10): "1.5M", app.SizeText(1<<20 - 1): "1M", app.SizeText(1 << 62): "4096P",
 		LimitText(0): "no limit", LimitText(128): "128M",
-		app.AgeText(-time.Second): "0s", app.AgeText(59*time.Second + 600*time.Millisecond): "1m0s", app.AgeText(3*time.Hour + 5*time.Minute): "3h5m", app.AgeText(50 * time.Hour): "2d2h",
-		ProgressBar(0, 0, 4): "░░░░", ProgressBar(1, 2, 4): "██░░", ProgressBar(9, 2, 4): "████", ProgressBar(-1, 2, 2): "░░",
+		app.AgeText(-time.Second): "0s", app.AgeText(59*time.Second + 600*time.Millisecond): "1m0s",
+		app.AgeText(3*time.Hour + 5*time.Minute): "3h5m", app.AgeText(50 * time.Hour): "2d2h",
+		ProgressBar(0, 0, 4): "░░░░", ProgressBar(1, 2, 4): "██░░",
+		ProgressBar(9, 2, 4): "████", ProgressBar(-1, 2, 2): "░░",
 	} {
 		if got != want {
 			t.Errorf("got %q, want %q", got, want)
@@ -68,7 +71,8 @@ func TestTexts(t *testing.T) {
 func TestClosestMatch(t *testing.T) {
 	names := []string{"create", "cr", "scale", "status", "list", "ls", "logs", "memory-mb", "check-port"}
 	for typed, want := range map[string]string{
-		"creat": "create", "craete": "create", "statsu": "status", "lgos": "logs", "memory": "memory-mb", "memry-mb": "memory-mb", "memry": "memory-mb",
+		"creat": "create", "craete": "create", "statsu": "status", "lgos": "logs",
+		"memory": "memory-mb", "memry-mb": "memory-mb", "memry": "memory-mb",
 		"xyzzy": "", "l": "ls", "deploy": "",
 	} {
 		if got := closestMatch(typed, names); got != want {

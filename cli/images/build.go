@@ -35,12 +35,14 @@ func (f *buildFlags) register(cmd *cobra.Command) {
 	f.memory, f.disk = app.DefaultBuildMemoryMB, app.DefaultBuildDiskMB
 	fl := cmd.Flags()
 	fl.StringVarP(&f.file, "file", "f", "", "`PATH` of the Dockerfile inside DIR (default: Dockerfile)")
-	fl.StringArrayVar(&f.args, "build-arg", nil, "set the build argument `NAME=VALUE`; NAME alone copies it from your environment; may be repeated")
+	fl.StringArrayVar(&f.args, "build-arg", nil,
+		"set the build argument `NAME=VALUE`; NAME alone copies it from your environment; may be repeated")
 	fl.StringVar(&f.target, "target", "", "build up to `STAGE` of the Dockerfile (default: the last stage)")
 	fl.StringVar(&f.builder, "builder", "", "build with the buildpacks in `IMAGE` instead of a Dockerfile")
 	fl.StringArrayVar(&f.packs, "buildpack", nil,
 		"use the builder's buildpack `ID[@VERSION]`; may be repeated (default: detected automatically)")
-	fl.StringArrayVarP(&f.env, "env", "e", nil, "set the variable `NAME=VALUE` for buildpacks; NAME alone copies it from your environment; may be repeated")
+	fl.StringArrayVarP(&f.env, "env", "e", nil,
+		"set the variable `NAME=VALUE` for buildpacks; NAME alone copies it from your environment; may be repeated")
 	fl.StringArrayVar(&f.secrets, "secret", nil,
 		"let RUN --mount=type=secret,id=ID use one of the project's secrets: `NAME[:ID]`; may be repeated")
 	fl.BoolVar(&f.noCache, "no-cache", false, "ignore the build cache")
@@ -72,7 +74,8 @@ func (f *buildFlags) request(cmd *cobra.Command, name, dir, forApp string) (app.
 			Dockerfile: filepath.ToSlash(f.file), Target: f.target, Args: args, NoCache: f.noCache,
 			Builder: f.builder, Buildpacks: f.packs,
 		},
-		Project: apply.BuildProject(forApp), MemoryMB: int(f.memory), DiskMB: int(f.disk), CPUWeight: f.cpuWeight, Timeout: app.Duration(f.timeout),
+		Project: apply.BuildProject(forApp), MemoryMB: int(f.memory),
+		DiskMB: int(f.disk), CPUWeight: f.cpuWeight, Timeout: app.Duration(f.timeout),
 	}
 	for _, text := range f.secrets {
 		name, id, _ := strings.Cut(text, ":")

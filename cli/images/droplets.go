@@ -29,7 +29,8 @@ const paketo = "paketobuildpacks/builder-jammy-full"
 func oldBuildpacks() map[string]string {
 	return map[string]string{
 		"go": "paketo-buildpacks/go", "java": "paketo-buildpacks/java", "python": "paketo-buildpacks/python", "ruby": "paketo-buildpacks/ruby",
-		"nodejs": "paketo-buildpacks/nodejs", "php": "paketo-buildpacks/php", "binary": "paketo-buildpacks/procfile", "staticfile": "paketo-buildpacks/web-servers",
+		"nodejs": "paketo-buildpacks/nodejs", "php": "paketo-buildpacks/php",
+		"binary": "paketo-buildpacks/procfile", "staticfile": "paketo-buildpacks/web-servers",
 	}
 }
 
@@ -55,7 +56,9 @@ select a Paketo buildpack.`,
 	cmd.Flags().StringVarP(&dir, "path", "p", ".", "build the directory `DIR`")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if f.builder = args[1]; strings.Contains(f.builder, "://") {
-			return cmdutil.UsageError(cmd, "%s is a Cloud Foundry buildpack, which isn't supported: use an image with Cloud Native Buildpacks; '%s builders' lists some", f.builder, st.Program)
+			return cmdutil.UsageError(cmd,
+				"%s is a Cloud Foundry buildpack, which isn't supported: use an image with Cloud Native Buildpacks; '%s builders' lists some",
+				f.builder, st.Program)
 		}
 		if pack, old := oldBuildpacks()[f.builder]; old {
 			f.builder, f.packs = paketo, append(f.packs, pack)

@@ -49,7 +49,8 @@ func imagesTable(all []app.StoredImage) *cmdutil.Table {
 		if !i.UsedAt.IsZero() {
 			used = app.AgeText(time.Since(i.UsedAt)) + " ago"
 		}
-		t.Row(cmdutil.Styled(i.Name, cmdutil.Bold), cmdutil.OrDash(strings.Join(i.Tags, ",")), app.ShortDigest(i.Digest), app.SizeText(i.Bytes), from, cmdutil.OrDash(someText(i.Cells)), used, cmdutil.OrDash(strings.Join(i.UsedBy, ",")))
+		t.Row(cmdutil.Styled(i.Name, cmdutil.Bold), cmdutil.OrDash(strings.Join(i.Tags, ",")), app.ShortDigest(i.Digest),
+			app.SizeText(i.Bytes), from, cmdutil.OrDash(someText(i.Cells)), used, cmdutil.OrDash(strings.Join(i.UsedBy, ",")))
 	}
 	return &t
 }
@@ -111,7 +112,8 @@ and sooner when the disk is fuller than --image-disk (85 %).`,
 		}
 		fmt.Fprintf(st.Out, "%s %s, up to %s, on the brain.\n", verb, app.CountText(len(p.Images), "image"), app.SizeText(p.Bytes))
 		if n := len(p.Cells); n > 0 && !r.DryRun {
-			fmt.Fprintf(st.Out, "%s %s unused images in the background.\n", app.CountText(n, "cell"), map[bool]string{true: "deletes", false: "delete"}[n == 1])
+			fmt.Fprintf(st.Out, "%s %s unused images in the background.\n",
+				app.CountText(n, "cell"), map[bool]string{true: "deletes", false: "delete"}[n == 1])
 		}
 		return nil
 	})
@@ -146,9 +148,11 @@ func removeImage(c *client.Client, ctx context.Context, ref string) error {
 		}
 		switch {
 		case len(i.UsedBy) > 0:
-			return &cmdutil.Failure{Code: cmdutil.ExitCommand, Err: fmt.Errorf("%s runs %s, or can roll back to it", strings.Join(i.UsedBy, ", "), imageName(i)), Hint: "remove the app first"}
+			return &cmdutil.Failure{Code: cmdutil.ExitCommand,
+				Err: fmt.Errorf("%s runs %s, or can roll back to it", strings.Join(i.UsedBy, ", "), imageName(i)), Hint: "remove the app first"}
 		case tagged && len(i.Tags) > 1:
-			return &cmdutil.Failure{Code: cmdutil.ExitCommand, Err: fmt.Errorf("%s has several tags: %s", ref, strings.Join(i.Tags, ", ")), Hint: "to delete it with all of them, write " + i.Name + "@" + app.ShortDigest(i.Digest)}
+			return &cmdutil.Failure{Code: cmdutil.ExitCommand, Err: fmt.Errorf("%s has several tags: %s", ref, strings.Join(i.Tags, ", ")),
+				Hint: "to delete it with all of them, write " + i.Name + "@" + app.ShortDigest(i.Digest)}
 		}
 		if r.Image = i.Name; ref != i.Name {
 			r.Digest = i.Digest
@@ -220,7 +224,9 @@ func PushImage(ctx context.Context, st *cmdutil.Streams, file, want, other strin
 	_, project := app.SplitName(st.FullName("any"))
 	want = apply.RepoFor(want, who.Projects, project)
 	base, via := c.RegistryEndpoint()
-	_, err = img.Push(ctx, archive.Remote{Host: base.Host, Repo: want, Token: t.Token, Transport: via, Progress: st.TransferProgress("pushing " + want)})
+	_, err = img.Push(ctx, archive.Remote{
+		Host: base.Host, Repo: want, Token: t.Token, Transport: via, Progress: st.TransferProgress("pushing " + want),
+	})
 	if err != nil {
 		return "", err
 	}

@@ -61,7 +61,8 @@ and mirror stay the same.`,
 	fl.BoolVar(&f.Insecure, "insecure", false, "don't verify its certificate")
 	fl.BoolVar(&f.PlainHTTP, "plain-http", false, "connect without TLS")
 	fl.StringVar(&f.ca, "ca", "", "trust the CA certificates in `FILE` (PEM)")
-	fl.StringVar(&f.Mirror, "mirror", "", "pull through the mirror `URL`, and from the registry only if that fails; user and password are for the mirror")
+	fl.StringVar(&f.Mirror, "mirror", "",
+		"pull through the mirror `URL`, and from the registry only if that fails; user and password are for the mirror")
 	fl.BoolVar(&f.noCheck, "no-check", false, "don't test the connection")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if verb == "login" && f.Username == "" {
@@ -159,7 +160,8 @@ func connectionField(r app.Registry) cmdutil.Field {
 
 func newRegistryRemove(st *cmdutil.Streams) *cobra.Command {
 	return &cobra.Command{
-		Use: "remove HOST", Aliases: []string{"rm"}, Short: "Remove a registry", Example: st.Program + " registry remove registry.lan:5000", Args: cmdutil.RangeArgs(1, 1, "HOST"),
+		Use: "remove HOST", Aliases: []string{"rm"}, Short: "Remove a registry",
+		Example: st.Program + " registry remove registry.lan:5000", Args: cmdutil.RangeArgs(1, 1, "HOST"),
 		RunE: cmdutil.WithClient(func(ctx context.Context, c *client.Client, args []string) error {
 			if err := c.RemoveRegistry(ctx, args[0]); err != nil {
 				return fmt.Errorf("remove the registry: %w", err)
@@ -215,7 +217,8 @@ func newRegistryDisallow(st *cmdutil.Streams) *cobra.Command {
 	return newAllowChange(st, "disallow", "Remove an allowed pattern", func(now, given []string) ([]string, error) {
 		for _, p := range given {
 			if !slices.Contains(now, p) {
-				return nil, &cmdutil.Failure{Code: cmdutil.ExitCommand, Err: fmt.Errorf("pattern %q %w", p, app.ErrNotFound), Hint: "'" + st.Program + " registry allowed' lists the patterns"}
+				return nil, &cmdutil.Failure{Code: cmdutil.ExitCommand, Err: fmt.Errorf("pattern %q %w", p, app.ErrNotFound), Hint: "'" +
+					st.Program + " registry allowed' lists the patterns"}
 			}
 		}
 		return slices.DeleteFunc(now, func(p string) bool { return slices.Contains(given, p) }), nil

@@ -131,8 +131,9 @@ func newRestore(st *cmdutil.Streams) *cobra.Command {
 another one that takes over its address. Stop Lattice first. Running instances are
 not affected: cells reconnect to the brain by its address. Apps created after the
 backup show up in '` + st.Program + ` list --strays'; '` + st.Program + ` adopt' takes them back or stops them.`,
-		Example: "sudo systemctl stop lattice\nsudo " + st.Program + " restore --force /root/lattice-2026-01-31.backup\nsudo systemctl start lattice",
-		Args:    cmdutil.RangeArgs(1, 1, "the FILE that backup wrote"),
+		Example: "sudo systemctl stop lattice\nsudo " + st.Program +
+			" restore --force /root/lattice-2026-01-31.backup\nsudo systemctl start lattice",
+		Args: cmdutil.RangeArgs(1, 1, "the FILE that backup wrote"),
 	}
 	f.register(cmd.Flags())
 	registerPassphrase(cmd.Flags(), &passphraseFile)
@@ -160,7 +161,8 @@ backup show up in '` + st.Program + ` list --strays'; '` + st.Program + ` adopt'
 		if err != nil {
 			return err
 		}
-		st.Success(done.Host, "Restored the brain of %s from %s with %s.", done.Host, cmdutil.LocalTime(done.CreatedAt), app.CountText(done.Apps, "app"))
+		st.Success(done.Host, "Restored the brain of %s from %s with %s.",
+			done.Host, cmdutil.LocalTime(done.CreatedAt), app.CountText(done.Apps, "app"))
 		if done.PreviousDir != "" {
 			st.Info("The previous brain is in %s.", done.PreviousDir)
 		}

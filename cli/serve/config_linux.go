@@ -16,7 +16,8 @@ func newConfig(st *cmdutil.Streams) *cobra.Command {
 where each setting comes from. Flags take precedence, followed by environment variables
 (LATTICE_…), the configuration file and the defaults. Pass the same flags and environment as to the
 real command. Secrets are masked. Use 'config brain' or 'config cell' for those roles; the default is 'up'.`
-	cmd.Example = st.Program + " config\n" + st.Program + " config brain --config lattice.yaml\n" + "LATTICE_ZONE=z2 " + st.Program + " config cell -o json"
+	cmd.Example = st.Program + " config\n" + st.Program + " config brain --config lattice.yaml\n" +
+		"LATTICE_ZONE=z2 " + st.Program + " config cell -o json"
 	cmd.AddCommand(
 		newConfigOf(st, "up", "a brain and cell in one", config.AddUpFlags, upSettings),
 		newConfigOf(st, "brain", "a brain", config.AddBrainFlags, brainSettings),
@@ -42,9 +43,12 @@ func cellSettings(fs *pflag.FlagSet, file string) ([]config.Setting, error) {
 
 // newConfigOf returns the command that shows the settings of one role. Invalid
 // settings are listed like the others, followed by what is wrong with them.
-func newConfigOf(st *cmdutil.Streams, use, what string, flags func(*pflag.FlagSet), read func(*pflag.FlagSet, string) ([]config.Setting, error)) *cobra.Command {
+func newConfigOf(st *cmdutil.Streams, use, what string, flags func(*pflag.FlagSet), read func(
+	*pflag.FlagSet, string,
+) ([]config.Setting, error)) *cobra.Command {
 	var file string
-	cmd := &cobra.Command{Use: use, Short: "Show the settings of " + what, Args: cmdutil.OnlySubcommands, Hidden: true} // 'config' documents them
+	// 'config' documents them
+	cmd := &cobra.Command{Use: use, Short: "Show the settings of " + what, Args: cmdutil.OnlySubcommands, Hidden: true}
 	flags(cmd.Flags())
 	cmd.Flags().StringVar(&file, "config", "", "read settings from `FILE` (YAML, TOML or JSON); keys are the names of the flags")
 	out := cmdutil.FormatFlag(cmd)

@@ -198,7 +198,9 @@ func (i *installCmd) planFirewall() error {
 	if !i.flags.firewall {
 		return nil
 	}
-	f := install.Firewall{Open: i.flags.open, Ports: install.Ports{Gossip: portOf(i.common.Gossip), Tunnel: app.TunnelPort, Apps: cell.AppPorts()}}
+	f := install.Firewall{
+		Open: i.flags.open, Ports: install.Ports{Gossip: portOf(i.common.Gossip), Tunnel: app.TunnelPort, Apps: cell.AppPorts()},
+	}
 	for _, s := range i.flags.nodes {
 		p, err := netip.ParsePrefix(s)
 		if err != nil {
@@ -248,7 +250,8 @@ func (i *installCmd) run(ctx context.Context) error {
 		return err
 	}
 	if pid := run.LockOwner(i.common.DataDir); pid != 0 && !install.Active(ctx) {
-		return app.Invalid("Lattice was started by hand and is running (process %d): stop it with `lattice down` first; its apps return with the service", pid)
+		return app.Invalid(
+			"Lattice was started by hand and is running (process %d): stop it with `lattice down` first; its apps return with the service", pid)
 	}
 	changed, err := i.plan.Apply(ctx, i.st.Info)
 	if err != nil {

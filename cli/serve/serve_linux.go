@@ -23,7 +23,8 @@ import (
 
 // Commands returns the commands that run and maintain nodes on this machine.
 func Commands(st *cmdutil.Streams) []*cobra.Command {
-	return []*cobra.Command{newUp(st), newBrain(st), newCell(st), newDown(st), newConfig(st), newInstall(st), newUninstall(st), newBackup(st), newRestore(st), newTunnel(st)}
+	return []*cobra.Command{newUp(st), newBrain(st), newCell(st), newDown(st), newConfig(st),
+		newInstall(st), newUninstall(st), newBackup(st), newRestore(st), newTunnel(st)}
 }
 
 // serveFlags are shared by the commands that run a node.
@@ -128,9 +129,12 @@ there. It exchanges the token for a certificate, so later starts need neither.`,
 func joinError(err error) error {
 	switch {
 	case errors.Is(err, app.ErrUnauthorized):
-		return &cmdutil.Failure{Code: cmdutil.ExitBadTarget, Err: err, Hint: "create a new token with 'lattice token' on the brain and pass it with --token-file FILE"}
+		return &cmdutil.Failure{
+			Code: cmdutil.ExitBadTarget, Err: err, Hint: "create a new token with 'lattice token' on the brain and pass it with --token-file FILE",
+		}
 	case errors.Is(err, api.ErrUntrusted):
-		return &cmdutil.Failure{Code: cmdutil.ExitBadTarget, Err: err, Hint: "check that --join is the address of the brain that issued the token, or create a new one there with 'lattice token'"}
+		return &cmdutil.Failure{Code: cmdutil.ExitBadTarget, Err: err,
+			Hint: "check that --join is the address of the brain that issued the token, or create a new one there with 'lattice token'"}
 	}
 	return err
 }

@@ -49,7 +49,8 @@ overlap unless --concurrency says otherwise.`,
 	f.register(cmd)
 	fl := cmd.Flags()
 	fl.StringVar(&zone, "time-zone", "", "time `ZONE`, such as Europe/Berlin (default: UTC)")
-	fl.StringVar(&concurrency, "concurrency", concurrency, "`POLICY` if the previous task is still running: allow, forbid (skip this run) or replace (cancel it)")
+	fl.StringVar(&concurrency, "concurrency", concurrency,
+		"`POLICY` if the previous task is still running: allow, forbid (skip this run) or replace (cancel it)")
 	fl.IntVar(&keep, "keep", app.DefaultKeepTasks, "keep the last `N` finished tasks")
 	fl.BoolVar(&remove, "remove", false, "delete the schedule; its tasks are kept")
 	out := cmdutil.FormatFlag(cmd)
@@ -152,7 +153,8 @@ func scheduleTable(all []app.Schedule) *cmdutil.Table {
 		if zone == "" {
 			zone = "UTC"
 		}
-		tb.Row(cmdutil.Styled(s.Name, cmdutil.Bold), s.Cron, zone, s.Task.App.Image, timeIn(s.LastAt, s.TimeZone), timeIn(s.NextAt, s.TimeZone), s.Runs)
+		tb.Row(cmdutil.Styled(s.Name, cmdutil.Bold), s.Cron, zone, s.Task.App.Image,
+			timeIn(s.LastAt, s.TimeZone), timeIn(s.NextAt, s.TimeZone), s.Runs)
 	}
 	return &tb
 }

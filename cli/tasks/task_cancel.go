@@ -52,7 +52,9 @@ func newDeleteTask(st *cmdutil.Streams) *cobra.Command {
 
 // newTaskCommand completes a command that calls do for each of its arguments, and continues
 // after a failure. done is a past participle.
-func newTaskCommand(st *cmdutil.Streams, done string, cmd *cobra.Command, do func(ctx context.Context, b *client.Client, name string, wait bool) error) *cobra.Command {
+func newTaskCommand(st *cmdutil.Streams, done string, cmd *cobra.Command, do func(
+	ctx context.Context, b *client.Client, name string, wait bool,
+) error) *cobra.Command {
 	var w cmdutil.WaitFlags
 	cmd.Args = cmdutil.RangeArgs(1, -1, "the name of at least one TASK")
 	w.Register(cmd)

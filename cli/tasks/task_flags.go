@@ -47,7 +47,9 @@ func (f *taskFlags) register(cmd *cobra.Command) {
 
 // prepare returns the task that the flags describe, and a context and client to create it
 // with. The brain validates the rest.
-func (f *taskFlags) prepare(cmd *cobra.Command, st *cmdutil.Streams, image string, command []string) (context.Context, *client.Client, app.Task, error) {
+func (f *taskFlags) prepare(
+	cmd *cobra.Command, st *cmdutil.Streams, image string, command []string,
+) (context.Context, *client.Client, app.Task, error) {
 	if err := f.login.Check(cmd); err != nil {
 		return nil, nil, app.Task{}, err
 	}

@@ -43,7 +43,8 @@ func taskTable(tasks []app.Task) *cmdutil.Table {
 		if !t.StartedAt.IsZero() {
 			took = app.AgeText(taskDuration(t, now))
 		}
-		tb.Row(cmdutil.Styled(t.Name, cmdutil.Bold), taskState(t), exitText(t.ExitCode), cmdutil.OrDash(t.Cell()), t.App.Image, app.AgeText(now.Sub(t.CreatedAt)), took, cmdutil.OrDash(t.Reason))
+		tb.Row(cmdutil.Styled(t.Name, cmdutil.Bold), taskState(t), exitText(t.ExitCode),
+			cmdutil.OrDash(t.Cell()), t.App.Image, app.AgeText(now.Sub(t.CreatedAt)), took, cmdutil.OrDash(t.Reason))
 	}
 	return &tb
 }

@@ -138,7 +138,8 @@ func (b *baseView) title(name string, w model) string {
 			}
 		}
 	}
-	text := fmt.Sprintf("%s, %s, %d of %d instances running", app.CountText(len(w.cells), "cell"), app.CountText(len(w.apps), "app"), running, wanted)
+	text := fmt.Sprintf("%s, %s, %d of %d instances running",
+		app.CountText(len(w.cells), "cell"), app.CountText(len(w.apps), "app"), running, wanted)
 	line := b.bold.Render(name) + "  " + text
 	if b.connErr != nil {
 		line = b.bold.Render(name) + "  " + b.warn.Render(truncate("connection lost, data is outdated: "+b.connErr.Error(), b.width-len(name)-2))

@@ -191,7 +191,8 @@ func (v *clusterView) legend(apps []app.Status) []string {
 		line += v.appStyle(s.App.Name).Render("●") + " " + text + "  "
 		width += len(text) + 4
 	}
-	lines = append(lines, line, v.faint.Render("● running  ○ starting  ◍ not ready  ◌ stopping  ")+v.bad.Render("✖")+v.faint.Render(" crashed"))
+	lines = append(lines, line,
+		v.faint.Render("● running  ○ starting  ◍ not ready  ◌ stopping  ")+v.bad.Render("✖")+v.faint.Render(" crashed"))
 	return lines
 }
 

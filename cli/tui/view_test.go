@@ -96,7 +96,9 @@ func TestViewsFitTheTerminal(t *testing.T) {
 	}
 	for _, width := range []int{20, 33, 80, 121, 200} {
 		for _, height := range []int{16, 24, 60} {
-			for _, m := range []tea.Model{newCluster(), &topView{baseView: baseView{styles: newStyles()}, order: ByCPU, shows: func(string) bool { return true }}} {
+			for _, m := range []tea.Model{
+				newCluster(), &topView{baseView: baseView{styles: newStyles()}, order: ByCPU, shows: func(string) bool { return true }},
+			} {
 				got := feed(m, width, height, apps, cells)
 				lines := strings.Split(got, "\n")
 				if _, top := m.(*topView); len(lines) > height && !(top && height < 24) {
@@ -182,7 +184,9 @@ func TestNaturalOrder(t *testing.T) {
 }
 
 func TestSize(t *testing.T) {
-	for bytes, want := range map[int64]string{0: "0B", 900: "900B", 1 << 20: "1M", 3 << 19: "1.5M", 300 << 20: "300M", 1023 << 20: "1023M", 1 << 30: "1G"} {
+	for bytes, want := range map[int64]string{
+		0: "0B", 900: "900B", 1 << 20: "1M", 3 << 19: "1.5M", 300 << 20: "300M", 1023 << 20: "1023M", 1 << 30: "1G",
+	} {
 		if got := size(bytes); got != want {
 			t.Errorf("size(%d) = %s, want %s", bytes, got, want)
 		}

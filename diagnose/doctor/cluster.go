@@ -52,7 +52,8 @@ func (f ClusterInput) checkVersions() app.Finding {
 		parts = append(parts, fmt.Sprintf("%s: %s", cmp.Or(version, "unknown"), joinSome(who)))
 	}
 	slices.Sort(parts)
-	return warning(check, "install the same version everywhere, the brain first; '"+f.Program+" version' shows that of this program and of the brain",
+	return warning(check,
+		"install the same version everywhere, the brain first; '"+f.Program+" version' shows that of this program and of the brain",
 		"versions differ: %s", strings.Join(parts, "; "))
 }
 
@@ -67,7 +68,10 @@ func joinSome(names []string) string {
 
 func (f ClusterInput) checkCells() []app.Finding {
 	if len(f.Cells) == 0 {
-		return []app.Finding{broken("cells", "lattice token > join-token; then on another machine: lattice cell --join ADDRESS --token-file join-token", "no cell has joined, so nothing can run")}
+		return []app.Finding{
+			broken("cells", "lattice token > join-token; then on another machine: lattice cell --join ADDRESS --token-file join-token",
+				"no cell has joined, so nothing can run"),
+		}
 	}
 	var fs []app.Finding
 	alive, free := 0, 0
@@ -88,7 +92,8 @@ func (f ClusterInput) checkCells() []app.Finding {
 	if alive > 0 {
 		fs = append(fs, ok("cells", "%d of %d are available", alive, len(f.Cells)))
 		if free < app.DefaultMemoryMB {
-			fs = append(fs, warning("room", "add a cell, or ask for fewer or smaller instances", "no cell has more than %d MiB of memory left for instances", free))
+			fs = append(fs, warning("room", "add a cell, or ask for fewer or smaller instances",
+				"no cell has more than %d MiB of memory left for instances", free))
 		}
 	} else {
 		fs = append(fs, broken("cells", "see the cells above", "none of %d accepts instances", len(f.Cells)))

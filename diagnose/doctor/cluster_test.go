@@ -27,21 +27,40 @@ func TestCluster(t *testing.T) {
 		state  app.FindingState
 		says   string // a part of it
 	}{
-		"versions":       {func(f *doctor.ClusterInput) { f.Cells[0].Version = "2" }, "versions", app.FindingWarning, "1: the brain, this ltc; 2: c1"},
-		"no cells":       {func(f *doctor.ClusterInput) { f.Cells = nil }, "cells", app.FindingBroken, "no cell has joined"},
-		"a dead cell":    {func(f *doctor.ClusterInput) { f.Cells[0].State = app.CellDead }, "cell c1", app.FindingBroken, "is dead"},
-		"a suspect cell": {func(f *doctor.ClusterInput) { f.Cells[0].State = app.CellSuspect }, "cells", app.FindingBroken, "none of 1 accepts instances"},
+		"versions": {
+			func(f *doctor.ClusterInput) { f.Cells[0].Version = "2" }, "versions", app.FindingWarning, "1: the brain, this ltc; 2: c1",
+		},
+		"no cells":    {func(f *doctor.ClusterInput) { f.Cells = nil }, "cells", app.FindingBroken, "no cell has joined"},
+		"a dead cell": {func(f *doctor.ClusterInput) { f.Cells[0].State = app.CellDead }, "cell c1", app.FindingBroken, "is dead"},
+		"a suspect cell": {
+			func(f *doctor.ClusterInput) { f.Cells[0].State = app.CellSuspect }, "cells", app.FindingBroken, "none of 1 accepts instances",
+		},
 		"a drained cell": {func(f *doctor.ClusterInput) { f.Cells[0].Draining = true }, "cell c1", app.FindingWarning, "draining"},
 		"full cells":     {func(f *doctor.ClusterInput) { f.Cells[0].Used.MemoryMB = 4000 }, "room", app.FindingWarning, "96 MiB"},
 		"silent":         {func(f *doctor.ClusterInput) { f.Cells[0].HostStatus = nil }, "host of c1", app.FindingUnknown, "has not reported"},
-		"clock":          {func(f *doctor.ClusterInput) { f.Cells[0].HostStatus.ClockSkew = app.Duration(-10 * time.Second) }, "clock of c1", app.FindingWarning, "10s behind"},
-		"clock far":      {func(f *doctor.ClusterInput) { f.Cells[0].HostStatus.ClockSkew = app.Duration(2 * time.Minute) }, "clock of c1", app.FindingBroken, "2m0s ahead of"},
-		"disk":           {func(f *doctor.ClusterInput) { f.Cells[0].HostStatus.DiskFreeMB = 100 }, "disk of c1", app.FindingBroken, "100 of 100000 MiB"},
-		"low disk":       {func(f *doctor.ClusterInput) { f.Cells[0].HostStatus.DiskFreeMB = 1000 }, "disk of c1", app.FindingWarning, "only 1000"},
-		"inodes":         {func(f *doctor.ClusterInput) { f.Cells[0].HostStatus.InodesFree = 10 }, "disk of c1", app.FindingBroken, "10 more files"},
-		"certificate":    {func(f *doctor.ClusterInput) { f.Cells[0].HostStatus.CertificateExpiresAt = now.Add(-time.Hour) }, "certificate of c1", app.FindingBroken, "it expired on"},
-		"firewall":       {func(f *doctor.ClusterInput) { f.Cells[0].HostStatus.Warnings = []string{"ufw"} }, "host of c1", app.FindingWarning, "ufw"},
-		"tunnel":         {func(f *doctor.ClusterInput) { f.Cells[0].Unreachable = []string{"b1"} }, "private network", app.FindingWarning, "no connection between b1 and c1"},
+		"clock": {func(f *doctor.ClusterInput) {
+			f.Cells[0].HostStatus.ClockSkew = app.Duration(-10 * time.Second)
+		}, "clock of c1", app.FindingWarning, "10s behind"},
+		"clock far": {func(f *doctor.ClusterInput) {
+			f.Cells[0].HostStatus.ClockSkew = app.Duration(2 * time.Minute)
+		}, "clock of c1", app.FindingBroken, "2m0s ahead of"},
+		"disk": {
+			func(f *doctor.ClusterInput) { f.Cells[0].HostStatus.DiskFreeMB = 100 }, "disk of c1", app.FindingBroken, "100 of 100000 MiB",
+		},
+		"low disk": {
+			func(f *doctor.ClusterInput) { f.Cells[0].HostStatus.DiskFreeMB = 1000 }, "disk of c1", app.FindingWarning, "only 1000",
+		},
+		"inodes": {
+			func(f *doctor.ClusterInput) { f.Cells[0].HostStatus.InodesFree = 10 }, "disk of c1", app.FindingBroken, "10 more files",
+		},
+		"certificate": {func(f *doctor.ClusterInput) {
+			f.Cells[0].HostStatus.CertificateExpiresAt = now.Add(-time.Hour)
+		}, "certificate of c1", app.FindingBroken, "it expired on"},
+		"firewall": {
+			func(f *doctor.ClusterInput) { f.Cells[0].HostStatus.Warnings = []string{"ufw"} }, "host of c1", app.FindingWarning, "ufw",
+		},
+		"tunnel": {func(f *doctor.ClusterInput) { f.Cells[0].Unreachable = []string{"b1"} },
+			"private network", app.FindingWarning, "no connection between b1 and c1"},
 		"no room": {func(f *doctor.ClusterInput) {
 			f.Apps = web(up, app.Instance{Index: 1, State: app.Unclaimed, Reason: "needs"})
 		}, "app web", app.FindingWarning, "1 of 2 instances are running: instance 1 can't be placed: needs"},

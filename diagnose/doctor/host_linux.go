@@ -19,7 +19,8 @@ import (
 func Host(ctx context.Context, cfg HostConfig) []app.Finding {
 	fs := []app.Finding{checkLattice(cfg), checkUser(), checkKernel()}
 	fs = append(fs, checkCgroups()...)
-	fs = append(fs, checkOverlay(cfg.DataDir), checkUserNamespaces(ctx), checkSeccomp(), checkAppArmor(), checkNftables(), checkForwarding(cfg))
+	fs = append(fs, checkOverlay(cfg.DataDir), checkUserNamespaces(ctx),
+		checkSeccomp(), checkAppArmor(), checkNftables(), checkForwarding(cfg))
 	for _, l := range cfg.Listen {
 		fs = append(fs, checkPort(l, cfg.PID))
 	}
@@ -74,7 +75,8 @@ const cgroupMount = "/sys/fs/cgroup"
 func checkCgroups() []app.Finding {
 	version, have, err := cgroupControllers()
 	if err != nil {
-		return []app.Finding{broken("cgroups", "mount them; systemd does, otherwise run: mount -t cgroup2 none "+cgroupMount, "control groups are unavailable: %v", err)}
+		return []app.Finding{broken("cgroups", "mount them; systemd does, otherwise run: mount -t cgroup2 none "+cgroupMount,
+			"control groups are unavailable: %v", err)}
 	}
 	var missing []string
 	for _, c := range []string{"cpu", "memory", "pids"} {
@@ -89,7 +91,8 @@ func checkCgroups() []app.Finding {
 	fs := []app.Finding{ok("cgroups", "version %d with cpu, memory and pids", version)}
 	if version == 1 {
 		if _, err := os.Stat(filepath.Join(cgroupMount, "memory", "memory.memsw.limit_in_bytes")); err != nil {
-			fs = append(fs, warning("swap limit", "add swapaccount=1 to the kernel command line, or turn swap off", "the kernel does not account for swap: instances can exceed their memory limit by using it"))
+			fs = append(fs, warning("swap limit", "add swapaccount=1 to the kernel command line, or turn swap off",
+				"the kernel does not account for swap: instances can exceed their memory limit by using it"))
 		}
 	}
 	return fs

@@ -26,7 +26,9 @@ func TestHost(t *testing.T) {
 	dir := t.TempDir()
 	fs := doctor.Host(t.Context(), doctor.HostConfig{
 		DataDir: dir + "/data", StateDir: dir + "/state", Domain: "nothing.invalid",
-		Listen: []doctor.ListenAddr{{Purpose: "the API", Network: "tcp", Addr: taken.Addr().String()}, {Purpose: "gossip", Network: "udp", Addr: "127.0.0.1:0"}},
+		Listen: []doctor.ListenAddr{
+			{Purpose: "the API", Network: "tcp", Addr: taken.Addr().String()}, {Purpose: "gossip", Network: "udp", Addr: "127.0.0.1:0"},
+		},
 	})
 	got := map[string]app.Finding{}
 	for _, f := range fs {

@@ -22,7 +22,8 @@ func checkForwarding(cfg HostConfig) app.Finding {
 	case on == 1:
 		return ok("ip_forward", "is on")
 	case cfg.PID != 0:
-		return broken("ip_forward", "run sysctl net.ipv4.ip_forward=1, and find out what turns it off", "is off while lattice is running: instances can't reach anything beyond this host")
+		return broken("ip_forward", "run sysctl net.ipv4.ip_forward=1, and find out what turns it off",
+			"is off while lattice is running: instances can't reach anything beyond this host")
 	}
 	return ok("ip_forward", "is off; a cell turns it on when it starts")
 }
@@ -50,9 +51,11 @@ func checkPort(l ListenAddr, pid int) app.Finding {
 	}
 	for other, name := range holders {
 		if l.IfTaken != "" {
-			return warning(check, fmt.Sprintf("stop %s if that is not acceptable", name), "process %d (%s) is using it, so %s %s", other, name, l.Purpose, l.IfTaken)
+			return warning(check, fmt.Sprintf("stop %s if that is not acceptable", name),
+				"process %d (%s) is using it, so %s %s", other, name, l.Purpose, l.IfTaken)
 		}
-		return broken(check, fmt.Sprintf("stop %s, or choose another address with its flag", name), "process %d (%s) is using it; it is needed for %s", other, name, l.Purpose)
+		return broken(check, fmt.Sprintf("stop %s, or choose another address with its flag", name),
+			"process %d (%s) is using it; it is needed for %s", other, name, l.Purpose)
 	}
 	return ok(check, "is free for %s", l.Purpose)
 }

@@ -87,7 +87,8 @@ func checkClock() app.Finding {
 	case err != nil:
 		return unknown("clock", "the kernel does not report whether NTP synchronizes it: %v", err)
 	case state == unix.TIME_ERROR || t.Status&unix.STA_UNSYNC != 0:
-		return warning("clock", "synchronize it with NTP: apt install chrony, or timedatectl set-ntp true; 'ltc doctor' with a target compares it with the brain's clock",
+		return warning("clock", "synchronize it with NTP: apt install chrony, or timedatectl set-ntp true; "+
+			"'ltc doctor' with a target compares it with the brain's clock",
 			"is not synchronized, as far as the kernel knows (the host of a virtual machine may do it)")
 	}
 	return ok("clock", "is synchronized with NTP")

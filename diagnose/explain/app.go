@@ -97,7 +97,8 @@ func (t appContext) history() []Step {
 		}
 	}
 	if lastCrash < 0 && t.instance.Crashes > 0 {
-		steps = append(steps, Step{Time: t.instance.Since, Outcome: Bad, Text: fmt.Sprintf("crashed %s: %s", times(t.instance.Crashes), t.instance.Reason), Output: t.lastOutput(t.instance.Index, "", t.Now)})
+		steps = append(steps, Step{Time: t.instance.Since, Outcome: Bad,
+			Text: fmt.Sprintf("crashed %s: %s", times(t.instance.Crashes), t.instance.Reason), Output: t.lastOutput(t.instance.Index, "", t.Now)})
 	}
 	return steps
 }
@@ -174,10 +175,12 @@ func verb(kind string) string {
 
 func outcomeOf(kind string) Outcome {
 	switch kind {
-	case app.EventInstanceCrashed, app.EventInstanceKilled, app.EventInstanceCut, app.EventInstanceRefused, app.EventInstanceUnready, app.EventInstanceUnreachable, app.EventRolloutFailed, app.EventCellDead, app.EventCellSuspect, app.EventCellRevoked,
+	case app.EventInstanceCrashed, app.EventInstanceKilled, app.EventInstanceCut, app.EventInstanceRefused, app.EventInstanceUnready,
+		app.EventInstanceUnreachable, app.EventRolloutFailed, app.EventCellDead, app.EventCellSuspect, app.EventCellRevoked,
 		app.EventTaskFailed, app.EventTaskKilled, app.EventTaskRefused:
 		return Bad
-	case app.EventInstanceRunning, app.EventInstanceReady, app.EventRolloutDone, app.EventCellBack, app.EventCellJoined, app.EventTaskSucceeded:
+	case app.EventInstanceRunning, app.EventInstanceReady, app.EventRolloutDone,
+		app.EventCellBack, app.EventCellJoined, app.EventTaskSucceeded:
 		return Good
 	}
 	return ""
@@ -194,7 +197,8 @@ func (t appContext) currentStatus() []string {
 				changed++
 			}
 		}
-		lines = append(lines, fmt.Sprintf("rolling out revision %[2]d in place of %[1]d (%[3]s): %[4]d of %[5]d instances updated", r.From, r.To, cmp.Or(r.Strategy, app.Rolling), changed, a.DesiredInstances()))
+		lines = append(lines, fmt.Sprintf("rolling out revision %[2]d in place of %[1]d (%[3]s): %[4]d of %[5]d instances updated",
+			r.From, r.To, cmp.Or(r.Strategy, app.Rolling), changed, a.DesiredInstances()))
 	}
 	lines = append(lines, fmt.Sprintf("%d of %d instances are running", running(t.status), a.DesiredInstances()))
 	if t.instance.Index >= 0 {
@@ -205,7 +209,8 @@ func (t appContext) currentStatus() []string {
 	}
 	for _, in := range t.status.Instances {
 		if in.Draining && !in.Stopping && in.OpenRequests.Total() > 0 {
-			lines = append(lines, fmt.Sprintf("instance %d on %s gets no new requests, and stops when %s ended, in %s at the latest", in.Index, in.Cell, haveText(in.OpenRequests), timeUntil(in.DrainUntil, t.Now)))
+			lines = append(lines, fmt.Sprintf("instance %d on %s gets no new requests, and stops when %s ended, in %s at the latest",
+				in.Index, in.Cell, haveText(in.OpenRequests), timeUntil(in.DrainUntil, t.Now)))
 		}
 	}
 	if others := t.countSimilar(); others > 0 {

@@ -39,11 +39,14 @@ func isAbout(kind, noun string) bool { return strings.HasPrefix(kind, noun+".") 
 func (f Input) cellStatus(c app.Cell, here []app.Instance) []string {
 	lines := []string{}
 	if c.State != "" {
-		lines = append(lines, fmt.Sprintf("%s at %s, zone %s, lattice %s", c.State, orUnknown(c.Address), orUnknown(c.Zone), orUnknown(c.Version)), fmt.Sprintf("%d of %d MiB of memory, %d of %d MiB of disk and %d of %d containers are reserved",
-			c.Used.MemoryMB, c.Capacity.MemoryMB, c.Used.DiskMB, c.Capacity.DiskMB, c.Used.Containers, c.Capacity.Containers))
+		lines = append(lines, fmt.Sprintf("%s at %s, zone %s, lattice %s",
+			c.State, orUnknown(c.Address), orUnknown(c.Zone), orUnknown(c.Version)),
+			fmt.Sprintf("%d of %d MiB of memory, %d of %d MiB of disk and %d of %d containers are reserved",
+				c.Used.MemoryMB, c.Capacity.MemoryMB, c.Used.DiskMB, c.Capacity.DiskMB, c.Used.Containers, c.Capacity.Containers))
 	}
 	if len(c.Unreachable) > 0 {
-		lines = append(lines, fmt.Sprintf("no connection through the private network with %s: is UDP port %d open between them?", strings.Join(c.Unreachable, ", "), app.TunnelPort))
+		lines = append(lines, fmt.Sprintf("no connection through the private network with %s: is UDP port %d open between them?",
+			strings.Join(c.Unreachable, ", "), app.TunnelPort))
 	}
 	ill := 0
 	for _, in := range here {
@@ -74,11 +77,14 @@ func orUnknown(text string) string {
 func (f Input) diagnoseCell(c app.Cell, here []app.Instance) (well bool, verdict string, next []Suggestion) {
 	for _, e := range f.Events {
 		if e.Kind == app.EventCellRevoked && e.Cell == c.ID && c.State != app.CellAlive {
-			return false, c.ID + " was removed from the cluster" + byActor(e.Actor), []Suggestion{{"on its machine: lattice down, then lattice cell --join ADDRESS --token-file FILE", "joins it again, with a new token"}}
+			return false, c.ID + " was removed from the cluster" + byActor(e.Actor), []Suggestion{
+				{"on its machine: lattice down, then lattice cell --join ADDRESS --token-file FILE", "joins it again, with a new token"},
+			}
 		}
 	}
 	look := []Suggestion{
-		{"on its machine: lattice doctor --host", "checks the machine"}, {"on its machine: lattice cell --detach", "restarts lattice if it isn't running"},
+		{"on its machine: lattice doctor --host", "checks the machine"},
+		{"on its machine: lattice cell --detach", "restarts lattice if it isn't running"},
 	}
 	switch {
 	case c.State == app.CellDead:
@@ -88,7 +94,9 @@ func (f Input) diagnoseCell(c app.Cell, here []app.Instance) (well bool, verdict
 	case c.State != app.CellAlive:
 		return false, c.ID + " is no longer in the cluster", look
 	case c.Draining && len(here) == 0:
-		return true, c.ID + " is drained: it has no instances and gets no new ones", []Suggestion{{f.command("cell undrain %s", c.ID), "allows instances on it again"}}
+		return true, c.ID + " is drained: it has no instances and gets no new ones", []Suggestion{
+			{f.command("cell undrain %s", c.ID), "allows instances on it again"},
+		}
 	case c.Draining:
 		verdict = fmt.Sprintf("%s is draining: %s left", c.ID, plural(len(here), "instance", "instances"))
 		for _, in := range here {
@@ -101,7 +109,8 @@ func (f Input) diagnoseCell(c app.Cell, here []app.Instance) (well bool, verdict
 	}
 	for _, in := range here {
 		if severity(in, f.Now) >= 2 {
-			return true, fmt.Sprintf("%s is healthy, but %s on it is not", c.ID, in.Name()), []Suggestion{{f.command("explain %s", in.Name()), "explains why"}}
+			return true, fmt.Sprintf("%s is healthy, but %s on it is not",
+				c.ID, in.Name()), []Suggestion{{f.command("explain %s", in.Name()), "explains why"}}
 		}
 	}
 	return true, c.ID + " is healthy", nil

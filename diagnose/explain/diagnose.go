@@ -18,13 +18,16 @@ func (t appContext) diagnose() (well bool, verdict string, next []Suggestion) {
 	case a.Stopped:
 		return true, a.Name + " is stopped", []Suggestion{{t.command("start %s", a.Name), "starts it again"}}
 	case a.DisabledBy != "":
-		return false, fmt.Sprintf("%s is stopped because its image is from another registry and the feature %s is disabled", a.Name, a.DisabledBy), []Suggestion{{t.command("feature enable %s", a.DisabledBy), "starts it again"}}
+		return false, fmt.Sprintf("%s is stopped because its image is from another registry and the feature %s is disabled",
+			a.Name, a.DisabledBy), []Suggestion{{t.command("feature enable %s", a.DisabledBy), "starts it again"}}
 	case a.Instances == 0:
 		return true, a.Name + " is scaled to 0 instances", []Suggestion{{t.command("scale %s 1", a.Name), "starts one"}}
 	case in.Index < 0:
-		return false, "its instances have not been placed yet; this takes less than a second unless the brain has a problem", []Suggestion{{t.command("doctor"), "checks the cluster"}}
+		return false, "its instances have not been placed yet; this takes less than a second unless the brain has a problem",
+			[]Suggestion{{t.command("doctor"), "checks the cluster"}}
 	case in.Succeeded():
-		return true, fmt.Sprintf("%s/%d has completed, and isn't started again: the restart policy is %s", a.Name, in.Index, a.Restart), []Suggestion{{t.command("restart %s", a.Name), "runs it again"}}
+		return true, fmt.Sprintf("%s/%d has completed, and isn't started again: the restart policy is %s",
+			a.Name, in.Index, a.Restart), []Suggestion{{t.command("restart %s", a.Name), "runs it again"}}
 	case severity(in, t.Now) >= 2:
 		verdict, next = t.diagnoseInstance()
 		return false, verdict, next
@@ -38,16 +41,20 @@ func (t appContext) diagnose() (well bool, verdict string, next []Suggestion) {
 			{t.command("update %s --promote", a.Name), "updates the other instances too"}, {t.command("rollback %s", a.Name), "removes the canary"},
 		}
 	case r != nil && r.State == app.RolloutFailed:
-		return false, fmt.Sprintf("all instances are running revision %d; the update to revision %d failed: %s", a.Revision, r.To, r.Reason), []Suggestion{
-			{t.command("revisions %s", a.Name), "shows what changed"}, {t.command("logs %s -n 200 --no-follow", a.Name), "shows the output of the new instances"},
-			{t.command("update %s …", a.Name), "tries again, with the problem fixed"},
-		}
+		return false, fmt.Sprintf("all instances are running revision %d; the update to revision %d failed: %s",
+				a.Revision, r.To, r.Reason), []Suggestion{
+				{t.command("revisions %s", a.Name), "shows what changed"},
+				{t.command("logs %s -n 200 --no-follow", a.Name), "shows the output of the new instances"},
+				{t.command("update %s …", a.Name), "tries again, with the problem fixed"},
+			}
 	case in.Crashes > 0:
 		return true, fmt.Sprintf("instance %d is running, but crashed %s before; last time: %s", in.Index, times(in.Crashes), in.Reason),
 			[]Suggestion{{t.command("logs %s -i %d -n 200 --no-follow", a.Name, in.Index), "shows its output"}}
 	}
 	if up := running(t.status); up < a.DesiredInstances() { // this instance is fine, another one is not
-		return true, fmt.Sprintf("%s/%d is running, but only %d of %d instances are", a.Name, in.Index, up, a.DesiredInstances()), []Suggestion{{t.command("explain %s", a.Name), "explains the instance with the most trouble"}}
+		return true, fmt.Sprintf("%s/%d is running, but only %d of %d instances are", a.Name, in.Index, up, a.DesiredInstances()), []Suggestion{
+			{t.command("explain %s", a.Name), "explains the instance with the most trouble"},
+		}
 	}
 	verdict = fmt.Sprintf("healthy: %d of %d instances are running", a.DesiredInstances(), a.DesiredInstances())
 	if e, ok := t.lastEvent(app.EventInstanceCut); ok && t.Now.Sub(e.At) < time.Hour {
@@ -81,9 +88,12 @@ func (t appContext) diagnoseInstance() (string, []Suggestion) {
 	logs := Suggestion{t.command("logs %s -i %d -n 200 --no-follow", t.status.App.Name, in.Index), "shows its output"}
 	switch {
 	case in.State == app.Completed:
-		return fmt.Sprintf("%s failed, and isn't started again because its restart policy is %s: %s", name, t.status.App.Restart, in.Reason), []Suggestion{logs, {t.command("restart %s", t.status.App.Name), "runs it again"}}
+		return fmt.Sprintf("%s failed, and isn't started again because its restart policy is %s: %s",
+			name, t.status.App.Restart, in.Reason), []Suggestion{logs, {t.command("restart %s", t.status.App.Name), "runs it again"}}
 	case in.State == app.Unclaimed && in.Reason == "":
-		return name + " is waiting to be placed; this takes less than a second unless the brain has a problem", []Suggestion{{t.command("doctor"), "checks the cluster"}}
+		return name + " is waiting to be placed; this takes less than a second unless the brain has a problem", []Suggestion{
+			{t.command("doctor"), "checks the cluster"},
+		}
 	case in.State == app.Unclaimed && (in.Cause == app.CauseTurn || in.Cause == app.CauseNetwork):
 		return fmt.Sprintf("%s can't start yet: %s", name, in.Reason), nil
 	case in.State == app.Unclaimed && in.Cause == app.CauseVolume:
@@ -94,11 +104,16 @@ func (t appContext) diagnoseInstance() (string, []Suggestion) {
 	case in.Cause == app.CauseClosedPort:
 		return fmt.Sprintf("%s is running, with a closed port: %s", name, in.Reason), append(ClosedPorts(t.Program, t.status.App, in), logs)
 	case in.Unready:
-		return fmt.Sprintf("%s is running but gets no requests: %s", name, cmp.Or(in.Reason, "it isn't ready yet")), append([]Suggestion{logs}, t.suggestReadiness()...)
+		return fmt.Sprintf("%s is running but gets no requests: %s",
+			name, cmp.Or(in.Reason, "it isn't ready yet")), append([]Suggestion{logs}, t.suggestReadiness()...)
 	case in.Pull != nil:
-		return "its image is being pulled: " + pullProgress(*in.Pull), []Suggestion{{t.command("status %s --rate 1s", t.status.App.Name), "shows the progress"}}
+		return "its image is being pulled: " + pullProgress(*in.Pull), []Suggestion{
+			{t.command("status %s --rate 1s", t.status.App.Name), "shows the progress"},
+		}
 	case in.State == app.Claimed && (in.Cause == app.CauseVolume || in.Cause == app.CauseNetwork):
-		return fmt.Sprintf("%s can't start yet: %s", name, in.Reason), []Suggestion{{t.command("events %s -f", t.status.App.Name), "shows what happens next"}}
+		return fmt.Sprintf("%s can't start yet: %s", name, in.Reason), []Suggestion{
+			{t.command("events %s -f", t.status.App.Name), "shows what happens next"},
+		}
 	case in.State == app.Claimed && in.GUID == "" && in.Crashes == 0:
 		return in.Cell + " is about to start " + name, []Suggestion{{t.command("events %s -f", t.status.App.Name), "shows what happens next"}}
 	case in.State == app.Claimed && (in.Crashes == 0 || in.Cause == app.CauseStarting):
@@ -128,7 +143,8 @@ func (t appContext) diagnoseCrash(name string, logs Suggestion) (string, []Sugge
 		return fmt.Sprintf("%s can't start: %s", name, in.Reason), []Suggestion{
 			update("-- COMMAND ARGS…", "uses another command"), update("--image-command", "uses the command of the image")}
 	case app.CauseCellDisk:
-		return verdict, []Suggestion{{"free up disk space on " + in.Cell, "it then restarts by itself"}, {t.command("cell drain %s", in.Cell), "moves its instances to other cells in the meantime"}}
+		return verdict, []Suggestion{{"free up disk space on " + in.Cell, "it then restarts by itself"}, {t.command("cell drain %s", in.Cell),
+			"moves its instances to other cells in the meantime"}}
 	case app.CauseMemory:
 		return verdict, []Suggestion{update(fmt.Sprintf("-m %dM", max(2*a.MemoryMB, app.DefaultMemoryMB)), "raises its memory limit"), logs}
 	case app.CauseDisk:
@@ -138,7 +154,9 @@ func (t appContext) diagnoseCrash(name string, logs Suggestion) (string, []Sugge
 	case app.CauseUnhealthy:
 		return verdict, t.suggestCheck(logs)
 	case app.CauseCompleted:
-		return verdict + "; with its restart policy, an app has to keep running", []Suggestion{logs, update("--restart on-failure", "lets it end"), {t.command("run %s", a.Image), "runs it once, as a task"}}
+		return verdict + "; with its restart policy, an app has to keep running", []Suggestion{
+			logs, update("--restart on-failure", "lets it end"), {t.command("run %s", a.Image), "runs it once, as a task"},
+		}
 	}
 	next := []Suggestion{logs}
 	if a.Revision > 1 {
@@ -162,9 +180,18 @@ func (t appContext) suggestCheck(logs Suggestion) []Suggestion {
 	switch c.Type {
 	case app.CheckPort:
 		if c.Port != 0 {
-			return []Suggestion{logs, update("-M PORT", fmt.Sprintf("checks a port other than %d; the app must listen on all addresses, not only on 127.0.0.1", c.Port)), none}
+			return []Suggestion{
+				logs,
+				update("-M PORT", fmt.Sprintf("checks a port other than %d; the app must listen on all addresses, not only on 127.0.0.1", c.Port)),
+				none,
+			}
 		}
-		return []Suggestion{logs, update("-p PORT", fmt.Sprintf("if the app listens on a port other than %s; it must listen on all addresses, not only on 127.0.0.1", t.checkPort(c))), none}
+		return []Suggestion{
+			logs,
+			update("-p PORT",
+				fmt.Sprintf("if the app listens on a port other than %s; it must listen on all addresses, not only on 127.0.0.1", t.checkPort(c))),
+			none,
+		}
 	case app.CheckHTTP:
 		return []Suggestion{logs, update(fmt.Sprintf("-U %s:/PATH", t.checkPort(c)), "if its health endpoint is not "+c.Path), none}
 	}
@@ -204,7 +231,9 @@ func (t appContext) suggestRoom() []Suggestion {
 	return append(append(next, t.suggestSmaller()...), addCell)
 }
 
-var addCell = Suggestion{"lattice token > join-token; then on another machine: lattice cell --join ADDRESS --token-file join-token", "adds a cell"}
+var addCell = Suggestion{
+	"lattice token > join-token; then on another machine: lattice cell --join ADDRESS --token-file join-token", "adds a cell",
+}
 
 // suggestCells suggests how to bring back cells that are down or draining, at most
 // three of them.
@@ -245,7 +274,9 @@ func (t appContext) suggestSmaller() []Suggestion {
 		next = append(next, Suggestion{t.command("scale %s %d", a.Name, n), "keeps only the instances that fit"})
 	}
 	if a.PlacementRules.HasAny() {
-		next = append(next, Suggestion{t.command("update %s --help", a.Name), "describes the flags that restrict where it may run: --require, --zone, --avoid, --one-per-cell"})
+		next = append(next, Suggestion{
+			t.command("update %s --help", a.Name), "describes the flags that restrict where it may run: --require, --zone, --avoid, --one-per-cell",
+		})
 	}
 	return next
 }

@@ -70,7 +70,9 @@ func openPort(program string, a app.App, in app.Instance, c app.ClosedPort) []Su
 	case l == app.Listener{}:
 		return nil // the log may say why
 	case l.Socket != "":
-		return []Suggestion{{fmt.Sprintf("have %s listen on TCP port %d", cmp.Or(l.Process, "it"), c.Port), "other containers can't use a Unix socket"}}
+		return []Suggestion{
+			{fmt.Sprintf("have %s listen on TCP port %d", cmp.Or(l.Process, "it"), c.Port), "other containers can't use a Unix socket"},
+		}
 	}
 	var flags, effects []string
 	if port := int(l.Address.Port()); port != c.Port {
@@ -80,7 +82,8 @@ func openPort(program string, a app.App, in app.Instance, c app.ClosedPort) []Su
 	if !l.IsPublic() || len(flags) == 0 {
 		i := slices.IndexFunc(hostVariables, func(v hostVariable) bool { return strings.HasPrefix(l.Process, v.process) })
 		flags = append(flags, "-e "+hostVariables[i].setting)
-		effects = append(effects, "has it listen on all addresses if it reads this variable; else look for an option such as --host or --bind, and set that to 0.0.0.0")
+		effects = append(effects,
+			"has it listen on all addresses if it reads this variable; else look for an option such as --host or --bind, and set that to 0.0.0.0")
 	}
 	return []Suggestion{{program + " update " + a.Name + " " + strings.Join(flags, " "), strings.Join(effects, ", and ")}}
 }

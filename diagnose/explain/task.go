@@ -64,13 +64,17 @@ func (f Input) diagnoseTask(t app.Task) (well bool, verdict string, next []Sugge
 	case t.State == app.Completed && t.Cancelled:
 		return true, t.Name + " was cancelled", nil
 	case t.State == app.Completed && t.Failed:
-		return false, fmt.Sprintf("%s failed: %s", t.Name, t.Reason), []Suggestion{logs, {f.command("task %s", t.Name), "shows its attempts and result"}}
+		return false, fmt.Sprintf("%s failed: %s", t.Name, t.Reason), []Suggestion{
+			logs, {f.command("task %s", t.Name), "shows its attempts and result"},
+		}
 	case t.State == app.Completed:
 		return true, t.Name + " completed successfully", nil
 	case t.State == app.Pending && t.RetryAt.After(f.Now):
-		return false, fmt.Sprintf("%s failed and will be retried in %s: %s", t.Name, timeUntil(t.RetryAt, f.Now), t.Reason), []Suggestion{logs, {f.command("cancel-task %s", t.Name), "stops the retries"}}
+		return false, fmt.Sprintf("%s failed and will be retried in %s: %s",
+			t.Name, timeUntil(t.RetryAt, f.Now), t.Reason), []Suggestion{logs, {f.command("cancel-task %s", t.Name), "stops the retries"}}
 	case t.State == app.Pending && t.Reason != "":
-		return false, fmt.Sprintf("no cell can run %s: %s", t.Name, t.Reason), append(f.suggestCells(), addCell, Suggestion{f.command("cancel-task %s", t.Name), "cancels it"})
+		return false, fmt.Sprintf("no cell can run %s: %s", t.Name, t.Reason),
+			append(f.suggestCells(), addCell, Suggestion{f.command("cancel-task %s", t.Name), "cancels it"})
 	case t.State == app.Pending:
 		return true, t.Name + " is waiting to be placed", nil
 	case t.Instance != nil && t.Instance.Pull != nil:

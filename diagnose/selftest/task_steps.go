@@ -16,8 +16,14 @@ const exitCode = 42
 // runTask runs a task and checks its exit code and result.
 func runTask(ctx context.Context, t *testRun) error {
 	_, err := t.brain.CreateTask(ctx, app.Task{
-		Name:        t.task,
-		App:         app.App{Spec: app.Spec{Image: image, Command: []string{"/bin/hello", "task", "-exit", fmt.Sprint(exitCode), "-write", "/tmp/result", "-say", t.task}, MemoryMB: 64}, Scale: app.Scale{Instances: 1}},
+		Name: t.task,
+		App: app.App{
+			Spec: app.Spec{
+				Image:   image,
+				Command: []string{"/bin/hello", "task", "-exit", fmt.Sprint(exitCode), "-write", "/tmp/result", "-say", t.task}, MemoryMB: 64,
+			},
+			Scale: app.Scale{Instances: 1},
+		},
 		TaskOptions: app.TaskOptions{ResultFile: "/tmp/result"},
 	})
 	if err != nil {

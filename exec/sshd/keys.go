@@ -46,7 +46,8 @@ func OpenHostKey(path string, save SaveFunc) (HostKey, error) {
 	}
 	signer, err := ssh.ParsePrivateKey(b)
 	if err != nil { // its text might quote the file
-		return HostKey{}, app.Invalid("%s is damaged: restore it from a backup, or delete it, after which all clients have to trust a new host key", path)
+		return HostKey{},
+			app.Invalid("%s is damaged: restore it from a backup, or delete it, after which all clients have to trust a new host key", path)
 	}
 	return HostKey{signer}, nil
 }
@@ -237,7 +238,8 @@ func (k *AuthorizedKeys) update(fn func([]Key) ([]Key, error)) error {
 	var b bytes.Buffer
 	b.WriteString("# Public keys that open lattice's SSH port: TYPE KEY NAME USER TIME\n")
 	for _, key := range next {
-		fmt.Fprintf(&b, "%s %s %s %s\n", strings.TrimSpace(string(ssh.MarshalAuthorizedKey(key.public))), key.Name, key.User, key.Created.Format(time.RFC3339))
+		fmt.Fprintf(&b, "%s %s %s %s\n", strings.TrimSpace(string(ssh.MarshalAuthorizedKey(key.public))),
+			key.Name, key.User, key.Created.Format(time.RFC3339))
 	}
 	for _, line := range k.damaged {
 		b.WriteString(line + "\n")

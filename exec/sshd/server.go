@@ -181,7 +181,8 @@ func (c *clientConn) login(m ssh.ConnMetadata, who func() (User, error)) error {
 	s := c.server
 	client := ratelimit.Client(c.addr.String())
 	if left := s.failedLogins.Take(client, time.Now()); left > 0 {
-		return &ssh.BannerError{Err: errors.New("too many failed logins"), Message: fmt.Sprintf("Too many failed logins from your address: wait %v.\r\n", left.Round(time.Second))}
+		return &ssh.BannerError{Err: errors.New("too many failed logins"),
+			Message: fmt.Sprintf("Too many failed logins from your address: wait %v.\r\n", left.Round(time.Second))}
 	}
 	g, err := who()
 	if err != nil {

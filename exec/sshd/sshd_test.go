@@ -398,8 +398,9 @@ func TestAuthorizedKeysFile(t *testing.T) {
 		t.Fatalf("%+v %v", added, err)
 	}
 	for name, text := range map[string]string{
-		"nothing": "", "private": "-----BEGIN OPENSSH PRIVATE KEY-----\nx", "a name of several words": "ssh-ed25519 " + strings.Fields(goodKey)[1],
-		"dsa": "ssh-dss AAAAB3NzaC1kc3MAAACBAP", "twice": goodKey, "long": strings.Repeat("x", 1<<20),
+		"nothing": "", "private": "-----BEGIN OPENSSH PRIVATE KEY-----\nx",
+		"a name of several words": "ssh-ed25519 " + strings.Fields(goodKey)[1],
+		"dsa":                     "ssh-dss AAAAB3NzaC1kc3MAAACBAP", "twice": goodKey, "long": strings.Repeat("x", 1<<20),
 	} {
 		if _, err := k.Add(name, "ann", text); !errors.Is(err, app.ErrInvalid) && !errors.Is(err, app.ErrExists) {
 			t.Errorf("%s: %v", name, err)
@@ -409,7 +410,8 @@ func TestAuthorizedKeysFile(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if all := again.List(); len(all) != 1 || all[0].Name != "ann@laptop" || all[0].User != "ann" || all[0].Fingerprint() != added.Fingerprint() || !all[0].Created.Equal(added.Created) {
+	if all := again.List(); len(all) != 1 || all[0].Name != "ann@laptop" || all[0].User != "ann" ||
+		all[0].Fingerprint() != added.Fingerprint() || !all[0].Created.Equal(added.Created) {
 		t.Errorf("got %+v", all)
 	}
 	if err := again.Remove("ann@laptop", "bob"); !errors.Is(err, app.ErrNotFound) {

@@ -15,7 +15,8 @@ func TestJSON(t *testing.T) {
 	if err := atomicfile.ReadJSON(path, &got); err != nil || !slices.Equal(got, []int{7}) {
 		t.Errorf("a missing file: got %v, %v", got, err)
 	}
-	if err := errors.Join(atomicfile.WriteJSON(path, []int{1, 2}), atomicfile.ReadJSON(path, &got)); err != nil || !slices.Equal(got, []int{1, 2}) {
+	if err := errors.Join(atomicfile.WriteJSON(path, []int{1, 2}), atomicfile.ReadJSON(path, &got)); err != nil ||
+		!slices.Equal(got, []int{1, 2}) {
 		t.Errorf("got %v, %v", got, err)
 	}
 	err := errors.Join(atomicfile.WriteFile(path, []byte("[123.456]")), atomicfile.ReadJSON(path, &got))

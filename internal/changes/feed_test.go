@@ -9,7 +9,8 @@ import (
 
 func TestFeed(t *testing.T) {
 	var p changes.Publisher
-	one, all := p.Subscribe(changes.Key{Kind: changes.App, Name: "web"}), p.Subscribe(changes.Key{Kind: changes.App}, changes.Key{Kind: changes.Cell})
+	one, all := p.Subscribe(changes.Key{Kind: changes.App, Name: "web"}),
+		p.Subscribe(changes.Key{Kind: changes.App}, changes.Key{Kind: changes.Cell})
 	check := func(what string, f *changes.Feed, want string) (changed <-chan struct{}) {
 		t.Helper()
 		names, changed := f.Next()

@@ -42,7 +42,9 @@ func Open(path string) (*Key, error) {
 func Read(path string) (*Key, error) {
 	key, err := os.ReadFile(path)
 	if err == nil && len(key) != keyBytes {
-		err = fmt.Errorf("the key %s is damaged: it has %d bytes instead of %d; restore it from a backup, or delete it and set everything again that it encrypts", path, len(key), keyBytes)
+		err = fmt.Errorf("the key %s is damaged: it has %d bytes instead of %d; "+
+			"restore it from a backup, or delete it and set everything again that it encrypts",
+			path, len(key), keyBytes)
 	}
 	if err != nil {
 		return nil, err

@@ -46,7 +46,8 @@ func TestEncrypt(t *testing.T) {
 		}
 	}
 	digest := first.Digest(data, "db")
-	if digest != again.Digest(data, "db") || digest == other.Digest(data, "db") || digest == first.Digest(data, "web") || digest == first.Digest(data[1:], "db") {
+	if digest != again.Digest(data, "db") || digest == other.Digest(data, "db") ||
+		digest == first.Digest(data, "web") || digest == first.Digest(data[1:], "db") {
 		t.Error("the digest doesn't tell apart what it should, or changes")
 	}
 }
@@ -78,7 +79,8 @@ func TestReadsExplicitNonces(t *testing.T) {
 		t.Fatal(err)
 	}
 	nonce := bytes.Repeat([]byte{7}, gcm.NonceSize())
-	if got, err := k.Decrypt(gcm.Seal(nonce, nonce, []byte("s3cret"), []byte("registry.lan")), "registry.lan"); err != nil || string(got) != "s3cret" {
+	if got, err := k.Decrypt(gcm.Seal(nonce, nonce, []byte("s3cret"), []byte("registry.lan")), "registry.lan"); err != nil ||
+		string(got) != "s3cret" {
 		t.Errorf("got %q, %v", got, err)
 	}
 }

@@ -48,7 +48,8 @@ func TestLimiterIsBounded(t *testing.T) {
 
 func TestClient(t *testing.T) {
 	for addr, want := range map[string]string{
-		"192.0.2.1:80": "192.0.2.1/32", "[::ffff:192.0.2.1]:80": "192.0.2.1/32", "[2001:db8::1]:80": "2001:db8::/64", "[fe80::1%eth0]:80": "fe80::/64",
+		"192.0.2.1:80": "192.0.2.1/32", "[::ffff:192.0.2.1]:80": "192.0.2.1/32",
+		"[2001:db8::1]:80": "2001:db8::/64", "[fe80::1%eth0]:80": "fe80::/64",
 	} {
 		if got := Client(addr).String(); got != want {
 			t.Errorf("%s: got %s, want %s", addr, got, want)

@@ -99,7 +99,9 @@ func (m diagMessage) socket() Socket {
 	if m.Family == unix.AF_INET {
 		ip = netip.AddrFrom4([4]byte(m.Address[:4]))
 	}
-	return Socket{Network: TCP, Address: netip.AddrPortFrom(ip, binary.BigEndian.Uint16(m.Port[:])), Inode: strconv.FormatUint(uint64(m.Inode), 10)}
+	return Socket{
+		Network: TCP, Address: netip.AddrPortFrom(ip, binary.BigEndian.Uint16(m.Port[:])), Inode: strconv.FormatUint(uint64(m.Inode), 10),
+	}
 }
 
 // InNamespace calls do on a thread in a network namespace. If the thread can't be

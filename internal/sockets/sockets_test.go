@@ -42,7 +42,9 @@ func TestWaiting(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer packets.Close()
-	for network, want := range map[string][]string{sockets.TCP: {v4, v6, all}, sockets.UDP: {packets.LocalAddr().String()}, sockets.Unix: {path}} {
+	for network, want := range map[string][]string{
+		sockets.TCP: {v4, v6, all}, sockets.UDP: {packets.LocalAddr().String()}, sockets.Unix: {path},
+	} {
 		found, err := sockets.Waiting(sockets.Host, network)
 		if err != nil {
 			t.Fatal(err)
@@ -61,7 +63,8 @@ func TestWaiting(t *testing.T) {
 				t.Errorf("%s %s: not found among %v with the programs %v", network, address, found, by)
 			}
 		}
-		if network == sockets.TCP && slices.ContainsFunc(found, func(s sockets.Socket) bool { return s.Address.String() == conn.LocalAddr().String() }) {
+		if network == sockets.TCP &&
+			slices.ContainsFunc(found, func(s sockets.Socket) bool { return s.Address.String() == conn.LocalAddr().String() }) {
 			t.Error("a connection counts as a socket that waits")
 		}
 	}

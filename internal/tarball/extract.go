@@ -118,7 +118,8 @@ func (x *extractor) destination(name string) (string, error) {
 	case clean == x.top:
 		return x.as, nil
 	}
-	return "", fmt.Errorf("the stream contains the path %.200q, which is outside of the directory or file being copied: stopped unpacking", name)
+	return "", fmt.Errorf("the stream contains the path %.200q, which is outside of the directory or file being copied: stopped unpacking",
+		name)
 }
 
 // begin looks at the first entry of a stream with one file or directory. A directory becomes the root,

@@ -119,7 +119,8 @@ func TestCopyFileLikeCp(t *testing.T) {
 		t.Fatal(err)
 	}
 	for to, want := range map[string]string{"other": "other", "old": "old", "d": "d/file", "d/": "d/file", "d/x": "d/x"} {
-		if err := copyTo(t, src, filepath.Join(dir, to)+strings.Repeat("/", strings.Count(to, "/")-strings.Count(strings.TrimSuffix(to, "/"), "/"))); err != nil {
+		if err := copyTo(t, src,
+			filepath.Join(dir, to)+strings.Repeat("/", strings.Count(to, "/")-strings.Count(strings.TrimSuffix(to, "/"), "/"))); err != nil {
 			t.Errorf("to %s: %v", to, err)
 		}
 		if b, _ := os.ReadFile(filepath.Join(dir, want)); string(b) != "new" {

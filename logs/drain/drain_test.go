@@ -24,7 +24,8 @@ import (
 // oddTexts are texts that get lost or changed easily.
 var oddTexts = []string{
 	"plain", "", " spaces ", `{"level":"error","msg":"a \"quoted\" text","n":[1,2]}`, "tab\tand \x1b[31mcolour\x1b[0m",
-	"<13>1 2026-01-01T00:00:00Z a b - - - fake", "42 fake", "Grüße, 世界 🎉", `[meta sequenceId="7"] x`, strings.Repeat("0123456789äöü ", 2000),
+	"<13>1 2026-01-01T00:00:00Z a b - - - fake",
+	"42 fake", "Grüße, 世界 🎉", `[meta sequenceId="7"] x`, strings.Repeat("0123456789äöü ", 2000),
 }
 
 // newLog returns a log with n lines of each of two instances of web.shop, among them the odd ones, and some of others.
@@ -38,7 +39,8 @@ func newLog(t *testing.T, n int) (log *logs.Store, texts []string) {
 			if i < len(oddTexts) {
 				text = oddTexts[i]
 			}
-			l := app.LogLine{App: "web.shop", Index: instance, GUID: guid, Seq: uint64(i + 1), At: began.Add(time.Duration(i) * time.Microsecond), Stream: app.Stdout, Source: app.SourceApp, Text: text}
+			l := app.LogLine{App: "web.shop", Index: instance, GUID: guid, Seq: uint64(i + 1),
+				At: began.Add(time.Duration(i) * time.Microsecond), Stream: app.Stdout, Source: app.SourceApp, Text: text}
 			if i%3 == 2 {
 				l.Stream = app.Stderr
 			}
@@ -54,7 +56,8 @@ func newLog(t *testing.T, n int) (log *logs.Store, texts []string) {
 func TestSyslog(t *testing.T) {
 	cert := newCertificate(t)
 	pem := readFile(t, cert)
-	secure := fmt.Sprintf(`defaultNetstreamDriverCAFile="%[1]s" defaultNetstreamDriverCertFile="%[1]s" defaultNetstreamDriverKeyFile="%[1]s"`, cert)
+	secure := fmt.Sprintf(`defaultNetstreamDriverCAFile="%[1]s" defaultNetstreamDriverCertFile="%[1]s" defaultNetstreamDriverKeyFile="%[1]s"`,
+		cert)
 	tls := `module(load="imtcp" streamDriver.name="ossl" streamDriver.mode="1" streamDriver.authMode="%s")`
 	for _, tt := range []struct {
 		name, scheme, global, module string
@@ -133,7 +136,9 @@ func TestSyslogServerIsKilled(t *testing.T) {
 		var lines []app.LogLine
 		for i := range each {
 			n := round*each + i
-			lines = append(lines, app.LogLine{App: "web", GUID: "a", Seq: uint64(n + 1), At: time.Now(), Stream: app.Stdout, Source: app.SourceApp, Text: fmt.Sprint(n)})
+			lines = append(lines, app.LogLine{
+				App: "web", GUID: "a", Seq: uint64(n + 1), At: time.Now(), Stream: app.Stdout, Source: app.SourceApp, Text: fmt.Sprint(n),
+			})
 		}
 		log.Append(lines)
 		if round == 2 {
@@ -188,7 +193,9 @@ func TestSyslogServerVanishes(t *testing.T) {
 	sent := 0
 	say := func() {
 		sent++
-		log.Append([]app.LogLine{{App: "web", GUID: "a", Seq: uint64(sent), At: time.Now(), Stream: app.Stdout, Source: app.SourceApp, Text: fmt.Sprint("line ", sent)}})
+		log.Append([]app.LogLine{
+			{App: "web", GUID: "a", Seq: uint64(sent), At: time.Now(), Stream: app.Stdout, Source: app.SourceApp, Text: fmt.Sprint("line ", sent)},
+		})
 	}
 	say()
 	wait(t, "the first line has arrived", func() bool { return len(server.lines()) == 1 })
@@ -318,7 +325,8 @@ func TestUnwillingReceivers(t *testing.T) {
 		"500 and a cut connection": {[]func(http.ResponseWriter){status(500, "oops"), cut}, lines, 0, "", time.Second},
 		"429 with a time":          {[]func(http.ResponseWriter){retryAfter}, lines, 0, "", 2 * time.Second},
 		"too much at once":         {[]func(http.ResponseWriter){status(413, ""), nil, status(413, "")}, lines, 0, "", 0},
-		"refused":                  {[]func(http.ResponseWriter){status(400, "no such thing as /in/s3cret-path, nor hunter22-token")}, 0, lines, `the receiver responded with "400 Bad Request": no such thing as (hidden), nor (hidden)`, 0},
+		"refused": {[]func(http.ResponseWriter){status(400, "no such thing as /in/s3cret-path, nor hunter22-token")}, 0, lines,
+			`the receiver responded with "400 Bad Request": no such thing as (hidden), nor (hidden)`, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -37,7 +37,8 @@ func encodeJSON(lines []app.LogLine) ([]byte, error) {
 }
 
 // otlpFormat is OTLP/HTTP with protobuf. A 500 of the collector means that it will never take the lines.
-var otlpFormat = httpFormat{contentType: "application/x-protobuf", compressed: true, encode: encodeOTLP, refused: refusedByOTLP, refusals: []int{http.StatusInternalServerError}}
+var otlpFormat = httpFormat{contentType: "application/x-protobuf", compressed: true,
+	encode: encodeOTLP, refused: refusedByOTLP, refusals: []int{http.StatusInternalServerError}}
 
 func encodeOTLP(lines []app.LogLine) ([]byte, error) {
 	req := &collector.ExportLogsServiceRequest{}
@@ -49,10 +50,11 @@ func encodeOTLP(lines []app.LogLine) ([]byte, error) {
 			name, project := app.SplitName(l.App)
 			to = &otlp.ScopeLogs{Scope: &common.InstrumentationScope{Name: "lattice"}}
 			byOrigin[origin{l.App, l.GUID}] = to
-			req.ResourceLogs = append(req.ResourceLogs, &otlp.ResourceLogs{ScopeLogs: []*otlp.ScopeLogs{to}, Resource: &resource.Resource{Attributes: []*common.KeyValue{
-				attribute("service.name", name), attribute("service.namespace", project), attribute("service.instance.id", l.GUID),
-				{Key: "lattice.instance", Value: &common.AnyValue{Value: &common.AnyValue_IntValue{IntValue: int64(l.Index)}}},
-			}}})
+			req.ResourceLogs = append(req.ResourceLogs,
+				&otlp.ResourceLogs{ScopeLogs: []*otlp.ScopeLogs{to}, Resource: &resource.Resource{Attributes: []*common.KeyValue{
+					attribute("service.name", name), attribute("service.namespace", project), attribute("service.instance.id", l.GUID),
+					{Key: "lattice.instance", Value: &common.AnyValue{Value: &common.AnyValue_IntValue{IntValue: int64(l.Index)}}},
+				}}})
 		}
 		at := uint64(l.At.UnixNano())
 		r := &otlp.LogRecord{

@@ -42,7 +42,8 @@ func newCertificate(t *testing.T) string {
 		t.Fatal(err1, err2)
 	}
 	path := filepath.Join(t.TempDir(), "cert.pem")
-	both := append(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: cert}), pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: private})...)
+	both := append(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: cert}),
+		pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: private})...)
 	if err := os.WriteFile(path, both, 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -75,7 +76,8 @@ func newRsyslog(t *testing.T, global, input string) *rsyslog {
 	r := &rsyslog{t: t, dir: dir, conf: filepath.Join(dir, "rsyslog.conf"), out: filepath.Join(dir, "out")}
 	text := fmt.Sprintf(`global(workDirectory="%s" parser.escapeControlCharactersOnReceive="off" %s)
 %s
-template(name="line" type="string" string="%%hostname%%|%%app-name%%|%%procid%%|%%msgid%%|%%syslogseverity-text%%|%%timestamp:::date-rfc3339%%|%%structured-data%%|%%msg%%\n")
+template(name="line" type="string"
+string="%%hostname%%|%%app-name%%|%%procid%%|%%msgid%%|%%syslogseverity-text%%|%%timestamp:::date-rfc3339%%|%%structured-data%%|%%msg%%\n")
 action(type="omfile" file="%s" template="line")
 `, dir, global, input, r.out)
 	if err := os.WriteFile(r.conf, []byte(text), 0o600); err != nil {

@@ -218,7 +218,8 @@ func (d *Set) PutLogDrain(ctx context.Context, want app.LogDrain, dryRun bool) (
 	if err != nil {
 		return false, err
 	}
-	if err := d.store.PutLogDrain(ctx, app.StoredLogDrain{LogDrain: app.HideSecrets(want), Encrypted: d.key.Encrypt(secret, logDrainKey(want.Name))}); err != nil {
+	if err := d.store.PutLogDrain(ctx,
+		app.StoredLogDrain{LogDrain: app.HideSecrets(want), Encrypted: d.key.Encrypt(secret, logDrainKey(want.Name))}); err != nil {
 		return false, err
 	}
 	d.mu.Lock()
@@ -262,5 +263,8 @@ func (d *Set) Findings() []app.Finding {
 	case waiting == 0:
 		return []app.Finding{{Check: "log drains", State: app.FindingOK, Message: fmt.Sprintf("%d forward logs", len(all))}}
 	}
-	return []app.Finding{{Check: "log drains", State: app.FindingWarning, Message: fmt.Sprintf("%d of %d can't send logs to their receivers", waiting, len(all)), Fix: "'ltc log-drains' says why"}}
+	return []app.Finding{
+		{Check: "log drains", State: app.FindingWarning,
+			Message: fmt.Sprintf("%d of %d can't send logs to their receivers", waiting, len(all)), Fix: "'ltc log-drains' says why"},
+	}
 }

@@ -247,7 +247,8 @@ func appendMessage(dst []byte, l app.LogLine) []byte {
 	case app.Platform:
 		priority = priorityNotice
 	}
-	dst = fmt.Appendf(dst, "<%d>1 %s %s %s %d %s ", priority, l.At.UTC().Format(syslogTime), header(project, 64), header(name, 48), l.Index, header(l.Source, 32))
+	dst = fmt.Appendf(dst, "<%d>1 %s %s %s %d %s ", priority, l.At.UTC().Format(syslogTime),
+		header(project, 64), header(name, 48), l.Index, header(l.Source, 32))
 	// The number tells lines apart that arrive twice.
 	dst = fmt.Appendf(dst, "[meta sequenceId=\"%d\"] ", (l.Seq-1)%(1<<31-1)+1)
 	return append(dst, l.Text...)

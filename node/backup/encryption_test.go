@@ -41,7 +41,8 @@ func TestEncryptedBackup(t *testing.T) {
 	if r := restore(saved, "correct horse"); r.err != nil || r.apps != 1 {
 		t.Errorf("got %+v", r)
 	}
-	if r := restore(saved, "battery staple"); !errors.Is(r.err, app.ErrInvalid) || !strings.Contains(r.err.Error(), "the passphrase is wrong") {
+	if r := restore(saved, "battery staple"); !errors.Is(r.err, app.ErrInvalid) ||
+		!strings.Contains(r.err.Error(), "the passphrase is wrong") {
 		t.Errorf("another passphrase: %v", r.err)
 	}
 	if r := restore(saved[:len(saved)-1], "correct horse"); r.err == nil {

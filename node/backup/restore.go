@@ -118,7 +118,8 @@ func readBackupInfo(t *tar.Reader) (l Info, err error) {
 		return l, app.Invalid("can't read %s: %v", backupInfoFile, err)
 	}
 	if l.Format != backupFormat {
-		return l, app.Invalid("it has format %d, but this version of lattice reads %d: use the version that wrote it (%s)", l.Format, backupFormat, l.Version)
+		return l, app.Invalid("it has format %d, but this version of lattice reads %d: use the version that wrote it (%s)",
+			l.Format, backupFormat, l.Version)
 	}
 	return l, nil
 }

@@ -23,7 +23,8 @@ type doctorAPI struct{ b *brain }
 func (p doctorAPI) Diagnose(ctx context.Context) []app.Finding {
 	b, now := p.b, time.Now()
 	fs := doctor.BrainHost(b.cfg.DataDir)
-	fs = append(fs, doctor.Certificate("certificate authority", b.ca.NotAfter(), now, "create a new cluster before that date: the CA can't be replaced, as all cells trust it"))
+	fs = append(fs, doctor.Certificate("certificate authority", b.ca.NotAfter(), now,
+		"create a new cluster before that date: the CA can't be replaced, as all cells trust it"))
 	if cert, err := b.ca.Server(nil, nil); err != nil { // clients would get a new one, too
 		fs = append(fs, app.Finding{Check: "certificate of the API", State: app.FindingBroken, Message: err.Error(), Fix: "see the brain's log"})
 	} else {

@@ -85,7 +85,9 @@ func (t trustAPI) Membership(cell string) (api.Membership, error) {
 // cluster.
 func (b *brain) membership() api.Membership {
 	ring := b.secrets.Keyring()
-	m := api.Membership{Cluster: b.gossipLabel(), Domain: b.cfg.Domain, CA: string(b.ca.PEM()), Keyring: api.Keyring{Revision: ring.Revision, Keys: ring.PrimaryFirst()}}
+	m := api.Membership{Cluster: b.gossipLabel(), Domain: b.cfg.Domain, CA: string(b.ca.PEM()), Keyring: api.Keyring{
+		Revision: ring.Revision, Keys: ring.PrimaryFirst(),
+	}}
 	m.Gossip = []string{b.members.Addr()}
 	for _, other := range b.members.Members() {
 		if other.Address != m.Gossip[0] && len(m.Gossip) < maxGossipSeeds {
@@ -112,7 +114,10 @@ func (t trustAPI) Changed() <-chan struct{} { return t.b.secrets.Changed() }
 // RevokeCell also starts a rotation of the gossip key, which the KeyRotator continues.
 func (t trustAPI) RevokeCell(cell string) (api.CellRevocation, error) {
 	if t.b.ingress.IsLocal(cell) {
-		return api.CellRevocation{}, app.Invalid("%s is the cell in the brain's own process and can't be revoked: to run the brain without a cell, use 'lattice brain' instead of 'lattice up'", cell)
+		return api.CellRevocation{},
+			app.Invalid("%s is the cell in the brain's own process and can't be revoked: "+
+				"to run the brain without a cell, use 'lattice brain' instead of 'lattice up'",
+				cell)
 	}
 	tokens, err := t.b.secrets.Revoke(cell)
 	if err != nil {

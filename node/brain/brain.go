@@ -130,7 +130,8 @@ func openBrain(cfg config.BrainConfig, localCell, version string, log *slog.Logg
 			return nil, err
 		}
 	}
-	b := &brain{ingress: ingress.New(cfg.Router, localCell, log), node: node, tunnels: tracker.NewTunnels(node, time.Now()), cfg: cfg, version: version, log: log}
+	b := &brain{ingress: ingress.New(cfg.Router, localCell, log), node: node,
+		tunnels: tracker.NewTunnels(node, time.Now()), cfg: cfg, version: version, log: log}
 	b.localCell = localCell
 	defer func() {
 		if err != nil {
@@ -185,13 +186,15 @@ func openBrain(cfg config.BrainConfig, localCell, version string, log *slog.Logg
 		return nil, err
 	}
 	b.sched, err = scheduler.New(scheduler.Config{
-		Store: b.store, Members: b.cells, Domain: cfg.Domain, ReservedHost: b.receptorHost(), RestartGrace: restartGrace, Log: log.With("part", "scheduler"),
+		Store: b.store, Members: b.cells, Domain: cfg.Domain, ReservedHost: b.receptorHost(),
+		RestartGrace: restartGrace, Log: log.With("part", "scheduler"),
 		RebalanceNewCells: cfg.Rebalance,
 		EditedProjects:    b.directory.EditedProjects,
 		DefaultEgress:     b.defaultEgress,
 		Placement:         placement.Options{Pack: cfg.Pack, MaxStarts: cfg.MaxStarts, MaxStartsPerCell: cfg.MaxStartsPerCell},
 		OpenRequests:      b.openRequests,
-		FirstTCPPort:      cfg.Router.FirstTCPPort, LastTCPPort: cfg.Router.LastTCPPort, ReservedPorts: b.reservedPorts, RouterPorts: b.routerPorts, PortsInUse: b.portsInUse,
+		FirstTCPPort:      cfg.Router.FirstTCPPort, LastTCPPort: cfg.Router.LastTCPPort,
+		ReservedPorts: b.reservedPorts, RouterPorts: b.routerPorts, PortsInUse: b.portsInUse,
 		NetworkRange: networkRange, NeedsHostPorts: func(cell string) (needs, certain bool) { return b.tunnels.NeedsHostPorts(cell, time.Now()) },
 		EmitEvent:   b.journal.Emit,
 		TaskDeleted: func(task string) { b.logs.Forget(task) },
@@ -202,7 +205,9 @@ func openBrain(cfg config.BrainConfig, localCell, version string, log *slog.Logg
 	b.broker = exec.New(exec.Config{
 		Cells: b.sched.Cells, CellsChanged: b.sched.Changed, Emit: b.journal.Emit, Log: log.With("part", "sessions"),
 	})
-	backups, err := volumebackup.Open(volumebackup.Config{Location: cfg.VolumeBackups, S3Endpoint: cfg.S3Endpoint, S3Credentials: cfg.S3Credentials})
+	backups, err := volumebackup.Open(volumebackup.Config{
+		Location: cfg.VolumeBackups, S3Endpoint: cfg.S3Endpoint, S3Credentials: cfg.S3Credentials,
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -210,7 +215,8 @@ func openBrain(cfg config.BrainConfig, localCell, version string, log *slog.Logg
 	if err = b.openRegistry(dir); err != nil {
 		return nil, err
 	}
-	b.drains, err = drain.OpenSet(filepath.Join(dir, "log-drains.json"), b.sched, b.logs, b.store.Key(), b.senderDialer, log.With("part", "log drains"))
+	b.drains, err = drain.OpenSet(filepath.Join(dir, "log-drains.json"), b.sched,
+		b.logs, b.store.Key(), b.senderDialer, log.With("part", "log drains"))
 	if err != nil {
 		return nil, err
 	}
@@ -303,7 +309,8 @@ func (b *brain) openGossip(local *config.CellConfig) (*cluster.Cluster, error) {
 	meta.API = net.JoinHostPort(b.cfg.Advertise, strconv.Itoa(run.Port(b.apiLn)))
 	var err error
 	b.members, err = cluster.New(cluster.Config{
-		Name: b.node, Bind: b.cfg.Gossip, ProbeInterval: b.cfg.ProbeInterval, Advertise: b.cfg.Advertise, PeersFile: filepath.Join(b.cfg.DataDir, "peers.json"),
+		Name: b.node, Bind: b.cfg.Gossip, ProbeInterval: b.cfg.ProbeInterval,
+		Advertise: b.cfg.Advertise, PeersFile: filepath.Join(b.cfg.DataDir, "peers.json"),
 		Keys: b.secrets.Keyring().PrimaryFirst(), Label: b.gossipLabel(), Meta: meta, Log: b.log.With("part", "gossip"),
 	})
 	return b.members, err
@@ -355,8 +362,14 @@ func (b *brain) serveAPI(ctx context.Context) error {
 	defer endStreams()
 	log := b.log.With("part", "api")
 	handler := server.New(server.Config{
-		Apps: appsAPI{b.sched, b}, Cells: cellsAPI{b.sched, b}, Tasks: tasksAPI{b.sched, b}, Volumes: b.sched, VolumeCopies: b.volumes, Projects: b.sched, Secrets: secretsAPI{b.sched, b.store.Key()}, Images: b.images, Builds: buildsAPI{b}, Registry: b.images.Registry, Logs: b.logs, LogDrains: b.drains, Enrollment: trustAPI{b}, Auth: b.directory, Store: b.store, CLIDownloads: downloads.New(filepath.Join(b.cfg.DataDir, "clients")),
-		Info:         api.Info{Version: b.version, Domain: b.cfg.Domain, RouterURL: b.ingress.HTTPURL(b.cfg.Domain), HTTPSURL: b.ingress.HTTPSURL(b.cfg.Domain), AppsCA: string(b.appsCA.PEM()), Cluster: b.store.ID(), SSH: b.ssh.info(), ReservedPorts: b.reservedPorts(), RouterPorts: b.routerPorts()},
+		Apps: appsAPI{b.sched, b}, Cells: cellsAPI{b.sched, b}, Tasks: tasksAPI{b.sched, b}, Volumes: b.sched, VolumeCopies: b.volumes,
+		Projects: b.sched, Secrets: secretsAPI{b.sched, b.store.Key()}, Images: b.images,
+		Builds: buildsAPI{b}, Registry: b.images.Registry, Logs: b.logs, LogDrains: b.drains,
+		Enrollment: trustAPI{b}, Auth: b.directory, Store: b.store, CLIDownloads: downloads.New(filepath.Join(b.cfg.DataDir, "clients")),
+		Info: api.Info{
+			Version: b.version, Domain: b.cfg.Domain, RouterURL: b.ingress.HTTPURL(b.cfg.Domain), HTTPSURL: b.ingress.HTTPSURL(b.cfg.Domain),
+			AppsCA: string(b.appsCA.PEM()), Cluster: b.store.ID(), SSH: b.ssh.info(), ReservedPorts: b.reservedPorts(), RouterPorts: b.routerPorts(),
+		},
 		ExecSessions: execAPI{b.broker, b}, SSHKeys: access.SSHKeys{Keys: b.ssh.keys},
 		Events: b.journal, Routes: routesAPI{b}, CellRouters: routersAPI{b}, Doctor: doctorAPI{b}, Log: log, Done: streams,
 		Users: b.directory, MetricsHistory: b.history, Web: web.Handler(),

@@ -74,7 +74,9 @@ func (b *brain) portAddresses(a app.App) []app.PortAddress {
 		if problem == app.NoSuchAddress && b.routers.IsOpen(a.Name, r) {
 			problem = ""
 		}
-		all = append(all, app.PortAddress{Address: net.JoinHostPort(host, strconv.Itoa(r.ExternalPort)), Protocol: r.Protocol, SNI: r.SNI, Port: r.Port, Problem: problem})
+		all = append(all, app.PortAddress{
+			Address: net.JoinHostPort(host, strconv.Itoa(r.ExternalPort)), Protocol: r.Protocol, SNI: r.SNI, Port: r.Port, Problem: problem,
+		})
 	}
 	return all
 }

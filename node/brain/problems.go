@@ -45,7 +45,8 @@ func (b *brain) checkProblems() []app.Finding {
 	const check = "settings and records"
 	var all []app.Finding
 	for _, p := range b.problems() {
-		all = append(all, app.Finding{Check: check, State: app.FindingWarning, Message: p + "; everything else is used without it", Fix: "repair it, or delete it if it isn't needed"})
+		all = append(all, app.Finding{Check: check, State: app.FindingWarning,
+			Message: p + "; everything else is used without it", Fix: "repair it, or delete it if it isn't needed"})
 	}
 	if len(all) == 0 {
 		return []app.Finding{{Check: check, State: app.FindingOK, Message: "all can be used"}}

@@ -175,7 +175,8 @@ func (i routesAPI) RouteStatuses() []app.RouteStatus {
 func (b *brain) syncRoutes(ctx context.Context) error {
 	routes := b.ingress.NewTable(b.cfg.Domain)
 	settled := false
-	feed := b.sched.Subscribe(changes.Key{Kind: changes.Routes}, changes.Key{Kind: changes.Peer}, changes.Key{Kind: changes.Cell}) // cells for allReported
+	// cells for allReported
+	feed := b.sched.Subscribe(changes.Key{Kind: changes.Routes}, changes.Key{Kind: changes.Peer}, changes.Key{Kind: changes.Cell})
 	defer feed.Close()
 	var reached map[string]netip.Prefix
 	began, late := time.Now(), time.After(missingCellTimeout)

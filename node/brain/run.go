@@ -51,11 +51,16 @@ type SimulatedCells func() ([]app.Cell, <-chan struct{})
 
 // RunSimulation is Run with additional simulated cells, and without a private
 // network.
-func RunSimulation(ctx context.Context, cells SimulatedCells, cfg config.BrainConfig, version string, log *slog.Logger, ready func(Ready)) error {
+func RunSimulation(
+	ctx context.Context, cells SimulatedCells, cfg config.BrainConfig, version string, log *slog.Logger, ready func(Ready),
+) error {
 	return runAlone(ctx, cells, nil, cfg, version, log, ready)
 }
 
-func runAlone(ctx context.Context, cells SimulatedCells, netd routesync.Netd, cfg config.BrainConfig, version string, log *slog.Logger, ready func(Ready)) error {
+func runAlone(
+	ctx context.Context, cells SimulatedCells, netd routesync.Netd,
+	cfg config.BrainConfig, version string, log *slog.Logger, ready func(Ready),
+) error {
 	release, err := run.LockDir(cfg.DataDir)
 	if err != nil {
 		return err

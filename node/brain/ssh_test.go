@@ -20,7 +20,9 @@ func TestSSHTargetsOfLimitedUsers(t *testing.T) {
 	}
 	b := &brain{directory: access.New(nil, users, nil)}
 	noCells := func() ([]app.Cell, <-chan struct{}) { return nil, nil }
-	if b.sched, err = scheduler.New(scheduler.Config{Store: storetest.Open(t), Members: noCells, RestartGrace: time.Minute, Log: slog.New(slog.DiscardHandler)}); err != nil {
+	if b.sched, err = scheduler.New(scheduler.Config{
+		Store: storetest.Open(t), Members: noCells, RestartGrace: time.Minute, Log: slog.New(slog.DiscardHandler),
+	}); err != nil {
 		t.Fatal(err)
 	}
 	for _, name := range []string{"web.shop", "web.zebra"} {

@@ -95,7 +95,9 @@ func (b *brain) updateTunnel(ctx context.Context, applied *control.Config) (stat
 
 // checkTunnel checks that the router of a brain without a cell reaches all cells.
 func (b *brain) checkTunnel() app.Finding {
-	f := app.Finding{Check: "private network of the brain", State: app.FindingWarning, Fix: "run 'lattice install brain' again, or start the brain as root"}
+	f := app.Finding{
+		Check: "private network of the brain", State: app.FindingWarning, Fix: "run 'lattice install brain' again, or start the brain as root",
+	}
 	if problem := b.tunnelProblem.Load(); problem != nil && *problem != "" {
 		f.Message = "its router needs ports of the cells, because there is no tunnel: " + *problem
 		return f

@@ -128,7 +128,8 @@ func (c *Cell) Connect(s *auth.Credentials, members *cluster.Cluster) (err error
 		ID: c.cfg.ID, Host: c.cfg.Advertise, Dir: c.dir("instances"), Runtime: c.runtime, Network: c.net, Volumes: c.volumes,
 		SecretDir: c.dir("secrets"), SecretKey: key,
 		Brain: c.client, LogEvent: c.events.Event, LastLogSeq: c.lastLogSeq, HostStatus: c.hostStatus, HostResources: c.hostResources,
-		Images: c.runtime, ImageAge: c.cfg.ImageAge, DiskFull: doctor.DiskFull(c.cfg.DataDir, c.cfg.ImageDisk), OnChange: c.routes.InstancesChanged.Notify, PrivateNetwork: c.routes.Network, Log: c.log.With("part", "agent"),
+		Images: c.runtime, ImageAge: c.cfg.ImageAge, DiskFull: doctor.DiskFull(c.cfg.DataDir, c.cfg.ImageDisk),
+		OnChange: c.routes.InstancesChanged.Notify, PrivateNetwork: c.routes.Network, Log: c.log.With("part", "agent"),
 	})
 	return nil
 }

@@ -45,7 +45,8 @@ func (c *Cell) evacuate(ctx context.Context) {
 	start := time.Now()
 	c.log.Info("moving instances to other cells before stopping", "cell", c.cfg.ID, "limit", c.cfg.EvacuateTimeout)
 	if err := atomicfile.WriteFile(evacuatedMarker(c.cfg.Common), nil); err != nil {
-		c.log.Warn("can't record the evacuation; after the restart, run `lattice cell undrain` to let the cell accept instances again", "cell", c.cfg.ID, "err", err)
+		c.log.Warn("can't record the evacuation; after the restart, run `lattice cell undrain` to let the cell accept instances again",
+			"cell", c.cfg.ID, "err", err)
 	}
 	if err := c.client.Drain(ctx, c.cfg.ID, 0); err != nil {
 		c.log.Error("can't evacuate the cell, its instances keep running here", "cell", c.cfg.ID, "err", err)
@@ -57,7 +58,8 @@ func (c *Cell) evacuate(ctx context.Context) {
 		left, bound := c.agent.Movable()
 		switch {
 		case left == 0 && bound > 0:
-			c.log.Info("all instances have moved, except those bound to a volume on this cell, which keep running", "cell", c.cfg.ID, "left", bound, "took", time.Since(start))
+			c.log.Info("all instances have moved, except those bound to a volume on this cell, which keep running",
+				"cell", c.cfg.ID, "left", bound, "took", time.Since(start))
 			return
 		case left == 0:
 			c.log.Info("all instances have moved", "cell", c.cfg.ID, "took", time.Since(start))

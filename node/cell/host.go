@@ -57,7 +57,9 @@ type Network interface {
 // OpenHost opens a Host and takes over its running containers. registry returns
 // the URL of the brain's registry and a client for it; it can't be called before
 // the cell has joined.
-type OpenHost func(ctx context.Context, cfg config.CellConfig, registry func() (*url.URL, http.RoundTripper), log *slog.Logger) (Host, error)
+type OpenHost func(
+	ctx context.Context, cfg config.CellConfig, registry func() (*url.URL, http.RoundTripper), log *slog.Logger,
+) (Host, error)
 
 // Containerd is the OpenHost that runs containers on this machine, with
 // containerd and a network of its own.
@@ -69,13 +71,16 @@ func Containerd(ctx context.Context, cfg config.CellConfig, registry func() (*ur
 	if err != nil {
 		return Host{}, err
 	}
-	net, err := network.Open(network.Config{Name: installationID(cfg.Common), Dir: dir(cfg.Common, "network"), Log: log.With("part", "network")})
+	net, err := network.Open(network.Config{
+		Name: installationID(cfg.Common), Dir: dir(cfg.Common, "network"), Log: log.With("part", "network"),
+	})
 	if err != nil {
 		return Host{}, err
 	}
 	rt, err := containerd.Open(ctx, containerd.Config{
 		Root: dir(cfg.Common, "containerd"), State: cfg.StateDir, Bin: bin, LogRoot: dir(cfg.Common, "logs"), Network: net,
-		Address: cfg.Containerd, Registry: registry, BuildCacheMB: cfg.BuildCacheMB, Bundled: BundledImages(), Log: log.With("part", "containerd"),
+		Address: cfg.Containerd, Registry: registry, BuildCacheMB: cfg.BuildCacheMB,
+		Bundled: BundledImages(), Log: log.With("part", "containerd"),
 	})
 	if err != nil {
 		return Host{}, errors.Join(err, net.Close())

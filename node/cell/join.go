@@ -100,7 +100,8 @@ func (c *Cell) joinWithToken(ctx context.Context, s *auth.Credentials, j auth.Cr
 // openGossip opens the cluster membership of a cell that has joined.
 func (c *Cell) openGossip(j auth.CredentialsFile) (*cluster.Cluster, error) {
 	members, err := cluster.New(cluster.Config{
-		Name: c.cfg.ID, Bind: c.cfg.Gossip, ProbeInterval: c.cfg.ProbeInterval, Advertise: c.cfg.Advertise, PeersFile: filepath.Join(c.cfg.DataDir, "peers.json"),
+		Name: c.cfg.ID, Bind: c.cfg.Gossip, ProbeInterval: c.cfg.ProbeInterval,
+		Advertise: c.cfg.Advertise, PeersFile: filepath.Join(c.cfg.DataDir, "peers.json"),
 		Keys: j.Keyring.Keys, Label: j.Cluster, Meta: Meta(c.cfg, c.version), Log: c.log.With("part", "gossip"),
 	})
 	if err != nil {

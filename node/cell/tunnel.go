@@ -18,7 +18,8 @@ import (
 func OpenNetd(c config.Common, log *slog.Logger) (routesync.Netd, error) {
 	p := &control.Process{Dir: netdDir(c), Log: log.With("part", "private network")}
 	var caps [2]unix.CapUserData
-	if err := unix.Capget(&unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}, &caps[0]); err != nil || caps[0].Effective&(1<<unix.CAP_NET_ADMIN) == 0 {
+	if err := unix.Capget(&unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}, &caps[0]); err != nil ||
+		caps[0].Effective&(1<<unix.CAP_NET_ADMIN) == 0 {
 		return p, err
 	}
 	var err error

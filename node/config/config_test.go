@@ -370,7 +370,8 @@ func TestEvacuation(t *testing.T) {
 		}
 	}
 	t.Setenv("LATTICE_EVACUATE_ON_STOP", "perhaps")
-	if _, err := config.Cell(parsed(t, config.AddCellFlags, "--join", "b", "--token", "t"), ""); err == nil || !strings.Contains(err.Error(), `"perhaps" is not true or false`) {
+	if _, err := config.Cell(parsed(t, config.AddCellFlags, "--join", "b", "--token", "t"), ""); err == nil ||
+		!strings.Contains(err.Error(), `"perhaps" is not true or false`) {
 		t.Errorf("got %v", err)
 	}
 }

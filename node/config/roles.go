@@ -88,7 +88,8 @@ func (r *reader) brain(common Common) BrainConfig {
 		Receptor:         r.boolean("receptor"),
 		MaxBuildSourceMB: r.number("max-build-source-mb", 1<<20),
 
-		LogRetention: r.duration("log-retention", time.Hour, 10*365*24*time.Hour), LogAppMB: r.numberFrom("log-app-mb", 1, math.MaxInt32), LogTotalMB: r.numberFrom("log-total-mb", 1, math.MaxInt32),
+		LogRetention: r.duration("log-retention", time.Hour, 10*365*24*time.Hour),
+		LogAppMB:     r.numberFrom("log-app-mb", 1, math.MaxInt32), LogTotalMB: r.numberFrom("log-total-mb", 1, math.MaxInt32),
 		VolumeBackups: r.text("volume-backups"), S3Endpoint: r.text("s3-endpoint"), S3Credentials: r.text("s3-credentials"),
 	}
 	if b.VolumeBackups == "" {

@@ -131,7 +131,9 @@ func (m *Images) checkImageAllowed(image string) error {
 	need := app.App{Spec: app.Spec{Image: image, Digest: "any"}}.RequiredFeature()
 	for _, f := range m.sched.Features() {
 		if f.Name == need && !f.Enabled {
-			return app.Invalid("the image %s is from another registry, but the feature %s is disabled: use a bundled image or one that was pushed to the cluster (see 'ltc images'), or ask an administrator to run 'ltc feature enable %s'", image, need, need)
+			return app.Invalid("the image %s is from another registry, but the feature %s is disabled: use a bundled image or "+
+				"one that was pushed to the cluster (see 'ltc images'), or ask an administrator to run 'ltc feature enable %s'",
+				image, need, need)
 		}
 	}
 	return nil
@@ -221,7 +223,9 @@ func (m *Images) Images(ctx context.Context) ([]app.StoredImage, error) {
 
 // Prune also tells all cells to delete their unused images.
 func (m *Images) Prune(ctx context.Context, r api.PruneRequest) (app.PruneResult, error) {
-	p, err := m.Registry.Prune(ctx, registry.PruneOptions{UnusedFor: time.Duration(r.UnusedFor), IncludePushed: r.IncludePushed, Name: r.Image, Digest: r.Digest, DryRun: r.DryRun})
+	p, err := m.Registry.Prune(ctx, registry.PruneOptions{
+		UnusedFor: time.Duration(r.UnusedFor), IncludePushed: r.IncludePushed, Name: r.Image, Digest: r.Digest, DryRun: r.DryRun,
+	})
 	p.Cells = []string{}
 	if err != nil || r.Image != "" {
 		return p, err

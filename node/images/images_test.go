@@ -48,7 +48,8 @@ func TestPin(t *testing.T) {
 	}
 	defer m.Registry.Close()
 
-	if a, _, err := m.Pin(ctx, OwnerApp+"hello", app.App{Spec: app.Spec{Image: "lattice/hello:latest", Digest: "any"}}); err != nil || a.Digest != "" {
+	if a, _, err := m.Pin(ctx, OwnerApp+"hello", app.App{Spec: app.Spec{Image: "lattice/hello:latest", Digest: "any"}}); err != nil ||
+		a.Digest != "" {
 		t.Errorf("a bundled image has the digest %q, %v", a.Digest, err)
 	}
 	a, _, err := m.Pin(ctx, OwnerApp+"db", app.App{Name: "db", Spec: app.Spec{Image: ref.String()}}.WithDefaults())

@@ -28,7 +28,8 @@ func TestAccessFormats(t *testing.T) {
 		t.Fatal(err)
 	}
 	var got map[string]any
-	if err := json.Unmarshal(form(nil, access("web", at)), &got); err != nil || got["target"] != access("web", at).Target || got["code"] != 200.0 {
+	if err := json.Unmarshal(form(nil, access("web", at)), &got); err != nil ||
+		got["target"] != access("web", at).Target || got["code"] != 200.0 {
 		t.Errorf("json: got %v, %v", got, err)
 	}
 	for _, bad := range []string{"{colour}", "{code", "{}"} {

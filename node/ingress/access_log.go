@@ -152,7 +152,9 @@ func appendAccessText(b []byte, a *router.AccessEntry) []byte {
 	} else {
 		b = append(b, '-')
 	}
-	for _, f := range [][2]string{{"referer", a.Referer}, {"agent", a.UserAgent}, {"forwarded_for", a.ForwardedFor}, {"request_id", a.ID}, {"failure", a.Error}} {
+	for _, f := range [][2]string{
+		{"referer", a.Referer}, {"agent", a.UserAgent}, {"forwarded_for", a.ForwardedFor}, {"request_id", a.ID}, {"failure", a.Error},
+	} {
 		if f[1] != "" {
 			b = append(b, ' ')
 			b = append(b, f[0]...)

@@ -49,7 +49,8 @@ func TestAccessLog(t *testing.T) {
 		}
 		got = logstest.All(t, store, "web")
 		loss := got[len(got)-1]
-		if len(got) != accessBurst+2 || !loss.IsDropNotice() || loss.Text != fmt.Sprintf("%d requests not logged: the limit is 100 per second", 5000-accessBurst) {
+		if len(got) != accessBurst+2 || !loss.IsDropNotice() ||
+			loss.Text != fmt.Sprintf("%d requests not logged: the limit is 100 per second", 5000-accessBurst) {
 			t.Errorf("%d lines; the last is %q", len(got), loss.Text)
 		}
 		for i := 1; i < len(got); i++ {

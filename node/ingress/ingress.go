@@ -85,7 +85,8 @@ func (in *Ingress) Open(dir string, own func(name string) (*tls.Certificate, err
 	if in.https.ln != nil {
 		in.openCertificates(dir, own)
 	}
-	o := router.Options{Log: in.log.With("part", "router"), TrustedProxies: in.cfg.TrustedProxies, ProxyProtocol: in.cfg.ProxyProtocol, OnUnreachable: in.OnUnreachable, Ports: in.RouterPorts()}
+	o := router.Options{Log: in.log.With("part", "router"), TrustedProxies: in.cfg.TrustedProxies,
+		ProxyProtocol: in.cfg.ProxyProtocol, OnUnreachable: in.OnUnreachable, Ports: in.RouterPorts()}
 	o.OwnHost, o.OwnHandler = in.OwnHost, in.OwnHandler
 	if in.https.ln != nil {
 		o.ACMEChallenge = in.https.certs.Challenge
@@ -96,7 +97,8 @@ func (in *Ingress) Open(dir string, own func(name string) (*tls.Certificate, err
 			in.leaveOut(err)
 		}
 	}
-	ports := l4proxy.Config{Host: listenHost(in.httpLn), Ports: in.RouterPorts(), Local: in.IsLocal, OnUnreachable: in.OnUnreachable, Log: in.log.With("part", "TCP and UDP routes")}
+	ports := l4proxy.Config{Host: listenHost(in.httpLn), Ports: in.RouterPorts(), Local: in.IsLocal,
+		OnUnreachable: in.OnUnreachable, Log: in.log.With("part", "TCP and UDP routes")}
 	if in.cfg.AccessLog {
 		format, err := newAccessFormat(in.cfg.AccessFormat)
 		if err != nil {

@@ -76,7 +76,8 @@ func (p Plan) Check() error {
 		return err
 	}
 	if have != "" && have != p.Role && !(have == RoleBrain && p.Role == RoleUp) {
-		return app.Invalid("lattice is installed here as %s and can't be changed to %s without losing running apps; run `lattice uninstall` first", have, p.Role)
+		return app.Invalid(
+			"lattice is installed here as %s and can't be changed to %s without losing running apps; run `lattice uninstall` first", have, p.Role)
 	}
 	return nil
 }
@@ -140,7 +141,8 @@ func (p Plan) Apply(ctx context.Context, say func(format string, args ...any)) (
 	if err := p.startTunnel(ctx, len(wrote) > 0); err != nil {
 		return true, err
 	}
-	started, err := p.startService(ctx, slices.ContainsFunc(wrote, func(path string) bool { return path != firewallFile && path != firewallPath }), say)
+	started, err := p.startService(ctx,
+		slices.ContainsFunc(wrote, func(path string) bool { return path != firewallFile && path != firewallPath }), say)
 	return len(wrote) > 0 || started, err
 }
 
@@ -228,7 +230,9 @@ func (p Plan) RemoveJoin() error {
 // SaveClientAccess saves the token and the CA certificate that clients need in
 // ConfigDir.
 func SaveClientAccess(token, ca string) error {
-	for _, f := range []File{{Path: ConfigDir + "/token", Mode: 0o600, Text: token + "\n"}, {Path: ConfigDir + "/ca.crt", Mode: 0o644, Text: ca}} {
+	for _, f := range []File{
+		{Path: ConfigDir + "/token", Mode: 0o600, Text: token + "\n"}, {Path: ConfigDir + "/ca.crt", Mode: 0o644, Text: ca},
+	} {
 		if _, err := f.writeIfChanged(); err != nil {
 			return err
 		}

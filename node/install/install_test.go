@@ -34,10 +34,12 @@ func text(t *testing.T, p Plan, path string) string {
 func TestUnitLetsContainersLive(t *testing.T) {
 	// These give each start of the service a mount namespace of its own: a
 	// restarted lattice would not see the containers' mounts any more.
-	namespaces := []string{"ProtectSystem", "PrivateTmp", "ProtectHome", "PrivateDevices", "ReadWritePaths", "ProtectKernelTunables", "ProtectControlGroups", "ProtectHostname"}
+	namespaces := []string{"ProtectSystem", "PrivateTmp", "ProtectHome", "PrivateDevices",
+		"ReadWritePaths", "ProtectKernelTunables", "ProtectControlGroups", "ProtectHostname"}
 	for _, role := range []string{RoleCell, RoleUp} {
 		unit := text(t, plan(role), unitPath)
-		for _, want := range []string{"KillMode=process\n", "Delegate=yes\n", "FileDescriptorStoreMax=", "ExecStart=/usr/local/bin/lattice " + role + " --config /etc/lattice/lattice.yaml\n"} {
+		for _, want := range []string{"KillMode=process\n", "Delegate=yes\n", "FileDescriptorStoreMax=", "ExecStart=/usr/local/bin/lattice " +
+			role + " --config /etc/lattice/lattice.yaml\n"} {
 			if !strings.Contains(unit, want) {
 				t.Errorf("%s: no %q", role, want)
 			}
@@ -48,11 +50,13 @@ func TestUnitLetsContainersLive(t *testing.T) {
 			}
 		}
 	}
-	if tunnel := text(t, plan(RoleBrain), tunnelPath); !strings.Contains(tunnel, "\nCapabilityBoundingSet=CAP_NET_ADMIN\n") || !strings.Contains(tunnel, "ReadWritePaths=/var/lib/lattice /run\n") {
+	if tunnel := text(t, plan(RoleBrain), tunnelPath); !strings.Contains(tunnel, "\nCapabilityBoundingSet=CAP_NET_ADMIN\n") ||
+		!strings.Contains(tunnel, "ReadWritePaths=/var/lib/lattice /run\n") {
 		t.Errorf("the tunnel's unit is\n%s", tunnel)
 	}
 	unit := text(t, plan(RoleBrain), unitPath)
-	for _, want := range append(namespaces, "CapabilityBoundingSet=CAP_NET_BIND_SERVICE\n", "SystemCallFilter", "MemoryDenyWriteExecute", "ReadWritePaths=/var/lib/lattice\n") {
+	for _, want := range append(namespaces, "CapabilityBoundingSet=CAP_NET_BIND_SERVICE\n",
+		"SystemCallFilter", "MemoryDenyWriteExecute", "ReadWritePaths=/var/lib/lattice\n") {
 		if !strings.Contains(unit, want) {
 			t.Errorf("a brain has no %s", want)
 		}
@@ -73,7 +77,8 @@ func TestConfigHasWhatWasChosen(t *testing.T) {
 	p := plan(RoleCell)
 	p.Join = &Join{Brain: "10.0.0.2:7443", Token: "lat1.secret"}
 	got := text(t, p, ConfigFile)
-	if !strings.HasSuffix(got, "domain: \"apps.\\\"example\"\njoin: \"10.0.0.2:7443\"\ntoken-file: \"/etc/lattice/join-token\"\n") || strings.Contains(got, "secret") {
+	if !strings.HasSuffix(got, "domain: \"apps.\\\"example\"\njoin: \"10.0.0.2:7443\"\ntoken-file: \"/etc/lattice/join-token\"\n") ||
+		strings.Contains(got, "secret") {
 		t.Errorf("got\n%s", got)
 	}
 }
@@ -88,8 +93,10 @@ func TestFirewallOpensOnlyWhatIsNeeded(t *testing.T) {
 		has, not []string
 		router   []int
 	}{
-		{RoleBrain, []string{gossip, router, tunnel, "tcp dport 7443", "{ tcp, udp } th dport { 22 }"}, []string{"61000", "forward", "lat-"}, []int{443, 80}},
-		{RoleCell, []string{gossip, apps, tunnel, "chain forward", `iifname "lat-*" meta l4proto { tcp, udp } th dport 53 accept`}, []string{"7443", "443 }"}, nil},
+		{RoleBrain, []string{gossip, router, tunnel, "tcp dport 7443", "{ tcp, udp } th dport { 22 }"},
+			[]string{"61000", "forward", "lat-"}, []int{443, 80}},
+		{RoleCell, []string{gossip, apps, tunnel, "chain forward", `iifname "lat-*" meta l4proto { tcp, udp } th dport 53 accept`},
+			[]string{"7443", "443 }"}, nil},
 		{RoleCell, []string{gossip, apps, router}, []string{"7443"}, []int{443, 80}},
 		{RoleUp, []string{gossip, router, apps, tunnel, "tcp dport 7443"}, nil, []int{443, 80}},
 	} {

@@ -77,7 +77,9 @@ func TestStartingInstances(t *testing.T) {
 }
 
 func TestJoinAfterRestart(t *testing.T) {
-	members, err := cluster.New(cluster.Config{Name: "a", Bind: "127.0.0.1:0", Keys: [][]byte{make([]byte, 32)}, Log: slog.New(slog.DiscardHandler)})
+	members, err := cluster.New(cluster.Config{
+		Name: "a", Bind: "127.0.0.1:0", Keys: [][]byte{make([]byte, 32)}, Log: slog.New(slog.DiscardHandler),
+	})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -33,7 +33,8 @@ func (p *PrivateNetwork) logRefused(ctx context.Context) error {
 			}
 			lines[in.ID]++
 			project := app.ProjectOf(in.App)
-			p.logEvent(in.ID, in.App, in.Index, app.SourceCell, fmt.Sprintf("refused a connection to %v/%s, which the rules of the project %s don't allow", c.To, c.Protocol, project))
+			p.logEvent(in.ID, in.App, in.Index, app.SourceCell,
+				fmt.Sprintf("refused a connection to %v/%s, which the rules of the project %s don't allow", c.To, c.Protocol, project))
 		}
 	}
 	return nil

@@ -113,7 +113,9 @@ func Open(c Config, sockets *systemd.Sockets) (*Sync, error) {
 }
 
 // Connect must be called before AddParts. logEvent adds a line to the log of an instance.
-func (rs *Sync) Connect(brain *client.Client, members *cluster.Cluster, logEvent func(stream, name string, index int, source, text string)) {
+func (rs *Sync) Connect(brain *client.Client, members *cluster.Cluster, logEvent func(
+	stream, name string, index int, source, text string,
+)) {
 	rs.client, rs.Network.members, rs.Network.logEvent = brain, members, logEvent
 }
 
@@ -419,7 +421,8 @@ func (rs *Sync) persistTable(ctx context.Context) error {
 
 func (rs *Sync) saveTable() error {
 	rs.mu.Lock()
-	was := app.RouteUpdate{Version: rs.version, Full: true, Domain: rs.domain, Apps: slices.Collect(maps.Values(rs.apps)), Peers: rs.peers, Network: rs.Network.cell()}
+	was := app.RouteUpdate{Version: rs.version, Full: true, Domain: rs.domain,
+		Apps: slices.Collect(maps.Values(rs.apps)), Peers: rs.peers, Network: rs.Network.cell()}
 	rs.mu.Unlock()
 	return atomicfile.WriteJSON(rs.tableFile(), was)
 }

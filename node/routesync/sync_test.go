@@ -12,7 +12,9 @@ func TestLocalInstancesOverrideBrain(t *testing.T) {
 		return app.Instance{ID: id, App: "web", Cell: cell, GUID: guid, State: app.Running}
 	}
 	status := app.Status{App: app.App{Name: "web", Spec: app.Spec{Image: "x", Env: map[string]string{"KEY": "secret"}, Ports: []int{8080}}},
-		Instances: []app.Instance{in("p1", "c1", "old"), in("p2", "c2", "g2"), in("p3", "c1", "gone"), {App: "web", Index: 3, State: app.Unclaimed}}}
+		Instances: []app.Instance{
+			in("p1", "c1", "old"), in("p2", "c2", "g2"), in("p3", "c1", "gone"), {App: "web", Index: 3, State: app.Unclaimed},
+		}}
 	status.Instances[0].Draining = true
 	r := status.RouteConfig()
 	if len(r.Instances) != 3 || r.Status().App.Env != nil || r.Status().App.Ports[0] != 8080 {

@@ -23,7 +23,8 @@ func LockDir(dir string) (release func(), err error) {
 	err = syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
 	if errors.Is(err, syscall.EWOULDBLOCK) {
 		pid := LockOwner(dir)
-		return nil, errors.Join(fmt.Errorf("lattice is already running with the data directory %s (process %d); stop it with `lattice down`", dir, pid), f.Close())
+		return nil, errors.Join(
+			fmt.Errorf("lattice is already running with the data directory %s (process %d); stop it with `lattice down`", dir, pid), f.Close())
 	}
 	if err == nil {
 		err = errors.Join(f.Truncate(0), errOf(f.WriteAt([]byte(strconv.Itoa(os.Getpid())), 0)))

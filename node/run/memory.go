@@ -74,7 +74,8 @@ func trimExecutable() {
 	for line := range strings.Lines(string(maps)) {
 		var from, to uintptr
 		var perms string
-		if _, err := fmt.Sscanf(line, "%x-%x %s", &from, &to, &perms); err != nil || perms[1] == 'w' || !strings.HasSuffix(strings.TrimSpace(line), exe) {
+		if _, err := fmt.Sscanf(line, "%x-%x %s", &from, &to, &perms); err != nil ||
+			perms[1] == 'w' || !strings.HasSuffix(strings.TrimSpace(line), exe) {
 			continue
 		}
 		_, _, _ = unix.Syscall(unix.SYS_MADVISE, from, to-from, unix.MADV_DONTNEED) // only advice, so errors don't matter

@@ -48,7 +48,8 @@ func (a Copier) BackUpVolume(ctx context.Context, id string, stop bool, progress
 		defer release()
 	}
 	now := time.Now().UTC()
-	b := app.VolumeBackup{Name: app.VolumeDir(strings.ReplaceAll(now.Format("20060102t150405.000z"), ".", ""), v.VolumeKey), Volume: v.VolumeKey, At: now, Cell: v.Cell, Bytes: a.size(id)}
+	b := app.VolumeBackup{Name: app.VolumeDir(strings.ReplaceAll(now.Format("20060102t150405.000z"), ".", ""), v.VolumeKey),
+		Volume: v.VolumeKey, At: now, Cell: v.Cell, Bytes: a.size(id)}
 	err = a.send(ctx, v, !stop, progress, func(r io.Reader) error {
 		b, err = a.backups.Save(ctx, b, r)
 		return err
@@ -78,7 +79,9 @@ func (a Copier) RemoveBackup(ctx context.Context, name string) error {
 
 // RestoreVolume makes a volume from a backup, in place of the one that there may be. The zero key is that of
 // the backup. An empty cell is the one that has the volume, or had it. It returns where the volume is.
-func (a Copier) RestoreVolume(ctx context.Context, name string, key app.VolumeKey, cell string, progress func(app.VolumeProgress)) (string, error) {
+func (a Copier) RestoreVolume(
+	ctx context.Context, name string, key app.VolumeKey, cell string, progress func(app.VolumeProgress),
+) (string, error) {
 	b, archive, err := a.backups.Open(ctx, name)
 	if err != nil {
 		return "", err
@@ -163,7 +166,9 @@ func (a Copier) checkCell(id string) error {
 }
 
 // send calls use with the packed content of a volume.
-func (a Copier) send(ctx context.Context, v app.StoredVolume, pause bool, progress func(app.VolumeProgress), use func(io.Reader) error) error {
+func (a Copier) send(
+	ctx context.Context, v app.StoredVolume, pause bool, progress func(app.VolumeProgress), use func(io.Reader) error,
+) error {
 	link, err := a.open(ctx, v, app.SessionSendVolume, pause)
 	if err != nil {
 		return err
@@ -198,7 +203,8 @@ func (a Copier) receive(ctx context.Context, v app.StoredVolume, content io.Read
 
 func (a Copier) open(ctx context.Context, v app.StoredVolume, kind app.SessionKind, pause bool) (*exec.Session, error) {
 	return a.broker.Open(ctx, ctx, app.SessionSpec{
-		Actor: app.ActorFromContext(ctx), NoEvents: true, Target: app.Instance{App: "volume " + v.VolumeKey.String(), Cell: v.Cell, Index: app.NoIndex},
+		Actor: app.ActorFromContext(ctx), NoEvents: true,
+		Target:  app.Instance{App: "volume " + v.VolumeKey.String(), Cell: v.Cell, Index: app.NoIndex},
 		Request: app.SessionRequest{Kind: kind, Volume: &app.VolumeTransfer{ID: v.ID, Key: v.VolumeKey, Pause: pause}},
 	})
 }

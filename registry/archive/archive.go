@@ -91,7 +91,8 @@ func eachFile(path string, fn func(*tar.Header, io.Reader) error) error {
 		case errors.Is(err, io.EOF):
 			return nil
 		case err != nil:
-			return app.Invalid("%s can't be read as an image: %v; it must be an uncompressed archive written by 'docker save', or an OCI archive", path, err)
+			return app.Invalid("%s can't be read as an image: %v; it must be an uncompressed archive written by 'docker save', or an OCI archive",
+				path, err)
 		}
 	}
 }
@@ -268,7 +269,9 @@ func (i *Image) Push(ctx context.Context, to Remote) (digest string, err error) 
 
 // options returns the options for one transfer. The caller must call done after it.
 func (to Remote) options(ctx context.Context) (opts []remote.Option, done func()) {
-	opts = []remote.Option{remote.WithContext(ctx), remote.WithTransport(to.Transport), remote.WithAuth(&authn.Basic{Username: "lattice", Password: to.Token})}
+	opts = []remote.Option{
+		remote.WithContext(ctx), remote.WithTransport(to.Transport), remote.WithAuth(&authn.Basic{Username: "lattice", Password: to.Token}),
+	}
 	if to.Progress == nil {
 		return opts, func() {}
 	}

@@ -87,7 +87,9 @@ func TestOpen(t *testing.T) {
 		{"one of several", docker(t, "a:1", "b:1"), "b:1", "b:1", ""},
 		{"which of several", docker(t, "a:1", "b:1"), "", "", "has several images"},
 		{"OCI", oci(t, map[string]string{"org.opencontainers.image.ref.name": "web:1"}), "", "web:1", ""},
-		{"OCI, of BuildKit", oci(t, map[string]string{"org.opencontainers.image.ref.name": "1", "io.containerd.image.name": "docker.io/library/web:1"}), "", "web:1", ""},
+		{"OCI, of BuildKit",
+			oci(t, map[string]string{"org.opencontainers.image.ref.name": "1", "io.containerd.image.name": "docker.io/library/web:1"}),
+			"", "web:1", ""},
 		{"OCI, without a name", oci(t, nil), "", "", ""},
 		{"no archive", "archive_test.go", "", "", "can't be read as an image"},
 	} {
@@ -126,7 +128,9 @@ func TestPush(t *testing.T) {
 		defer img.Close()
 		for round, want := range []bool{true, false} {
 			var sent atomic.Int64
-			to := archive.Remote{Host: host, Repo: "x/web:1", Token: "t", Transport: remote.DefaultTransport, Progress: func(done, _ int64) { sent.Store(done) }}
+			to := archive.Remote{
+				Host: host, Repo: "x/web:1", Token: "t", Transport: remote.DefaultTransport, Progress: func(done, _ int64) { sent.Store(done) },
+			}
 			dgst, err := img.Push(t.Context(), to)
 			if err != nil || !strings.HasPrefix(dgst, "sha256:") {
 				t.Fatalf("push: %q %v", dgst, err)
@@ -148,7 +152,9 @@ func TestPush(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer img.Close()
-	if _, err := img.Push(t.Context(), archive.Remote{Host: host, Repo: "NIX", Transport: remote.DefaultTransport}); !errors.Is(err, app.ErrInvalid) {
+	if _, err := img.Push(t.Context(), archive.Remote{
+		Host: host, Repo: "NIX", Transport: remote.DefaultTransport,
+	}); !errors.Is(err, app.ErrInvalid) {
 		t.Errorf("a bad name: %v", err)
 	}
 }
@@ -165,7 +171,8 @@ func FuzzOpen(f *testing.F) {
 		f.Add(b[:len(b)/2])
 	}
 	for _, h := range []tar.Header{
-		{Name: "../../evil", Typeflag: tar.TypeReg}, {Name: "/evil", Typeflag: tar.TypeReg}, {Name: "blobs", Linkname: "/", Typeflag: tar.TypeSymlink}, {Name: "blobs/../../evil", Typeflag: tar.TypeDir},
+		{Name: "../../evil", Typeflag: tar.TypeReg}, {Name: "/evil", Typeflag: tar.TypeReg},
+		{Name: "blobs", Linkname: "/", Typeflag: tar.TypeSymlink}, {Name: "blobs/../../evil", Typeflag: tar.TypeDir},
 	} {
 		var b bytes.Buffer
 		w := tar.NewWriter(&b)

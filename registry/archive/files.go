@@ -78,7 +78,8 @@ func packFiles(write func(io.Writer) error) (Files, error) {
 		return Files{}, err
 	}
 	// The text must never change: the same files would get another digest.
-	manifest := fmt.Appendf(nil, `{"schemaVersion":2,"mediaType":"%s","config":{"mediaType":"application/vnd.oci.empty.v1+json","digest":"%s","size":%d},"layers":[{"mediaType":"%s","digest":"%s","size":%d}]}`,
+	manifest := fmt.Appendf(nil, `{"schemaVersion":2,"mediaType":"%s","config":{"mediaType":"application/vnd.oci.empty.v1+json",`+
+		`"digest":"%s","size":%d},"layers":[{"mediaType":"%s","digest":"%s","size":%d}]}`,
 		types.OCIManifestSchema1, config, len(emptyConfig), types.OCIUncompressedLayer, layer, size)
 	image, _, err := v1.SHA256(bytes.NewReader(manifest))
 	return Files{Digest: image.String(), Bytes: size, manifest: manifest, layer: layer, write: write}, err

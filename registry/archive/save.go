@@ -21,7 +21,8 @@ func Save(ctx context.Context, from Remote, file string) (err error) {
 	if err != nil {
 		return app.Invalid("invalid image name %q: %v", from.Repo, err)
 	}
-	img, err := remote.Image(ref, remote.WithContext(ctx), remote.WithTransport(from.Transport), remote.WithAuth(&authn.Basic{Username: "lattice", Password: from.Token}))
+	img, err := remote.Image(ref, remote.WithContext(ctx), remote.WithTransport(from.Transport),
+		remote.WithAuth(&authn.Basic{Username: "lattice", Password: from.Token}))
 	if err != nil {
 		return fmt.Errorf("get %s: %w", from.Repo, err)
 	}

@@ -128,7 +128,8 @@ func (i *acmeIssuer) obtain(hello *tls.ClientHelloInfo, name string) (<-chan str
 	}
 	switch at, failed := i.failedAt[name]; {
 	case failed && time.Since(at) < failureBackoff:
-		return nil, fmt.Errorf("requesting a certificate for %s failed %s ago, waiting before the next attempt", name, time.Since(at).Round(time.Second))
+		return nil, fmt.Errorf("requesting a certificate for %s failed %s ago, waiting before the next attempt",
+			name, time.Since(at).Round(time.Second))
 	case len(i.pending) >= maxPending:
 		return nil, errors.New("too many certificates are being requested")
 	case i.ctx.Err() != nil:

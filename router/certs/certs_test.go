@@ -125,7 +125,9 @@ func TestBadFilesDontAffectOthers(t *testing.T) {
 		return cert.Leaf
 	}
 	all := strings.Join(c.Problems(), "\n")
-	for _, want := range []string{path("shop.key") + " can't be used: open", path("mail.key") + " can't be used: tls: private key does not match"} {
+	for _, want := range []string{
+		path("shop.key") + " can't be used: open", path("mail.key") + " can't be used: tls: private key does not match",
+	} {
 		if !strings.Contains(all, want) {
 			t.Errorf("got the problems %s, want one with %q", all, want)
 		}
@@ -208,7 +210,9 @@ func startRouter(t *testing.T, dir string, plain, secure net.Listener, url strin
 	r = router.New(router.Options{ACMEChallenge: c.Challenge})
 	table := router.NewTableBuilder("lab", router.Ports{}, nil)
 	table.Set(&app.Status{
-		App: app.App{Name: "shop", Routing: app.Routing{Routes: []app.Route{{Host: "shop.example.com"}, {Host: "www.example.com"}, {Host: "*.wild.example.com"}}}},
+		App: app.App{Name: "shop", Routing: app.Routing{
+			Routes: []app.Route{{Host: "shop.example.com"}, {Host: "www.example.com"}, {Host: "*.wild.example.com"}},
+		}},
 		Instances: []app.Instance{{
 			App: "shop", State: app.Running, Host: "127.0.0.1", Ports: []app.PortMapping{{Container: 80, Host: container}},
 		}},

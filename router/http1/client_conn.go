@@ -272,7 +272,9 @@ func (l *eventLoop) rejectHead(c *clientConn, err error) {
 	switch {
 	case err == message.ErrIncomplete:
 		c.req = message.Head{} // it is still that of the previous request
-		errResp = router.ErrorResponse{Status: http.StatusRequestHeaderFieldsTooLarge, Cause: "header_too_large", Message: "the request header is larger than 64 KiB"}
+		errResp = router.ErrorResponse{
+			Status: http.StatusRequestHeaderFieldsTooLarge, Cause: "header_too_large", Message: "the request header is larger than 64 KiB",
+		}
 	case errors.Is(err, message.ErrTransferEncoding):
 		errResp.Status = http.StatusNotImplemented
 	case errors.Is(err, message.ErrVersion):

@@ -97,7 +97,8 @@ func (l *eventLoop) openFDs() (err error) {
 		return os.NewSyscallError("pipe2", err)
 	}
 	_, _ = unix.FcntlInt(uintptr(l.splicePipe[1]), unix.F_SETPIPE_SZ, splicePipeSize) // a smaller pipe works too
-	return os.NewSyscallError("epoll_ctl", unix.EpollCtl(l.epollFD, unix.EPOLL_CTL_ADD, l.wakeFD, &unix.EpollEvent{Events: unix.EPOLLIN, Fd: int32(l.wakeFD)}))
+	return os.NewSyscallError("epoll_ctl",
+		unix.EpollCtl(l.epollFD, unix.EPOLL_CTL_ADD, l.wakeFD, &unix.EpollEvent{Events: unix.EPOLLIN, Fd: int32(l.wakeFD)}))
 }
 
 func (l *eventLoop) closeFDs() {

@@ -15,7 +15,8 @@ import (
 // routeRequest finds the route of the current request.
 func (c *clientConn) routeRequest() *router.ErrorResponse {
 	if string(c.req.Method) == "CONNECT" {
-		return &router.ErrorResponse{Status: http.StatusBadRequest, Cause: "connect_refused", Message: "CONNECT is not supported: the router does not open tunnels to other hosts"}
+		return &router.ErrorResponse{Status: http.StatusBadRequest, Cause: "connect_refused",
+			Message: "CONNECT is not supported: the router does not open tunnels to other hosts"}
 	}
 	if errResp := c.normalizeTarget(); errResp != nil {
 		return errResp
@@ -24,12 +25,16 @@ func (c *clientConn) routeRequest() *router.ErrorResponse {
 		return &router.ErrorResponse{Status: http.StatusBadRequest, Cause: "empty_host", Message: "the request has no Host header: send one"}
 	}
 	path, _, _ := bytes.Cut(c.req.Target, []byte("?"))
-	target := router.Target{HTTPS: c.server.scheme == "https", Host: unsafeString(c.req.Host), Path: unsafeString(path), RawPath: unsafeString(path)}
+	target := router.Target{
+		HTTPS: c.server.scheme == "https", Host: unsafeString(c.req.Host), Path: unsafeString(path), RawPath: unsafeString(path),
+	}
 	target.Local = c.local
 	if bytes.IndexByte(path, '%') >= 0 {
 		plain, err := url.PathUnescape(string(path))
 		if err != nil {
-			return &router.ErrorResponse{Status: http.StatusBadRequest, Cause: "bad_request", Message: "the request path has a % that is not followed by two hexadecimal digits"}
+			return &router.ErrorResponse{
+				Status: http.StatusBadRequest, Cause: "bad_request", Message: "the request path has a % that is not followed by two hexadecimal digits",
+			}
 		}
 		target.Path = plain
 	}
@@ -38,7 +43,9 @@ func (c *clientConn) routeRequest() *router.ErrorResponse {
 	}
 	if e := c.req.Get(message.Expect); e != nil && c.req.Minor == 1 {
 		if !message.EqualFold(e.Value, "100-continue") {
-			return &router.ErrorResponse{Status: http.StatusExpectationFailed, Cause: "bad_request", Message: "the only supported expectation is 100-continue"}
+			return &router.ErrorResponse{
+				Status: http.StatusExpectationFailed, Cause: "bad_request", Message: "the only supported expectation is 100-continue",
+			}
 		}
 		c.body.expectContinue = c.req.HasBody()
 	}
@@ -66,7 +73,9 @@ func (c *clientConn) normalizeTarget() *router.ErrorResponse {
 			return nil
 		}
 	}
-	return &router.ErrorResponse{Status: http.StatusBadRequest, Cause: "bad_request", Message: "the request target is neither a path nor a URL"}
+	return &router.ErrorResponse{
+		Status: http.StatusBadRequest, Cause: "bad_request", Message: "the request target is neither a path nor a URL",
+	}
 }
 
 // unsafeString returns b as a string without copying it. The string is valid until
@@ -94,7 +103,8 @@ func (c *clientConn) appendRequestHead(out []byte) []byte {
 			continue
 		}
 		switch f.ID {
-		case message.Other, message.UserAgent, message.Referer, message.AppInstance, message.IdempotencyKey, message.Date, message.ContentLength, message.ContentType:
+		case message.Other, message.UserAgent, message.Referer, message.AppInstance,
+			message.IdempotencyKey, message.Date, message.ContentLength, message.ContentType:
 			if c.req.IsHopByHop(f) {
 				continue
 			}

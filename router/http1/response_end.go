@@ -83,7 +83,10 @@ func (l *eventLoop) startTunnel(c *clientConn, res *message.Head, early []byte) 
 	requested, accepted := c.upgradeHeader(), res.Get(message.Upgrade)
 	if requested == nil || accepted == nil {
 		l.closeUpstream(c)
-		l.respondError(c, &router.ErrorResponse{Status: http.StatusBadGateway, Cause: "endpoint_failure", Message: "the app switched protocols although the client did not ask for it"}, true)
+		l.respondError(c,
+			&router.ErrorResponse{
+				Status: http.StatusBadGateway, Cause: "endpoint_failure", Message: "the app switched protocols although the client did not ask for it",
+			}, true)
 		return
 	}
 	c.proxyReq.Status = res.Status

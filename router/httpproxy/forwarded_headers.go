@@ -47,7 +47,8 @@ func (i requestHeader) ClientIP() netip.Addr {
 }
 
 func (i requestHeader) IsHTTPS() bool {
-	return requestScheme(i.req.in) == "https" || i.req.Router.IsTrustedProxy(i.peerIP()) && router.FirstHeader(i, "X-Forwarded-Proto") == "https"
+	return requestScheme(i.req.in) == "https" ||
+		i.req.Router.IsTrustedProxy(i.peerIP()) && router.FirstHeader(i, "X-Forwarded-Proto") == "https"
 }
 
 func (i requestHeader) RequestURI() string { return i.req.in.URL.RequestURI() }

@@ -87,7 +87,8 @@ func (pr *request) assignOrWait() *router.ErrorResponse {
 // response if there is none, or if the client has no access.
 func (pr *request) assign() *router.ErrorResponse {
 	if pr.in.Method == http.MethodConnect {
-		return &router.ErrorResponse{Status: http.StatusBadRequest, Cause: "connect_refused", Message: "CONNECT is not supported: the router does not open tunnels to other hosts"}
+		return &router.ErrorResponse{Status: http.StatusBadRequest, Cause: "connect_refused",
+			Message: "CONNECT is not supported: the router does not open tunnels to other hosts"}
 	}
 	if pr.in.Host == "" {
 		return &router.ErrorResponse{Status: http.StatusBadRequest, Cause: "empty_host", Message: "the request has no Host header: send one"}

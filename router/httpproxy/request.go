@@ -136,7 +136,9 @@ func (pr *request) handleProxyError(w http.ResponseWriter, _ *http.Request, err 
 	}
 	errResp := router.UpstreamError(err)
 	if pr.in.Context().Err() != nil {
-		errResp = &router.ErrorResponse{Status: router.StatusClientClosedRequest, Cause: "client_gone", Message: "the client disconnected before the response"}
+		errResp = &router.ErrorResponse{
+			Status: router.StatusClientClosedRequest, Cause: "client_gone", Message: "the client disconnected before the response",
+		}
 	}
 	pr.respondError(w, errResp)
 }

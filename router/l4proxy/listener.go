@@ -149,7 +149,8 @@ func (p *Proxy) open(ctx context.Context, wg *sync.WaitGroup, l *listener, addre
 		return
 	}
 	if l.problems[address] != err.Error() && ctx.Err() == nil {
-		p.cfg.Log.Warn("can't open the port of a route: stop the program that uses it, or choose another port for the route", "apps", l.appNames(), "addr", at, "err", err)
+		p.cfg.Log.Warn("can't open the port of a route: stop the program that uses it, or choose another port for the route",
+			"apps", l.appNames(), "addr", at, "err", err)
 	}
 	l.problems[address] = err.Error()
 }

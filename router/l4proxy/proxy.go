@@ -89,8 +89,9 @@ func New(cfg Config) *Proxy {
 	return &Proxy{
 		Balancer: router.NewBalancer(cfg.Log, cfg.OnUnreachable),
 		cfg:      cfg, changed: notify.NewSignal(), localAddresses: localAddresses,
-		dialer: net.Dialer{Timeout: router.DialTimeout, KeepAliveConfig: router.KeepAlive}, sessions: udpSessions{limit: maxUDPSessions, all: map[sessionKey]*session{}},
-		apps: map[string][]route{}, listeners: map[listenerKey]*listener{}, stats: map[routeKey]*routeStats{}, conns: map[*clientConn]bool{},
+		dialer:   net.Dialer{Timeout: router.DialTimeout, KeepAliveConfig: router.KeepAlive},
+		sessions: udpSessions{limit: maxUDPSessions, all: map[sessionKey]*session{}},
+		apps:     map[string][]route{}, listeners: map[listenerKey]*listener{}, stats: map[routeKey]*routeStats{}, conns: map[*clientConn]bool{},
 	}
 }
 
@@ -100,7 +101,9 @@ func (p *Proxy) Set(s *app.Status) {
 	var routes []route
 	for _, r := range s.App.PortRoutes {
 		if r.Protocol != app.TCP || !p.cfg.Ports.Has(r.ExternalPort) {
-			routes = append(routes, route{PortRoute: r, appName: s.App.Name, since: s.App.RouterPorts[r.ExternalPort], backends: p.backends(s.Instances, r), awaited: s.Awaited})
+			routes = append(routes, route{
+				PortRoute: r, appName: s.App.Name, since: s.App.RouterPorts[r.ExternalPort], backends: p.backends(s.Instances, r), awaited: s.Awaited,
+			})
 		}
 	}
 	if len(routes) == 0 {
@@ -186,7 +189,9 @@ func (p *Proxy) addRoute(r route) {
 	l.routes[routeMatch{r.Address, r.SNI}], l.addresses[r.Address] = r, true
 	key := r.key()
 	if p.stats[key] == nil {
-		p.stats[key] = &routeStats{counts: app.PortRouteStats{ExternalPort: r.ExternalPort, Protocol: r.Protocol, Address: r.Address, SNI: r.SNI, App: r.appName}}
+		p.stats[key] = &routeStats{
+			counts: app.PortRouteStats{ExternalPort: r.ExternalPort, Protocol: r.Protocol, Address: r.Address, SNI: r.SNI, App: r.appName},
+		}
 	}
 	p.stats[key].removed = false
 }

@@ -70,7 +70,8 @@ func TestTCPRoutingBySNI(t *testing.T) {
 		if err := conn.Handshake(); err != nil {
 			return "", err
 		}
-		if got := conn.ConnectionState().PeerCertificates[0].DNSNames[0]; !strings.HasSuffix(strings.ToLower(name), strings.TrimPrefix(got, "*")) {
+		if got := conn.ConnectionState().PeerCertificates[0].DNSNames[0]; !strings.HasSuffix(strings.ToLower(name),
+			strings.TrimPrefix(got, "*")) {
 			t.Errorf("%s is answered with the certificate of %s", name, got)
 		}
 		if _, err := io.WriteString(conn, "hello"); err != nil {
@@ -79,7 +80,9 @@ func TestTCPRoutingBySNI(t *testing.T) {
 		b, err := io.ReadAll(conn)
 		return string(b), err
 	}
-	for name, want := range map[string]string{"a.lab": "a.lab", "b.lab": "b.lab", "x.c.lab": "*.c.lab", "x.y.c.lab": "*.c.lab", "A.lab": "a.lab"} {
+	for name, want := range map[string]string{
+		"a.lab": "a.lab", "b.lab": "b.lab", "x.c.lab": "*.c.lab", "x.y.c.lab": "*.c.lab", "A.lab": "a.lab",
+	} {
 		if got, err := ask(name); err != nil || got != want+" got hello" {
 			t.Errorf("%s: got %q, %v, want an answer of %s", name, got, err, want)
 		}
@@ -199,7 +202,8 @@ func TestTCPAccessEntries(t *testing.T) {
 	}
 	conn.Close()
 	a := <-told
-	if a.App != "db" || a.Index != 0 || a.Addr != addr || a.Client != "127.0.0.1" || a.Target != ":"+strconv.Itoa(port) || a.BytesReceived != 5 || a.BytesSent != 5 || a.Error != "" {
+	if a.App != "db" || a.Index != 0 || a.Addr != addr || a.Client != "127.0.0.1" ||
+		a.Target != ":"+strconv.Itoa(port) || a.BytesReceived != 5 || a.BytesSent != 5 || a.Error != "" {
 		t.Errorf("told %+v", *a)
 	}
 

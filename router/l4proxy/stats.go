@@ -26,7 +26,8 @@ func (p *Proxy) RouteStatuses() []app.RouteStatus {
 		for _, r := range l.routes {
 			counts := p.stats[r.key()].snapshot()
 			s := app.RouteStatus{
-				ExternalPort: r.ExternalPort, Protocol: r.Protocol, Address: r.Address, Host: r.SNI, Apps: []string{r.appName}, Options: r.Options(), Problem: l.problem(r.PortRoute),
+				ExternalPort: r.ExternalPort, Protocol: r.Protocol, Address: r.Address, Host: r.SNI,
+				Apps: []string{r.appName}, Options: r.Options(), Problem: l.problem(r.PortRoute),
 				Connections: &counts, Backends: []app.BackendStatus{},
 			}
 			for _, up := range r.upstreams {
@@ -36,7 +37,8 @@ func (p *Proxy) RouteStatuses() []app.RouteStatus {
 		}
 	}
 	slices.SortFunc(all, func(a, b app.RouteStatus) int {
-		return cmp.Or(cmp.Compare(a.ExternalPort, b.ExternalPort), cmp.Compare(a.Protocol, b.Protocol), a.Address.Compare(b.Address), cmp.Compare(a.Host, b.Host))
+		return cmp.Or(cmp.Compare(a.ExternalPort, b.ExternalPort),
+			cmp.Compare(a.Protocol, b.Protocol), a.Address.Compare(b.Address), cmp.Compare(a.Host, b.Host))
 	})
 	return all
 }
@@ -55,7 +57,8 @@ func (p *Proxy) Counts() []app.PortRouteStats {
 		all = append(all, c)
 	}
 	slices.SortFunc(all, func(a, b app.PortRouteStats) int {
-		return cmp.Or(cmp.Compare(a.ExternalPort, b.ExternalPort), cmp.Compare(a.Protocol, b.Protocol), a.Address.Compare(b.Address), cmp.Compare(a.SNI, b.SNI), cmp.Compare(a.App, b.App))
+		return cmp.Or(cmp.Compare(a.ExternalPort, b.ExternalPort), cmp.Compare(a.Protocol, b.Protocol),
+			a.Address.Compare(b.Address), cmp.Compare(a.SNI, b.SNI), cmp.Compare(a.App, b.App))
 	})
 	return all
 }

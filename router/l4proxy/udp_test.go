@@ -37,7 +37,9 @@ func startUDPServer(t *testing.T, at, name string) int {
 func udpApp(r app.PortRoute, addrs ...string) *app.Status {
 	s := &app.Status{App: app.App{Name: "dns", Routing: app.Routing{PortRoutes: []app.PortRoute{r}}}}
 	for i, ip := range addrs {
-		s.Instances = append(s.Instances, app.Instance{App: "dns", Index: i, GUID: "g" + strconv.Itoa(i), State: app.Running, Cell: "here", IP: ip})
+		s.Instances = append(s.Instances, app.Instance{
+			App: "dns", Index: i, GUID: "g" + strconv.Itoa(i), State: app.Running, Cell: "here", IP: ip,
+		})
 	}
 	return s
 }
@@ -154,7 +156,8 @@ func TestUDPLimit(t *testing.T) {
 }
 
 func TestUDPIdleTimeout(t *testing.T) {
-	r := app.PortRoute{ExternalPort: porttest.Reserve(t), Port: startUDPServer(t, "127.0.7.9:0", "a"), Protocol: app.UDP, IdleTimeout: app.Duration(200 * time.Millisecond)}
+	r := app.PortRoute{ExternalPort: porttest.Reserve(t), Port: startUDPServer(t, "127.0.7.9:0", "a"),
+		Protocol: app.UDP, IdleTimeout: app.Duration(200 * time.Millisecond)}
 	p := startUDPProxy(t, "127.0.7.10")
 	p.Set(udpApp(r, "127.0.7.9"))
 	conn := dialUDP(t, "127.0.7.10", r.ExternalPort)

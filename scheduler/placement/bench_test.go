@@ -31,7 +31,8 @@ func emptyCluster(cells, apps, each int) placement.Input {
 		f.Cells[i].Capacity.Containers = 1000
 	}
 	for i := range apps {
-		f.Apps = append(f.Apps, app.App{Name: fmt.Sprint("app", i), Scale: app.Scale{Instances: each}, Spec: app.Spec{MemoryMB: 1 << (i % 3)}, AppStatus: app.AppStatus{Revision: 1}})
+		f.Apps = append(f.Apps, app.App{Name: fmt.Sprint("app", i), Scale: app.Scale{Instances: each},
+			Spec: app.Spec{MemoryMB: 1 << (i % 3)}, AppStatus: app.AppStatus{Revision: 1}})
 	}
 	return f
 }

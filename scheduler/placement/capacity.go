@@ -139,7 +139,8 @@ func (cc *clusterCapacity) load(cell *cellCapacity) uint64 {
 func (c *cellCapacity) loadOf(u *app.Resources) uint64 {
 	of := func(used, all int) float64 { return float64(used) / float64(max(1, all)) }
 	total := &c.Capacity
-	memory, disk, cpu, containers := of(u.MemoryMB, total.MemoryMB), of(u.DiskMB, total.DiskMB), of(u.CPUMilli, total.CPUMilli), of(u.Containers, total.Containers)
+	memory, disk, cpu, containers := of(u.MemoryMB, total.MemoryMB), of(u.DiskMB, total.DiskMB),
+		of(u.CPUMilli, total.CPUMilli), of(u.Containers, total.Containers)
 	return uint64(fullLoad * math.Sqrt((memory*memory+disk*disk+cpu*cpu+containers*containers)/4))
 }
 

@@ -12,7 +12,8 @@ import (
 // explainUnplaceable returns why an app fits on no cell.
 func (p *Planner) explainUnplaceable(spec *app.App) rejection {
 	if p.capacity.startLimitReached() {
-		return rejection{app.CauseTurn, fmt.Sprintf("waits for its turn: %s starting, and no more may at the same time", plural(p.capacity.starting, "instance is", "instances are"))}
+		return rejection{app.CauseTurn, fmt.Sprintf("waits for its turn: %s starting, and no more may at the same time",
+			plural(p.capacity.starting, "instance is", "instances are"))}
 	}
 	key := reasonKey{need: spec.Resources()}
 	if spec.HasConstraints() || len(p.capacity.unfitFor) > 0 {
@@ -123,7 +124,8 @@ func (s *diagnosis) String() string {
 	case s.cells == 0:
 		return "no cell has joined yet"
 	case s.throttled():
-		return fmt.Sprintf("waits for its turn: %s room, but %s starting on each already", plural(s.startLimited, "cell has", "cells have"), plural(s.startLimit, "instance is", "instances are"))
+		return fmt.Sprintf("waits for its turn: %s room, but %s starting on each already",
+			plural(s.startLimited, "cell has", "cells have"), plural(s.startLimit, "instance is", "instances are"))
 	}
 	parts := []string{s.requirements()}
 	for _, k := range resourceKinds() {
@@ -182,7 +184,9 @@ func (s *diagnosis) shortage(k resourceKind) []string {
 	case all == 1:
 		return []string{fmt.Sprintf("%s has %s free", most.ID, k.format(max(0, k.free(most))))}
 	case n < all:
-		return []string{fmt.Sprintf("%d of %d cells have too little %s, at most %s (%s)", n, all, k.name, k.format(max(0, k.free(most))), most.ID)}
+		return []string{
+			fmt.Sprintf("%d of %d cells have too little %s, at most %s (%s)", n, all, k.name, k.format(max(0, k.free(most))), most.ID),
+		}
 	}
 	return []string{fmt.Sprintf("the most any of %d cells has free is %s (%s)", all, k.format(max(0, k.free(most))), most.ID)}
 }

@@ -49,7 +49,9 @@ func TestDryRun(t *testing.T) {
 		}
 	}
 	on := func(index int, cell string, h Health) Instance {
-		return Instance{Placement: app.Placement{ID: fmt.Sprint("p", index), App: "web", Index: index, Cell: cell, Revision: 1}, Health: h, Busy: true}
+		return Instance{
+			Placement: app.Placement{ID: fmt.Sprint("p", index), App: "web", Index: index, Cell: cell, Revision: 1}, Health: h, Busy: true,
+		}
 	}
 	two := []Instance{on(0, "a", Healthy), on(1, "b", Healthy)}
 	for _, tt := range []struct {
@@ -69,7 +71,9 @@ func TestDryRun(t *testing.T) {
 		{"canary", web(2, 2, rolls(app.Canary)), two, "stop 0@a r1, start 0@a r2, keep 1"},
 	} {
 		old := web(1, 2)
-		f := Input{Apps: []app.App{tt.app}, Instances: tt.placed, Cells: slices.Clone(cells), Revisions: map[app.RevisionKey]*app.App{{App: "web", Number: 1}: &old, {App: "web", Number: 2}: &tt.app}}
+		f := Input{Apps: []app.App{tt.app}, Instances: tt.placed, Cells: slices.Clone(cells), Revisions: map[app.RevisionKey]*app.App{
+			{App: "web", Number: 1}: &old, {App: "web", Number: 2}: &tt.app,
+		}}
 		if tt.app.Revision == 1 {
 			f.Revisions = map[app.RevisionKey]*app.App{{App: "web", Number: 1}: &tt.app}
 		}

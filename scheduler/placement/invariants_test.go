@@ -46,7 +46,8 @@ func TestPlanInvariants(t *testing.T) {
 }
 
 func checkInvariants(t *testing.T, seed uint64, o placement.Options) {
-	w := &randomCluster{r: rand.New(rand.NewPCG(seed, 0)), options: o, lastSent: map[string]string{}, volumes: map[app.VolumeKey]string{}, specs: map[app.RevisionKey]*app.App{}}
+	w := &randomCluster{r: rand.New(rand.NewPCG(seed, 0)), options: o, lastSent: map[string]string{},
+		volumes: map[app.VolumeKey]string{}, specs: map[app.RevisionKey]*app.App{}}
 	w.planner = placement.NewPlanner(o, w.specs)
 	for i := range 12 {
 		c := in(cell(fmt.Sprintf("c%02d", i), 256+w.r.IntN(2048)), fmt.Sprint("z", i%3))
@@ -130,10 +131,11 @@ func (w *randomCluster) placedOf(name string) (ps []placement.Instance) {
 func (w *randomCluster) injectFaults() {
 	switch w.r.IntN(6) {
 	case 0:
-		w.apps = append(w.apps, app.App{Name: fmt.Sprint("app", w.round), AppStatus: app.AppStatus{Revision: 1}, Scale: app.Scale{Instances: w.r.IntN(6)}, Spec: app.Spec{
-			MemoryMB: w.r.IntN(300), DiskMB: w.r.IntN(100),
-			CPUMilli: w.r.IntN(1000), PlacementRules: w.randomRules(), Volumes: w.randomVolumes(),
-		}})
+		w.apps = append(w.apps, app.App{Name: fmt.Sprint("app", w.round),
+			AppStatus: app.AppStatus{Revision: 1}, Scale: app.Scale{Instances: w.r.IntN(6)}, Spec: app.Spec{
+				MemoryMB: w.r.IntN(300), DiskMB: w.r.IntN(100),
+				CPUMilli: w.r.IntN(1000), PlacementRules: w.randomRules(), Volumes: w.randomVolumes(),
+			}})
 	case 1:
 		if a := w.randomApp(); a != nil {
 			a.Instances = w.r.IntN(8)
@@ -155,7 +157,9 @@ func (w *randomCluster) injectFaults() {
 		}
 	}
 	if w.r.IntN(3) == 0 {
-		w.tasks = append(w.tasks, placement.Task{Name: fmt.Sprint("task", w.round), App: &app.App{Spec: app.Spec{MemoryMB: w.r.IntN(200), PlacementRules: w.randomRules()}}})
+		w.tasks = append(w.tasks, placement.Task{
+			Name: fmt.Sprint("task", w.round), App: &app.App{Spec: app.Spec{MemoryMB: w.r.IntN(200), PlacementRules: w.randomRules()}},
+		})
 	}
 	w.tasks = slices.DeleteFunc(w.tasks, func(placement.Task) bool { return w.r.IntN(8) == 0 })
 	for i := range w.tasks {
@@ -261,7 +265,8 @@ func (w *randomCluster) checkHealthyInstancesKept(t *testing.T, d placement.Deci
 	gone := slices.Concat(d.Stop, d.Drain)
 	for _, p := range w.placed {
 		a := w.app(p.App)
-		if p.Health != placement.Healthy || !slices.Contains(gone, p.Placement) || a == nil || p.Index >= a.Instances || w.stateOf(p.Cell) == app.CellDead {
+		if p.Health != placement.Healthy || !slices.Contains(gone, p.Placement) ||
+			a == nil || p.Index >= a.Instances || w.stateOf(p.Cell) == app.CellDead {
 			continue
 		}
 		if r := a.Rollout; r != nil && r.Strategy == app.Recreate && p.Revision != a.Revision {
@@ -314,7 +319,8 @@ func (w *randomCluster) checkRoom(t *testing.T) {
 			}
 		}
 		all += starting
-		if of := c.Capacity; used.MemoryMB > of.MemoryMB || used.DiskMB > of.DiskMB || used.CPUMilli > of.CPUMilli || used.Containers > of.Containers {
+		of := c.Capacity
+		if used.MemoryMB > of.MemoryMB || used.DiskMB > of.DiskMB || used.CPUMilli > of.CPUMilli || used.Containers > of.Containers {
 			t.Fatalf("round %d: cell %s is overbooked: %+v of %+v", w.round, c.ID, used, of)
 		}
 		if most := w.options.MaxStartsPerCell; most > 0 && starting > most {
@@ -334,7 +340,8 @@ func (w *randomCluster) checkVolumes(t *testing.T, p placement.Instance, a *app.
 		if at := w.volumes[v.Key(p.App, p.Index)]; at != p.Cell {
 			t.Fatalf("round %d: %s/%d is on %s, its volume on %s", w.round, p.App, p.Index, p.Cell, at)
 		}
-		if !v.ReadOnly && slices.ContainsFunc(w.placed, func(q placement.Instance) bool { return q.App == p.App && q.Index == p.Index && q.ID != p.ID }) {
+		if !v.ReadOnly &&
+			slices.ContainsFunc(w.placed, func(q placement.Instance) bool { return q.App == p.App && q.Index == p.Index && q.ID != p.ID }) {
 			t.Fatalf("round %d: there are two of %s/%d, which has a volume", w.round, p.App, p.Index)
 		}
 	}

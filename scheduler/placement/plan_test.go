@@ -11,7 +11,9 @@ import (
 )
 
 func web(n int) app.App {
-	return app.App{Name: "web", Spec: app.Spec{Image: "img", MemoryMB: 256}, Scale: app.Scale{Instances: n}, AppStatus: app.AppStatus{Revision: 1}}.WithDefaults()
+	return app.App{
+		Name: "web", Spec: app.Spec{Image: "img", MemoryMB: 256}, Scale: app.Scale{Instances: n}, AppStatus: app.AppStatus{Revision: 1},
+	}.WithDefaults()
 }
 
 // updating returns web during a rollout from revision 1 to 2.
@@ -149,38 +151,53 @@ func TestPlan(t *testing.T) {
 		{"stops removed apps", nil, instances(on(0, "a")), two, "stop web/0@a"},
 		{"drains a duplicate index", apps(web(1)), instances(on(0, "a"), on(0, "b")), two, "drain web/0@b"},
 		{"keeps the healthy duplicate", apps(web(1)), instances(unhealthy(on(0, "a")), on(0, "b")), two, "stop web/0@a"},
-		{"replaces on a dead cell", apps(web(1)), instances(on(0, "a")), cells(state(cell("a", 512), app.CellDead), cell("b", 512)), "stop web/0@a, start web/0@b"},
+		{"replaces on a dead cell", apps(web(1)), instances(on(0, "a")),
+			cells(state(cell("a", 512), app.CellDead), cell("b", 512)), "stop web/0@a, start web/0@b"},
 		{"replaces on an unknown cell", apps(web(1)), instances(on(0, "x")), two, "stop web/0@x, start web/0@a"},
-		{"waits for a suspect cell", apps(web(2)), instances(unknown(on(0, "a"))), cells(state(cell("a", 512), app.CellSuspect), cell("b", 512)), "start web/1@b"},
-		{"zones before cells", apps(web(2)), nil, cells(in(cell("a", 512), "z1"), in(cell("b", 512), "z1"), in(cell("c", 512), "z2")), "start web/0@a, start web/1@c"},
+		{"waits for a suspect cell", apps(web(2)), instances(unknown(on(0, "a"))),
+			cells(state(cell("a", 512), app.CellSuspect), cell("b", 512)), "start web/1@b"},
+		{"zones before cells", apps(web(2)), nil,
+			cells(in(cell("a", 512), "z1"), in(cell("b", 512), "z1"), in(cell("c", 512), "z2")), "start web/0@a, start web/1@c"},
 		{"least used first", apps(web(1), big), instances(placed("big", 0, "a")), cells(cell("a", 1024), cell("b", 1024)), "start web/0@b"},
-		{"larger first", apps(web(1), big), nil, cells(cell("a", 512)), "start big/0@a, unplaceable web/0: needs 256 MiB memory; a has 12 MiB memory free"},
+		{"larger first", apps(web(1), big), nil, cells(cell("a", 512)),
+			"start big/0@a, unplaceable web/0: needs 256 MiB memory; a has 12 MiB memory free"},
 		{"no cells", apps(web(1)), nil, nil, "unplaceable web/0: no cell has joined yet"},
 		{"no room", apps(web(3)), nil, two[:1], "start web/0@a, start web/1@a, unplaceable web/2: needs 256 MiB memory; a has 0 MiB memory free"},
-		{"no container left", apps(web(1)), nil, cells(app.Cell{ID: "a", State: app.CellAlive, Capacity: app.Resources{MemoryMB: 999}}), "unplaceable web/0: needs 256 MiB memory; a runs its 0 containers already"},
-		{"only a suspect cell", apps(web(1)), nil, cells(state(cell("a", 512), app.CellSuspect)), "unplaceable web/0: needs 256 MiB memory; 1 cell does not answer"},
+		{"no container left", apps(web(1)), nil, cells(app.Cell{ID: "a", State: app.CellAlive, Capacity: app.Resources{MemoryMB: 999}}),
+			"unplaceable web/0: needs 256 MiB memory; a runs its 0 containers already"},
+		{"only a suspect cell", apps(web(1)), nil, cells(state(cell("a", 512), app.CellSuspect)),
+			"unplaceable web/0: needs 256 MiB memory; 1 cell does not answer"},
 
 		{"restarts one instance, new before old", apps(web(1)), instances(replace(on(0, "a"))), two, "start web/0@b"},
 		{"waits for the replacement", apps(web(1)), instances(replace(on(0, "a")), unhealthy(on(0, "b"))), two, ""},
 		{"then drains the old instance", apps(web(1)), instances(replace(on(0, "a")), on(0, "b")), two, "drain web/0@a"},
 
 		{"drains, new before old", apps(web(1)), instances(on(0, "a")), cells(draining(cell("a", 512)), cell("b", 512)), "start web/0@b"},
-		{"drains without room", apps(web(1)), instances(on(0, "a")), cells(draining(cell("a", 512)), cell("b", 99)), "unplaceable web/0: needs 256 MiB memory; b has 99 MiB memory free; 1 cell is draining"},
+		{"drains without room", apps(web(1)), instances(on(0, "a")), cells(draining(cell("a", 512)), cell("b", 99)),
+			"unplaceable web/0: needs 256 MiB memory; b has 99 MiB memory free; 1 cell is draining"},
 		{"drained", apps(web(1)), instances(on(0, "a"), on(0, "b")), cells(draining(cell("a", 512)), cell("b", 512)), "drain web/0@a"},
 		{"nothing new on a draining cell", apps(web(1)), nil, cells(draining(cell("a", 512)), cell("b", 512)), "start web/0@b"},
 
-		{"rolls out one of four at a time", apps(rolling(4)), instances(on(0, "a"), on(1, "a"), on(2, "b"), on(3, "b")), cells(cell("a", 9999), cell("b", 9999)), "start web/0@a r2"},
-		{"rolls out max_in_flight at a time", apps(updating(3, app.RolloutOptions{Strategy: app.Rolling, MaxInFlight: 2})), instances(on(0, "a"), on(1, "a"), on(2, "b")), cells(cell("a", 9999), cell("b", 9999)), "start web/0@b r2, start web/1@a r2"},
-		{"waits while an instance is changing", apps(rolling(2)), instances(on(0, "a"), on(1, "b"), unhealthy(newer(on(0, "b")))), cells(cell("a", 9999), cell("b", 9999)), ""},
-		{"continues when it is healthy", apps(rolling(2)), instances(on(0, "a"), on(1, "b"), newer(on(0, "b"))), cells(cell("a", 9999), cell("b", 9999)), "drain web/0@a, start web/1@a r2"},
-		{"keeps the unhealthy old instance until then", apps(rolling(1)), instances(crashed(on(0, "a"), 3), unhealthy(newer(on(0, "b")))), two, ""},
+		{"rolls out one of four at a time", apps(rolling(4)), instances(on(0, "a"), on(1, "a"), on(2, "b"), on(3, "b")),
+			cells(cell("a", 9999), cell("b", 9999)), "start web/0@a r2"},
+		{"rolls out max_in_flight at a time", apps(updating(3, app.RolloutOptions{Strategy: app.Rolling, MaxInFlight: 2})),
+			instances(on(0, "a"), on(1, "a"), on(2, "b")), cells(cell("a", 9999), cell("b", 9999)), "start web/0@b r2, start web/1@a r2"},
+		{"waits while an instance is changing",
+			apps(rolling(2)), instances(on(0, "a"), on(1, "b"), unhealthy(newer(on(0, "b")))), cells(cell("a", 9999), cell("b", 9999)), ""},
+		{"continues when it is healthy", apps(rolling(2)), instances(on(0, "a"), on(1, "b"), newer(on(0, "b"))),
+			cells(cell("a", 9999), cell("b", 9999)), "drain web/0@a, start web/1@a r2"},
+		{"keeps the unhealthy old instance until then",
+			apps(rolling(1)), instances(crashed(on(0, "a"), 3), unhealthy(newer(on(0, "b")))), two, ""},
 		{"and then stops it", apps(rolling(1)), instances(crashed(on(0, "a"), 3), newer(on(0, "b"))), two, "stop web/0@a"},
 		{"rollout done", apps(rolling(1)), instances(newer(on(0, "b"))), two, "web DONE"},
-		{"rollout fails when the new revision is never ready", apps(rolling(1)), instances(on(0, "a"), neverReady(newer(on(0, "b")))), two, "web FAILED: instance 0: not ready within 10m0s"},
-		{"rollout fails when the new revision crashes", apps(rolling(1)), instances(on(0, "a"), crashed(newer(on(0, "b")), 2)), two, "web FAILED: instance 0 crashed 2 times: exited with code 1"},
+		{"rollout fails when the new revision is never ready",
+			apps(rolling(1)), instances(on(0, "a"), neverReady(newer(on(0, "b")))), two, "web FAILED: instance 0: not ready within 10m0s"},
+		{"rollout fails when the new revision crashes", apps(rolling(1)), instances(on(0, "a"), crashed(newer(on(0, "b")), 2)), two,
+			"web FAILED: instance 0 crashed 2 times: exited with code 1"},
 		{"tolerates one crash", apps(rolling(1)), instances(on(0, "a"), crashed(newer(on(0, "b")), 1)), two, ""},
 
-		{"recreate: old instances stop first", apps(recreate(2)), instances(on(0, "a"), unhealthy(on(1, "b"))), two, "stop web/1@b, drain web/0@a"},
+		{"recreate: old instances stop first",
+			apps(recreate(2)), instances(on(0, "a"), unhealthy(on(1, "b"))), two, "stop web/1@b, drain web/0@a"},
 		{"recreate: waits until they are gone", apps(recreate(2)), instances(on(0, "a")), two, "drain web/0@a"},
 		{"recreate: then starts new ones", apps(recreate(2)), nil, two, "start web/0@a r2, start web/1@b r2"},
 
@@ -190,8 +207,10 @@ func TestPlan(t *testing.T) {
 		{"a restart runs it again", apps(web(1)), instances(replace(ended(on(0, "a"), app.CauseCompleted))), two, "start web/0@a"},
 		{"scaled to zero, it goes", apps(web(0)), instances(ended(on(0, "a"), app.CauseCompleted)), two, "stop web/0@a"},
 		{"rolls out over a completed instance", apps(rolling(1)), instances(ended(on(0, "a"), app.CauseCompleted)), two, "start web/0@a r2"},
-		{"done when the new one has completed", apps(rolling(1)), instances(on(0, "a"), ended(newer(on(0, "b")), app.CauseCompleted)), two, "drain web/0@a"},
-		{"fails if it fails for good", apps(rolling(1)), instances(on(0, "a"), ended(newer(on(0, "b")), "")), two, "web FAILED: instance 0 exited with code 1"},
+		{"done when the new one has completed",
+			apps(rolling(1)), instances(on(0, "a"), ended(newer(on(0, "b")), app.CauseCompleted)), two, "drain web/0@a"},
+		{"fails if it fails for good", apps(rolling(1)), instances(on(0, "a"), ended(newer(on(0, "b")), "")), two,
+			"web FAILED: instance 0 exited with code 1"},
 
 		{"canary: only index 0", apps(canary(2)), instances(on(0, "a"), on(1, "b")), cells(cell("a", 9999), cell("b", 9999)), "start web/0@a r2"},
 		{"canary: pauses", apps(canary(2)), instances(newer(on(0, "a")), on(1, "b")), two, "web PAUSED"},
@@ -207,7 +226,9 @@ func TestPlan(t *testing.T) {
 
 // An instance that is still stopping uses resources of its cell.
 func TestStoppingInstancesUseCapacity(t *testing.T) {
-	f := placement.Input{Apps: apps(web(1)), Cells: cells(cell("a", 300)), Stopping: map[string]app.Resources{"a": {MemoryMB: 128, Containers: 1}}}
+	f := placement.Input{
+		Apps: apps(web(1)), Cells: cells(cell("a", 300)), Stopping: map[string]app.Resources{"a": {MemoryMB: 128, Containers: 1}},
+	}
 	if got, want := formatDecision(placement.Plan(f)), "unplaceable web/0: needs 256 MiB memory; a has 172 MiB memory free"; got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}

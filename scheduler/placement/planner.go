@@ -77,7 +77,8 @@ type appState struct {
 func NewPlanner(o Options, revisions map[app.RevisionKey]*app.App) *Planner {
 	return &Planner{
 		revisions: revisions, stopping: map[string]app.Resources{}, apps: map[string]*appState{},
-		avoidedBy: map[string]map[string]bool{}, guests: map[string]map[string]bool{}, dirty: map[string]*appState{}, capacity: newClusterCapacity(nil, o),
+		avoidedBy: map[string]map[string]bool{}, guests: map[string]map[string]bool{},
+		dirty: map[string]*appState{}, capacity: newClusterCapacity(nil, o),
 	}
 }
 
@@ -187,7 +188,8 @@ func (p *Planner) SetCells(cells []app.Cell, drains map[string]app.CellDrain) {
 // cellChanged reports whether a cell is new or differs in anything that a plan depends on.
 func (p *Planner) cellChanged(c app.Cell) bool {
 	cell := p.capacity.byID[c.ID]
-	return cell == nil || cell.State != c.State || cell.Draining != c.Draining || cell.Zone != c.Zone || cell.Capacity != c.Capacity || cell.AllowsPrivileged != c.AllowsPrivileged || !maps.Equal(cell.Labels, c.Labels) || !cell.HostResources.Equal(c.HostResources)
+	return cell == nil || cell.State != c.State || cell.Draining != c.Draining || cell.Zone != c.Zone || cell.Capacity != c.Capacity ||
+		cell.AllowsPrivileged != c.AllowsPrivileged || !maps.Equal(cell.Labels, c.Labels) || !cell.HostResources.Equal(c.HostResources)
 }
 
 // SetImages sets the images that each cell has already.
@@ -294,7 +296,9 @@ func (p *Planner) placeOne(pending pendingInstance) {
 		pending.app.newCells = make([]*cellCapacity, 0, pending.app.spec.DesiredInstances())
 	}
 	pending.app.newCells = append(pending.app.newCells, target)
-	p.decision.Start = append(p.decision.Start, app.Placement{App: pending.spec.Name, Index: pending.index, Cell: target.ID, Revision: pending.spec.Revision})
+	p.decision.Start = append(p.decision.Start, app.Placement{
+		App: pending.spec.Name, Index: pending.index, Cell: target.ID, Revision: pending.spec.Revision,
+	})
 }
 
 // selectCell returns the best cell for an instance, or nil and the reason.
@@ -314,7 +318,8 @@ func (p *Planner) selectCell(pending pendingInstance) (*cellCapacity, rejection)
 	if volume, bound := p.volumeOfGuest(pending); bound {
 		return p.cellWithVolume(pending, volume)
 	}
-	if cell := pending.oldCell; cell != nil && pending.app != nil && len(p.guests[pending.app.name]) > 0 && p.capacity.fits(cell, cell, p.predecessorResources(pending, cell)) {
+	if cell := pending.oldCell; cell != nil && pending.app != nil && len(p.guests[pending.app.name]) > 0 &&
+		p.capacity.fits(cell, cell, p.predecessorResources(pending, cell)) {
 		return cell, rejection{} // the others would have to move as well
 	}
 	if cell := p.cellOfProject(pending); cell != nil {

@@ -30,7 +30,8 @@ func PlanRebalance(in Input, maxMoves int) []app.RebalanceMove {
 	if maxMoves <= 0 {
 		maxMoves = len(in.Instances)
 	}
-	b := rebalancer{Planner: p, maxMoves: maxMoves, cellOf: map[*Instance]*cellCapacity{}, instancesOn: map[*cellCapacity][]*Instance{}, appOf: map[*Instance]*appState{}, moveIndex: map[*Instance]int{}}
+	b := rebalancer{Planner: p, maxMoves: maxMoves, cellOf: map[*Instance]*cellCapacity{},
+		instancesOn: map[*cellCapacity][]*Instance{}, appOf: map[*Instance]*appState{}, moveIndex: map[*Instance]int{}}
 	for _, name := range slices.Sorted(maps.Keys(p.apps)) {
 		b.addMovable(p.apps[name])
 	}
@@ -60,11 +61,13 @@ type rebalancer struct {
 // addMovable adds the instances of an app if they may move: there is exactly one for each
 // index, all are healthy, and the app isn't changing.
 func (b *rebalancer) addMovable(state *appState) {
-	if state.spec == nil || state.spec.NetworkOf != "" || len(b.guests[state.name]) > 0 || len(state.spec.NamedVolumes()) > 0 || state.spec.Rollout != nil && !state.spec.Rollout.Ended() || len(state.instances) != state.spec.DesiredInstances() {
+	if state.spec == nil || state.spec.NetworkOf != "" || len(b.guests[state.name]) > 0 || len(state.spec.NamedVolumes()) > 0 ||
+		state.spec.Rollout != nil && !state.spec.Rollout.Ended() || len(state.instances) != state.spec.DesiredInstances() {
 		return
 	}
 	for i := range state.instances {
-		if inst := &state.instances[i]; inst.Index != i || inst.Replace || inst.Health != Healthy || state.cells[i] == nil || !state.cells[i].schedulable() {
+		if inst := &state.instances[i]; inst.Index != i || inst.Replace ||
+			inst.Health != Healthy || state.cells[i] == nil || !state.cells[i].schedulable() {
 			return
 		}
 	}
@@ -146,7 +149,8 @@ func (b *rebalancer) levelLoad() {
 func (b *rebalancer) moveLargest(from *cellCapacity) bool {
 	on := b.instancesOn[from]
 	slices.SortFunc(on, func(inst, y *Instance) int {
-		return cmp.Or(cmp.Compare(b.specAt(b.appOf[y], y.Revision).MemoryMB, b.specAt(b.appOf[inst], inst.Revision).MemoryMB), strings.Compare(inst.App, y.App), cmp.Compare(inst.Index, y.Index))
+		return cmp.Or(cmp.Compare(b.specAt(b.appOf[y], y.Revision).MemoryMB, b.specAt(b.appOf[inst], inst.Revision).MemoryMB),
+			strings.Compare(inst.App, y.App), cmp.Compare(inst.Index, y.Index))
 	})
 	before := from.reservedLoad()
 	for _, inst := range on {

@@ -29,7 +29,9 @@ func TestPlanRebalance(t *testing.T) {
 	single := web(2)
 	single.PlacementRules.OnePerCell = true
 	solo := func(name string, mb int) app.App {
-		return app.App{Name: name, Scale: app.Scale{Instances: 1}, Spec: app.Spec{MemoryMB: mb}, AppStatus: app.AppStatus{Revision: 1}}.WithDefaults()
+		return app.App{
+			Name: name, Scale: app.Scale{Instances: 1}, Spec: app.Spec{MemoryMB: mb}, AppStatus: app.AppStatus{Revision: 1},
+		}.WithDefaults()
 	}
 	for _, c := range []struct {
 		name  string
@@ -41,7 +43,8 @@ func TestPlanRebalance(t *testing.T) {
 		{"already balanced", apps(web(2)), instances(on(0, "a"), on(1, "b")), cells(a, b), ""},
 		{"one app on one cell", apps(web(2)), instances(on(0, "a"), on(1, "a")), cells(a, b), "web/0 a→b"},
 		{"an unused zone", apps(web(2)), instances(on(0, "a"), on(1, "b")), cells(a, b, roomy("c", "z2")), "web/0 a→c"},
-		{"apps of one instance", apps(solo("x", 512), solo("y", 256), solo("z", 256)), instances(placed("x", 0, "a"), placed("y", 0, "a"), placed("z", 0, "a")), cells(a, b), "x/0 a→b"},
+		{"apps of one instance", apps(solo("x", 512), solo("y", 256), solo("z", 256)),
+			instances(placed("x", 0, "a"), placed("y", 0, "a"), placed("z", 0, "a")), cells(a, b), "x/0 a→b"},
 		{"not for a small difference", apps(solo("x", 24), solo("y", 24)), instances(placed("x", 0, "a"), placed("y", 0, "a")), cells(a, b), ""},
 		{"placement rules first", apps(gpu), instances(on(0, "a")), cells(a, labelled), "web/0 a→b"},
 		{"one per cell", apps(single), instances(on(0, "a"), on(1, "a")), cells(a, b), "web/0 a→b"},

@@ -87,7 +87,8 @@ func (p *Planner) keepOnCell(state *appState, inst *Instance) bool {
 	}
 	state.settled = false
 	p.decision.Unplaceable = append(p.decision.Unplaceable, app.Unplaceable{App: state.name, Index: inst.Index, Cause: app.CauseRoom,
-		Reason: fmt.Sprintf("it belongs to cell %s, which is gone: it waits until the cell is back; 'ltc cell drain %s' gives the cell up", inst.Cell, inst.Cell)})
+		Reason: fmt.Sprintf("it belongs to cell %s, which is gone: it waits until the cell is back; 'ltc cell drain %s' gives the cell up",
+			inst.Cell, inst.Cell)})
 	return true
 }
 
@@ -124,7 +125,8 @@ func (p *Planner) reconcileIndex(state *appState, index int, all []*Instance) {
 		if inst.Revision != spec.Revision {
 			state.hasOldRevision = true
 		}
-		if inst.Revision != spec.Revision || inst.Replace || inst.Ended == nil && !state.spec.Global && (p.capacity.byID[inst.Cell].Draining || p.isLeftBehind(spec, inst)) {
+		if inst.Revision != spec.Revision || inst.Replace ||
+			inst.Ended == nil && !state.spec.Global && (p.capacity.byID[inst.Cell].Draining || p.isLeftBehind(spec, inst)) {
 			copy(all[old+1:i+1], all[old:i])
 			all[old] = inst
 			old++
@@ -260,7 +262,9 @@ func (a *appState) rolloutFailure() (RolloutChange, bool) {
 		case a.cells[i] != nil && inst.NeverReady:
 			return RolloutChange{a.spec.Name, app.RolloutFailed, fmt.Sprintf("instance %d: %s", inst.Index, inst.CrashReason)}, true
 		case a.cells[i] != nil && inst.Crashes >= maxRolloutCrashes:
-			return RolloutChange{a.spec.Name, app.RolloutFailed, fmt.Sprintf("instance %d crashed %d times: %s", inst.Index, inst.Crashes, inst.CrashReason)}, true
+			return RolloutChange{
+				a.spec.Name, app.RolloutFailed, fmt.Sprintf("instance %d crashed %d times: %s", inst.Index, inst.Crashes, inst.CrashReason),
+			}, true
 		}
 	}
 	return RolloutChange{}, false

@@ -177,7 +177,8 @@ func (c *cellSelector) newCandidates(spec *app.App, tasks bool) *candidateCells 
 		trees = 1
 	}
 	v := &candidateCells{
-		trees: make([]*costTree, trees), cells: make([][]*cellCapacity, trees), leaves: make([]int32, n), treeOf: make([]int32, n), unmetPreferences: make([]uint8, n), tasks: tasks,
+		trees: make([]*costTree, trees), cells: make([][]*cellCapacity, trees), leaves: make([]int32, n),
+		treeOf: make([]int32, n), unmetPreferences: make([]uint8, n), tasks: tasks,
 	}
 	for _, cell := range c.capacity.cells {
 		if !cell.schedulable() || spec.UnmetConstraint(cell.Cell) != "" {
@@ -290,7 +291,9 @@ func (c *cellSelector) fits(cell, old *cellCapacity, more resourceVector) bool {
 		return false
 	}
 	is := c.currentNode(cell)
-	free := resourceVector{is.free.memory + more.memory, is.free.disk + more.disk, is.free.cpu + more.cpu, is.free.containers + more.containers}
+	free := resourceVector{
+		is.free.memory + more.memory, is.free.disk + more.disk, is.free.cpu + more.cpu, is.free.containers + more.containers,
+	}
 	return is.cost != excluded && free.covers(toVector(c.spec.Resources()))
 }
 
@@ -362,7 +365,8 @@ func (c *cellSelector) preferImage(cell *cellCapacity, need resourceVector) *cel
 	best, limit := cell, c.currentNode(cell).cost+imageBonus
 	for _, o := range on[:min(len(on), maxImageCells)] {
 		is := c.currentNode(o)
-		if c.candidates.leaves[o.index] > 0 && c.perZone[o.zone] == c.perZone[cell.zone] && is.cost <= limit && is.free.covers(need) && (best == cell || is.cost < c.currentNode(best).cost) {
+		if c.candidates.leaves[o.index] > 0 && c.perZone[o.zone] == c.perZone[cell.zone] &&
+			is.cost <= limit && is.free.covers(need) && (best == cell || is.cost < c.currentNode(best).cost) {
 			best = o
 		}
 	}

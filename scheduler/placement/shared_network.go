@@ -114,11 +114,17 @@ func (p *Planner) cellWithNetwork(pending pendingInstance) (*cellCapacity, rejec
 			return nil, volumeHeld(key, why)
 		}
 		if at := p.volumeCell(key); at != "" && at != host.ID {
-			return nil, rejection{app.CauseVolume, fmt.Sprintf("its volume %s is on cell %s, and %s, whose network it uses, on cell %s: 'ltc volumes move %s --to %s' brings them together", key, at, owner, host.ID, key, host.ID)}
+			return nil, rejection{
+				app.CauseVolume,
+				fmt.Sprintf(
+					"its volume %s is on cell %s, and %s, whose network it uses, on cell %s: 'ltc volumes move %s --to %s' brings them together",
+					key, at, owner, host.ID, key, host.ID),
+			}
 		}
 	}
 	if p.capacity.fits(host, pending.oldCell, p.predecessorResources(pending, host)) {
 		return host, rejection{}
 	}
-	return nil, rejection{app.CauseNetwork, fmt.Sprintf("it can only run with %s, whose network it uses, on cell %s: %s", owner, host.ID, p.capacity.diagnose(pending.spec, []*cellCapacity{host}))}
+	return nil, rejection{app.CauseNetwork, fmt.Sprintf("it can only run with %s, whose network it uses, on cell %s: %s",
+		owner, host.ID, p.capacity.diagnose(pending.spec, []*cellCapacity{host}))}
 }

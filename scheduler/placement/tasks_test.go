@@ -26,8 +26,10 @@ func TestPlanTasks(t *testing.T) {
 		{"is ignored when its cell is gone", nil, []placement.Task{task("x", 1, "gone")}, two, ""},
 		{"uses resources", apps(web(1)), []placement.Task{task("x", 300, "a")}, two, "start web/0@b"},
 		{"after first instances, before second ones", apps(web(3)), []placement.Task{task("x", 256, "")}, two[:1],
-			"start web/0@a, task x@a, unplaceable web/1: needs 256 MiB memory; a has 0 MiB memory free, unplaceable web/2: needs 256 MiB memory; a has 0 MiB memory free"},
-		{"larger first", nil, []placement.Task{task("x", 200, ""), task("y", 512, "")}, two[:1], "task y@a, unplaceable task x: needs 200 MiB memory; a has 0 MiB memory free"},
+			"start web/0@a, task x@a, unplaceable web/1: needs 256 MiB memory; " +
+				"a has 0 MiB memory free, unplaceable web/2: needs 256 MiB memory; a has 0 MiB memory free"},
+		{"larger first", nil, []placement.Task{task("x", 200, ""), task("y", 512, "")}, two[:1],
+			"task y@a, unplaceable task x: needs 200 MiB memory; a has 0 MiB memory free"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			d := placement.Plan(placement.Input{Apps: c.apps, Tasks: c.tasks, Cells: c.cells})

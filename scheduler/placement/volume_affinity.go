@@ -107,7 +107,8 @@ func (p *Planner) cellOfProject(pending pendingInstance) *cellCapacity {
 	}
 	var best *cellCapacity
 	for _, id := range slices.Sorted(maps.Keys(count)) {
-		if cell := p.capacity.byID[id]; cell != nil && (best == nil || count[id] > count[best.ID]) && p.capacity.fits(cell, pending.oldCell, p.predecessorResources(pending, cell)) {
+		if cell := p.capacity.byID[id]; cell != nil && (best == nil || count[id] > count[best.ID]) &&
+			p.capacity.fits(cell, pending.oldCell, p.predecessorResources(pending, cell)) {
 			best = cell
 		}
 	}
@@ -124,7 +125,10 @@ func (p *Planner) cellWithVolume(pending pendingInstance, volume app.VolumeKey) 
 			return nil, volumeHeld(key, why)
 		}
 		if other := p.volumeCell(key); other != "" && other != cell {
-			return nil, rejection{app.CauseVolume, fmt.Sprintf("its volume %s is on cell %s and %s on cell %s: 'ltc volumes move %s --to %s' brings them together", volume, cell, key, other, key, cell)}
+			return nil, rejection{
+				app.CauseVolume, fmt.Sprintf("its volume %s is on cell %s and %s on cell %s: 'ltc volumes move %s --to %s' brings them together",
+					volume, cell, key, other, key, cell),
+			}
 		}
 	}
 	target := p.capacity.byID[cell]
@@ -132,16 +136,25 @@ func (p *Planner) cellWithVolume(pending pendingInstance, volume app.VolumeKey) 
 	case target == nil || target.State == app.CellDead:
 		return nil, volumeCellGone(volume, cell)
 	case target.State == app.CellSuspect:
-		return nil, rejection{app.CauseVolume, fmt.Sprintf("its volume %s is on cell %s, which does not answer: it waits for the cell", volume, cell)}
+		return nil, rejection{
+			app.CauseVolume, fmt.Sprintf("its volume %s is on cell %s, which does not answer: it waits for the cell", volume, cell),
+		}
 	case target.Draining:
-		return nil, rejection{app.CauseVolume, fmt.Sprintf("its volume %s is on cell %s, which is draining, and stays there: 'ltc volumes move %s --to CELL' moves it, 'ltc cell undrain %s' lets it go on", volume, cell, volume, cell)}
+		return nil, rejection{
+			app.CauseVolume,
+			fmt.Sprintf("its volume %s is on cell %s, which is draining, and stays there: "+
+				"'ltc volumes move %s --to CELL' moves it, 'ltc cell undrain %s' lets it go on",
+				volume, cell, volume, cell),
+		}
 	case p.capacity.fits(target, pending.oldCell, p.predecessorResources(pending, target)):
 		return target, rejection{}
 	}
 	if most := p.capacity.MaxStartsPerCell; most > 0 && target.starting >= most {
-		return nil, rejection{app.CauseTurn, fmt.Sprintf("waits for its turn: %s starting on cell %s, which has its volume %s", plural(target.starting, "instance is", "instances are"), cell, volume)}
+		return nil, rejection{app.CauseTurn, fmt.Sprintf("waits for its turn: %s starting on cell %s, which has its volume %s",
+			plural(target.starting, "instance is", "instances are"), cell, volume)}
 	}
-	return nil, rejection{app.CauseVolume, fmt.Sprintf("its volume %s is on cell %s and nowhere else: %s", volume, cell, p.capacity.diagnose(pending.spec, []*cellCapacity{target}))}
+	return nil, rejection{app.CauseVolume, fmt.Sprintf("its volume %s is on cell %s and nowhere else: %s",
+		volume, cell, p.capacity.diagnose(pending.spec, []*cellCapacity{target}))}
 }
 
 // volumeHeld is the reason when no instance may use the volume now.
@@ -151,7 +164,12 @@ func volumeHeld(volume app.VolumeKey, why string) rejection {
 
 // volumeCellGone is the reason when the cell that holds the volume is gone.
 func volumeCellGone(volume app.VolumeKey, cell string) rejection {
-	return rejection{app.CauseVolume, fmt.Sprintf("its volume %s is on cell %s, which is gone: it waits until the cell is back; 'ltc volumes remove %s' gives the volume up, and lets it start elsewhere with an empty one", volume, cell, volume)}
+	return rejection{
+		app.CauseVolume,
+		fmt.Sprintf("its volume %s is on cell %s, which is gone: it waits until the cell is back; "+
+			"'ltc volumes remove %s' gives the volume up, and lets it start elsewhere with an empty one",
+			volume, cell, volume),
+	}
 }
 
 // keepForVolume reports whether a placement on a missing cell is kept because the cell
@@ -166,7 +184,9 @@ func (p *Planner) keepForVolume(state *appState, inst *Instance) bool {
 	}
 	state.settled = false
 	r := volumeCellGone(volume, inst.Cell)
-	p.decision.Unplaceable = append(p.decision.Unplaceable, app.Unplaceable{App: state.name, Index: inst.Index, Cause: r.cause, Reason: r.reason})
+	p.decision.Unplaceable = append(p.decision.Unplaceable, app.Unplaceable{
+		App: state.name, Index: inst.Index, Cause: r.cause, Reason: r.reason,
+	})
 	return true
 }
 

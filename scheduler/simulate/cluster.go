@@ -78,7 +78,8 @@ func FromCluster(cells []app.Cell, apps []app.Status, tasks []app.Task, o placem
 }
 
 func newCluster(o placement.Options) *Cluster {
-	return &Cluster{cells: map[string]app.Cell{}, lost: map[string]app.Cell{}, apps: map[string]app.App{}, instances: map[string][]placement.Instance{},
+	return &Cluster{cells: map[string]app.Cell{}, lost: map[string]app.Cell{},
+		apps: map[string]app.App{}, instances: map[string][]placement.Instance{},
 		planner: placement.NewPlanner(o, nil), options: o, drains: map[string]app.CellDrain{}}
 }
 
@@ -170,7 +171,8 @@ func (w *Cluster) apply(d placement.Decision) {
 		touched[p.App], gone[p.ID] = true, true
 	}
 	for name := range touched {
-		if w.instances[name] = slices.DeleteFunc(w.instances[name], func(p placement.Instance) bool { return gone[p.ID] }); len(w.instances[name]) == 0 {
+		w.instances[name] = slices.DeleteFunc(w.instances[name], func(p placement.Instance) bool { return gone[p.ID] })
+		if len(w.instances[name]) == 0 {
 			delete(w.instances, name)
 		}
 	}

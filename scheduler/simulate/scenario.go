@@ -127,7 +127,8 @@ func (s Scenario) Validate() error {
 	}
 	for _, a := range slices.Concat(s.Apps, s.Tasks) {
 		instances += max(1, a.Count) * max(1, a.Instances)
-		if a.Count < 0 || a.Instances < 0 || a.MemoryMB < 0 || a.DiskMB < 0 || a.CPUs < 0 || a.Count > maxInstances || a.Instances > maxInstances {
+		if a.Count < 0 || a.Instances < 0 || a.MemoryMB < 0 || a.DiskMB < 0 ||
+			a.CPUs < 0 || a.Count > maxInstances || a.Instances > maxInstances {
 			return app.Invalid("app %q: no number can be below 0 or very large", cmp.Or(a.Name, "app"))
 		}
 	}
@@ -143,7 +144,9 @@ func (s Scenario) Validate() error {
 	}
 	for i, e := range s.Events {
 		if e == (Event{}) {
-			return app.Invalid("event %d says nothing: name one of lose_cell, lose_zone, return, upgrade, rebalance, add_cells, add_apps, add_tasks, scale, remove_apps", i+1)
+			return app.Invalid("event %d says nothing: name one of lose_cell, lose_zone, "+
+				"return, upgrade, rebalance, add_cells, add_apps, add_tasks, scale, remove_apps",
+				i+1)
 		}
 	}
 	return nil

@@ -95,7 +95,8 @@ func TestImbalanced(t *testing.T) {
 // in the other. Diego: 20 new ones in each zone.
 func TestZonesBalanced(t *testing.T) {
 	st := run(t, simulate.TwoZones())[0]
-	if got := []int{st.Cells[0].Used.Containers, st.Cells[1].Used.Containers, st.Cells[2].Used.Containers}; !slices.Equal(got, []int{10, 10, 70}) {
+	got := []int{st.Cells[0].Used.Containers, st.Cells[1].Used.Containers, st.Cells[2].Used.Containers}
+	if !slices.Equal(got, []int{10, 10, 70}) {
 		t.Errorf("got %v containers, want 10, 10, and 50+20", got)
 	}
 }
@@ -120,7 +121,9 @@ func TestScaleOneApp(t *testing.T) {
 func TestBouldersBeforePebbles(t *testing.T) {
 	st := run(t, simulate.BouldersAndPebbles())[0]
 	// The second boulder finds a pebble there: first instances come first.
-	if used := st.Cells[0].Used; st.Placed != 51 || used.MemoryMB != 100 || st.Unplaceable[0] != (simulate.Unplaceable{App: "boulder", Count: 1, Reason: "needs 50 MiB memory and 1 MiB disk; c has 0 MiB memory free"}) {
+	if used := st.Cells[0].Used; st.Placed != 51 || used.MemoryMB != 100 || st.Unplaceable[0] != (simulate.Unplaceable{
+		App: "boulder", Count: 1, Reason: "needs 50 MiB memory and 1 MiB disk; c has 0 MiB memory free",
+	}) {
 		t.Errorf("got %d placed in %d MB, refused %+v", st.Placed, used.MemoryMB, st.Unplaceable)
 	}
 }
@@ -140,7 +143,9 @@ func TestPack(t *testing.T) {
 	if st.Cells[0].Used.Containers != 100 || st.Cells[8].Used.Containers != 0 {
 		t.Errorf("cells are not packed: %+v", st.Cells)
 	}
-	st = run(t, packed(simulate.Scenario{Cells: simulate.ColdStart(0, 40).Cells, Apps: []simulate.AppGroup{{Name: "a", Instances: 80, MemoryMB: 1}}}))[0]
+	st = run(t, packed(simulate.Scenario{
+		Cells: simulate.ColdStart(0, 40).Cells, Apps: []simulate.AppGroup{{Name: "a", Instances: 80, MemoryMB: 1}},
+	}))[0]
 	if least, most := newContainers(st, nothing); least != 2 || most != 2 {
 		t.Errorf("one app: %d to %d a cell, want 2", least, most)
 	}
@@ -157,7 +162,8 @@ func cluster(cells int, events ...simulate.Event) simulate.Scenario {
 		Cells: []simulate.CellGroup{{Name: "c", Count: cells, Zones: []string{"z1", "z2", "z3"}, MemoryMB: 32 << 10, CPUs: 16}},
 		Apps: []simulate.AppGroup{
 			{Name: "small", Count: cells, Instances: 20, MemoryMB: 256}, {Name: "medium", Count: cells, Instances: 6, MemoryMB: 1024, CPUs: 0.5},
-			{Name: "large", Count: cells, Instances: 2, MemoryMB: 4096, CPUs: 2}, {Name: "agent", Instances: cells, MemoryMB: 128, Rules: simulate.Rules{OnePerCell: true}},
+			{Name: "large", Count: cells, Instances: 2, MemoryMB: 4096, CPUs: 2},
+			{Name: "agent", Instances: cells, MemoryMB: 128, Rules: simulate.Rules{OnePerCell: true}},
 		},
 		Tasks:  []simulate.AppGroup{{Name: "job", Count: 2 * cells, MemoryMB: 512}},
 		Events: events,
@@ -165,13 +171,15 @@ func cluster(cells int, events ...simulate.Event) simulate.Scenario {
 }
 
 func TestLoseCellAndZone(t *testing.T) {
-	s := cluster(12, simulate.Event{LoseCell: "c-03"}, simulate.Event{Return: true}, simulate.Event{Rebalance: true}, simulate.Event{LoseZone: "z2"}, simulate.Event{Return: true})
+	s := cluster(12, simulate.Event{LoseCell: "c-03"}, simulate.Event{Return: true},
+		simulate.Event{Rebalance: true}, simulate.Event{LoseZone: "z2"}, simulate.Event{Return: true})
 	stages := run(t, s)
 	if !stages[0].Fits() || stages[0].All.Memory.CV() > 0.02 {
 		t.Errorf("at first: %s, stddev/mean %.4f", stages[0].Summary(), stages[0].All.Memory.CV())
 	}
 	lost := stages[1]
-	if len(lost.Unplaceable) != 1 || lost.Unplaceable[0].App != "agent" || lost.Unplaceable[0].Count != 1 || lost.All.Memory.CV() > 0.1 { // its zone has more to carry
+	// its zone has more to carry
+	if len(lost.Unplaceable) != 1 || lost.Unplaceable[0].App != "agent" || lost.Unplaceable[0].Count != 1 || lost.All.Memory.CV() > 0.1 {
 		t.Errorf("without a cell: %+v; only one agent has no cell of its own then", lost.Unplaceable)
 	}
 	if back := stages[2]; !back.Fits() || back.Stopped > 0 {
@@ -191,7 +199,8 @@ func TestLoseCellAndZone(t *testing.T) {
 func TestHeterogeneousCells(t *testing.T) {
 	st := run(t, simulate.Scenario{
 		Cells: []simulate.CellGroup{
-			{Name: "big", Count: 4, Zones: []string{"z1", "z2"}, MemoryMB: 64 << 10}, {Name: "mid", Count: 8, Zones: []string{"z1", "z2"}, MemoryMB: 16 << 10},
+			{Name: "big", Count: 4, Zones: []string{"z1", "z2"}, MemoryMB: 64 << 10},
+			{Name: "mid", Count: 8, Zones: []string{"z1", "z2"}, MemoryMB: 16 << 10},
 			{Name: "tiny", Count: 8, Zones: []string{"z1", "z2"}, MemoryMB: 4 << 10},
 		},
 		Apps: []simulate.AppGroup{{Name: "a", Count: 600, MemoryMB: 512}},
@@ -239,9 +248,12 @@ func TestLoseCellOfLiveCluster(t *testing.T) {
 	cell := func(id string) app.Cell {
 		return app.Cell{ID: id, Zone: "z1", State: app.CellAlive, Capacity: app.Resources{MemoryMB: 1024, DiskMB: 1024, Containers: 10}}
 	}
-	status := app.Status{App: app.App{Name: "web", Scale: app.Scale{Instances: 3}, Spec: app.Spec{MemoryMB: 512}, AppStatus: app.AppStatus{Revision: 1}}, Instances: []app.Instance{
-		{ID: "1", App: "web", Index: 0, Cell: "a"}, {ID: "2", App: "web", Index: 1, Cell: "b"}, {ID: "3", App: "web", Index: 2, Cell: "a"},
-	}}
+	status := app.Status{App: app.App{
+		Name: "web", Scale: app.Scale{Instances: 3}, Spec: app.Spec{MemoryMB: 512}, AppStatus: app.AppStatus{Revision: 1},
+	},
+		Instances: []app.Instance{
+			{ID: "1", App: "web", Index: 0, Cell: "a"}, {ID: "2", App: "web", Index: 1, Cell: "b"}, {ID: "3", App: "web", Index: 2, Cell: "a"},
+		}}
 	w := simulate.FromCluster([]app.Cell{cell("a"), cell("b")}, []app.Status{status}, nil, placement.Options{})
 	stages, err := w.Run("as it is", []simulate.Event{{LoseCell: "a"}})
 	if err != nil || stages[0].Started > 0 || !stages[0].Fits() {
@@ -257,8 +269,10 @@ func TestLoseCellOfLiveCluster(t *testing.T) {
 
 func TestInvalidScenarios(t *testing.T) {
 	for _, s := range []simulate.Scenario{
-		{Placement: "heap"}, {Cells: []simulate.CellGroup{{Count: 1 << 20}}}, {Apps: []simulate.AppGroup{{Instances: -1}}}, {Events: []simulate.Event{{}}},
-		{Cells: []simulate.CellGroup{{Name: "c"}, {Name: "c"}}}, {Apps: []simulate.AppGroup{{Name: "a"}, {Name: "a"}}}, {Apps: []simulate.AppGroup{{Count: 1000, Instances: 100_000}}},
+		{Placement: "heap"}, {Cells: []simulate.CellGroup{{Count: 1 << 20}}},
+		{Apps: []simulate.AppGroup{{Instances: -1}}}, {Events: []simulate.Event{{}}},
+		{Cells: []simulate.CellGroup{{Name: "c"}, {Name: "c"}}}, {Apps: []simulate.AppGroup{{Name: "a"}, {Name: "a"}}},
+		{Apps: []simulate.AppGroup{{Count: 1000, Instances: 100_000}}},
 	} {
 		if _, err := simulate.New(s); !errors.Is(err, app.ErrInvalid) {
 			t.Errorf("%+v: got %v, want ErrInvalid", s, err)

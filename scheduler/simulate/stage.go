@@ -24,7 +24,8 @@ type Stage struct {
 	Waiting      int           `json:"waiting,omitempty"`
 	Unplaceable  []Unplaceable `json:"refused"`         // by app
 	NotDrained   []string      `json:"stuck,omitempty"` // cells that could not be drained for their upgrade
-	Degraded     int           `json:"below"`           // how often an app had fewer instances than desired during an upgrade or rebalance, although there was room
+	// how often an app had fewer instances than desired during an upgrade or rebalance, although there was room
+	Degraded int `json:"below"`
 
 	Cells []CellUsage             `json:"cells"` // by ID
 	All   UsageSummary            `json:"all"`
@@ -83,7 +84,8 @@ func (st Stage) Summary() string {
 	for _, r := range st.Unplaceable {
 		refused += r.Count
 	}
-	text += fmt.Sprintf(", %d refused, %d started, %d stopped; %d plans took %s", refused, st.Started, st.Stopped, st.Plans, st.PlanningTime.Round(100*time.Microsecond))
+	text += fmt.Sprintf(", %d refused, %d started, %d stopped; %d plans took %s",
+		refused, st.Started, st.Stopped, st.Plans, st.PlanningTime.Round(100*time.Microsecond))
 	if len(st.NotDrained) > 0 {
 		text += fmt.Sprintf("; %d cells could not be emptied", len(st.NotDrained))
 	}

@@ -25,8 +25,10 @@ func WriteSVG(w io.Writer, title string, stages []Stage) error {
 	for _, st := range stages {
 		height += stageHeight(st)
 	}
-	fmt.Fprintf(b, `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 %d %d" font-family="sans-serif" font-size="12">`+"\n", svgWidth, height)
-	fmt.Fprintf(b, `<rect width="100%%" height="100%%" fill="#fff"/><text x="%d" y="%d" font-size="15" font-weight="bold">%s</text>`+"\n", svgMargin, svgMargin+svgText/2, html.EscapeString(title))
+	fmt.Fprintf(b, `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 %d %d" font-family="sans-serif" font-size="12">`+"\n",
+		svgWidth, height)
+	fmt.Fprintf(b, `<rect width="100%%" height="100%%" fill="#fff"/><text x="%d" y="%d" font-size="15" font-weight="bold">%s</text>`+"\n",
+		svgMargin, svgMargin+svgText/2, html.EscapeString(title))
 	y := svgMargin + svgText
 	for _, st := range stages {
 		drawStage(b, y, st)
@@ -60,7 +62,8 @@ func drawZone(b *bufio.Writer, y, color int, cells []CellUsage) {
 		memory, containers := share(f.Used.MemoryMB, f.Capacity.MemoryMB), share(f.Used.Containers, f.Capacity.Containers)
 		fmt.Fprintf(b, `<g><title>%s: %d of %d MiB, %d containers</title><rect x="%.2f" y="%d" width="%.2f" height="%d" fill="#eee"/>`,
 			html.EscapeString(f.ID), f.Used.MemoryMB, f.Capacity.MemoryMB, f.Used.Containers, x, y-svgBar, width*0.9, svgBar)
-		fmt.Fprintf(b, `<rect x="%.2f" y="%.2f" width="%.2f" height="%.2f" fill="hsl(%d 55%% 50%%)"/><rect x="%.2f" y="%.2f" width="%.2f" height="1" fill="#000"/></g>`+"\n",
+		fmt.Fprintf(b, `<rect x="%.2f" y="%.2f" width="%.2f" height="%.2f" fill="hsl(%d `+
+			`55%% 50%%)"/><rect x="%.2f" y="%.2f" width="%.2f" height="1" fill="#000"/></g>`+"\n",
 			x, float64(y)-memory*svgBar, width*0.9, memory*svgBar, (first+color*step)%hues, x, float64(y)-containers*svgBar, width*0.9)
 	}
 }

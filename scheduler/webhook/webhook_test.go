@@ -97,8 +97,10 @@ func TestWebhookIsRetriedUntilAccepted(t *testing.T) {
 	}))
 	defer srv.Close()
 	code := 3
-	e := &fakeTasks{changed: make(chan struct{}), task: app.Task{Name: "job", State: app.Completed, Failed: true, ExitCode: &code, Result: "out",
-		App: app.App{Spec: app.Spec{Env: map[string]string{"KEY": "sesame"}}}, TaskOptions: app.TaskOptions{CallbackURL: srv.URL + "/done?key=open"}, Callback: &app.CallbackStatus{}}}
+	e := &fakeTasks{changed: make(chan struct{}),
+		task: app.Task{Name: "job", State: app.Completed, Failed: true, ExitCode: &code, Result: "out",
+			App:         app.App{Spec: app.Spec{Env: map[string]string{"KEY": "sesame"}}},
+			TaskOptions: app.TaskOptions{CallbackURL: srv.URL + "/done?key=open"}, Callback: &app.CallbackStatus{}}}
 	ctx, stop := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
 	go func() { ended <- NewSender(e, anywhere, slog.New(slog.DiscardHandler)).Run(ctx) }()

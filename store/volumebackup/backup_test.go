@@ -35,7 +35,8 @@ func TestStores(t *testing.T) {
 	}
 	dir := filepath.Join(t.TempDir(), "backups")
 	damageS3 := func(name string, data []byte) error {
-		_, err := disk.PutObject("lab", "cluster/a/"+name, map[string]string{"Last-Modified": time.Now().UTC().Format(http.TimeFormat)}, bytes.NewReader(data), int64(len(data)), nil)
+		_, err := disk.PutObject("lab", "cluster/a/"+name,
+			map[string]string{"Last-Modified": time.Now().UTC().Format(http.TimeFormat)}, bytes.NewReader(data), int64(len(data)), nil)
 		return err
 	}
 	damageFile := func(name string, data []byte) error { return os.WriteFile(filepath.Join(dir, name), data, 0o600) }
@@ -133,7 +134,8 @@ func TestDamagedDescription(t *testing.T) {
 		t.Fatal(err)
 	}
 	for name, text := range map[string]string{"good": `{"cell": "a"}`, "bad": "{"} {
-		if err := errors.Join(os.WriteFile(filepath.Join(dir, name+".json"), []byte(text), 0o600), os.WriteFile(filepath.Join(dir, name+".tar.zst"), nil, 0o600)); err != nil {
+		if err := errors.Join(os.WriteFile(filepath.Join(dir, name+".json"), []byte(text), 0o600),
+			os.WriteFile(filepath.Join(dir, name+".tar.zst"), nil, 0o600)); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -33,7 +33,9 @@ func openS3(cfg Config, location string) (files, error) {
 	if err != nil || endpoint.Host == "" || endpoint.Scheme != "https" && endpoint.Scheme != "http" {
 		return nil, app.Invalid("invalid S3 endpoint %.200q: use a URL such as https://s3.example.com", cfg.S3Endpoint)
 	}
-	login := credentials.NewChainCredentials([]credentials.Provider{&credentials.EnvAWS{}, &credentials.FileAWSCredentials{}, &credentials.IAM{}})
+	login := credentials.NewChainCredentials([]credentials.Provider{
+		&credentials.EnvAWS{}, &credentials.FileAWSCredentials{}, &credentials.IAM{},
+	})
 	if cfg.S3Credentials != "" {
 		login = credentials.NewFileAWSCredentials(cfg.S3Credentials, "")
 	}

@@ -88,7 +88,9 @@ func TestAppsShareAVolume(t *testing.T) {
 		}
 	})
 	spec := func(program string, readOnly bool) app.Spec {
-		return app.Spec{Command: []string{program}, Check: app.Check{Type: app.CheckNone}, Volumes: []app.Volume{{Source: "data", Path: "/data", ReadOnly: readOnly, Shared: true}}}
+		return app.Spec{Command: []string{program}, Check: app.Check{Type: app.CheckNone}, Volumes: []app.Volume{
+			{Source: "data", Path: "/data", ReadOnly: readOnly, Shared: true},
+		}}
 	}
 	c.Create("db.shop", 2, spec("sign", false))
 	c.Create("web.shop", 1, spec("list", true))
@@ -122,7 +124,9 @@ func TestVolumeKeepsInstanceOnItsCell(t *testing.T) {
 		<-p.Stopped
 		return 0
 	})
-	c.Create("db", 2, app.Spec{Command: []string{"count"}, Check: app.Check{Type: app.CheckNone}, Volumes: []app.Volume{{Source: "data", Path: "/data"}}})
+	c.Create("db", 2, app.Spec{
+		Command: []string{"count"}, Check: app.Check{Type: app.CheckNone}, Volumes: []app.Volume{{Source: "data", Path: "/data"}},
+	})
 	before := runningOn(c, "db")
 	for _, stopped := range []bool{true, false} {
 		if _, err := c.SetStopped(t.Context(), "db", stopped); err != nil {
@@ -172,14 +176,17 @@ func TestKilledAfterItsGrace(t *testing.T) {
 	if _, err := c.CancelTask(t.Context(), "job"); err != nil {
 		t.Fatal(err)
 	}
-	for _, q := range []app.EventQuery{{App: "web", Kind: app.EventInstanceKilled, Limit: -1}, {Task: "job", Kind: app.EventTaskKilled, Limit: -1}} {
+	for _, q := range []app.EventQuery{
+		{App: "web", Kind: app.EventInstanceKilled, Limit: -1}, {Task: "job", Kind: app.EventTaskKilled, Limit: -1},
+	} {
 		c.Wait(q.Kind, func() bool {
 			var found []app.Event
 			err := c.Events(t.Context(), q, false, func(e app.Event) error {
 				found = append(found, e)
 				return nil
 			})
-			return err == nil && len(found) == 1 && strings.Contains(found[0].Message, "still running 1ms after SIGTERM") && strings.Contains(found[0].Message, "--stop-grace")
+			return err == nil && len(found) == 1 && strings.Contains(found[0].Message,
+				"still running 1ms after SIGTERM") && strings.Contains(found[0].Message, "--stop-grace")
 		})
 	}
 }
@@ -190,7 +197,9 @@ func TestFailedCreateCanBeRepeated(t *testing.T) {
 	c := clustertest.New(t)
 	c.AddCell("a")
 	create := func(command ...string) error {
-		_, err := c.CreateApp(t.Context(), app.App{Name: "web", Spec: app.Spec{Image: clustertest.Image, Command: command}, Scale: app.Scale{Instances: 1}})
+		_, err := c.CreateApp(t.Context(), app.App{
+			Name: "web", Spec: app.Spec{Image: clustertest.Image, Command: command}, Scale: app.Scale{Instances: 1},
+		})
 		return err
 	}
 	var first sync.Once // lines of later attempts could arrive after the app was replaced

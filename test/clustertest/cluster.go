@@ -138,7 +138,8 @@ func (c *Cluster) startBrain(run func(ctx context.Context, ready func(brain.Read
 
 func (c *Cluster) brainFlags() []string {
 	m := c.Brain.machine
-	return append(c.Brain.routerFlags(), "--network", m.net.prefix+".0.0/16", "--api", m.addr(porttest.Reserve(c.t)), "--ssh", m.addr(porttest.Reserve(c.t)), "--domain", domain)
+	return append(c.Brain.routerFlags(), "--network", m.net.prefix+".0.0/16", "--api",
+		m.addr(porttest.Reserve(c.t)), "--ssh", m.addr(porttest.Reserve(c.t)), "--domain", domain)
 }
 
 // routerFlags chooses the ports of the node's router.

@@ -68,7 +68,8 @@ func TestConfigFiles(t *testing.T) {
 	})
 	first, second := upload(t, c, "password=s3cret"), upload(t, c, "password=other")
 	spec := func(digest string) app.Spec {
-		return app.Spec{Command: []string{"show"}, Check: app.Check{Type: app.CheckNone}, PlacementRules: app.PlacementRules{OnePerCell: true}, ConfigFiles: []app.ConfigFile{{Path: "/etc/app.conf", Digest: digest}}}
+		return app.Spec{Command: []string{"show"}, Check: app.Check{Type: app.CheckNone},
+			PlacementRules: app.PlacementRules{OnePerCell: true}, ConfigFiles: []app.ConfigFile{{Path: "/etc/app.conf", Digest: digest}}}
 	}
 	c.Create("web", 2, spec(first))
 	c.Wait("the file is in the container", func() bool { return hasLine(t, c, "web", "file: /etc/app.conf "+app.FilesImage(first)) })
@@ -91,7 +92,8 @@ func TestConfigFiles(t *testing.T) {
 	if got := readFiles(t.Context(), registryAs(c, viewer.Token), first); strings.Contains(got, "s3cret") {
 		t.Error("a viewer can read a config file")
 	}
-	if s, err := c.ClientWithToken(viewer.Token).App(t.Context(), "web"); err != nil || len(s.App.ConfigFiles) != 1 || strings.Contains(fmt.Sprint(s), second) {
+	if s, err := c.ClientWithToken(viewer.Token).App(t.Context(), "web"); err != nil ||
+		len(s.App.ConfigFiles) != 1 || strings.Contains(fmt.Sprint(s), second) {
 		t.Errorf("a viewer sees %v, %v", s.App.ConfigFiles, err)
 	}
 	images, err := c.Images(t.Context())

@@ -82,7 +82,9 @@ func TestDamagedFilesDontAffectOthers(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, want := range []string{"record of web in apps", "'ltc adopt lost'", "users.json is damaged", "ssh_keys, line 1", "the registry bad.lan", "shop.crt"} {
+	for _, want := range []string{
+		"record of web in apps", "'ltc adopt lost'", "users.json is damaged", "ssh_keys, line 1", "the registry bad.lan", "shop.crt",
+	} {
 		if !slices.ContainsFunc(findings, func(f app.Finding) bool {
 			return f.State == app.FindingWarning && strings.Contains(f.Message, want)
 		}) {

@@ -41,7 +41,10 @@ func TestLimitedRestarts(t *testing.T) {
 	t.Parallel()
 	c := clustertest.New(t)
 	c.AddCell("a")
-	web := app.App{Name: "web", Spec: app.Spec{Image: clustertest.Image, Command: []string{"exit", "3"}, Check: app.Check{Type: app.CheckNone}}, Scale: app.Scale{Instances: 1, Restart: "on-failure:2"}}
+	web := app.App{
+		Name: "web", Spec: app.Spec{Image: clustertest.Image, Command: []string{"exit", "3"}, Check: app.Check{Type: app.CheckNone}},
+		Scale: app.Scale{Instances: 1, Restart: "on-failure:2"},
+	}
 	if _, err := c.CreateApp(t.Context(), web); err != nil {
 		t.Fatal(err)
 	}
@@ -59,7 +62,9 @@ func TestMissingCommand(t *testing.T) {
 	t.Parallel()
 	c := clustertest.New(t)
 	c.AddCell("a")
-	if _, err := c.CreateApp(t.Context(), app.App{Name: "web", Spec: app.Spec{Image: clustertest.Image, Command: []string{"/bin/nothing"}}, Scale: app.Scale{Instances: 1}}); err != nil {
+	if _, err := c.CreateApp(t.Context(), app.App{
+		Name: "web", Spec: app.Spec{Image: clustertest.Image, Command: []string{"/bin/nothing"}}, Scale: app.Scale{Instances: 1},
+	}); err != nil {
 		t.Fatal(err)
 	}
 	c.Wait("the start has failed", func() bool { return c.Status("web").Instances[0].Cause == app.CauseCommand })
@@ -182,7 +187,8 @@ func TestCompletedInstances(t *testing.T) {
 	create("once", app.RestartNever, app.Spec{Command: []string{"exit", "3", "bye"}, Check: check})
 	ended := func() bool {
 		work, once := c.Status("work").Instances, c.Status("once").Instances
-		return len(work) == 1 && work[0].Succeeded() && work[0].Cell == "" && len(once) == 1 && once[0].State == app.Completed && once[0].Reason == "exited with code 3"
+		return len(work) == 1 && work[0].Succeeded() && work[0].Cell == "" && len(once) == 1 &&
+			once[0].State == app.Completed && once[0].Reason == "exited with code 3"
 	}
 	c.Wait("both have ended", ended)
 	a.PowerOff()

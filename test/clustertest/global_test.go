@@ -15,7 +15,8 @@ func TestGlobalApp(t *testing.T) {
 	c := clustertest.New(t)
 	a := c.AddCell("a")
 	c.AddCell("b")
-	if _, err := c.CreateApp(t.Context(), app.App{Name: "agent", Spec: app.Spec{Image: clustertest.Image}, Scale: app.Scale{Global: true}}); err != nil {
+	if _, err := c.CreateApp(t.Context(),
+		app.App{Name: "agent", Spec: app.Spec{Image: clustertest.Image}, Scale: app.Scale{Global: true}}); err != nil {
 		t.Fatal(err)
 	}
 	c.WaitRunning("agent", 2)
@@ -56,7 +57,10 @@ func TestAppsGoWhereTheHostsFolderIs(t *testing.T) {
 	t.Parallel()
 	c := clustertest.New(t)
 	c.AddCell("a")
-	media := app.App{Name: "media", Spec: app.Spec{Image: clustertest.Image, Volumes: []app.Volume{{Source: "/srv/media/films", Path: "/films"}}}, Scale: app.Scale{Instances: 1}}
+	media := app.App{
+		Name: "media", Spec: app.Spec{Image: clustertest.Image, Volumes: []app.Volume{{Source: "/srv/media/films", Path: "/films"}}},
+		Scale: app.Scale{Instances: 1},
+	}
 	if _, err := c.CreateApp(t.Context(), media); err != nil {
 		t.Fatal(err)
 	}

@@ -59,7 +59,9 @@ type container struct {
 }
 
 // open is the cell's OpenHost.
-func (h *host) open(_ context.Context, cfg config.CellConfig, registry func() (*url.URL, http.RoundTripper), _ *slog.Logger) (cell.Host, error) {
+func (h *host) open(
+	_ context.Context, cfg config.CellConfig, registry func() (*url.URL, http.RoundTripper), _ *slog.Logger,
+) (cell.Host, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.logs, h.registry = filepath.Join(cfg.DataDir, "cell", "logs"), registry
@@ -208,7 +210,9 @@ func (h *host) List(context.Context) ([]cells.Container, error) {
 			running = false
 		default:
 		}
-		all = append(all, cells.Container{GUID: guid, App: c.spec.App, Index: c.spec.Index, Lease: c.spec.Lease, Running: running, Started: c.started})
+		all = append(all, cells.Container{
+			GUID: guid, App: c.spec.App, Index: c.spec.Index, Lease: c.spec.Lease, Running: running, Started: c.started,
+		})
 	}
 	return all, nil
 }

@@ -77,9 +77,11 @@ func (v *victim) attackRegistry(who caller) {
 	for path, text := range before {
 		digest := anyDigest.FindString(path)
 		if strings.Contains(path, "/manifests/") { // a copy of the manifest, and an index that refers to it
-			index := fmt.Sprintf(`{"schemaVersion": 2, "manifests": [{"mediaType": %q, "digest": %q, "size": %d}]}`, mediaTypeOf(text), digest, len(text))
+			index := fmt.Sprintf(`{"schemaVersion": 2, "manifests": [{"mediaType": %q, "digest": %q, "size": %d}]}`,
+				mediaTypeOf(text), digest, len(text))
 			who.send(v.t, v.Cluster, http.MethodPut, "/v2/shop/loot/manifests/copy", text, "Content-Type", mediaTypeOf(text))
-			who.send(v.t, v.Cluster, http.MethodPut, "/v2/shop/loot/manifests/index", index, "Content-Type", "application/vnd.oci.image.index.v1+json")
+			who.send(v.t, v.Cluster, http.MethodPut, "/v2/shop/loot/manifests/index",
+				index, "Content-Type", "application/vnd.oci.image.index.v1+json")
 		} else if digest != "" { // a mount with its source in the body
 			who.send(v.t, v.Cluster, http.MethodPost, "/v2/shop/loot/blobs/uploads/", "mount="+digest+"&from="+strings.Split(path[4:], "/blobs/")[0],
 				"Content-Type", "application/x-www-form-urlencoded")
@@ -105,7 +107,8 @@ func (v *victim) attackRegistryPath(who caller, path string, content map[string]
 		if status < 400 && !harmless && (status != http.StatusMovedPermanently || !strings.Contains(path, "/../")) {
 			v.t.Errorf("%s %s: got %d %.200q", method, path, status, text)
 		}
-		if !strings.Contains(path, "zebra") && strings.Contains(text, "zebra") || text != "{}" && slices.Contains(slices.Collect(maps.Values(content)), text) {
+		if !strings.Contains(path, "zebra") && strings.Contains(text, "zebra") ||
+			text != "{}" && slices.Contains(slices.Collect(maps.Values(content)), text) {
 			v.t.Errorf("%s %s shows another project: %.200q", method, path, text)
 		}
 	}

@@ -116,7 +116,9 @@ func newVictim(t *testing.T) *victim {
 	spec.Command = []string{"exit", "0"}
 	must(v.owner.CreateTask(ctx, app.Task{Name: "job.zebra", App: app.App{Spec: spec}}))(t)
 	must(v.owner.CreateSchedule(ctx, app.Schedule{Name: "yearly.zebra", Cron: "0 0 29 2 *", Task: app.Task{App: app.App{Spec: spec}}}))(t)
-	build := must(v.owner.CreateBuild(ctx, app.BuildRequest{Build: app.Build{Image: "cluster/zebra/built", Builder: image}, Project: "zebra"}))(t)
+	build := must(v.owner.CreateBuild(ctx, app.BuildRequest{
+		Build: app.Build{Image: "cluster/zebra/built", Builder: image}, Project: "zebra",
+	}))(t)
 	must(v.owner.CancelTask(ctx, build.Name))(t)
 	c.WaitRunning("web.zebra", 1)
 	c.Wait("the tasks have ended", func() bool {
@@ -173,7 +175,9 @@ func (v *victim) state() (objects []string) {
 		st.Apps[i].Unproven = false
 	}
 	for i := range st.Volumes {
-		st.Volumes[i] = app.StoredVolume{ID: st.Volumes[i].ID, VolumeKey: st.Volumes[i].VolumeKey, Cell: st.Volumes[i].Cell, Backups: st.Volumes[i].Backups}
+		st.Volumes[i] = app.StoredVolume{
+			ID: st.Volumes[i].ID, VolumeKey: st.Volumes[i].VolumeKey, Cell: st.Volumes[i].Cell, Backups: st.Volumes[i].Backups,
+		}
 	}
 	lists := []any{must(v.VolumeBackups(ctx))(v.t), must(v.SSHKeys(ctx))(v.t), must(v.Users(ctx))(v.t)}
 	for _, field := range reflect.ValueOf(st).Fields() {

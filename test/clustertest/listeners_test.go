@@ -37,7 +37,12 @@ func TestClosedPort(t *testing.T) {
 		return 0
 	})
 	port := porttest.Reserve(t)
-	if _, err := c.CreateApp(t.Context(), app.App{Name: "deaf", Spec: app.Spec{Image: clustertest.Image, Ports: []int{port}, Command: []string{"sleep"}, StartTimeout: app.Duration(time.Second)}, Scale: app.Scale{Instances: 1}}); err != nil {
+	if _, err := c.CreateApp(t.Context(),
+		app.App{
+			Name:  "deaf",
+			Spec:  app.Spec{Image: clustertest.Image, Ports: []int{port}, Command: []string{"sleep"}, StartTimeout: app.Duration(time.Second)},
+			Scale: app.Scale{Instances: 1},
+		}); err != nil {
 		t.Fatal(err)
 	}
 	c.Create("web", 1, app.Spec{Ports: []int{porttest.Reserve(t), porttest.Reserve(t)}, Command: []string{"half"}})
@@ -48,7 +53,10 @@ func TestClosedPort(t *testing.T) {
 	})
 	c.Wait("there is an event", func() bool {
 		found := false
-		err := c.Events(t.Context(), app.EventQuery{App: "web", Kind: app.EventInstanceUnreachable, Limit: 1}, false, func(app.Event) error { found = true; return nil })
+		err := c.Events(t.Context(), app.EventQuery{App: "web", Kind: app.EventInstanceUnreachable, Limit: 1}, false, func(app.Event) error {
+			found = true
+			return nil
+		})
 		return err == nil && found
 	})
 	want := fmt.Sprintf("not healthy within 1s: nothing listens on port %d", port)

@@ -32,9 +32,10 @@ func TestHTTPS(t *testing.T) {
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM([]byte(info.AppsCA))
 	for _, router := range []*clustertest.Node{c.Brain, a} {
-		via := &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots}, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-			return new(net.Dialer).DialContext(ctx, "tcp", router.HTTPS)
-		}}
+		via := &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots},
+			DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+				return new(net.Dialer).DialContext(ctx, "tcp", router.HTTPS)
+			}}
 		t.Cleanup(via.CloseIdleConnections)
 		c.Wait("the app responds over HTTPS", func() bool {
 			resp, err := (&http.Client{Transport: via}).Get("https://web.lattice.test")
@@ -142,7 +143,8 @@ func TestRouterPort(t *testing.T) {
 	port, _ := strconv.Atoi(text)
 	for _, name := range []string{"web", "another"} {
 		_, err := c.CreateApp(t.Context(), app.App{
-			Name: name, Spec: app.Spec{Image: clustertest.Image}, Scale: app.Scale{Instances: 1}, Routing: app.Routing{PortRoutes: []app.PortRoute{{ExternalPort: port}}},
+			Name: name, Spec: app.Spec{Image: clustertest.Image}, Scale: app.Scale{Instances: 1},
+			Routing: app.Routing{PortRoutes: []app.PortRoute{{ExternalPort: port}}},
 		}.WithDefaults())
 		if err != nil {
 			t.Fatal(err)
@@ -186,9 +188,11 @@ func TestPortInUse(t *testing.T) {
 		port := other.Addr().(*net.TCPAddr).Port
 		c.Wait("the port on "+machine+" is known to be in use", func() bool {
 			_, err := c.DryRunCreate(t.Context(), app.App{
-				Name: "web", Spec: app.Spec{Image: clustertest.Image}, Scale: app.Scale{Instances: 1}, Routing: app.Routing{PortRoutes: []app.PortRoute{{ExternalPort: port}}},
+				Name: "web", Spec: app.Spec{Image: clustertest.Image}, Scale: app.Scale{Instances: 1},
+				Routing: app.Routing{PortRoutes: []app.PortRoute{{ExternalPort: port}}},
 			}.WithDefaults())
-			return errors.Is(err, app.ErrPortInUse) && strings.Contains(err.Error(), strconv.Itoa(port)+" is used by clustertest") && strings.Contains(err.Error(), " on "+machine)
+			return errors.Is(err, app.ErrPortInUse) && strings.Contains(err.Error(),
+				strconv.Itoa(port)+" is used by clustertest") && strings.Contains(err.Error(), " on "+machine)
 		})
 	}
 }

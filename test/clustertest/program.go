@@ -37,7 +37,8 @@ type Process struct {
 
 // Println prints a line to stdout.
 func (p *Process) Println(a ...any) {
-	_ = p.log.Append(time.Now(), app.Stdout, app.SourceApp, strings.TrimSuffix(fmt.Sprintln(a...), "\n")) // a full disk is not the program's concern
+	// a full disk is not the program's concern
+	_ = p.log.Append(time.Now(), app.Stdout, app.SourceApp, strings.TrimSuffix(fmt.Sprintln(a...), "\n"))
 }
 
 // Getenv returns the value of an environment variable.

@@ -33,7 +33,8 @@ func newTwoProjects(t *testing.T) *clustertest.Cluster {
 		if _, err := c.CreateTask(t.Context(), app.Task{Name: "job." + project, App: app.App{Spec: spec}}); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := c.CreateSchedule(t.Context(), app.Schedule{Name: "nightly." + project, Cron: "0 0 * * *", Task: app.Task{App: app.App{Spec: spec}}}); err != nil {
+		if _, err := c.CreateSchedule(t.Context(),
+			app.Schedule{Name: "nightly." + project, Cron: "0 0 * * *", Task: app.Task{App: app.App{Spec: spec}}}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -99,8 +100,11 @@ func TestLimitedUsersSeeOnlyTheirProjects(t *testing.T) {
 		if seen < 8 {
 			t.Errorf("%s sees too little of the own project: only %d answers", name, seen)
 		}
-		for _, path := range []string{"/events?app=web.zebra&lines=-1", "/events?project=zebra", "/events?project=*&lines=-1", "/history?app=web.zebra"} {
-			if text := who.read(t, c, "/api/v1"+path); strings.Contains(text, "web.zebra") || strings.Contains(path, "history") && !strings.Contains(text, `"points":[]`) {
+		for _, path := range []string{
+			"/events?app=web.zebra&lines=-1", "/events?project=zebra", "/events?project=*&lines=-1", "/history?app=web.zebra",
+		} {
+			if text := who.read(t, c, "/api/v1"+path); strings.Contains(text, "web.zebra") ||
+				strings.Contains(path, "history") && !strings.Contains(text, `"points":[]`) {
 				t.Errorf("GET %s as %s: got %s", path, name, text)
 			}
 		}
@@ -139,7 +143,9 @@ func TestLimitedEditorsChangeOnlyTheirProjects(t *testing.T) {
 		return err
 	}
 	port := func(a *app.App) { a.PortRoutes = []app.PortRoute{{ExternalPort: 61999}} }
-	wildcard := app.App{Name: "all.zebra", Spec: app.Spec{Image: clustertest.Image}, Routing: app.Routing{Routes: []app.Route{{Host: "*.zebra.example"}}}}
+	wildcard := app.App{
+		Name: "all.zebra", Spec: app.Spec{Image: clustertest.Image}, Routing: app.Routing{Routes: []app.Route{{Host: "*.zebra.example"}}},
+	}
 	if _, err := c.CreateApp(t.Context(), wildcard); err != nil {
 		t.Fatal(err)
 	}
@@ -153,19 +159,23 @@ func TestLimitedEditorsChangeOnlyTheirProjects(t *testing.T) {
 		{"create one in the default project", create("db", nil), "no access to the project default"},
 		{"use an image of nobody", create("x1.shop", func(a *app.App) { a.Image = clustertest.Image }), "can't use the image"},
 		{"use an image of another project", create("x2.shop", func(a *app.App) { a.Image = "cluster/zebra/web" }), "can't use the image"},
-		{"use it by its other name", create("x3.shop", func(a *app.App) { a.Image = app.ClusterRegistryHost + "/zebra/web" }), "can't use the image"},
+		{"use it by its other name",
+			create("x3.shop", func(a *app.App) { a.Image = app.ClusterRegistryHost + "/zebra/web" }), "can't use the image"},
 		{"let another project in", create("x4.shop", func(a *app.App) { a.Clients = []string{"zebra"} }), "no access to the project zebra"},
-		{"let an app of another project in", create("x4.shop", func(a *app.App) { a.Clients = []string{"web.zebra"} }), "no access to the project zebra"},
+		{"let an app of another project in",
+			create("x4.shop", func(a *app.App) { a.Clients = []string{"web.zebra"} }), "no access to the project zebra"},
 		{"join the network of another project", create("x4.shop", func(a *app.App) { a.Networks = []string{"zebra_default"} }), "shared network"},
 		{"join a network of nobody", create("x4.shop", func(a *app.App) { a.Networks = []string{"proxy"} }), "shared network"},
 		{"join a network of the project", create("x4.shop", func(a *app.App) { a.Networks = []string{"shop_back_end"} }), ""},
-		{"take a host from a wildcard", create("x9.shop", func(a *app.App) { a.Routes = []app.Route{{Host: "login.zebra.example"}} }), "not in a domain of the project"},
+		{"take a host from a wildcard", create("x9.shop", func(a *app.App) { a.Routes = []app.Route{{Host: "login.zebra.example"}} }),
+			"not in a domain of the project"},
 		{"use a host of nobody", create("x9.shop", func(a *app.App) { a.Routes = []app.Route{{Host: "www.shop.example"}} }), "add-domain"},
 		{"use a host of the project", create("x9.shop", func(a *app.App) { a.Routes = []app.Route{{Host: "www-shop"}} }), ""},
 		{"publish a port", create("x5.shop", port), "'ltc projects allow shop ports'"},
 		{"run a privileged app", create("x6.shop", func(a *app.App) { a.Privileged = true }), "'ltc projects allow shop privileged'"},
 	} {
-		if tt.reason == "" && tt.err != nil || tt.reason != "" && (!errors.Is(tt.err, app.ErrForbidden) || !strings.Contains(tt.err.Error(), tt.reason)) {
+		if tt.reason == "" && tt.err != nil ||
+			tt.reason != "" && (!errors.Is(tt.err, app.ErrForbidden) || !strings.Contains(tt.err.Error(), tt.reason)) {
 			t.Errorf("%s: got %v", tt.what, tt.err)
 		}
 	}
@@ -178,7 +188,9 @@ func TestLimitedEditorsChangeOnlyTheirProjects(t *testing.T) {
 		}
 	}
 	for _, other := range []string{"files.zebra", "nothing.zebra"} {
-		if err := create("x7.shop", func(a *app.App) { a.Volumes = []app.Volume{{Source: other, Path: "/x", Shared: true}} }); !errors.Is(err, app.ErrNotFound) {
+		if err := create("x7.shop", func(a *app.App) {
+			a.Volumes = []app.Volume{{Source: other, Path: "/x", Shared: true}}
+		}); !errors.Is(err, app.ErrNotFound) {
 			t.Errorf("mount the volume %s: got %v", other, err)
 		}
 	}
@@ -187,7 +199,8 @@ func TestLimitedEditorsChangeOnlyTheirProjects(t *testing.T) {
 			t.Errorf("avoid %s: got %v", other, err)
 		}
 	}
-	if err := create("x8.shop", func(a *app.App) { a.Routes = []app.Route{{Host: "web-zebra"}} }); !errors.Is(err, app.ErrInvalid) || strings.Contains(err.Error(), "web.zebra") {
+	if err := create("x8.shop", func(a *app.App) { a.Routes = []app.Route{{Host: "web-zebra"}} }); !errors.Is(err, app.ErrInvalid) ||
+		strings.Contains(err.Error(), "web.zebra") {
 		t.Errorf("take the host of another project: got %v", err)
 	}
 	if _, err := c.ChangeProject(t.Context(), "shop", api.ProjectChange{Allow: []app.Permission{app.PermissionPorts}}); err != nil {
@@ -220,7 +233,8 @@ func TestLimitedEditorsChangeOnlyTheirProjects(t *testing.T) {
 		want                    error
 	}{
 		{"cluster/shop/web", clustertest.Image, "shop", app.ErrForbidden}, {"cluster/shop/web", "cluster/zebra/web", "shop", app.ErrForbidden},
-		{"cluster/zebra/web", "", "shop", app.ErrForbidden}, {"cluster/web", "", "shop", app.ErrForbidden}, {"cluster/shop/web", "", "zebra", app.ErrForbidden},
+		{"cluster/zebra/web", "", "shop", app.ErrForbidden},
+		{"cluster/web", "", "shop", app.ErrForbidden}, {"cluster/shop/web", "", "zebra", app.ErrForbidden},
 		{"cluster/shop/web", "", "", app.ErrForbidden}, {"cluster/shop/web", image, "shop", nil},
 	} {
 		build, err := ann.CreateBuild(t.Context(), app.BuildRequest{Build: app.Build{Image: tt.image, Builder: tt.builder}, Project: tt.project})
@@ -228,14 +242,18 @@ func TestLimitedEditorsChangeOnlyTheirProjects(t *testing.T) {
 			t.Errorf("build %+v: got %+v, %v", tt, build.Build, err)
 		}
 	}
-	build, err := c.CreateBuild(t.Context(), app.BuildRequest{Build: app.Build{Image: "cluster/zebra/web", Builder: clustertest.Image}, Project: "shop"})
+	build, err := c.CreateBuild(t.Context(), app.BuildRequest{
+		Build: app.Build{Image: "cluster/zebra/web", Builder: clustertest.Image}, Project: "shop",
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
 	if status, text := ann.request(t, c, "GET /api/v1/tasks/"+build.Name+"/exec"); status != http.StatusForbidden {
 		t.Errorf("a shell in a build, which can read all images: got %d %s", status, text)
 	}
-	task := app.Task{Name: "call.shop", App: app.App{Spec: app.Spec{Image: image}}, TaskOptions: app.TaskOptions{CallbackURL: "http://127.0.0.1/"}}
+	task := app.Task{
+		Name: "call.shop", App: app.App{Spec: app.Spec{Image: image}}, TaskOptions: app.TaskOptions{CallbackURL: "http://127.0.0.1/"},
+	}
 	if _, err := ann.CreateTask(t.Context(), task); !errors.Is(err, app.ErrForbidden) {
 		t.Errorf("a callback from the brain's network: got %v", err)
 	}

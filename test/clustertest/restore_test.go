@@ -19,7 +19,8 @@ func TestRestoredBrain(t *testing.T) {
 		t.Fatal(err)
 	}
 	backup := c.Backup()
-	if _, err := c.CreateApp(t.Context(), app.App{Name: "later", Spec: app.Spec{Image: "cluster/later"}, Scale: app.Scale{Instances: 1}}); err != nil {
+	if _, err := c.CreateApp(t.Context(),
+		app.App{Name: "later", Spec: app.Spec{Image: "cluster/later"}, Scale: app.Scale{Instances: 1}}); err != nil {
 		t.Fatal(err)
 	}
 	c.WaitRunning("later", 1)

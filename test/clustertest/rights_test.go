@@ -334,7 +334,9 @@ func TestViewersSeeNoSecrets(t *testing.T) {
 	}
 	file := []app.SecretFile{{Secret: "key"}}
 	c.Create("web", 1, app.Spec{Env: map[string]string{"KEY": secret}, Secrets: file})
-	task := app.Task{Name: "job", App: app.App{Spec: app.Spec{Image: clustertest.Image, Command: []string{"exit", "0"}, Env: map[string]string{"KEY": secret}, Secrets: file}}}
+	task := app.Task{Name: "job", App: app.App{
+		Spec: app.Spec{Image: clustertest.Image, Command: []string{"exit", "0"}, Env: map[string]string{"KEY": secret}, Secrets: file},
+	}}
 	if _, err := c.CreateTask(t.Context(), task); err != nil {
 		t.Fatal(err)
 	}
@@ -401,7 +403,9 @@ func (x caller) read(t *testing.T, c *clustertest.Cluster, path string) string {
 func TestBodyLimits(t *testing.T) {
 	c := clustertest.New(t)
 	cell, _ := enroll(t, c, "a")
-	_, err := c.CreateApp(t.Context(), app.App{Name: "web", Spec: app.Spec{Image: clustertest.Image, Env: map[string]string{"BIG": strings.Repeat("x", 1<<20)}}})
+	_, err := c.CreateApp(t.Context(), app.App{
+		Name: "web", Spec: app.Spec{Image: clustertest.Image, Env: map[string]string{"BIG": strings.Repeat("x", 1<<20)}},
+	})
 	if !errors.Is(err, api.ErrTooLarge) {
 		t.Errorf("an app of 1 MiB: got %v", err)
 	}

@@ -36,7 +36,9 @@ func TestSecrets(t *testing.T) {
 		}
 	}
 	set("first-value")
-	c.Create("web", 1, app.Spec{Command: []string{"secrets"}, Check: app.Check{Type: app.CheckNone}, Secrets: []app.SecretFile{{Secret: "key"}}})
+	c.Create("web", 1, app.Spec{
+		Command: []string{"secrets"}, Check: app.Check{Type: app.CheckNone}, Secrets: []app.SecretFile{{Secret: "key"}},
+	})
 	printed := func(want string) {
 		t.Helper()
 		c.Wait("the app has printed "+want, func() bool { return hasLine(t, c, "web", want) })

@@ -16,7 +16,9 @@ func TestSharedNetwork(t *testing.T) {
 	c.AddCell("a")
 	c.AddCell("b")
 	port := porttest.Reserve(t) // one that the other app doesn't use
-	torrent := app.App{Name: "torrent.media", Spec: app.Spec{Image: clustertest.Image, NetworkOf: "vpn", Ports: []int{port}}, Scale: app.Scale{Instances: 1}}
+	torrent := app.App{
+		Name: "torrent.media", Spec: app.Spec{Image: clustertest.Image, NetworkOf: "vpn", Ports: []int{port}}, Scale: app.Scale{Instances: 1},
+	}
 	if _, err := c.CreateApp(t.Context(), torrent); err != nil {
 		t.Fatal(err)
 	}
@@ -29,7 +31,8 @@ func TestSharedNetwork(t *testing.T) {
 		t.Helper()
 		c.Wait(what, func() bool {
 			vpn, torrent := c.Status("vpn.media").Instances, c.Status("torrent.media").Instances
-			return len(vpn) == 1 && len(torrent) == 1 && torrent[0].State == app.Running && torrent[0].IP == vpn[0].IP && torrent[0].Cell == vpn[0].Cell
+			return len(vpn) == 1 && len(torrent) == 1 && torrent[0].State == app.Running &&
+				torrent[0].IP == vpn[0].IP && torrent[0].Cell == vpn[0].Cell
 		})
 		c.WaitRunning("torrent.media", 1)
 		if status, body := c.Get("torrent-media", "/"); status != 200 || body != " from torrent.media/0" {

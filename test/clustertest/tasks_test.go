@@ -43,7 +43,8 @@ func TestTaskOfLostMachineRunsOnce(t *testing.T) {
 		<-p.Stopped
 		return 0
 	})
-	if _, err := c.CreateTask(t.Context(), app.Task{Name: "job", App: app.App{Spec: app.Spec{Image: clustertest.Image, Command: []string{"count"}}}}); err != nil {
+	if _, err := c.CreateTask(t.Context(),
+		app.Task{Name: "job", App: app.App{Spec: app.Spec{Image: clustertest.Image, Command: []string{"count"}}}}); err != nil {
 		t.Fatal(err)
 	}
 	c.Wait("the task runs", func() bool { return starts.Load() == 1 })

@@ -11,7 +11,9 @@ import (
 // Instances have host ports only as long as a router on another machine can't reach them
 // through the private network. No request fails while that changes.
 func TestHostPortsAreForRoutersWithoutTunnel(t *testing.T) {
-	for name, start := range map[string]func(testing.TB, ...string) *clustertest.Cluster{"Brain": clustertest.New, "BrainWithCell": clustertest.NewWithCell} {
+	for name, start := range map[string]func(testing.TB, ...string) *clustertest.Cluster{
+		"Brain": clustertest.New, "BrainWithCell": clustertest.NewWithCell,
+	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			c := start(t)

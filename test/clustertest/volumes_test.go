@@ -50,7 +50,9 @@ func TestVolumeCopies(t *testing.T) {
 	c.AddCell("a")
 	c.AddCell("b")
 	c.Program("keeper", keeper)
-	c.Create("db", 1, app.Spec{Command: []string{"keeper"}, Check: app.Check{Type: app.CheckNone}, Volumes: []app.Volume{{Source: "data", Path: "/data"}}})
+	c.Create("db", 1, app.Spec{
+		Command: []string{"keeper"}, Check: app.Check{Type: app.CheckNone}, Volumes: []app.Volume{{Source: "data", Path: "/data"}},
+	})
 	v := findVolume(t, c, "db/data/0")
 	first := c.Status("db").Instances[0].GUID
 	c.Wait("it has written", func() bool { return hasLine(t, c, "db", "has: written by "+first) })
@@ -71,14 +73,16 @@ func TestVolumeCopies(t *testing.T) {
 		t.Errorf("it was not stopped for the backup: %+v", now)
 	}
 	once := app.App{Name: "once", Scale: app.Scale{Instances: 1, Restart: app.RestartNever}}
-	once.Spec = app.Spec{Image: clustertest.Image, Command: []string{"exit", "0"}, Check: app.Check{Type: app.CheckNone}, Volumes: []app.Volume{{Source: "data", Path: "/data"}}}
+	once.Spec = app.Spec{Image: clustertest.Image, Command: []string{"exit", "0"},
+		Check: app.Check{Type: app.CheckNone}, Volumes: []app.Volume{{Source: "data", Path: "/data"}}}
 	if _, err := c.CreateApp(t.Context(), once); err != nil {
 		t.Fatal(err)
 	}
 	hasEnded := func() bool { return c.Status("once").Instances[0].Succeeded() }
 	c.Wait("it has ended", hasEnded)
 	ended := c.Status("once").Instances[0].ID
-	if _, err := c.BackUpVolume(t.Context(), findVolume(t, c, "once/data/0").ID, api.VolumeBackupRequest{Stop: true}, ignore); err != nil || !hasEnded() || c.Status("once").Instances[0].ID != ended {
+	if _, err := c.BackUpVolume(t.Context(), findVolume(t, c, "once/data/0").ID, api.VolumeBackupRequest{Stop: true}, ignore); err != nil ||
+		!hasEnded() || c.Status("once").Instances[0].ID != ended {
 		t.Errorf("an app that has ended runs again after a backup: %v %+v", err, c.Status("once").Instances)
 	}
 	if err := c.RemoveApp(t.Context(), "once", true); err != nil {
@@ -123,10 +127,13 @@ func TestVolumeCopies(t *testing.T) {
 	if _, err := c.RestoreVolume(t.Context(), saved.Name, api.VolumeRestoreRequest{Volume: "copy/data/0"}, ignore); err != nil {
 		t.Fatal(err)
 	}
-	c.Create("copy", 1, app.Spec{Command: []string{"keeper"}, Check: app.Check{Type: app.CheckNone}, Volumes: []app.Volume{{Source: "data", Path: "/data"}}})
+	c.Create("copy", 1, app.Spec{
+		Command: []string{"keeper"}, Check: app.Check{Type: app.CheckNone}, Volumes: []app.Volume{{Source: "data", Path: "/data"}},
+	})
 	c.Wait("the copy has the file, too", func() bool { return hasLine(t, c, "copy", "has: written by "+first) })
 
-	if err := c.PlanVolumeBackups(t.Context(), findVolume(t, c, "copy/data/0").ID, app.VolumeBackupPlan{Cron: "@every 1s", Keep: 1}); err != nil {
+	if err := c.PlanVolumeBackups(t.Context(), findVolume(t, c, "copy/data/0").ID,
+		app.VolumeBackupPlan{Cron: "@every 1s", Keep: 1}); err != nil {
 		t.Fatal(err)
 	}
 	seen := map[string]bool{}

@@ -15,7 +15,8 @@ func TestRestoredBrainGoesOn(t *testing.T) {
 	l, brain, _ := cluster(t, "c1")
 	brain.ltc("create", "hello", "lattice/hello", "-i", "2", "-e", "COLOUR=blue")
 	brain.ltc("push", "../../node/cell/bundle/hello.tar", "own:1")
-	if out, code := brain.withInput("s3cret\n", "registry", "add", "private.lan", "--username", "me", "--password-stdin", "--no-check"); code != 0 {
+	if out, code := brain.withInput("s3cret\n", "registry", "add", "private.lan",
+		"--username", "me", "--password-stdin", "--no-check"); code != 0 {
 		t.Fatalf("registry add: %s", out)
 	}
 	saved, key := filepath.Join(brain.home(), "saved"), filepath.Join(brain.home(), "passphrase")
@@ -36,7 +37,8 @@ func TestRestoredBrainGoesOn(t *testing.T) {
 	brain.running("late", 1, anywhere)
 	before, containers := guids(brain.status("hello")), l.host("c1").containers()
 
-	if code, _, errs := brain.lattice("restore", "--force", "--passphrase-file", key, saved); code == 0 || !strings.Contains(errs, "lattice is already running") {
+	if code, _, errs := brain.lattice("restore", "--force", "--passphrase-file", key, saved); code == 0 ||
+		!strings.Contains(errs, "lattice is already running") {
 		t.Errorf("restore under a running brain: %d %s", code, errs)
 	}
 	brain.procs[0].kill()

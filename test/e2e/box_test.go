@@ -45,7 +45,8 @@ func boxImage(t *testing.T) v1.Image {
 	for _, p := range strings.Fields(boxPrograms) {
 		put(tar.Header{Name: "bin/" + p, Typeflag: tar.TypeSymlink, Linkname: "busybox", Mode: 0o777}, nil)
 	}
-	put(tar.Header{Name: "etc/passwd", Typeflag: tar.TypeReg, Mode: 0o644}, []byte("root:x:0:0::/root:/bin/sh\nann:x:1000:1000::/home/ann:/bin/sh\n"))
+	put(tar.Header{Name: "etc/passwd", Typeflag: tar.TypeReg, Mode: 0o644},
+		[]byte("root:x:0:0::/root:/bin/sh\nann:x:1000:1000::/home/ann:/bin/sh\n"))
 	put(tar.Header{Name: "etc/group", Typeflag: tar.TypeReg, Mode: 0o644}, []byte("root:x:0:\nann:x:1000:\n"))
 	put(tar.Header{Name: "home/ann/", Typeflag: tar.TypeDir, Mode: 0o755, Uid: 1000, Gid: 1000}, nil)
 	put(tar.Header{Name: "tmp/", Typeflag: tar.TypeDir, Mode: 0o1777}, nil)
@@ -66,7 +67,9 @@ func boxImage(t *testing.T) v1.Image {
 	}
 	cfg = cfg.DeepCopy()
 	cfg.OS, cfg.Architecture = "linux", "amd64"
-	cfg.Config = v1.Config{User: "ann", WorkingDir: "/home/ann", Env: []string{"FROM_IMAGE=yes"}, Cmd: []string{"sh", "-c", "trap 'exit 0' TERM; while :; do sleep 1000 & wait; done"}}
+	cfg.Config = v1.Config{User: "ann", WorkingDir: "/home/ann", Env: []string{"FROM_IMAGE=yes"}, Cmd: []string{
+		"sh", "-c", "trap 'exit 0' TERM; while :; do sleep 1000 & wait; done",
+	}}
 	if img, err = mutate.ConfigFile(img, cfg); err != nil {
 		t.Fatal(err)
 	}
@@ -80,7 +83,9 @@ func (h *host) pushImage(ref string, img v1.Image) {
 	if err != nil {
 		h.t.Fatal(err)
 	}
-	through := &http.Transport{DialContext: func(ctx context.Context, network, addr string) (net.Conn, error) { return h.dial(ctx, network, addr) }}
+	through := &http.Transport{DialContext: func(ctx context.Context, network, addr string) (net.Conn, error) {
+		return h.dial(ctx, network, addr)
+	}}
 	if err := remote.Write(tag, img, remote.WithTransport(through)); err != nil {
 		h.t.Fatalf("push %s: %v", ref, err)
 	}

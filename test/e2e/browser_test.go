@@ -188,7 +188,8 @@ func (b *browser) see(words string) {
 // click clicks a button or link by its words.
 func (b *browser) click(words string) {
 	b.t.Helper()
-	x := chromedp.Search(fmt.Sprintf(`//*[(self::button or self::a) and (normalize-space()=%[1]q or normalize-space(text()[1])=%[1]q or @aria-label=%[1]q)]`, words))
+	x := chromedp.Search(fmt.Sprintf(
+		`//*[(self::button or self::a) and (normalize-space()=%[1]q or normalize-space(text()[1])=%[1]q or @aria-label=%[1]q)]`, words))
 	b.run(chromedp.WaitVisible(x), chromedp.ScrollIntoView(x), chromedp.Click(x))
 }
 

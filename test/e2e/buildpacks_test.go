@@ -107,14 +107,17 @@ func TestBuildpacks(t *testing.T) {
 		imageFile{name: "cnb/lifecycle/launcher", text: program("launcher"), mode: 0o755},
 		imageFile{name: "cnb/run.toml", text: "[[images]]\nimage = \"cluster/run:1\"\n", mode: 0o644},
 		imageFile{name: "cnb/order.toml", text: "[[order]]\n[[order.group]]\nid = \"test/shell\"\nversion = \"1.0\"\n", mode: 0o644},
-		imageFile{name: "cnb/buildpacks/test_shell/1.0/buildpack.toml", text: "api = \"0.10\"\n[buildpack]\nid = \"test/shell\"\nversion = \"1.0\"\n[[targets]]\nos = \"linux\"\n", mode: 0o644},
+		imageFile{name: "cnb/buildpacks/test_shell/1.0/buildpack.toml",
+			text: "api = \"0.10\"\n[buildpack]\nid = \"test/shell\"\nversion = \"1.0\"\n[[targets]]\nos = \"linux\"\n", mode: 0o644},
 		imageFile{name: "cnb/buildpacks/test_shell/1.0/bin/detect", text: detectScript, mode: 0o755},
 		imageFile{name: "cnb/buildpacks/test_shell/1.0/bin/build", text: buildScript, mode: 0o755},
 	))
-	dir := h.folder("packed", map[string]string{"app.sh": packedApp, "text": "one", ".gitignore": "ignored.txt\n/only/\n", "ignored.txt": "", "sub/ignored.txt": "", "only/x": "", ".git/config": ""})
+	dir := h.folder("packed", map[string]string{"app.sh": packedApp, "text": "one",
+		".gitignore": "ignored.txt\n/only/\n", "ignored.txt": "", "sub/ignored.txt": "", "only/x": "", ".git/config": ""})
 
 	code, out, errs := h.lattice("build", "packed", dir, "--builder", "cluster/packs:1", "-e", "GREETING=h3llo")
-	if code != 0 || out != "cluster/packed\n" || !strings.Contains(errs, "greeting is h3llo, secrets: 0") || !strings.Contains(errs, "dep is made") || regexp.MustCompile(`(?m) (ignored\.txt|only|\.git)$`).MatchString(errs) {
+	if code != 0 || out != "cluster/packed\n" || !strings.Contains(errs, "greeting is h3llo, secrets: 0") ||
+		!strings.Contains(errs, "dep is made") || regexp.MustCompile(`(?m) (ignored\.txt|only|\.git)$`).MatchString(errs) {
 		t.Fatalf("exit code %d, %q\n%s", code, out, errs)
 	}
 	code, _, errs = h.lattice("build", "packed", dir, "--builder", "cluster/packs:1", "--buildpack", "test/shell")
@@ -146,8 +149,10 @@ func TestBuildpacks(t *testing.T) {
 		want string
 		args []string
 	}{
-		{"none of the builder's buildpacks supports", []string{"other", h.folder("other", map[string]string{"x": ""}), "--builder", "cluster/packs:1"}},
-		{"(?s)a buildpack failed to build .*this is the cause", []string{"failing", h.folder("failing", map[string]string{"app.sh": "", "fail": ""}), "--builder", "cluster/packs:1"}},
+		{"none of the builder's buildpacks supports",
+			[]string{"other", h.folder("other", map[string]string{"x": ""}), "--builder", "cluster/packs:1"}},
+		{"(?s)a buildpack failed to build .*this is the cause",
+			[]string{"failing", h.folder("failing", map[string]string{"app.sh": "", "fail": ""}), "--builder", "cluster/packs:1"}},
 		{"is not a builder", []string{"other", dir, "--builder", "cluster/run:1"}},
 		{"the builder has no buildpack x/y", []string{"other", dir, "--builder", "cluster/packs:1", "--buildpack", "x/y"}},
 	} {

@@ -72,7 +72,8 @@ func (h *host) withGo(img v1.Image) v1.Image {
 	root := strings.TrimSpace(h.run("go", "env", "GOROOT"))
 	needs := strings.Fields(h.run("go", "list", "-deps", "syscall"))
 	needs = append(needs, "runtime/cgo") // has what assembler files include
-	tools := regexp.MustCompile(`^(bin/go|pkg/tool/[^/]+/(compile|link|asm)|pkg/include/.*|go\.env|VERSION|src/(` + strings.Join(needs, "|") + `)/[^/]*)$`)
+	tools := regexp.MustCompile(`^(bin/go|pkg/tool/[^/]+/(compile|link|asm)|pkg/include/.*|go\.env|VERSION|src/(` +
+		strings.Join(needs, "|") + `)/[^/]*)$`)
 	err := filepath.WalkDir(root, func(p string, d fs.DirEntry, err error) error {
 		rel, relErr := filepath.Rel(root, p)
 		if err != nil || relErr != nil || d.IsDir() || !tools.MatchString(filepath.ToSlash(rel)) || strings.HasSuffix(rel, "_test.go") {
@@ -86,7 +87,9 @@ func (h *host) withGo(img v1.Image) v1.Image {
 		if err != nil {
 			return err
 		}
-		if err := w.WriteHeader(&tar.Header{Name: "usr/local/go/" + rel, Mode: int64(info.Mode().Perm()), Size: int64(len(data)), Typeflag: tar.TypeReg}); err != nil {
+		if err := w.WriteHeader(&tar.Header{
+			Name: "usr/local/go/" + rel, Mode: int64(info.Mode().Perm()), Size: int64(len(data)), Typeflag: tar.TypeReg,
+		}); err != nil {
 			return err
 		}
 		_, err = w.Write(data)
@@ -98,7 +101,8 @@ func (h *host) withGo(img v1.Image) v1.Image {
 	if err := w.Close(); err != nil {
 		t.Fatal(err)
 	}
-	layer, err := tarball.LayerFromOpener(func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(b.Bytes())), nil }, tarball.WithCompressionLevel(1))
+	layer, err := tarball.LayerFromOpener(func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(b.Bytes())), nil },
+		tarball.WithCompressionLevel(1))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -231,7 +235,8 @@ func TestDockerfiles(t *testing.T) {
 			"a.log": "", "keep.log": "", "node/big": "", "sub/x": "", "sub/y": "",
 		})
 		code, _, errs := h.lattice("build", "ignored", dir)
-		if code != 0 || !regexp.MustCompile(`(?s)keep\.log.*sub\n.* y\n`).MatchString(errs) || regexp.MustCompile(`a\.log|node| x\n`).MatchString(errs) {
+		if code != 0 || !regexp.MustCompile(`(?s)keep\.log.*sub\n.* y\n`).MatchString(errs) ||
+			regexp.MustCompile(`a\.log|node| x\n`).MatchString(errs) {
 			t.Errorf("exit code %d\n%s", code, errs)
 		}
 	})
@@ -246,9 +251,10 @@ func TestDockerfiles(t *testing.T) {
 	})
 	t.Run("files of any user", func(t *testing.T) {
 		dir := h.folder("users", map[string]string{
-			"a":          "",
-			"Dockerfile": "FROM cluster/box:1\nUSER root\nCOPY --chown=1000660000:0 a /all/a\nRUN echo >/all/b && busybox chown 100000:2147483647 /all/b\nUSER 1000660000\nRUN touch /all/a\n",
-			"again":      "FROM cluster/users\nRUN ls -ln /all && id\n",
+			"a": "",
+			"Dockerfile": "FROM cluster/box:1\nUSER root\nCOPY --chown=1000660000:0 a /all/a\n" +
+				"RUN echo >/all/b && busybox chown 100000:2147483647 /all/b\nUSER 1000660000\nRUN touch /all/a\n",
+			"again": "FROM cluster/users\nRUN ls -ln /all && id\n",
 		})
 		h.ltc("build", "users", dir)
 		code, _, errs := h.lattice("build", "users:2", dir, "--file", "again")
@@ -259,7 +265,8 @@ func TestDockerfiles(t *testing.T) {
 	t.Run("what fails says why", func(t *testing.T) {
 		file := func(name, text string) string { return h.folder(name, map[string]string{"Dockerfile": text}) }
 		for _, c := range []struct{ name, file, want string }{
-			{"step", "FROM cluster/box:1\nRUN echo the cause; false", "(?s)the step \\[2/2\\] RUN .* failed with exit code 1; its last lines:\n.*the cause"},
+			{"step", "FROM cluster/box:1\nRUN echo the cause; false",
+				"(?s)the step \\[2/2\\] RUN .* failed with exit code 1; its last lines:\n.*the cause"},
 			{"image", "FROM cluster/none:1", "cluster/none:1"},
 			{"other", "FROM 10.99.0.77:5000/x", "10.99.0.77:5000"},
 			{"syntax", "FROM cluster/box:1\nRUM false", "unknown instruction: RUM"},
@@ -273,10 +280,13 @@ func TestDockerfiles(t *testing.T) {
 		if errs := h.buildFails("greedy", file("greedy", greedy), "-m", "160"); !strings.Contains(errs, "memory limit of 160 MiB") {
 			t.Errorf("memory: %s", errs)
 		}
-		if errs := h.buildFails("slow", file("slow", "FROM cluster/box:1\nRUN sleep 1000"), "--timeout", "5s"); !strings.Contains(errs, "did not end within 5s") {
+		if errs := h.buildFails("slow", file("slow", "FROM cluster/box:1\nRUN sleep 1000"),
+			"--timeout", "5s"); !strings.Contains(errs, "did not end within 5s") {
 			t.Errorf("time: %s", errs)
 		}
-		if errs := h.buildFails("large", file("large", "FROM cluster/box:1\nUSER root\nRUN dd if=/dev/urandom of=/large bs=1M count=60 && sleep 1000"), "-d", "32"); !strings.Contains(errs, "its disk limit of 32 MiB") {
+		if errs := h.buildFails("large",
+			file("large", "FROM cluster/box:1\nUSER root\nRUN dd if=/dev/urandom of=/large bs=1M count=60 && sleep 1000"),
+			"-d", "32"); !strings.Contains(errs, "its disk limit of 32 MiB") {
 			t.Errorf("disk: %s", errs)
 		}
 		h.ltc("registry", "allow", "cluster/**")
@@ -284,7 +294,8 @@ func TestDockerfiles(t *testing.T) {
 			t.Errorf("allow-list: %s", errs)
 		}
 		h.ltc("registry", "disallow", "cluster/**")
-		if code, _, errs := h.lattice("build", "none", h.folder("nothing", map[string]string{"x": ""})); code != 12 || !strings.Contains(errs, "there is no Dockerfile") {
+		if code, _, errs := h.lattice("build", "none", h.folder("nothing", map[string]string{"x": ""})); code != 12 ||
+			!strings.Contains(errs, "there is no Dockerfile") {
 			t.Errorf("no Dockerfile: exit code %d %s", code, errs)
 		}
 	})
@@ -310,7 +321,8 @@ func TestDockerfiles(t *testing.T) {
 			t.Errorf("%+v", all)
 		}
 		eventually(t, long, "its processes and its container are gone", func() string {
-			out, _ := h.command("sh", "-c", "grep -alz '^sleep$' /proc/[0-9]*/cmdline 2>/dev/null | xargs -r grep -alz '^1234$' 2>/dev/null").Output()
+			out, _ := h.command("sh", "-c",
+				"grep -alz '^sleep$' /proc/[0-9]*/cmdline 2>/dev/null | xargs -r grep -alz '^1234$' 2>/dev/null").Output()
 			return string(out) + strings.TrimPrefix(h.containerFolders(), ran)
 		})
 	})

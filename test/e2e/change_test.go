@@ -94,7 +94,8 @@ func TestCanary(t *testing.T) {
 // envOf asks one instance of hello for its environment.
 func (h *host) envOf(index int) string {
 	h.t.Helper()
-	out, err := h.command("curl", "-s", "-m", "5", "-H", fmt.Sprintf("X-Cf-App-Instance: hello:%d", index), "http://hello."+domain+"/env").CombinedOutput()
+	out, err := h.command("curl", "-s", "-m", "5", "-H",
+		fmt.Sprintf("X-Cf-App-Instance: hello:%d", index), "http://hello."+domain+"/env").CombinedOutput()
 	if err != nil {
 		h.t.Fatalf("ask instance %d: %v %s", index, err, out)
 	}

@@ -217,8 +217,10 @@ func (c *chaos) inject(f fault) {
 		return
 	}
 	for _, old := range before.Instances {
-		if old.Index < c.want && !mayChange(old) && !slices.ContainsFunc(after.Instances, func(in app.Instance) bool { return in.GUID == old.GUID }) {
-			c.broken = append(c.broken, fmt.Sprintf("%s: web/%d on %s was replaced, and should not have been:\nbefore %+v\nafter %+v", f.name, old.Index, old.Cell, before.Instances, after.Instances))
+		if old.Index < c.want && !mayChange(old) &&
+			!slices.ContainsFunc(after.Instances, func(in app.Instance) bool { return in.GUID == old.GUID }) {
+			c.broken = append(c.broken, fmt.Sprintf("%s: web/%d on %s was replaced, and should not have been:\nbefore %+v\nafter %+v",
+				f.name, old.Index, old.Cell, before.Instances, after.Instances))
 		}
 	}
 }

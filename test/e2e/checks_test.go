@@ -24,7 +24,8 @@ func TestHealthchecks(t *testing.T) {
 	}
 	build("slow", "FROM cluster/box:1\nEXPOSE 8080\nHEALTHCHECK --interval=1h CMD ls /tmp/ready\nCMD "+serve)
 	build("bare", "FROM scratch\nCOPY --from=cluster/box:1 /bin/busybox /bin/busybox\nEXPOSE 8080\n"+
-		`HEALTHCHECK --interval=1h CMD ["/bin/busybox", "sh", "-c", "test \"$0\" = \"it's\"", "it's"]`+"\n"+`CMD ["/bin/busybox", "httpd", "-f", "-p", "8080"]`)
+		`HEALTHCHECK --interval=1h CMD ["/bin/busybox", "sh", "-c", "test \"$0\" = \"it's\"", "it's"]`+
+		"\n"+`CMD ["/bin/busybox", "httpd", "-f", "-p", "8080"]`)
 	build("nocurl", "FROM cluster/box:1\nEXPOSE 8080\nHEALTHCHECK --interval=1h CMD curl -f http://localhost:8080/\nCMD "+serve)
 
 	h.ltc("create", "slow", "cluster/slow", "--no-wait")

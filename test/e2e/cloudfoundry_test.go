@@ -35,7 +35,8 @@ func TestCloudFoundryPush(t *testing.T) {
 	}
 	const patience = 5 * time.Minute
 	via := &http.Client{Transport: &http.Transport{DialContext: h.dial, DisableKeepAlives: true, TLSClientConfig: &tls.Config{}}}
-	cfg, err := cfconfig.New("https://127.0.0.1:7443", cfconfig.UserPassword("admin", h.token()), cfconfig.HttpClient(via), cfconfig.SkipTLSValidation(), cfconfig.RequestTimeout(patience))
+	cfg, err := cfconfig.New("https://127.0.0.1:7443", cfconfig.UserPassword("admin", h.token()),
+		cfconfig.HttpClient(via), cfconfig.SkipTLSValidation(), cfconfig.RequestTimeout(patience))
 	check(err)
 	cf, err := cfclient.New(cfg)
 	check(err)
@@ -45,8 +46,9 @@ func TestCloudFoundryPush(t *testing.T) {
 	}
 	space, err := cf.Spaces.Single(ctx, nil)
 	check(err)
-	_, err = cf.Manifests.ApplyManifest(ctx, space.GUID, "applications: [{name: web, memory: 64M, disk_quota: 64M, health-check-type: process, "+
-		"buildpacks: [binary_buildpack], services: [db], default-route: true, user: vcap}]")
+	_, err = cf.Manifests.ApplyManifest(ctx, space.GUID,
+		"applications: [{name: web, memory: 64M, disk_quota: 64M, health-check-type: process, "+
+			"buildpacks: [binary_buildpack], services: [db], default-route: true, user: vcap}]")
 	check(err)
 	web, err := cf.Applications.Single(ctx, nil)
 	check(err)

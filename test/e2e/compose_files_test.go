@@ -37,11 +37,16 @@ var standIns = map[string]standIn{
 		entrypoint: "standin web -database $WORDPRESS_DB_HOST -default-port 3306 -password WORDPRESS_DB_PASSWORD -files /var/www/html -uid 33",
 		volume:     "/var/www/html", ports: "80/tcp",
 	},
-	"library/mariadb:11":         {entrypoint: "standin database -port 3306 -dir /var/lib/mysql -password MARIADB_ROOT_PASSWORD", volume: "/var/lib/mysql", ports: "3306/tcp"},
-	"library/postgres:16-alpine": {entrypoint: "standin database -dir " + postgresVolume + " -password POSTGRES_PASSWORD", volume: postgresVolume, ports: "5432/tcp"},
-	"library/redis:7-alpine":     {entrypoint: "standin database -port 6379 -dir /data", volume: "/data", ports: "6379/tcp"},
-	"library/redis:alpine":       {entrypoint: "standin database -port 6379 -dir /data", volume: "/data", ports: "6379/tcp"},
-	"library/nginx:alpine":       {entrypoint: "standin proxy", ports: "80/tcp"},
+	"library/mariadb:11": {
+		entrypoint: "standin database -port 3306 -dir /var/lib/mysql -password MARIADB_ROOT_PASSWORD",
+		volume:     "/var/lib/mysql", ports: "3306/tcp",
+	},
+	"library/postgres:16-alpine": {
+		entrypoint: "standin database -dir " + postgresVolume + " -password POSTGRES_PASSWORD", volume: postgresVolume, ports: "5432/tcp",
+	},
+	"library/redis:7-alpine": {entrypoint: "standin database -port 6379 -dir /data", volume: "/data", ports: "6379/tcp"},
+	"library/redis:alpine":   {entrypoint: "standin database -port 6379 -dir /data", volume: "/data", ports: "6379/tcp"},
+	"library/nginx:alpine":   {entrypoint: "standin proxy", ports: "80/tcp"},
 	"library/adminer:latest": {
 		entrypoint: "standin web -port 8080 -database $ADMINER_DEFAULT_SERVER -password ADMINER_PASSWORD", user: "65534", ports: "8080/tcp",
 	},
@@ -49,30 +54,53 @@ var standIns = map[string]standIn{
 		entrypoint: "standin web -port 3000 -database $GITEA__database__HOST -password GITEA__database__PASSWD -files /data -uid $USER_UID",
 		volume:     "/data", ports: "22/tcp 3000/tcp",
 	},
-	"prom/prometheus:latest":               {entrypoint: "standin monitor", user: "65534", volume: "/prometheus", ports: "9090/tcp"},
-	"grafana/grafana:latest":               {entrypoint: "standin web -port 3000", user: "472", ports: "3000/tcp"},
-	"adguard/dnsmasq:latest":               {entrypoint: "standin dns", ports: "53/tcp 53/udp"},
-	"mumblevoip/mumble-server:latest":      {entrypoint: "standin echo -port 64738", user: "10000", volume: "/data", ports: "64738/tcp 64738/udp"},
-	"library/eclipse-mosquitto:2":          {entrypoint: "sh -c", cmd: "chown -R 1883 /mosquitto && exec standin echo -port 1883 -needs /mosquitto/config/mosquitto.conf", volume: "/mosquitto/data", ports: "1883/tcp"},
-	"itzg/minecraft-server:latest":         {entrypoint: "standin echo -port 25565", volume: "/data", ports: "25565/tcp"},
-	"linuxserver/jellyfin:latest":          {entrypoint: "standin web -port 8096 -files /config -uid $PUID", volume: "/config", ports: "8096/tcp"},
-	"linuxserver/wiki:latest":              {entrypoint: "standin web -files /config -uid $PUID", volume: "/config", ports: "80/tcp"},
-	"linuxserver/wireguard:latest":         {entrypoint: "sh -c", cmd: "ip addr add 10.13.13.1/24 dev lo && exec standin echo -port 51821", ports: "51821/udp"},
-	"qmcgaw/gluetun:latest":                {entrypoint: "sh -c", cmd: "ip route | grep 'dev eth0 scope link' && exec standin web -port 8000 -name vpn", ports: "8000/tcp"}, // it needs a local network
-	"linuxserver/qbittorrent:latest":       {entrypoint: "standin web -port $WEBUI_PORT -files /config -uid $PUID -name torrent", volume: "/config", ports: "8080/tcp"},
+	"prom/prometheus:latest": {entrypoint: "standin monitor", user: "65534", volume: "/prometheus", ports: "9090/tcp"},
+	"grafana/grafana:latest": {entrypoint: "standin web -port 3000", user: "472", ports: "3000/tcp"},
+	"adguard/dnsmasq:latest": {entrypoint: "standin dns", ports: "53/tcp 53/udp"},
+	"mumblevoip/mumble-server:latest": {
+		entrypoint: "standin echo -port 64738", user: "10000", volume: "/data", ports: "64738/tcp 64738/udp",
+	},
+	"library/eclipse-mosquitto:2": {
+		entrypoint: "sh -c", cmd: "chown -R 1883 /mosquitto && exec standin echo -port 1883 -needs /mosquitto/config/mosquitto.conf",
+		volume: "/mosquitto/data", ports: "1883/tcp",
+	},
+	"itzg/minecraft-server:latest": {entrypoint: "standin echo -port 25565", volume: "/data", ports: "25565/tcp"},
+	"linuxserver/jellyfin:latest": {
+		entrypoint: "standin web -port 8096 -files /config -uid $PUID", volume: "/config", ports: "8096/tcp",
+	},
+	"linuxserver/wiki:latest": {entrypoint: "standin web -files /config -uid $PUID", volume: "/config", ports: "80/tcp"},
+	"linuxserver/wireguard:latest": {
+		entrypoint: "sh -c", cmd: "ip addr add 10.13.13.1/24 dev lo && exec standin echo -port 51821", ports: "51821/udp",
+	},
+	// it needs a local network
+	"qmcgaw/gluetun:latest": {
+		entrypoint: "sh -c", cmd: "ip route | grep 'dev eth0 scope link' && exec standin web -port 8000 -name vpn", ports: "8000/tcp",
+	},
+	"linuxserver/qbittorrent:latest": {
+		entrypoint: "standin web -port $WEBUI_PORT -files /config -uid $PUID -name torrent", volume: "/config", ports: "8080/tcp",
+	},
 	"mvance/unbound:latest":                {entrypoint: "standin dns", ports: "53/tcp 53/udp"},
 	"home-assistant/home-assistant:stable": {entrypoint: "standin web -port 8123 -files /config"},
-	"elasticsearch/elasticsearch:8.15.0":   {entrypoint: "standin web -port 9200 -files /usr/share/elasticsearch/data -name ${node.name}", user: "1000", ports: "9200/tcp 9300/tcp"},
-	"keycloak/keycloak:25":                 {entrypoint: "standin web -port 8080 -database $KC_DB_URL_HOST -password KC_DB_PASSWORD -files /opt/keycloak", user: "1000", ports: "8080/tcp"},
-	"acme/shop:2":                          {entrypoint: "standin web -port 3000 -name shop", ports: "3000/tcp"},
-	"acme/api:1":                           {entrypoint: "standin web -port 8000 -name api -database $REDIS_HOST -default-port 6379", ports: "8000/tcp"},
-	"acme/worker:1":                        {entrypoint: "standin worker -address $REDIS_HOST:$REDIS_PORT"},
-	"acme/migrate:1":                       {entrypoint: "standin query -address $DB_HOST:5432 -password DB_PASSWORD"},
-	"acme/app:1":                           {entrypoint: "standin web -port 3000 -name app -database $DB_HOST -password DB_PASSWORD", user: "1000", ports: "3000/tcp"},
-	"acme/photos:release":                  {entrypoint: "standin web -port 3001 -database $DB_HOST -password DB_PASSWORD", ports: "3001/tcp"},
-	"acme/inference:1":                     {entrypoint: "standin web -port 11434", ports: "11434/tcp"},
-	"acme/files:1":                         {entrypoint: "standin web -files /srv", ports: "80/tcp"},
-	"acme/python:3":                        {cmd: "sh"},
+	"elasticsearch/elasticsearch:8.15.0": {
+		entrypoint: "standin web -port 9200 -files /usr/share/elasticsearch/data -name ${node.name}", user: "1000", ports: "9200/tcp 9300/tcp",
+	},
+	"keycloak/keycloak:25": {
+		entrypoint: "standin web -port 8080 -database $KC_DB_URL_HOST -password KC_DB_PASSWORD -files /opt/keycloak",
+		user:       "1000", ports: "8080/tcp",
+	},
+	"acme/shop:2": {entrypoint: "standin web -port 3000 -name shop", ports: "3000/tcp"},
+	"acme/api:1": {
+		entrypoint: "standin web -port 8000 -name api -database $REDIS_HOST -default-port 6379", ports: "8000/tcp",
+	},
+	"acme/worker:1":  {entrypoint: "standin worker -address $REDIS_HOST:$REDIS_PORT"},
+	"acme/migrate:1": {entrypoint: "standin query -address $DB_HOST:5432 -password DB_PASSWORD"},
+	"acme/app:1": {
+		entrypoint: "standin web -port 3000 -name app -database $DB_HOST -password DB_PASSWORD", user: "1000", ports: "3000/tcp",
+	},
+	"acme/photos:release": {entrypoint: "standin web -port 3001 -database $DB_HOST -password DB_PASSWORD", ports: "3001/tcp"},
+	"acme/inference:1":    {entrypoint: "standin web -port 11434", ports: "11434/tcp"},
+	"acme/files:1":        {entrypoint: "standin web -files /srv", ports: "80/tcp"},
+	"acme/python:3":       {cmd: "sh"},
 }
 
 // image returns the image, whose files are those of layer.
@@ -88,7 +116,8 @@ func (s standIn) image(t *testing.T, layer v1.Layer) v1.Image {
 	}
 	cfg = cfg.DeepCopy()
 	cfg.OS, cfg.Architecture = "linux", "amd64"
-	cfg.Config = v1.Config{User: s.user, Entrypoint: strings.Fields(s.entrypoint), Cmd: strings.Fields(s.cmd), ExposedPorts: map[string]struct{}{}, Volumes: map[string]struct{}{}}
+	cfg.Config = v1.Config{User: s.user, Entrypoint: strings.Fields(s.entrypoint),
+		Cmd: strings.Fields(s.cmd), ExposedPorts: map[string]struct{}{}, Volumes: map[string]struct{}{}}
 	if s.entrypoint == "sh -c" {
 		cfg.Config.Cmd = []string{s.cmd}
 	}
@@ -376,7 +405,8 @@ func hostFolders(t *testing.T, l *lab) string {
 	}
 	gpu := filepath.Join("/run/cdi", "lattice-test-"+l.id+".json")
 	t.Cleanup(func() { os.Remove(gpu) })
-	const text = `{"cdiVersion": "0.6.0", "kind": "acme.com/gpu", "devices": [{"name": "0", "containerEdits": {"deviceNodes": [{"path": "/dev/acme0", "hostPath": "/dev/zero"}]}}]}`
+	const text = `{"cdiVersion": "0.6.0", "kind": "acme.com/gpu", "devices": [{"name": ` +
+		`"0", "containerEdits": {"deviceNodes": [{"path": "/dev/acme0", "hostPath": "/dev/zero"}]}}]}`
 	if err := os.WriteFile(gpu, []byte(text), 0o644); err != nil {
 		t.Fatal(err)
 	}

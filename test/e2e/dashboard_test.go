@@ -103,7 +103,8 @@ func (b *browser) scaleAndKill(c2 *proc) {
 	b.until("both cells have two", "[...document.querySelectorAll('.cellbox')].every((c) => c.querySelectorAll('.inst.running').length === 2)")
 	began := time.Now()
 	c2.kill()
-	b.until("all four are seen on the other cell", "Math.max(...[...document.querySelectorAll('.cellbox')].map((c) => c.querySelectorAll('.inst.running').length)) === 4")
+	b.until("all four are seen on the other cell",
+		"Math.max(...[...document.querySelectorAll('.cellbox')].map((c) => c.querySelectorAll('.inst.running').length)) === 4")
 	b.t.Logf("kill of a cell to all seen elsewhere: %v", time.Since(began).Round(time.Millisecond))
 }
 
@@ -143,7 +144,8 @@ func (b *browser) projects(brain *host) {
 	b.open("/apps")
 	b.see("keeper")
 	b.see("hello.shop")
-	eval[bool](b, `(() => { const s = document.querySelector('select[aria-label=Project]'); s.value = 'shop'; return s.dispatchEvent(new Event('change')); })()`)
+	eval[bool](b, `(() => { const s = document.querySelector('select[aria-label=Project]'); `+
+		`s.value = 'shop'; return s.dispatchEvent(new Event('change')); })()`)
 	b.until("only that project is shown", "document.body.innerText.includes('hello.shop') && !document.body.innerText.includes('keeper')")
 	b.open("/apps/hello.shop")
 	b.see("1 of 1 instance")
@@ -201,7 +203,9 @@ func (b *browser) pruneImages(brain *host) {
 	b.see("ltc images prune --unused 0h --pushed")
 	b.confirm()
 	b.see("Deleted 1 image,")
-	b.until("only the image that is used is left", "!document.querySelector('table').innerText.includes('cluster/spare') && document.querySelector('table').innerText.includes('cluster/box')")
+	b.until("only the image that is used is left",
+		"!document.querySelector('table').innerText.includes('cluster/spare') "+
+			"&& document.querySelector('table').innerText.includes('cluster/box')")
 }
 
 // terminal types into the shell of an instance.
@@ -219,7 +223,8 @@ func (b *browser) terminal(brain *host) {
 	rows := eval[int](b, termRows+".length")
 	b.typeLine("while sleep 1; do stty size; done")
 	eval[bool](b, "!!(document.querySelector('.term').style.height = '340px')")
-	b.until("the shell knows the new size", fmt.Sprintf("%[1]s.length !== %[2]d && %[1]s.some((r) => r.startsWith(%[1]s.length + ' '))", termRows, rows))
+	b.until("the shell knows the new size",
+		fmt.Sprintf("%[1]s.length !== %[2]d && %[1]s.some((r) => r.startsWith(%[1]s.length + ' '))", termRows, rows))
 	b.run(chromedp.KeyEvent("c", chromedp.KeyModifiers(chromedp.ModifierCtrl)))
 	b.typeLine("exit 3")
 	b.see("The shell exited with 3")
@@ -285,7 +290,8 @@ func (b *browser) viewer(brain *host) {
 	b.open("/images")
 	b.see("cluster/box")
 	b.until("a viewer is not offered to prune", "!document.querySelector('main button')")
-	const scale = `fetch('/api/v1/apps/hello/instances', {method: 'PUT', headers: {'X-Lattice': '1'}, body: '{"instances":1}'}).then((r) => r.status)`
+	const scale = `fetch('/api/v1/apps/hello/instances', {method: 'PUT', headers: ` +
+		`{'X-Lattice': '1'}, body: '{"instances":1}'}).then((r) => r.status)`
 	if got := eval[int](b, scale); got != 403 {
 		b.t.Errorf("a viewer scales by its session: got %d, want 403", got)
 	}
@@ -293,7 +299,8 @@ func (b *browser) viewer(brain *host) {
 	for _, tt := range []struct {
 		method, path, body string
 		want               int
-	}{{"GET", "/api/v1/apps/hello", "", 200}, {"PUT", "/api/v1/apps/hello/instances", `{"instances":1}`, 403}, {"DELETE", "/api/v1/apps/hello", "", 403}, {"GET", "/api/v1/users", "", 403}} {
+	}{{"GET", "/api/v1/apps/hello", "", 200}, {"PUT", "/api/v1/apps/hello/instances", `{"instances":1}`, 403},
+		{"DELETE", "/api/v1/apps/hello", "", 403}, {"GET", "/api/v1/users", "", 403}} {
 		if got, body, err := brain.request(tt.method, tt.path, tt.body, token); err != nil || got != tt.want {
 			b.t.Errorf("%s %s as a viewer: got %d %v %s, want %d", tt.method, tt.path, got, err, body, tt.want)
 		}
@@ -308,9 +315,13 @@ type aPage struct{ name, path, wait string }
 func dashboardPages() []aPage {
 	return []aPage{
 		{"cluster", "/", "Memory"}, {"apps", "/apps", "running"}, {"app", "/apps/hello", "Instances"}, {"logs", "/apps/hello/logs", "lines"},
-		{"revisions", "/apps/hello/revisions", "Revision 1"}, {"settings", "/apps/hello/settings", "Environment"}, {"create", "/create", "What to run"},
-		{"terminal", "/apps/box/terminal/0", "~ $"}, {"tasks", "/tasks", "succeeded"}, {"task", "/tasks/once", "Attempts"}, {"schedules", "/schedules", "nightly"},
-		{"cells", "/cells", "alive"}, {"cell", "/cells/c1", "Instances"}, {"routes", "/routes", "hello"}, {"images", "/images", "cluster/box"}, {"volumes", "/volumes", "keeper/data/0"}, {"projects", "/projects", "default"}, {"events", "/events", "app.created"}, {"people", "/people", "ann"},
+		{"revisions", "/apps/hello/revisions", "Revision 1"},
+		{"settings", "/apps/hello/settings", "Environment"}, {"create", "/create", "What to run"},
+		{"terminal", "/apps/box/terminal/0", "~ $"}, {"tasks", "/tasks", "succeeded"},
+		{"task", "/tasks/once", "Attempts"}, {"schedules", "/schedules", "nightly"},
+		{"cells", "/cells", "alive"}, {"cell", "/cells/c1", "Instances"}, {"routes", "/routes", "hello"}, {"images", "/images", "cluster/box"},
+		{"volumes", "/volumes", "keeper/data/0"}, {"projects", "/projects", "default"},
+		{"events", "/events", "app.created"}, {"people", "/people", "ann"},
 	}
 }
 
@@ -333,8 +344,10 @@ func (b *browser) accessible() {
 	if err != nil {
 		b.t.Fatalf("%v: run `make test-long-deps`", err)
 	}
-	const run = `axe.run(document, {runOnly: ['wcag2a', 'wcag2aa', 'wcag21a', 'wcag21aa', 'best-practice'], resultTypes: ['violations']}).then((r) =>
-		r.violations.filter((v) => ['serious', 'critical'].includes(v.impact)).map((v) => v.id + ': ' + v.help + ': ' + v.nodes.slice(0, 3).map((n) => n.html.slice(0, 160) + ' ' + (n.any[0]?.message ?? '')).join(' | ')))`
+	const run = `axe.run(document, {runOnly: ['wcag2a', 'wcag2aa', 'wcag21a', 'wcag21aa', 'best-practice'],
+		resultTypes: ['violations']}).then((r) =>
+		r.violations.filter((v) => ['serious', 'critical'].includes(v.impact)).map((v) => v.id + ': ' + v.help + ': ' +
+		v.nodes.slice(0, 3).map((n) => n.html.slice(0, 160) + ' ' + (n.any[0]?.message ?? '')).join(' | ')))`
 	for _, colours := range []string{"light", "dark"} {
 		b.look(1440, 900, colours)
 		for _, p := range dashboardPages() {

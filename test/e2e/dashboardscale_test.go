@@ -45,7 +45,8 @@ func TestDashboardOfManyCells(t *testing.T) {
 		requestAnimationFrame(step);
 	})`
 	moving := eval[[2]float64](b, frames)
-	still := eval[[2]float64](b, "new Promise((done) => { let n = 0; const began = performance.now(); const step = (now) => { n++; if (now - began < 3000) requestAnimationFrame(step); else done([n * 1000 / (now - began), 0]); }; requestAnimationFrame(step); })")
+	still := eval[[2]float64](b, "new Promise((done) => { let n = 0; const began = performance.now(); const step = (now) => { n++; "+
+		"if (now - began < 3000) requestAnimationFrame(step); else done([n * 1000 / (now - began), 0]); }; requestAnimationFrame(step); })")
 	heap := float64(b.memory()) / (1 << 20)
 	t.Logf("%d cells, %d instances: %.0f frames/s while it scrolls (the longest took %.0f ms), %.0f at rest, the page's process has %.0f MiB",
 		manyCells, manyCells*perMany, moving[0], moving[1], still[0], heap)
@@ -132,15 +133,20 @@ func crowd() http.Handler {
 func wholeCrowd(tell func(api.LiveState)) []api.LiveInstance {
 	first := api.LiveState{Reset: true}
 	for i := range manyApps {
-		first.Apps = append(first.Apps, api.LiveApp{App: app.App{Name: fmt.Sprintf("app-%03d", i), Scale: app.Scale{Instances: manyCells * perMany / manyApps}}, URLs: []string{}})
+		first.Apps = append(first.Apps, api.LiveApp{
+			App: app.App{Name: fmt.Sprintf("app-%03d", i), Scale: app.Scale{Instances: manyCells * perMany / manyApps}}, URLs: []string{},
+		})
 	}
 	var all []api.LiveInstance
 	for i := range manyCells {
 		id := fmt.Sprintf("cell-%04d", i)
-		first.Cells = append(first.Cells, api.CellStatus{Running: perMany, Cell: app.Cell{ID: id, Zone: fmt.Sprintf("z%d", i%3), State: app.CellAlive, Capacity: app.Resources{MemoryMB: 16384, DiskMB: 1 << 17}}})
+		first.Cells = append(first.Cells, api.CellStatus{Running: perMany, Cell: app.Cell{
+			ID: id, Zone: fmt.Sprintf("z%d", i%3), State: app.CellAlive, Capacity: app.Resources{MemoryMB: 16384, DiskMB: 1 << 17},
+		}})
 		for k := range perMany {
 			n := i*perMany + k
-			all = append(all, api.LiveInstance{ID: fmt.Sprintf("placement-%06d", n), App: first.Apps[n%manyApps].Name, Index: n / manyApps, Revision: 1, Cell: id, State: app.Running, Since: time.Now().UnixMilli(), MemoryMB: 128})
+			all = append(all, api.LiveInstance{ID: fmt.Sprintf("placement-%06d", n), App: first.Apps[n%manyApps].Name,
+				Index: n / manyApps, Revision: 1, Cell: id, State: app.Running, Since: time.Now().UnixMilli(), MemoryMB: 128})
 		}
 	}
 	tell(first)

@@ -44,7 +44,8 @@ func TestExplain(t *testing.T) {
 	h := newLab(t, "one").host("one")
 	p := h.up()
 
-	if code, _, errs := h.lattice("create", "noimage", "127.0.0.1:1/none/such"); code != 15 || !strings.Contains(errs, "registry 127.0.0.1:1 refuses connections") {
+	code, _, errs := h.lattice("create", "noimage", "127.0.0.1:1/none/such")
+	if code != 15 || !strings.Contains(errs, "registry 127.0.0.1:1 refuses connections") {
 		t.Errorf("an image that can't be had: exit code %d, %s", code, errs)
 	}
 	h.ltc("create", "nowhere", "lattice/hello", "-m", "900G", "--no-wait")
@@ -56,7 +57,9 @@ func TestExplain(t *testing.T) {
 	if _, _, err := h.at(in, "/exit?code=3"); err != nil {
 		t.Logf("it ended before it had answered: %v", err)
 	}
-	h.waitFor(30*time.Second, "crasher", "is back after its crash", func(in app.Instance) bool { return in.State == app.Running && in.Crashes == 1 })
+	h.waitFor(30*time.Second, "crasher", "is back after its crash", func(in app.Instance) bool {
+		return in.State == app.Running && in.Crashes == 1
+	})
 
 	for _, tt := range []struct {
 		app     string
@@ -66,16 +69,21 @@ func TestExplain(t *testing.T) {
 		next    string // one of what to type
 	}{
 		{"nowhere", false, "no cell can run nowhere/0: needs 921600 MiB", "instance 0 can't be placed: needs 921600 MiB", "lattice cell --join"},
-		{"noport", false, "not healthy within 1s: nothing listens on port 9999", "instance 0 crashed: not healthy within 1s", "lattice update noport -M PORT"},
-		{"elsewhere", false, "nothing listens on port 8080, but hello does on port 3000", "instance 0 crashed: not healthy within 1s", "lattice update elsewhere -p 3000"},
-		{"crasher", true, "instance 0 is running, but crashed 1 time before; last time: exited with code 3", "instance 0 crashed: exited with code 3", "lattice logs crasher -i 0"},
+		{"noport", false, "not healthy within 1s: nothing listens on port 9999",
+			"instance 0 crashed: not healthy within 1s", "lattice update noport -M PORT"},
+		{"elsewhere", false, "nothing listens on port 8080, but hello does on port 3000",
+			"instance 0 crashed: not healthy within 1s", "lattice update elsewhere -p 3000"},
+		{"crasher", true, "instance 0 is running, but crashed 1 time before; last time: exited with code 3",
+			"instance 0 crashed: exited with code 3", "lattice logs crasher -i 0"},
 		{"job", false, "job failed: start command", "failed: ", "lattice logs job"},
 		{"one", true, "one is healthy", "joined: at ", ""},
 	} {
 		eventually(t, 60*time.Second, "the story of "+tt.app, func() string {
 			s := h.explain(tt.app)
 			step := slices.ContainsFunc(s.History, func(st explain.Step) bool { return strings.Contains(st.Text, tt.step) })
-			next := tt.next == "" || slices.ContainsFunc(s.Suggestions, func(a explain.Suggestion) bool { return strings.Contains(a.Command, tt.next) })
+			next := tt.next == "" || slices.ContainsFunc(s.Suggestions, func(a explain.Suggestion) bool {
+				return strings.Contains(a.Command, tt.next)
+			})
 			if s.Healthy == tt.well && strings.Contains(s.Summary, tt.verdict) && step && next {
 				return ""
 			}
@@ -101,10 +109,12 @@ func (h *host) dryRuns() {
 	if code != 11 || !strings.Contains(out, "needs 921600 MiB memory") {
 		t.Errorf("an instance that fits nowhere: exit code %d\n%s%s", code, out, errs)
 	}
-	if out := h.ltc("update", "crasher", "-e", "A=b", "--dry-run"); !strings.Contains(out, "start  crasher/1  on one  revision 2") || !strings.Contains(out, "stop   crasher/0  on one  revision 1") {
+	if out := h.ltc("update", "crasher", "-e", "A=b", "--dry-run"); !strings.Contains(out, "start  crasher/1  on one  revision 2") ||
+		!strings.Contains(out, "stop   crasher/0  on one  revision 1") {
 		t.Errorf("an update:\n%s", out)
 	}
-	if out := h.ltc("scale", "crasher", "1", "--dry-run"); !strings.Contains(out, "stop  crasher/1") || !strings.Contains(out, "keep  1 instance") {
+	if out := h.ltc("scale", "crasher", "1", "--dry-run"); !strings.Contains(out, "stop  crasher/1") ||
+		!strings.Contains(out, "keep  1 instance") {
 		t.Errorf("fewer instances:\n%s", out)
 	}
 	if code, _, _ := h.lattice("status", "big"); code != 14 || len(h.journal("--kind", "app")) != before {

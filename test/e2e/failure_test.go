@@ -139,7 +139,8 @@ func TestAppsThatCannotRun(t *testing.T) {
 	}{
 		{"no such command", []string{"-i", "1", "--", "/nope", "-x"}, 14, []string{"/nope"}},
 		{"ends at once", []string{"-e", "PORT=none"}, 14, []string{"exited with code", "last lines"}},
-		{"listens elsewhere", []string{"-p", "8080,9999", "-M", "9999", "--start-timeout", "1s", "-t", "30s"}, 14, []string{"not healthy within 1s", "nothing listens on port 9999"}},
+		{"listens elsewhere", []string{"-p", "8080,9999", "-M", "9999", "--start-timeout", "1s", "-t", "30s"},
+			14, []string{"not healthy within 1s", "nothing listens on port 9999"}},
 		{"fits nowhere", []string{"-m", "9000G"}, 11, []string{"one has", "MiB"}},
 		{"time runs out", []string{"-p", "8080,9999", "-M", "9999", "-t", "10s"}, 14, []string{"9999"}},
 	} {

@@ -223,10 +223,12 @@ func TestFullDiskAtTheBrain(t *testing.T) {
 		t.Fatal("nothing was refused")
 	}
 	t.Logf("on a full disk %d of 100 apps of 100 KB were refused", refused)
-	if code, _, errs := brain.lattice("create", "other", "lattice/hello", "-e", "A="+strings.Repeat("x", 100_000)); code == 0 || !strings.Contains(errs, "disk of the brain is full") {
+	if code, _, errs := brain.lattice("create", "other", "lattice/hello", "-e", "A="+strings.Repeat("x", 100_000)); code == 0 ||
+		!strings.Contains(errs, "disk of the brain is full") {
 		t.Errorf("ltc create: exit code %d\n%s", code, errs)
 	}
-	if code, _, errs := brain.lattice("push", "../../node/cell/bundle/hello.tar", "full:1"); code == 0 || !strings.Contains(errs, "no space is left on the brain's disk") {
+	if code, _, errs := brain.lattice("push", "../../node/cell/bundle/hello.tar", "full:1"); code == 0 ||
+		!strings.Contains(errs, "no space is left on the brain's disk") {
 		t.Errorf("ltc push: exit code %d\n%s", code, errs)
 	}
 	out := brain.ltc("list")

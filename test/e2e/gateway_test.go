@@ -21,11 +21,12 @@ import (
 
 // ask gets a URL from a router elsewhere and returns status and body.
 func (h *host) ask(addr, url string, roots *x509.CertPool) (int, string, error) {
-	client := http.Client{Timeout: 20 * time.Second, Transport: &http.Transport{DisableKeepAlives: true, TLSClientConfig: &tls.Config{RootCAs: roots},
-		DialContext: func(ctx context.Context, network, to string) (net.Conn, error) {
-			_, port, _ := net.SplitHostPort(to)
-			return h.dial(ctx, network, net.JoinHostPort(addr, port))
-		}}}
+	client := http.Client{Timeout: 20 * time.Second,
+		Transport: &http.Transport{DisableKeepAlives: true, TLSClientConfig: &tls.Config{RootCAs: roots},
+			DialContext: func(ctx context.Context, network, to string) (net.Conn, error) {
+				_, port, _ := net.SplitHostPort(to)
+				return h.dial(ctx, network, net.JoinHostPort(addr, port))
+			}}}
 	resp, err := client.Get(url)
 	if err != nil {
 		return 0, "", err
@@ -74,7 +75,9 @@ func TestRouterOnACell(t *testing.T) {
 	}
 	reach := func(what string) {
 		t.Helper()
-		for _, url := range []string{"http://" + host + "/index", "https://" + host + "/index", "https://deep.hello." + domain + "/index", "http://" + host + ":7100/index"} {
+		for _, url := range []string{
+			"http://" + host + "/index", "https://" + host + "/index", "https://deep.hello." + domain + "/index", "http://" + host + ":7100/index",
+		} {
 			eventually(t, time.Minute, what+": "+url, func() string {
 				if code, body, err := brain.ask(c1.addr, url, roots); err != nil || code != 200 {
 					return fmt.Sprint(code, " ", err, " ", body)
@@ -178,14 +181,16 @@ func keepsConnection(t *testing.T, brain, gate *host) {
 func seenFromTheBrain(t *testing.T, brain, gate *host) {
 	eventually(t, time.Minute, "the brain's metrics have the cell's", func() string {
 		_, text, err := brain.ask(brain.addr, "http://x:9100/metrics", nil)
-		for _, want := range []string{`lattice_router_requests_total{app="hello",code="2xx",router="c1"} `, `lattice_router_tcp_connections_total{app="hello",port="7100",router="c1"} `} {
+		for _, want := range []string{`lattice_router_requests_total{app="hello",code="2xx",router="c1"} `,
+			`lattice_router_tcp_connections_total{app="hello",port="7100",router="c1"} `} {
 			if err != nil || !strings.Contains(text, want) {
 				return fmt.Sprintf("%v, no %s in\n%s", err, want, text)
 			}
 		}
 		return ""
 	})
-	if _, text, err := brain.ask(gate.addr, "http://x:9101/metrics", nil); err != nil || !strings.Contains(text, `lattice_router_requests_total{app="hello",code="2xx"} `) {
+	if _, text, err := brain.ask(gate.addr, "http://x:9101/metrics", nil); err != nil ||
+		!strings.Contains(text, `lattice_router_requests_total{app="hello",code="2xx"} `) {
 		t.Errorf("the cell's own metrics: %v\n%s", err, text)
 	}
 	eventually(t, time.Minute, "the app's log has the requests", func() string {

@@ -269,7 +269,8 @@ func TestReadinessOnlyTakesTheRouteAway(t *testing.T) {
 		}
 		return ""
 	})
-	if out := h.ltc("status", "web"); !strings.Contains(out, "UNREADY") || !strings.Contains(out, "not ready: GET /ready on port 8080: answered 503, wanted 200-399") {
+	out := h.ltc("status", "web")
+	if !strings.Contains(out, "UNREADY") || !strings.Contains(out, "not ready: GET /ready on port 8080: answered 503, wanted 200-399") {
 		t.Errorf("status:\n%s", out)
 	}
 	say("/ready?set=true")
@@ -287,7 +288,8 @@ func TestReadinessOnlyTakesTheRouteAway(t *testing.T) {
 	say("/healthz?set=false")
 	eventually(t, 20*time.Second, "it is restarted", func() string {
 		st := h.status("web")
-		if in := st.Instances[1]; in.Crashes == 1 && in.State == app.Running && !in.Unready && in.GUID != before[1] && strings.Contains(in.Reason, "no longer healthy, 3 checks failed in a row") {
+		if in := st.Instances[1]; in.Crashes == 1 && in.State == app.Running && !in.Unready &&
+			in.GUID != before[1] && strings.Contains(in.Reason, "no longer healthy, 3 checks failed in a row") {
 			return ""
 		}
 		return fmt.Sprintf("%+v", st.Instances)
@@ -349,7 +351,8 @@ func TestAppsThatNeverStartBackOff(t *testing.T) {
 	}{
 		{"noimage", nil, "registry 127.0.0.1:5000 refuses connections", []string{"next start in 1s", "next start in 2s", "next start in 4s"}},
 		{"nocommand", []string{"lattice/hello", "--", "/nope"}, "/nope", []string{"next start in 1s", "next start in 2s", "next start in 4s"}},
-		{"nocheck", []string{"lattice/hello", "-p", "8080,9999", "-M", "9999", "--start-timeout", "1s"}, "not healthy within 1s: nothing listens on port 9999",
+		{"nocheck", []string{"lattice/hello", "-p", "8080,9999", "-M", "9999", "--start-timeout", "1s"},
+			"not healthy within 1s: nothing listens on port 9999",
 			[]string{"restarting now", "restarting now", "restarting now", "next start in 10s"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -369,7 +372,8 @@ func TestAppsThatNeverStartBackOff(t *testing.T) {
 				return ""
 			})
 			for i, want := range c.pauses {
-				if !strings.HasPrefix(got[i], fmt.Sprintf("crashed (%d): ", i+1)) || !strings.HasSuffix(got[i], "; "+want) || !strings.Contains(got[i], c.reason) {
+				if !strings.HasPrefix(got[i], fmt.Sprintf("crashed (%d): ", i+1)) ||
+					!strings.HasSuffix(got[i], "; "+want) || !strings.Contains(got[i], c.reason) {
 					t.Errorf("event %d: got %q, want the reason %q and %q", i, got[i], c.reason, want)
 				}
 			}

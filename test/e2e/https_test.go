@@ -77,7 +77,8 @@ func TestHTTPS(t *testing.T) {
 			t.Errorf("the sticky client was led from %q to %q", first, again)
 		}
 	}
-	if res, body := ask("https://nowhere.lattice.localhost/", "Accept", "text/html"); res.StatusCode != 404 || body != "our page: 404 Not Found" {
+	if res, body := ask("https://nowhere.lattice.localhost/", "Accept", "text/html"); res.StatusCode != 404 ||
+		body != "our page: 404 Not Found" {
 		t.Errorf("no such app: got %d %q", res.StatusCode, body)
 	}
 

@@ -125,10 +125,12 @@ func TestRegistries(t *testing.T) {
 		refused(15, "needs a login", "create", "web", image)
 	}
 	h.loginsOfApps(image)
-	if out, code := h.withInput("wr0ng\n", "registry", "login", "10.99.0.1:5001", "--username", "me", "--password-stdin", "--ca", cert); code == 0 || !strings.Contains(out, "password is wrong") {
+	if out, code := h.withInput("wr0ng\n", "registry", "login", "10.99.0.1:5001", "--username", "me",
+		"--password-stdin", "--ca", cert); code == 0 || !strings.Contains(out, "password is wrong") {
 		t.Errorf("login with a wrong password: exit code %d\n%s", code, out)
 	}
-	if out, code := h.withInput("s3cret\n", "registry", "login", "10.99.0.1:5001", "--username", "me", "--password-stdin"); code != 0 { // its CA stays
+	// its CA stays
+	if out, code := h.withInput("s3cret\n", "registry", "login", "10.99.0.1:5001", "--username", "me", "--password-stdin"); code != 0 {
 		t.Fatalf("login: exit code %d\n%s", code, out)
 	}
 	h.ltc("create", "web", image)
@@ -141,7 +143,8 @@ func TestRegistries(t *testing.T) {
 	refused(15, "refuses connections", "create", "none", "10.99.0.1:5999/x")
 	refused(13, "upper-case", "create", "none", "10.99.0.1:5001/private/HELLO")
 
-	if out := h.ltc("registry", "list"); !strings.Contains(out, "10.99.0.1:5001") || !strings.Contains(out, "me") || strings.Contains(out, "s3cret") {
+	if out := h.ltc("registry", "list"); !strings.Contains(out, "10.99.0.1:5001") ||
+		!strings.Contains(out, "me") || strings.Contains(out, "s3cret") {
 		t.Errorf("registry list:\n%s", out)
 	}
 	for _, path := range []string{"/api/v1/registries", "/api/v1/apps/web"} {
@@ -223,7 +226,8 @@ func (h *host) loginsOfApps(image string) {
 	}
 	as := []string{"--registry-username", "me", "--registry-password-stdin"}
 	for _, args := range [][]string{{"create", "own", image, "-m", "64"}, {"run", image}} {
-		if out, code := h.withInput("wr0ng\n", append(args, as...)...); code != 15 || !strings.Contains(out, "password is wrong") || strings.Contains(out, "wr0ng") {
+		if out, code := h.withInput("wr0ng\n", append(args, as...)...); code != 15 ||
+			!strings.Contains(out, "password is wrong") || strings.Contains(out, "wr0ng") {
 			h.t.Errorf("ltc %s with a wrong password: exit code %d\n%s", args[0], code, out)
 		}
 	}
@@ -233,13 +237,16 @@ func (h *host) loginsOfApps(image string) {
 	if out, code := h.withInput("s3cret\n", append([]string{"create", "own", image, "-m", "64"}, as...)...); code != 0 {
 		h.t.Fatalf("create with a login: exit code %d\n%s", code, out)
 	}
-	if out, code := h.withInput("s3cret\n", append([]string{"run", image, "--name", "once", "-m", "64", "--registry-username", "me", "--registry-password-stdin"}, "--", "/bin/hello", "task")...); code != 0 {
+	if out, code := h.withInput("s3cret\n",
+		append([]string{"run", image, "--name", "once", "-m", "64", "--registry-username", "me", "--registry-password-stdin"},
+			"--", "/bin/hello", "task")...); code != 0 {
 		h.t.Errorf("run with a login: exit code %d\n%s", code, out)
 	}
 	if out, code := h.withInput("wr0ng\n", append([]string{"update", "own"}, as...)...); code != 15 {
 		h.t.Errorf("update with a wrong password: exit code %d\n%s", code, out)
 	}
-	if out, code := h.withInput("s3cret\n", append([]string{"update", "own"}, as...)...); code != 0 || !strings.Contains(out, "No new containers were needed") {
+	if out, code := h.withInput("s3cret\n", append([]string{"update", "own"}, as...)...); code != 0 ||
+		!strings.Contains(out, "No new containers were needed") {
 		h.t.Errorf("update of the login: exit code %d\n%s", code, out)
 	}
 	if k := kept(); !strings.Contains(k, "app own") || !strings.Contains(k, "task once") {
@@ -327,7 +334,8 @@ func TestTheCacheOutlivesTheRegistry(t *testing.T) {
 		}
 	}
 	h.ltc("remove", "again")
-	if out := h.ltc("images", "prune", "--unused", "0s"); !strings.Contains(out, "Deleted 0 images") || !strings.Contains(out, "2 cells delete unused images") {
+	if out := h.ltc("images", "prune", "--unused", "0s"); !strings.Contains(out, "Deleted 0 images") ||
+		!strings.Contains(out, "2 cells delete unused images") {
 		t.Errorf("prune of what is in use:\n%s", out)
 	}
 	h.ltc("restart", "web") // the registry is gone: what is needed is there still
@@ -367,7 +375,8 @@ func (h *host) skopeo(file string) {
 		if err := os.WriteFile(auth, []byte(text), 0o600); err != nil {
 			h.t.Fatal(err)
 		}
-		return h.command("skopeo", "copy", "--insecure-policy", "--authfile", auth, "--dest-tls-verify=false", "docker-archive:"+file, to).CombinedOutput()
+		return h.command("skopeo", "copy", "--insecure-policy", "--authfile", auth,
+			"--dest-tls-verify=false", "docker-archive:"+file, to).CombinedOutput()
 	}
 	to := "docker://" + h.addr + ":7443/team/skopeo:1"
 	if out, err := copyAs("wrong", to); err == nil {
@@ -413,7 +422,9 @@ func (h *host) pushOther(ref string) {
 	if err != nil {
 		h.t.Fatal(err)
 	}
-	through := &http.Transport{DialContext: func(ctx context.Context, network, addr string) (net.Conn, error) { return h.dial(ctx, network, addr) }}
+	through := &http.Transport{DialContext: func(ctx context.Context, network, addr string) (net.Conn, error) {
+		return h.dial(ctx, network, addr)
+	}}
 	if err := remote.Write(tag, img, remote.WithTransport(through)); err != nil {
 		h.t.Fatalf("push %s: %v", ref, err)
 	}
@@ -445,7 +456,8 @@ func TestPushAFile(t *testing.T) {
 		t.Errorf("app of a file: %+v", h.status("filed").App)
 	}
 	h.mustGet("hi."+domain, "/")
-	if code, _, errs := h.lattice("create", "no", "cluster/nothing"); code != 15 || !strings.Contains(errs, "is not in the cluster's registry") {
+	if code, _, errs := h.lattice("create", "no", "cluster/nothing"); code != 15 ||
+		!strings.Contains(errs, "is not in the cluster's registry") {
 		t.Errorf("create of what was never pushed: exit code %d\n%s", code, errs)
 	}
 	if code, _, errs := h.lattice("push", "/etc/passwd", "x"); code != 12 || !strings.Contains(errs, "can't be read as an image") {

@@ -143,7 +143,9 @@ func leave(t *testing.T, client *host, machines []*machine, before [3][]string) 
 	}
 	for i, m := range machines {
 		sameLines(t, m.name+" after uninstall", before[i], m.files())
-		left := m.sh(`nft list tables; ip -o link | grep -v ': \(lo\|eth0\)' || true; find /sys/fs/cgroup -path '*lattice*'; ps -e -o comm | grep -E 'lattice|containerd' || true; systemctl list-units --all --no-legend 'lattice*'; cut -d ' ' -f 2 /proc/mounts | grep lattice || true`)
+		left := m.sh(`nft list tables; ip -o link | grep -v ': \(lo\|eth0\)' || true; find /sys/fs/cgroup -path '*lattice*'; ` +
+			`ps -e -o comm | grep -E 'lattice|containerd' || true; ` +
+			`systemctl list-units --all --no-legend 'lattice*'; cut -d ' ' -f 2 /proc/mounts | grep lattice || true`)
 		if left = strings.TrimSpace(left); left != "" {
 			t.Errorf("%s: left behind:\n%s", m.name, left)
 		}

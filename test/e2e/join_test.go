@@ -169,7 +169,9 @@ func (i identity) ask(brain *host, token, method, path, body string) (int, strin
 		req.Header.Set("Authorization", "Bearer "+token)
 	}
 	trust := &tls.Config{InsecureSkipVerify: true, Certificates: []tls.Certificate{i.cert}}
-	client := http.Client{Timeout: 10 * time.Second, Transport: &http.Transport{DisableKeepAlives: true, DialContext: i.dial, TLSClientConfig: trust}}
+	client := http.Client{
+		Timeout: 10 * time.Second, Transport: &http.Transport{DisableKeepAlives: true, DialContext: i.dial, TLSClientConfig: trust},
+	}
 	resp, err := client.Do(req)
 	if err != nil {
 		i.t.Fatalf("%s %s: %v", method, path, err)

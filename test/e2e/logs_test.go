@@ -31,7 +31,8 @@ func TestLogsLoseNothing(t *testing.T) {
 	t.Parallel()
 	l := newLab(t, "brain", "c1")
 	brain, c1, shared := l.host("brain"), l.host("c1"), filepath.Join(l.dir, "sync")
-	if err := errors.Join(os.Mkdir(shared, 0o777), os.Chmod(shared, 0o777), os.Chown(shared, 1000, 1000)); err != nil { // containers can't write to folders of root
+	// containers can't write to folders of root
+	if err := errors.Join(os.Mkdir(shared, 0o777), os.Chmod(shared, 0o777), os.Chown(shared, 1000, 1000)); err != nil {
 		t.Fatal(err)
 	}
 	brainDisk, cellDisk := memoryDisk(t, brain.data()+"/brain/logs"), memoryDisk(t, c1.data()+"/cell/logs")
@@ -63,7 +64,8 @@ func TestLogsLoseNothing(t *testing.T) {
 			l.run("ip", "-n", c1.ns, "route", "replace", "default", "via", "10.99.0.254")
 		}},
 	} {
-		brain.ltc("create", c.name, "cluster/box:1", "-i", fmt.Sprint(talkers), "-m", "16", "--no-monitor", "--no-routes", "-v", shared+":/sync", "--", "sh", "-c", talkScript, c.name)
+		brain.ltc("create", c.name, "cluster/box:1", "-i", fmt.Sprint(talkers), "-m", "16",
+			"--no-monitor", "--no-routes", "-v", shared+":/sync", "--", "sh", "-c", talkScript, c.name)
 		if containers[c.name] = guids(brain.status(c.name)); len(containers[c.name]) != talkers {
 			t.Fatalf("%s has the containers %v", c.name, containers[c.name])
 		}
@@ -129,7 +131,8 @@ func (h *host) awaitTalk(name string, containers map[int]string, n int) {
 	}
 	for index, guid := range containers {
 		if counts[guid] != n || sha256.Sum256(got[guid]) != sha256.Sum256(want) {
-			h.t.Errorf("%s/%d: got %d lines with the checksum %x, want %d with %x", name, index, counts[guid], sha256.Sum256(got[guid]), n, sha256.Sum256(want))
+			h.t.Errorf("%s/%d: got %d lines with the checksum %x, want %d with %x",
+				name, index, counts[guid], sha256.Sum256(got[guid]), n, sha256.Sum256(want))
 		}
 	}
 }

@@ -159,7 +159,8 @@ volumes: {data: {}}
 		t.Fatalf("exit code %d\n%s", code, errs)
 	}
 	has(t, out, "api.shop created.", "web.shop created.")
-	has(t, errs, "web.shop is at localhost:80, open to the network", "web.shop is at http://web-shop."+domain, "web.shop is at "+domain+":5000, open to the network")
+	has(t, errs, "web.shop is at localhost:80, open to the network",
+		"web.shop is at http://web-shop."+domain, "web.shop is at "+domain+":5000, open to the network")
 	conn, err := h.dial(t.Context(), "tcp", h.addr+":5000")
 	if err != nil {
 		t.Fatal(err)

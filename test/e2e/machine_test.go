@@ -161,7 +161,8 @@ func (m *machine) start() {
 		}
 		return ""
 	})
-	m.sh(`for d in /sys/fs/cgroup /sys/fs/cgroup/*/; do mountpoint -q $d && mount -o remount,rw,bind $d; done; mount -o remount,rw,bind /proc/sys`)
+	m.sh(`for d in /sys/fs/cgroup /sys/fs/cgroup/*/; ` +
+		`do mountpoint -q $d && mount -o remount,rw,bind $d; done; mount -o remount,rw,bind /proc/sys`)
 }
 
 // firstChild returns a child of a process, or 0.
@@ -202,7 +203,8 @@ func (m *machine) off() {
 		journal, _ := m.try("journalctl", "--unit", "lattice", "--lines", "60", "--no-pager", "--output", "short-precise")
 		console, _ := os.ReadFile(m.log)
 		m.t.Logf("--- %s:\n%s\n--- console:\n%s", m.name, journal, tail(console, 2000))
-		m.try("sh", "-c", "nft flush ruleset; ip -o link | grep -o 'lat-[0-9a-zA-Z]*' | xargs -n 1 ip link del") // the host's network outlives the machine
+		// the host's network outlives the machine
+		m.try("sh", "-c", "nft flush ruleset; ip -o link | grep -o 'lat-[0-9a-zA-Z]*' | xargs -n 1 ip link del")
 	}
 	if m.nspawn != nil {
 		if m.init != 0 {
@@ -243,8 +245,11 @@ func removeGroup(dir string) string {
 
 // files lists the files of the machine that are not the system's own business.
 func (m *machine) files() []string {
-	out := m.sh(`find / -xdev \( -path /proc -o -path /sys -o -path /dev -o -path /tmp -o -path /var/tmp -o -path /var/log -o -path /var/cache -o -path /root/lattice \) -prune -o -print
-		find /var/lib /run -xdev \( -path '/run/systemd/*' -o -path '/run/udev/*' -o -path '/run/log/*' -o -path '/run/host/*' -o -path '/run/credentials/*' \) -prune -o -print`)
+	out := m.sh(
+		`find / -xdev \( -path /proc -o -path /sys -o -path /dev -o -path /tmp -o -path /var/tmp \
+			-o -path /var/log -o -path /var/cache -o -path /root/lattice \) -prune -o -print
+		find /var/lib /run -xdev \( -path '/run/systemd/*' -o -path '/run/udev/*' -o -path '/run/log/*' \
+			-o -path '/run/host/*' -o -path '/run/credentials/*' \) -prune -o -print`)
 	lines := strings.Split(strings.TrimSpace(out), "\n")
 	slices.Sort(lines)
 	return lines

@@ -23,7 +23,8 @@ func (h *host) mirror(refused func(code int, want string, args ...string)) {
 	h.ltc("registry", "add", "docker.io", "--mirror", "http://10.99.0.1:5002")
 	h.ltc("create", "hub", "hello:1", "-m", "64")
 	h.mustGet("hub."+domain, "/")
-	refused(15, "the mirror http://10.99.0.1:5002 has no such image or tag; check the name; and registry docker.io ", "create", "none", "hello:2")
+	refused(15, "the mirror http://10.99.0.1:5002 has no such image or tag; check the name; and registry docker.io ",
+		"create", "none", "hello:2")
 	reg.kill()
 	h.ltc("scale", "hub", "2")
 	refused(15, "the mirror http://10.99.0.1:5002 refuses connections", "create", "none", "hello:2")
@@ -45,12 +46,14 @@ func (h *host) pushIndex(ref string) {
 		h.t.Fatal(err)
 	}
 	config.RootFS.DiffIDs, config.History = nil, nil
-	ours, err := mutate.ConfigFile(mutate.ConfigMediaType(mutate.MediaType(empty.Image, types.OCIManifestSchema1), types.OCIConfigJSON), config)
+	ours, err := mutate.ConfigFile(
+		mutate.ConfigMediaType(mutate.MediaType(empty.Image, types.OCIManifestSchema1), types.OCIConfigJSON), config)
 	if err != nil {
 		h.t.Fatal(err)
 	}
 	for _, l := range layers {
-		packed, err := tarball.LayerFromOpener(l.Uncompressed, tarball.WithCompression(compression.ZStd), tarball.WithMediaType(types.OCILayerZStd))
+		packed, err := tarball.LayerFromOpener(l.Uncompressed,
+			tarball.WithCompression(compression.ZStd), tarball.WithMediaType(types.OCILayerZStd))
 		if err != nil {
 			h.t.Fatal(err)
 		}

@@ -71,14 +71,17 @@ func plainSSH(h *host) {
 	if code, _, errs := h.openSSH(nil, "wrong", "ssh", append(host, "true")...); code != 255 || !strings.Contains(errs, "Permission denied") {
 		h.t.Errorf("wrong password: %d %s", code, errs)
 	}
-	if code, _, errs := h.openSSH(nil, token, "ssh", "-p", fmt.Sprint(info.Port), "-l", "none/0", "127.0.0.1", "true"); code != 255 || !strings.Contains(errs, "none") {
+	if code, _, errs := h.openSSH(nil, token, "ssh", "-p", fmt.Sprint(info.Port), "-l", "none/0", "127.0.0.1", "true"); code != 255 ||
+		!strings.Contains(errs, "none") {
 		h.t.Errorf("unknown app: %d %s", code, errs)
 	}
 	h.keys(host)
 	h.plainTerminal(host)
 	h.scpAndSFTP(info.Port)
 	h.plainForwards(host)
-	if err := os.WriteFile(filepath.Join(h.dir, "known_hosts"), []byte(strings.Replace(known, info.HostKey, "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIIbN1gUMMlXK0v9YDPmoBdQbbBQ9Zp3wXlZZlF2nLw3l", 1)), 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(h.dir, "known_hosts"),
+		[]byte(strings.Replace(known, info.HostKey, "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIIbN1gUMMlXK0v9YDPmoBdQbbBQ9Zp3wXlZZlF2nLw3l", 1)),
+		0o600); err != nil {
 		h.t.Fatal(err)
 	}
 	if code, _, errs := run("true"); code != 255 || !strings.Contains(errs, "HOST IDENTIFICATION HAS CHANGED") {
@@ -123,7 +126,10 @@ func (h *host) keys(host []string) {
 }
 
 func (h *host) plainTerminal(host []string) {
-	cmd := h.command("ssh", append([]string{"-F", "none", "-tt", "-o", "UserKnownHostsFile=" + filepath.Join(h.dir, "known_hosts"), "-i", filepath.Join(h.dir, "id")}, host...)...)
+	cmd := h.command("ssh",
+		append([]string{
+			"-F", "none", "-tt", "-o", "UserKnownHostsFile=" + filepath.Join(h.dir, "known_hosts"), "-i", filepath.Join(h.dir, "id"),
+		}, host...)...)
 	x := inTerminal(h.t, cmd, 93, 33)
 	x.expect("$ ")
 	x.say("stty size\n")
@@ -152,12 +158,14 @@ func (h *host) scpAndSFTP(port int) {
 	if err != nil || err2 != nil || !bytes.Equal(a, b) {
 		h.t.Errorf("scp there and back: %d and %d bytes, %v %v", len(a), len(b), err, err2)
 	}
-	script := "put " + filepath.Join(src, "index.html") + " /tmp/by-sftp\nrename /tmp/by-sftp /tmp/renamed\nls -l /tmp\nget /tmp/renamed " + filepath.Join(h.dir, "by-sftp") + "\n"
+	script := "put " + filepath.Join(src, "index.html") +
+		" /tmp/by-sftp\nrename /tmp/by-sftp /tmp/renamed\nls -l /tmp\nget /tmp/renamed " + filepath.Join(h.dir, "by-sftp") + "\n"
 	code, out, errs := h.openSSH(strings.NewReader(script), "", "sftp", "-b", "-", "-P", fmt.Sprint(port), "-o", "User=box/1", "127.0.0.1")
 	if got, _ := os.ReadFile(filepath.Join(h.dir, "by-sftp")); code != 0 || string(got) != "hi" || !strings.Contains(out, "renamed") {
 		h.t.Errorf("sftp: %d %q %s %s", code, got, out, errs)
 	}
-	code, out, errs = h.openSSH(strings.NewReader("get /bin/hello /dev/null\n"), "", "sftp", "-b", "-", "-P", fmt.Sprint(port), "-o", "User=hello/0", "127.0.0.1")
+	code, out, errs = h.openSSH(strings.NewReader("get /bin/hello /dev/null\n"), "",
+		"sftp", "-b", "-", "-P", fmt.Sprint(port), "-o", "User=hello/0", "127.0.0.1")
 	if code != 0 {
 		h.t.Errorf("sftp with an image that has nothing: %d %s %s", code, out, errs)
 	}
@@ -165,7 +173,8 @@ func (h *host) scpAndSFTP(port int) {
 
 func (h *host) plainForwards(host []string) {
 	h.echoServer(h.addr+":7300", "outside ")
-	all := append([]string{"-F", "none", "-N", "-v", "-o", "ExitOnForwardFailure=yes", "-o", "UserKnownHostsFile=" + filepath.Join(h.dir, "known_hosts"), "-i", filepath.Join(h.dir, "id"),
+	all := append([]string{"-F", "none", "-N", "-v", "-o", "ExitOnForwardFailure=yes", "-o",
+		"UserKnownHostsFile=" + filepath.Join(h.dir, "known_hosts"), "-i", filepath.Join(h.dir, "id"),
 		"-L", "7401:" + h.addr + ":7300", "-L", "7402:localhost:7500", "-R", "7500:" + h.addr + ":7300"}, host...)
 	cmd := h.command("ssh", all...)
 	stderr, err := cmd.StderrPipe()

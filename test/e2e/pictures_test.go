@@ -39,7 +39,8 @@ func TestPictures(t *testing.T) {
 	brain, client := machines["brain"], lab.host("client")
 	brain.sh("cd /root; ./lattice install up --domain apps.example.com")
 	for _, cell := range []string{"cell-1", "cell-2"} {
-		brain.sh("cd /root; ltc token create --ttl 10m --uses 1 2>/dev/null | ssh " + cell + " ./lattice install cell --join brain --token-file /dev/stdin")
+		brain.sh("cd /root; ltc token create --ttl 10m --uses 1 2>/dev/null | ssh " +
+			cell + " ./lattice install cell --join brain --token-file /dev/stdin")
 	}
 	brain.sh(`for app in "wiki -i 2" "blog -i 2" "api -i 4 -m 192" "search -m 256" "status" "mail --no-routes" "photos -i 2"; do
 			ltc create ${app%% *} lattice/hello $(echo "$app" | cut -s -d ' ' -f 2-)
@@ -97,14 +98,16 @@ while sleep 0.02; do curl -s -o /dev/null -m 10 -w '%{http_code}\n' "$1"; done
 		}
 		film.add(command, out, time.Since(began))
 	}
-	if last := film.lines[len(film.lines)-1].text; !strings.HasSuffix(last, " 200") || strings.Count(brain.sh("sort /root/answers | uniq"), "\n") != 1 {
+	last := film.lines[len(film.lines)-1].text
+	if !strings.HasSuffix(last, " 200") || strings.Count(brain.sh("sort /root/answers | uniq"), "\n") != 1 {
 		t.Errorf("a request failed: %s", last)
 	}
 	brain.sh("pkill requests.sh")
 	machines["cell-1"].sh("lattice uninstall --delete-data")
 	brain.sh("lattice uninstall --delete-data")
 	// The network of a machine that lost its power is still there.
-	if out, err := lab.host("cell-2").command("sh", "-c", "nft flush ruleset; ip -o link | grep -o 'lat-[0-9a-zA-Z]*' | xargs -n 1 ip link del").CombinedOutput(); err != nil {
+	if out, err := lab.host("cell-2").command("sh", "-c",
+		"nft flush ruleset; ip -o link | grep -o 'lat-[0-9a-zA-Z]*' | xargs -n 1 ip link del").CombinedOutput(); err != nil {
 		t.Errorf("%v: %s", err, out)
 	}
 	if err := os.WriteFile(filepath.Join(dir, "tour.svg"), []byte(film.svg()), 0o644); err != nil {
@@ -168,7 +171,9 @@ func (r *recording) svg() string {
 		}
 	}
 	end := max(0, len(r.lines)-rows) * height
-	return fmt.Sprintf(`<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 %.0f %d" font-family="ui-monospace,SFMono-Regular,Menlo,Consolas,monospace" font-size="13.3" role="img" aria-label="A recording of a terminal">
+	return fmt.Sprintf(
+		`<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 %.0f %d" font-family="ui-monospace,SFMono-Regular,Menlo,Consolas,monospace"
+font-size="13.3" role="img" aria-label="A recording of a terminal">
 <style>
 svg{--bg:#f6f7f9;--o:#3b4048;--c:#0b5c2d}
 @media(prefers-color-scheme:dark){svg{--bg:#15181c;--o:#c4c9d1;--c:#7ee2a0}}
@@ -181,5 +186,6 @@ text{white-space:pre;fill:var(--o)} .c{fill:var(--c);font-weight:600}
 <svg x="14" y="10" width="%.0f" height="%d"><g class="all" style="animation:s %.1fs step-end infinite">
 %s</g></svg>
 </svg>
-`, columns*width+28, rows*height+26, scroll.String(), -end, style.String(), -end, columns*width, rows*height+6, total.Seconds(), text.String())
+`, columns*width+28, rows*height+26, scroll.String(), -end, style.String(),
+		-end, columns*width, rows*height+6, total.Seconds(), text.String())
 }

@@ -11,7 +11,9 @@ import (
 
 // saying is a command that answers each connection to port 5432 with text.
 func saying(text string) []string {
-	return []string{"--", "sh", "-c", "printf '#!/bin/sh\\necho " + text + "' >/tmp/say; busybox chmod +x /tmp/say; exec nc -ll -p 5432 -e /tmp/say"}
+	return []string{
+		"--", "sh", "-c", "printf '#!/bin/sh\\necho " + text + "' >/tmp/say; busybox chmod +x /tmp/say; exec nc -ll -p 5432 -e /tmp/say",
+	}
 }
 
 // answerFrom connects from a container to port 5432 of a host and returns the answer, or
@@ -39,7 +41,8 @@ func TestPrivateNetwork(t *testing.T) {
 	c2.waitReady(c2.start("cell", "--zone", "z3", "--join", h.addr, "--token", token))
 	h.ltc("registry", "add", "10.99.0.1:5000", "--plain-http")
 	create := func(name, zone string, command []string) {
-		h.ltc(append([]string{"create", name, "10.99.0.1:5000/box:1", "-m", "32", "-p", "5432", "--no-routes", "--no-monitor", "--zone", zone}, command...)...)
+		h.ltc(append([]string{"create", name, "10.99.0.1:5000/box:1", "-m", "32", "-p", "5432", "--no-routes", "--no-monitor", "--zone", zone},
+			command...)...)
 	}
 	for _, project := range []string{"shop", "blog"} {
 		create("db."+project, "z2", saying(project))
@@ -56,7 +59,8 @@ func TestPrivateNetwork(t *testing.T) {
 					}
 				}
 			}
-			if _, got, _ := h.lattice("ssh", "web.shop", "--", "busybox nslookup printer.example dns || true"); !strings.Contains(got, "192.0.2.53") {
+			if _, got, _ := h.lattice("ssh", "web.shop", "--",
+				"busybox nslookup printer.example dns || true"); !strings.Contains(got, "192.0.2.53") {
 				return "by UDP: " + got
 			}
 			return ""
@@ -111,7 +115,9 @@ func TestPrivateNetwork(t *testing.T) {
 	h.ltc("restart", "db.shop")
 	answers("after a restart")
 	h.ltc("update", "db.shop", "-e", "NEW=1", "--zone", "z1")
-	h.waitFor(time.Minute, "db.shop", "runs on the other cell", func(in app.Instance) bool { return in.State == app.Running && in.Cell != db.Cell && !in.Stopping })
+	h.waitFor(time.Minute, "db.shop", "runs on the other cell", func(in app.Instance) bool {
+		return in.State == app.Running && in.Cell != db.Cell && !in.Stopping
+	})
 	answers("after a move")
 	if now := h.status("db.shop").App.Address; now != address {
 		t.Errorf("the address of the database changed from %v to %v", address, now)

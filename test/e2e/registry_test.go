@@ -22,7 +22,8 @@ import (
 func (h *host) registry() *proc {
 	h.t.Helper()
 	config := filepath.Join(h.dir, "registry.yml")
-	text := fmt.Sprintf("version: 0.1\nstorage:\n  filesystem:\n    rootdirectory: %s\nhttp:\n  addr: :5000\n", filepath.Join(h.dir, "registry"))
+	text := fmt.Sprintf("version: 0.1\nstorage:\n  filesystem:\n    rootdirectory: %s\nhttp:\n  addr: :5000\n",
+		filepath.Join(h.dir, "registry"))
 	if err := os.WriteFile(config, []byte(text), 0o600); err != nil {
 		h.t.Fatal(err)
 	}
@@ -114,7 +115,8 @@ func TestImageFromARegistry(t *testing.T) {
 	// The cell in the brain's process has room for one; loopback needs no word
 	// that plain HTTP is meant, anything else does.
 	h.ltc("create", "near", "127.0.0.1:5000/team/hello:v1", "-m", "64")
-	if code, _, errs := h.lattice("create", "far", "10.99.0.1:5000/team/hello:v1"); code != 15 || !strings.Contains(errs, "ltc registry add 10.99.0.1:5000 --plain-http") {
+	if code, _, errs := h.lattice("create", "far", "10.99.0.1:5000/team/hello:v1"); code != 15 ||
+		!strings.Contains(errs, "ltc registry add 10.99.0.1:5000 --plain-http") {
 		t.Errorf("without TLS: exit code %d, want 15:\n%s", code, errs)
 	}
 	h.ltc("registry", "add", "10.99.0.1:5000", "--plain-http")

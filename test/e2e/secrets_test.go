@@ -57,7 +57,8 @@ func TestSecretsStaySecret(t *testing.T) {
 			t.Errorf("after value %d the app is at revision %d", i, now)
 		}
 	}
-	if out := h.ltc("exec", "db.shop", "--", "ls", "-ln", "/etc/db/key", "/run/secrets/password"); !strings.Contains(out, "-r--------    1 1000     0") || !strings.Contains(out, "-r--r--r--    1 0        0") {
+	if out := h.ltc("exec", "db.shop", "--", "ls", "-ln", "/etc/db/key", "/run/secrets/password"); !strings.Contains(out,
+		"-r--------    1 1000     0") || !strings.Contains(out, "-r--r--r--    1 0        0") {
 		t.Errorf("owners and modes:\n%s", out)
 	}
 	if code, out, _ := h.lattice("exec", "web.shop", "--", "ls", "/run/secrets"); code == 0 {
@@ -75,7 +76,8 @@ func TestSecretsStaySecret(t *testing.T) {
 	l.run("tar", "-C", l.dir, "-xzf", filepath.Join(l.dir, "bundle.tar.gz"))
 	viewer := strings.TrimSpace(h.ltc("user", "add", "vic"))
 	var shown bytes.Buffer
-	for _, path := range []string{"/apps", "/apps/db.shop", "/apps/db.shop/revisions", "/apps/db.shop/logs?lines=-1", "/events?lines=-1", "/secrets", "/cells", "/store", "/debug-logs?lines=-1"} {
+	for _, path := range []string{"/apps", "/apps/db.shop", "/apps/db.shop/revisions",
+		"/apps/db.shop/logs?lines=-1", "/events?lines=-1", "/secrets", "/cells", "/store", "/debug-logs?lines=-1"} {
 		for _, token := range []string{viewer, h.token()} {
 			_, body, err := h.request("GET", "/api/v1"+path, "", token)
 			if err != nil {

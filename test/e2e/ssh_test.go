@@ -106,7 +106,8 @@ func exitCodes(h *host) {
 			h.t.Errorf("%s: exit code %d, want %d; %q, want %q; %s", strings.Join(c.args, " "), code, c.code, errs, c.says, out)
 		}
 	}
-	if out := h.ltc("exec", "box", "-i", "1", "-e", "MORE=x y", "--", "sh", "-c", "echo $FROM_IMAGE $MORE $INSTANCE_INDEX"); out != "yes x y 1\n" {
+	if out := h.ltc("exec", "box", "-i", "1", "-e", "MORE=x y", "--", "sh", "-c",
+		"echo $FROM_IMAGE $MORE $INSTANCE_INDEX"); out != "yes x y 1\n" {
 		h.t.Errorf("environment: %q", out)
 	}
 }
@@ -258,7 +259,8 @@ func copyFiles(h *host) {
 	h.ltc("cp", src, "box/1:/tmp")
 	h.ltc("cp", src+"/.", "box/1:/home/ann")
 	h.ltc("cp", filepath.Join(src, "index.html"), "box/1:other.html")
-	if out := h.ltc("exec", "box/1", "--", "sh", "-c", "cat /home/ann/link /home/ann/other.html; ls -ln /tmp/site/index.html"); !strings.HasPrefix(out, "hihi-rw-r-----    1 1000     1000 ") {
+	if out := h.ltc("exec", "box/1", "--", "sh", "-c",
+		"cat /home/ann/link /home/ann/other.html; ls -ln /tmp/site/index.html"); !strings.HasPrefix(out, "hihi-rw-r-----    1 1000     1000 ") {
 		h.t.Errorf("in the instance: %s", out)
 	}
 	back := filepath.Join(h.dir, "back")
@@ -320,7 +322,8 @@ func (h *host) echoServer(addr, tag string) {
 
 func forwardPorts(h *host) {
 	h.echoServer(h.addr+":7100", "outside ")
-	cmd := h.command(h.binary, "ssh", "box/0", "-N", "-L", "7001:"+h.addr+":7100", "-L", "127.0.0.1:7002:localhost:7200", "-R", "7200:"+h.addr+":7100", "-R", "0:localhost:7100")
+	cmd := h.command(h.binary, "ssh", "box/0", "-N", "-L", "7001:"+h.addr+":7100", "-L", "127.0.0.1:7002:localhost:7200",
+		"-R", "7200:"+h.addr+":7100", "-R", "0:localhost:7100")
 	stderr, err := cmd.StderrPipe()
 	if err != nil {
 		h.t.Fatal(err)
@@ -409,7 +412,9 @@ func whoMay(h *host) {
 // sessionsAreTold looks for the sessions in the journal.
 func sessionsAreTold(h *host) {
 	events := h.ltc("events", "-n", "-1", "-o", "json", "--kind", "session")
-	for _, want := range []string{"session.opened", "session.closed", "exec sh", "exit code 7", `"actor":"admin"`, "dial " + h.addr + ":7100"} {
+	for _, want := range []string{
+		"session.opened", "session.closed", "exec sh", "exit code 7", `"actor":"admin"`, "dial " + h.addr + ":7100",
+	} {
 		if !strings.Contains(events, want) {
 			h.t.Errorf("the journal lacks %q:\n%s", want, tail([]byte(events), 3000))
 		}

@@ -75,7 +75,8 @@ func TestLifeOfTasks(t *testing.T) {
 		}
 	})
 	t.Run("exit code 3", func(t *testing.T) {
-		code, out, errs := h.lattice(append([]string{"run", "lattice/hello", "--name", "three", "-e", "SECRET=sesame"}, hello("-exit", "3")...)...)
+		code, out, errs := h.lattice(append([]string{"run", "lattice/hello", "--name", "three", "-e", "SECRET=sesame"},
+			hello("-exit", "3")...)...)
 		if code != 3 || !strings.Contains(out, "hello-task") || !strings.Contains(errs, "exited with code 3") {
 			t.Errorf("exit code %d, stdout %q, stderr %q", code, out, errs)
 		}
@@ -93,17 +94,21 @@ func TestLifeOfTasks(t *testing.T) {
 		}
 	})
 	t.Run("result", func(t *testing.T) {
-		h.ltc(append([]string{"run", "lattice/hello", "--name", "result", "--result-file", "/tmp/out"}, hello("-say", "42", "-write", "/tmp/out")...)...)
+		h.ltc(append([]string{"run", "lattice/hello", "--name", "result", "--result-file", "/tmp/out"},
+			hello("-say", "42", "-write", "/tmp/out")...)...)
 		if x := h.task("result"); x.Result != "42" || x.Failed {
 			t.Errorf("%+v", x)
 		}
 		for size, says := range map[string]string{"20480": "", "20481": "the limit is 20480"} {
-			code, _, errs := h.lattice(append([]string{"run", "lattice/hello", "--name", "big" + size, "--result-file", "/tmp/out"}, hello("-write", "/tmp/out", "-size", size)...)...)
-			if x := h.task("big" + size); (code == 0) != (says == "") || x.Failed != (says != "") || !strings.Contains(errs, says) || says == "" && len(x.Result) != 20480 {
+			code, _, errs := h.lattice(append([]string{"run", "lattice/hello", "--name", "big" + size, "--result-file", "/tmp/out"},
+				hello("-write", "/tmp/out", "-size", size)...)...)
+			if x := h.task("big" + size); (code == 0) != (says == "") || x.Failed != (says != "") ||
+				!strings.Contains(errs, says) || says == "" && len(x.Result) != 20480 {
 				t.Errorf("%s bytes: exit code %d, %q, %d bytes", size, code, errs, len(x.Result))
 			}
 		}
-		if code, _, errs := h.lattice(append([]string{"run", "lattice/hello", "--name", "none", "--result-file", "/tmp/out"}, hello()...)...); code != 125 || !strings.Contains(errs, "not found") {
+		if code, _, errs := h.lattice(append([]string{"run", "lattice/hello", "--name", "none", "--result-file", "/tmp/out"},
+			hello()...)...); code != 125 || !strings.Contains(errs, "not found") {
 			t.Errorf("a result that isn't there: exit code %d, %q", code, errs)
 		}
 	})
@@ -205,7 +210,10 @@ func callbackIsMade(t *testing.T, h *host) {
 	})}
 	go srv.Serve(ln)
 	defer srv.Close()
-	h.ltc(append([]string{"run", "lattice/hello", "--name", "told", "-e", "SECRET=sesame", "--callback", "http://" + ln.Addr().String() + "/hook/sesame"}, hello()...)...)
+	h.ltc(append([]string{
+		"run", "lattice/hello", "--name", "told", "-e", "SECRET=sesame", "--callback", "http://" + ln.Addr().String() + "/hook/sesame",
+	},
+		hello()...)...)
 	eventually(t, long, "the call is taken", func() string {
 		if c := h.task("told").Callback; c == nil || !c.Delivered {
 			return fmt.Sprintf("%+v", c)
@@ -215,7 +223,8 @@ func callbackIsMade(t *testing.T, h *host) {
 	mu.Lock()
 	defer mu.Unlock()
 	var told app.Task
-	if err := json.Unmarshal([]byte(bodies[len(bodies)-1]), &told); err != nil || len(bodies) != 2 || told.Name != "told" || told.State != app.Completed {
+	err := json.Unmarshal([]byte(bodies[len(bodies)-1]), &told)
+	if err != nil || len(bodies) != 2 || told.Name != "told" || told.State != app.Completed {
 		t.Errorf("%d calls, %v: %s", len(bodies), err, bodies)
 	}
 	if all := strings.Join(bodies, "") + h.ltc("task", "told", "-o", "json"); strings.Contains(all, "sesame") {
@@ -227,7 +236,8 @@ func callbackIsMade(t *testing.T, h *host) {
 func scheduleMakesTasks(t *testing.T, h *host) {
 	h.ltc(append([]string{"schedule", "tick", "@every 2s", "lattice/hello", "--keep", "2"}, hello()...)...)
 	h.ltc(append([]string{"schedule", "busy", "@every 1s", "lattice/hello", "--concurrency", "forbid"}, hello("-times", "1000")...)...)
-	h.ltc(append([]string{"schedule", "fresh", "* * * * * *", "lattice/hello", "--concurrency", "replace", "--time-zone", "Europe/Berlin"}, hello("-times", "1000")...)...)
+	h.ltc(append([]string{"schedule", "fresh", "* * * * * *", "lattice/hello", "--concurrency", "replace", "--time-zone", "Europe/Berlin"},
+		hello("-times", "1000")...)...)
 	eventually(t, long, "three tasks have run, of which two are kept", func() string {
 		s := h.schedule("tick")
 		kept := h.tasksOf("tick", app.Completed)

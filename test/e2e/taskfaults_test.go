@@ -19,7 +19,8 @@ func TestTaskSurvivesKilledProcesses(t *testing.T) {
 	p := h.up()
 	running := h.detach(append([]string{"--name", "running"}, hello("-times", "30")...)...)
 	h.taskIs(running, app.Running)
-	ending := h.detach(append([]string{"--name", "ending", "--result-file", "/tmp/r"}, hello("-times", "3", "-exit", "7", "-write", "/tmp/r")...)...)
+	ending := h.detach(append([]string{"--name", "ending", "--result-file", "/tmp/r"},
+		hello("-times", "3", "-exit", "7", "-write", "/tmp/r")...)...)
 	h.taskIs(ending, app.Running)
 	p.kill()
 	eventually(t, long, "the task ends while nobody is there", func() string {
@@ -68,7 +69,8 @@ func TestDownForgetsNoTask(t *testing.T) {
 	h.ltc("down")
 	h.up()
 	x := h.taskIs(name, app.Completed)
-	if containers, programs := h.starts(name); !x.Failed || containers > 1 || programs > 1 || !strings.Contains(x.Reason, "its container is gone") {
+	containers, programs := h.starts(name)
+	if !x.Failed || containers > 1 || programs > 1 || !strings.Contains(x.Reason, "its container is gone") {
 		t.Errorf("started %d times and ran %d times: %+v", containers, programs, x)
 	}
 }

@@ -35,7 +35,8 @@ func TestTCPRoute(t *testing.T) {
 	if got := h.redis("6379", "get", "colour"); got != "blue" {
 		t.Errorf("get: %s", got)
 	}
-	if code, _, errs := h.lattice("create", "other", "10.99.0.1:5000/redis:7", "-T", "6379"); code == 0 || !strings.Contains(errs, `port 6379 is used by a TCP route of app "redis"`) {
+	code, _, errs := h.lattice("create", "other", "10.99.0.1:5000/redis:7", "-T", "6379")
+	if code == 0 || !strings.Contains(errs, `port 6379 is used by a TCP route of app "redis"`) {
 		t.Errorf("the same port again: exit code %d\n%s", code, errs)
 	}
 

@@ -79,17 +79,21 @@ func TestUDPRoute(t *testing.T) {
 	c1.waitReady(c1.start("cell", "--join", h.addr, "--token", strings.TrimSpace(h.ltc("token"))))
 	h.ltc("registry", "add", "10.99.0.1:5000", "--plain-http")
 
-	file := h.write("dns/compose.yaml", `services: {dns: {image: "10.99.0.1:5000/dns:1", mem_limit: 128m, ports: ["53:53/tcp", "53:53/udp", "127.0.0.1:5353:53/udp"]}}`)
+	file := h.write("dns/compose.yaml",
+		`services: {dns: {image: "10.99.0.1:5000/dns:1", mem_limit: 128m, ports: ["53:53/tcp", "53:53/udp", "127.0.0.1:5353:53/udp"]}}`)
 	code, _, errs := h.lattice("apply", "-f", file)
 	if code != 0 {
 		t.Fatal(errs)
 	}
-	has(t, errs, "dns.dns is at "+domain+":53/udp, open to the network", "dns.dns is at 127.0.0.1:5353/udp, open to programs on the router's machine")
+	has(t, errs, "dns.dns is at "+domain+":53/udp, open to the network",
+		"dns.dns is at 127.0.0.1:5353/udp, open to programs on the router's machine")
 	if got := perCell(h.status("dns.dns")); got["c1"] != 1 {
 		t.Errorf("instances by cell: %v, want one on c1", got)
 	}
 	ask := func(from *host, network, at string) string {
-		resolver := &net.Resolver{PreferGo: true, Dial: func(ctx context.Context, _, _ string) (net.Conn, error) { return from.dial(ctx, network, at) }}
+		resolver := &net.Resolver{PreferGo: true, Dial: func(ctx context.Context, _, _ string) (net.Conn, error) {
+			return from.dial(ctx, network, at)
+		}}
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 		defer cancel()
 		ips, err := resolver.LookupHost(ctx, "printer.example.")
@@ -111,7 +115,8 @@ func TestUDPRoute(t *testing.T) {
 		t.Error("a port at 127.0.0.1 answers another machine")
 	}
 
-	other := h.write("db/compose.yaml", `services: {web: {image: "10.99.0.1:5000/dns:1"}, db: {image: "10.99.0.1:5000/dns:1", ports: ["5432:53"]}}`)
+	other := h.write("db/compose.yaml",
+		`services: {web: {image: "10.99.0.1:5000/dns:1"}, db: {image: "10.99.0.1:5000/dns:1", ports: ["5432:53"]}}`)
 	has(t, h.fails(13, "apply", "-f", other), "port 5432 is used by busybox on the brain's machine")
 	if out := h.ltc("list", "-q"); strings.Contains(out, ".db") {
 		t.Errorf("apps were created although a port was in use:\n%s", out)

@@ -16,7 +16,8 @@ func TestVagrantfile(t *testing.T) {
 		t.Helper()
 		cmd := exec.Command("vagrant", args...)
 		cmd.Dir = "../../vagrant"
-		cmd.Env = append(os.Environ(), "VAGRANT_HOME="+filepath.Join(t.TempDir(), "home"), "VAGRANT_DOTFILE_PATH="+filepath.Join(t.TempDir(), "state"),
+		cmd.Env = append(os.Environ(), "VAGRANT_HOME="+filepath.Join(t.TempDir(), "home"),
+			"VAGRANT_DOTFILE_PATH="+filepath.Join(t.TempDir(), "state"),
 			"VAGRANT_DEFAULT_PROVIDER=libvirt", "VAGRANT_CHECKPOINT_DISABLE=1", "LATTICE_CELLS="+cells)
 		out, err := cmd.CombinedOutput()
 		if err != nil {

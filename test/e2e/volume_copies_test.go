@@ -45,7 +45,8 @@ func TestVolumeCopies(t *testing.T) {
 	h.ltc("registry", "add", "10.99.0.1:5000", "--plain-http")
 	create := func(name string) {
 		t.Helper()
-		h.ltc("create", name, "10.99.0.1:5000/box:1", "-m", "64", "--no-routes", "--no-monitor", "-v", "data:/data", "--", "sh", "-c", writeUnderLoad)
+		h.ltc("create", name, "10.99.0.1:5000/box:1", "-m", "64", "--no-routes",
+			"--no-monitor", "-v", "data:/data", "--", "sh", "-c", writeUnderLoad)
 	}
 	check := func(name string) {
 		t.Helper()

@@ -115,7 +115,8 @@ func TestVolumes(t *testing.T) {
 		h.waitReady(boss)
 		eventually(t, time.Minute, "it waits for its cell", func() string {
 			in := h.status("redis").Instances[0]
-			if in.State == app.Unclaimed && strings.Contains(in.Reason, "volume redis/data/0 is on cell "+home+", which is gone: it waits until the cell is back; 'ltc volumes remove redis/data/0'") {
+			if in.State == app.Unclaimed && strings.Contains(in.Reason, "volume redis/data/0 is on cell "+
+				home+", which is gone: it waits until the cell is back; 'ltc volumes remove redis/data/0'") {
 				return ""
 			}
 			return fmt.Sprintf("%+v", in)
@@ -154,7 +155,8 @@ func TestVolumes(t *testing.T) {
 		if v := h.volume("redis/data/1"); v.State == app.VolumeOrphan {
 			t.Errorf("got %+v, want it kept for the next scale", v)
 		}
-		if code, _, errs := h.lattice("volumes", "remove", "redis/data/0", "--force"); code == 0 || !strings.Contains(errs, "in use by instance 0 of app redis: stop it first") {
+		if code, _, errs := h.lattice("volumes", "remove", "redis/data/0", "--force"); code == 0 ||
+			!strings.Contains(errs, "in use by instance 0 of app redis: stop it first") {
 			t.Errorf("remove one in use: exit code %d\n%s", code, errs)
 		}
 		if code, _, errs := h.lattice("volumes", "remove", "redis/data/1"); code == 0 || !strings.Contains(errs, "confirm it with --force") {
@@ -251,8 +253,11 @@ volumes: {data: {}}
 	t.Run("moved by hand", func(t *testing.T) { l.moveVolume(t, procs) })
 
 	t.Run("NFS that can't be had", func(t *testing.T) {
-		code, _, errs := h.lattice("create", "shared", "10.99.0.1:5000/box:1", "--no-routes", "--no-monitor", "-v", "nfs://10.99.0.1/export:/mnt", "-t", "20s")
-		sentences := []string{"install nfs-common (Debian, Ubuntu)", "the kernel of the cell has no NFS client", "the NFS server 10.99.0.1 does not respond"}
+		code, _, errs := h.lattice("create", "shared", "10.99.0.1:5000/box:1",
+			"--no-routes", "--no-monitor", "-v", "nfs://10.99.0.1/export:/mnt", "-t", "20s")
+		sentences := []string{
+			"install nfs-common (Debian, Ubuntu)", "the kernel of the cell has no NFS client", "the NFS server 10.99.0.1 does not respond",
+		}
 		if code == 0 || !slices.ContainsFunc(sentences, func(s string) bool { return strings.Contains(errs, s) }) {
 			t.Errorf("exit code %d\n%s", code, errs)
 		}
@@ -269,7 +274,8 @@ volumes: {data: {}}
 		}
 		h.ltc("cell", "drain", "c2")
 		code, _, errs := h.lattice("create", "root", "10.99.0.1:5000/box:1", "--no-routes", "--no-monitor", "--privileged", "-t", "20s")
-		if code == 0 || !strings.Contains(errs, "1 does not allow privileged apps") && !strings.Contains(errs, "1 cell does not allow privileged apps") {
+		if code == 0 || !strings.Contains(errs, "1 does not allow privileged apps") &&
+			!strings.Contains(errs, "1 cell does not allow privileged apps") {
 			t.Errorf("exit code %d\n%s", code, errs)
 		}
 		h.ltc("remove", "root")

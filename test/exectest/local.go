@@ -100,7 +100,9 @@ func (p *process) Stderr() io.Reader           { return p.err }
 func (*process) Resize(app.TerminalSize) error { return nil }
 
 func (p *process) Signal(name string) error {
-	sig, ok := map[string]syscall.Signal{"INT": syscall.SIGINT, "TERM": syscall.SIGTERM, "KILL": syscall.SIGKILL}[strings.TrimPrefix(name, "SIG")]
+	sig, ok := map[string]syscall.Signal{
+		"INT": syscall.SIGINT, "TERM": syscall.SIGTERM, "KILL": syscall.SIGKILL,
+	}[strings.TrimPrefix(name, "SIG")]
 	if !ok {
 		return app.Invalid("there is no signal %s", name)
 	}

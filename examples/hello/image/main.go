@@ -52,7 +52,8 @@ func run(out, arch string) error {
 
 // compile builds the app as a static, reproducible binary.
 func compile(out, arch string) error {
-	cmd := exec.Command("go", "build", "-trimpath", "-buildvcs=false", "-gcflags=all=-dwarf=false", "-ldflags=-s -w -buildid=", "-o", out, "lattice/examples/hello")
+	cmd := exec.Command("go", "build", "-trimpath", "-buildvcs=false",
+		"-gcflags=all=-dwarf=false", "-ldflags=-s -w -buildid=", "-o", out, "lattice/examples/hello")
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOOS=linux", "GOARCH="+arch, "GOFLAGS=")
 	cmd.Stderr = os.Stderr
 	if err := cmd.Run(); err != nil {

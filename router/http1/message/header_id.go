@@ -63,9 +63,12 @@ var knownHeaders = [20][]knownHeader{
 	10: {{"user-agent", UserAgent}, {"connection", Connection}, {"keep-alive", KeepAlive}},
 	12: {{"x-request-id", RequestID}, {"content-type", ContentType}},
 	14: {{"content-length", ContentLength}, {"http2-settings", HTTP2Settings}},
-	15: {{"x-forwarded-for", ForwardedFor}, {"x-request-start", RequestStart}, {"x-cf-instanceid", Instance}, {"idempotency-key", IdempotencyKey}},
+	15: {
+		{"x-forwarded-for", ForwardedFor}, {"x-request-start", RequestStart}, {"x-cf-instanceid", Instance}, {"idempotency-key", IdempotencyKey},
+	},
 	16: {{"x-forwarded-host", ForwardedHost}, {"proxy-connection", ProxyConnection}},
-	17: {{"x-forwarded-proto", ForwardedProto}, {"transfer-encoding", TransferEncoding}, {"x-cf-app-instance", AppInstance}, {"x-idempotency-key", IdempotencyKey}},
+	17: {{"x-forwarded-proto", ForwardedProto}, {"transfer-encoding", TransferEncoding},
+		{"x-cf-app-instance", AppInstance}, {"x-idempotency-key", IdempotencyKey}},
 	18: {{"x-cf-applicationid", Instance}, {"x-cf-instanceindex", Instance}, {"proxy-authenticate", ProxyAuthenticate}},
 	19: {{"proxy-authorization", ProxyAuthorization}},
 }

@@ -62,9 +62,11 @@ func TestMalformedRequestsAreRejected(t *testing.T) {
 		}
 	}
 	for text, want := range map[string]error{
-		"GET / HTTP/2.0\r\nHost: a\r\n\r\n":                                         ErrVersion,
-		"POST / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: gzip, chunked\r\n\r\n":    ErrTransferEncoding,
-		"POST / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: \x0bchunked\r\n\r\n":      &MalformedError{"the value of a header field contains a control character"},
+		"GET / HTTP/2.0\r\nHost: a\r\n\r\n":                                      ErrVersion,
+		"POST / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: gzip, chunked\r\n\r\n": ErrTransferEncoding,
+		"POST / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: \x0bchunked\r\n\r\n": &MalformedError{
+			"the value of a header field contains a control character",
+		},
 		"POST / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: identity\r\n\r\n":         ErrTransferEncoding,
 		"POST / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked, chunked\r\n\r\n": ErrTransferEncoding,
 		"GET / HTTP/1.1\r\nHost: a\r\n":                                             ErrIncomplete,
@@ -78,7 +80,8 @@ func TestMalformedRequestsAreRejected(t *testing.T) {
 }
 
 func TestRequestHead(t *testing.T) {
-	const text = "POST /a?b HTTP/1.1\r\nhOsT: a.lab:80\r\nX:\t v \r\nConnection: Keep-Alive, X-Hop\r\nX-hop: 1\r\nContent-Length: 007\r\nX-Empty:\r\n\r\nrest"
+	const text = "POST /a?b HTTP/1.1\r\nhOsT: a.lab:80\r\nX:\t v \r\n" +
+		"Connection: Keep-Alive, X-Hop\r\nX-hop: 1\r\nContent-Length: 007\r\nX-Empty:\r\n\r\nrest"
 	var h Head
 	if err := h.ParseRequest([]byte(text), 0); err != nil {
 		t.Fatal(err)

@@ -59,7 +59,8 @@ func (l *lattice) pull(image string, hosts int) (time.Duration, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)
 	defer cancel()
 	began := time.Now()
-	a := app.App{Name: "bench", Spec: app.Spec{Image: image, MemoryMB: 32, PlacementRules: app.PlacementRules{OnePerCell: true}}, Scale: app.Scale{Instances: hosts}}
+	a := app.App{Name: "bench", Spec: app.Spec{Image: image, MemoryMB: 32, PlacementRules: app.PlacementRules{OnePerCell: true}},
+		Scale: app.Scale{Instances: hosts}}
 	if _, err := l.client.CreateApp(ctx, a); err != nil {
 		return 0, err
 	}

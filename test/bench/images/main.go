@@ -91,7 +91,8 @@ func bench(rounds int) (err error) {
 					return fmt.Errorf("%s on %d: %w", c.name(), n, err)
 				}
 				left := float64(reg.left.Load()) / float64(size)
-				fmt.Printf("round %d: %-7s on %d: %6.2f s, %.2f s of processor on the first, %.2f of the image left the registry\n", round+1, c.name(), n, t.Seconds(), cpu.Seconds(), left)
+				fmt.Printf("round %d: %-7s on %d: %6.2f s, %.2f s of processor on the first, %.2f of the image left the registry\n",
+					round+1, c.name(), n, t.Seconds(), cpu.Seconds(), left)
 				if n == 1 {
 					busy[c.name()] = append(busy[c.name()], cpu.Seconds())
 				}
@@ -102,7 +103,8 @@ func bench(rounds int) (err error) {
 			}
 		}
 	}
-	r := result{One: lab.Median(took["lattice1"]), CtrOne: lab.Median(took["ctr1"]), Three: lab.Median(took["lattice3"]), CtrThree: lab.Median(took["ctr3"]), Upstream: lab.Median(upstream)}
+	r := result{One: lab.Median(took["lattice1"]), CtrOne: lab.Median(took["ctr1"]),
+		Three: lab.Median(took["lattice3"]), CtrThree: lab.Median(took["ctr3"]), Upstream: lab.Median(upstream)}
 	r.PullRatio, r.ThreeRatio, r.CPURatio = r.One/r.CtrOne, r.Three/r.CtrThree, lab.Median(busy["lattice"])/lab.Median(busy["ctr"])
 	fmt.Println()
 	return json.NewEncoder(os.Stdout).Encode(r)

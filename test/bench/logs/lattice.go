@@ -31,7 +31,8 @@ func (l *lattice) up(*result) (err error) {
 
 // create starts an app that runs write.
 func (l *lattice) create(name, mode string) error {
-	return l.Run(*binary, "create", name, "lattice/hello", "--no-monitor", "--no-routes", "--no-wait", "-v", l.shared+":"+mountPoint+":ro", "--", mountPoint+"/write", mode)
+	return l.Run(*binary, "create", name, "lattice/hello", "--no-monitor", "--no-routes",
+		"--no-wait", "-v", l.shared+":"+mountPoint+":ro", "--", mountPoint+"/write", mode)
 }
 
 // ship measures the CPU time of shim, cell and brain for each burst.
@@ -173,7 +174,8 @@ func (l *lattice) delay(name string, rate int) (ms []float64, err error) {
 		return nil, err
 	}
 	ms = ms[rate:]
-	fmt.Printf("%s, %d lines a second: median %.1f ms, p99 %.1f ms, longest %.1f ms\n", name, rate, lab.Quantile(ms, 0.5), lab.Quantile(ms, 0.99), lab.Quantile(ms, 1))
+	fmt.Printf("%s, %d lines a second: median %.1f ms, p99 %.1f ms, longest %.1f ms\n",
+		name, rate, lab.Quantile(ms, 0.5), lab.Quantile(ms, 0.99), lab.Quantile(ms, 1))
 	_, err = l.Output(*binary, "remove", name)
 	return ms, err
 }

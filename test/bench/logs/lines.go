@@ -54,14 +54,17 @@ func appendLine(b []byte, r *rand.Rand, at time.Time) []byte {
 	status, stamp := pick("200", "200", "200", "201", "304", "404", "500"), at.Format("2006-01-02T15:04:05.000Z")
 	switch r.IntN(3) {
 	case 0:
-		return fmt.Appendf(b, `{"time":%q,"level":%q,"msg":"request done","method":%q,"path":"/api/%s/%d","status":%s,"ms":%d,"trace":"%016x"}`+"\n",
+		return fmt.Appendf(b,
+			`{"time":%q,"level":%q,"msg":"request done","method":%q,"path":"/api/%s/%d","status":%s,"ms":%d,"trace":"%016x"}`+"\n",
 			stamp, pick("info", "info", "debug", "warn", "error"), method, thing, r.IntN(1e6), status, r.IntN(900), r.Uint64())
 	case 1:
-		return fmt.Appendf(b, `10.%d.%d.%d - - [%s] "%s /%s/%d HTTP/1.1" %s %d "https://shop.example.com/" %q`+"\n", r.IntN(4), r.IntN(256), r.IntN(256),
+		return fmt.Appendf(b, `10.%d.%d.%d - - [%s] "%s /%s/%d HTTP/1.1" %s %d "https://shop.example.com/" %q`+"\n",
+			r.IntN(4), r.IntN(256), r.IntN(256),
 			at.Format("02/Jan/2006:15:04:05 -0700"), method, thing, r.IntN(1e6), status, r.IntN(5e4),
 			pick("Mozilla/5.0 (X11; Linux x86_64; rv:140.0) Firefox/140.0", "Mozilla/5.0 (iPhone) Safari/604.1", "curl/8.14.1"))
 	}
-	return fmt.Appendf(b, "%s %s [worker-%d] com.example.shop.%s: %s user=%d job=%08x\n", stamp, pick("INFO", "DEBUG", "WARN"), r.IntN(16), thing,
+	return fmt.Appendf(b, "%s %s [worker-%d] com.example.shop.%s: %s user=%d job=%08x\n",
+		stamp, pick("INFO", "DEBUG", "WARN"), r.IntN(16), thing,
 		pick("loaded from the cache", "saved to the database", "sent a confirmation", "will try again later"), r.IntN(1e5), r.Uint32())
 }
 

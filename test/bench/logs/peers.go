@@ -47,7 +47,8 @@ ruleset(name="r" ` + rsyslogQueue + `) {
 	destination { file("$DIR/out" template("$MSG\n")); }; flags(flow-control); };`,
 	sender: syslogNGCommon + `log {
 	source { file("$INPUT" flags(no-parse) log-iw-size(100000) log-fetch-limit(1000)); };
-	destination { network("127.0.0.1" port(6514) transport(tls) template("$MSG\n") tls(peer-verify(optional-untrusted))); }; flags(flow-control); };`,
+	destination { network("127.0.0.1" port(6514) transport(tls) template("$MSG\n")
+		tls(peer-verify(optional-untrusted))); }; flags(flow-control); };`,
 }}
 
 // bestPeer returns the lines a second and core of the faster peer, as the median of three runs.
@@ -76,7 +77,8 @@ func (p peer) ship(h *lab.Host, dir, input string) (float64, error) {
 		return 0, err
 	}
 	defer os.RemoveAll(dir)
-	if _, err := h.Output("openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=bench", "-keyout", dir+"/key", "-out", dir+"/cert"); err != nil {
+	if _, err := h.Output("openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes",
+		"-subj", "/CN=bench", "-keyout", dir+"/key", "-out", dir+"/cert"); err != nil {
 		return 0, err
 	}
 	var pids []int
@@ -94,7 +96,10 @@ func (p peer) ship(h *lab.Host, dir, input string) (float64, error) {
 			return 0, err
 		}
 	}
-	err = waitUntil("all lines have arrived", func() bool { got, err := os.Stat(dir + "/out"); return err == nil && got.Size() >= want.Size() })
+	err = waitUntil("all lines have arrived", func() bool {
+		got, err := os.Stat(dir + "/out")
+		return err == nil && got.Size() >= want.Size()
+	})
 	used, cpuErr := lab.CPUTime(pids...)
 	return burstLines / used.Seconds(), errors.Join(err, cpuErr)
 }

@@ -33,7 +33,8 @@ type setup struct {
 func (l *setup) cable(to string, n int) error {
 	a, b := l.hosts["a"].Namespace, l.hosts[to].Namespace
 	return errors.Join(
-		lab.IP(a, "link add to-"+to+" type veth peer name to-a netns "+b, fmt.Sprintf("addr add 10.99.%d.1/24 dev to-%s", n, to), "link set to-"+to+" up"),
+		lab.IP(a, "link add to-"+to+" type veth peer name to-a netns "+b,
+			fmt.Sprintf("addr add 10.99.%d.1/24 dev to-%s", n, to), "link set to-"+to+" up"),
 		lab.IP(b, fmt.Sprintf("addr add 10.99.%d.2/24 dev to-a", n), "link set to-a up"),
 	)
 }

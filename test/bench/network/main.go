@@ -94,7 +94,8 @@ func bench(rounds int, each time.Duration) (err error) {
 	}
 	fmt.Printf("\n%-34s %10s %10s %10s\n", fmt.Sprintf("medians of %d rounds", rounds), "Mbit/s", "reply µs", "connect µs")
 	for _, c := range clients {
-		fmt.Printf("%-34s %10.0f %10.1f %10.1f\n", c.name, medianOf(all[c.name], sample.mbit), medianOf(all[c.name], sample.reply), medianOf(all[c.name], sample.connect))
+		fmt.Printf("%-34s %10.0f %10.1f %10.1f\n", c.name, medianOf(all[c.name], sample.mbit),
+			medianOf(all[c.name], sample.reply), medianOf(all[c.name], sample.connect))
 	}
 	same := all[sameCell]
 	r := result{Tunnel: medianOf(all[twoCells], sample.mbit), Lookup: medianOf(same, func(s sample) float64 { return s.LookupUS })}

@@ -50,7 +50,9 @@ func (c *crowd) join(ctx context.Context, n int) error {
 		var group sync.WaitGroup
 		failed := make(chan error, atOnce)
 		for range min(atOnce, n-i, perToken-i%perToken) {
-			one := &cell{id: fmt.Sprintf("cell-%04d", i), zone: fmt.Sprint("z", i%4), instances: map[string]*app.Instance{}, dirty: notify.NewSignal()}
+			one := &cell{
+				id: fmt.Sprintf("cell-%04d", i), zone: fmt.Sprint("z", i%4), instances: map[string]*app.Instance{}, dirty: notify.NewSignal(),
+			}
 			c.cells = append(c.cells, one)
 			group.Go(func() { failed <- one.join(ctx, c.brain, token) })
 			i++
@@ -164,7 +166,9 @@ func (c *cell) run(ctx context.Context) {
 	})
 	parts.Go(func() {
 		c.follow(ctx, func() error {
-			return c.client.WatchMembership(ctx, c.id, func(m api.Membership) error { return c.client.ConfirmKeyring(ctx, c.id, m.Keyring.Revision) })
+			return c.client.WatchMembership(ctx, c.id, func(m api.Membership) error {
+				return c.client.ConfirmKeyring(ctx, c.id, m.Keyring.Revision)
+			})
 		})
 	})
 	parts.Go(func() { c.report(ctx) })
@@ -212,7 +216,9 @@ func (c *cell) start(id string) {
 		defer c.mu.Unlock()
 		if in := c.instances[id]; in != nil {
 			in.State, in.Since, in.GUID = app.Running, time.Now().UTC(), app.NewGUID()
-			in.IP, in.Ports = fmt.Sprintf("10.%d.%d.%d", rand.IntN(250), rand.IntN(250), rand.IntN(250)), []app.PortMapping{{Container: 8080, Host: 20_000 + rand.IntN(40_000)}}
+			in.IP, in.Ports = fmt.Sprintf("10.%d.%d.%d", rand.IntN(250), rand.IntN(250), rand.IntN(250)), []app.PortMapping{
+				{Container: 8080, Host: 20_000 + rand.IntN(40_000)},
+			}
 			c.dirty.Notify()
 		}
 	})

@@ -127,7 +127,8 @@ func (b *bench) run(ctx context.Context) (err error) {
 func (b *bench) runBase() (r result, err error) {
 	fmt.Println("older build:")
 	var out bytes.Buffer
-	cmd := exec.Command(b.base, fmt.Sprint("-cells=", b.cells), fmt.Sprint("-instances=", b.first), fmt.Sprint("-most=", b.first), fmt.Sprint("-window=", b.window))
+	cmd := exec.Command(b.base, fmt.Sprint("-cells=", b.cells), fmt.Sprint("-instances=", b.first),
+		fmt.Sprint("-most=", b.first), fmt.Sprint("-window=", b.window))
 	cmd.Stdout, cmd.Stderr = io.MultiWriter(os.Stdout, &out), os.Stderr
 	if err := cmd.Run(); err != nil {
 		return r, err
@@ -165,7 +166,8 @@ func (b *bench) steps(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		fmt.Printf("%d instances: all placed and reported after %.1f s; brain %.0f MB; idle %.1f %% of a core, API p99 %.1f ms; 1 %% crash a minute: %.1f %%, p99 %.1f ms\n",
+		fmt.Printf("%d instances: all placed and reported after %.1f s; brain %.0f MB; "+
+			"idle %.1f %% of a core, API p99 %.1f ms; 1 %% crash a minute: %.1f %%, p99 %.1f ms\n",
 			have, place, m.rss, m.idle.cpu, m.idle.p99, m.churn.cpu, m.churn.p99)
 		r := &b.result
 		r.Most, r.MostPlaceS, r.MostRSSMB, r.MostIdle, r.MostChurn, r.MostP99 = have, place, m.rss, m.idle.cpu, m.churn.cpu, m.churn.p99

@@ -96,7 +96,8 @@ func scenarios(runs int, r *result) error {
 		if ref.name == "8,200 on 100, mixed" {
 			r.Place8200, r.CV8200 = ms(took), st.All.Memory.CV()
 		}
-		fmt.Fprintf(t, "%s\t%d/%d\t%s\t%s\t%s\t%.1f ms\n", ref.name, st.Placed, st.Wanted, ref.spread, spread(ref.scenario, st), ref.took, ms(took))
+		fmt.Fprintf(t, "%s\t%d/%d\t%s\t%s\t%s\t%.1f ms\n",
+			ref.name, st.Placed, st.Wanted, ref.spread, spread(ref.scenario, st), ref.took, ms(took))
 	}
 	return t.Flush()
 }
@@ -146,7 +147,9 @@ func clusters(runs int, r *result) error {
 	t := tabwriter.NewWriter(os.Stdout, 0, 0, 2, ' ', tabwriter.AlignRight)
 	fmt.Fprintln(t, "cells\tinstances\ttook\tplacements/s\teach\tallocations each\t")
 	cost := map[int]float64{}
-	for _, n := range []struct{ cells, apps, each int }{{100, 5000, 10}, {1000, 5000, 10}, {5000, 5000, 10}, {5000, 25_000, 10}, {1000, 25_000, 10}, {1000, 12_500, 20}} {
+	for _, n := range []struct{ cells, apps, each int }{
+		{100, 5000, 10}, {1000, 5000, 10}, {5000, 5000, 10}, {5000, 25_000, 10}, {1000, 25_000, 10}, {1000, 12_500, 20},
+	} {
 		f, all := empty(n.cells, n.apps, n.each), n.apps*n.each
 		if placed := len(placement.Plan(f).Start); placed != all {
 			return fmt.Errorf("%d of %d instances were placed", placed, all)
@@ -203,7 +206,8 @@ func empty(cells, apps, each int) placement.Input {
 			Capacity: app.Resources{MemoryMB: 256 << 10, DiskMB: 1 << 20, Containers: 600, CPUMilli: 64_000}})
 	}
 	for i := range apps {
-		f.Apps = append(f.Apps, app.App{Name: fmt.Sprintf("app-%05d", i), Scale: app.Scale{Instances: each}, Spec: app.Spec{MemoryMB: 128 << (i % 3), DiskMB: 100}, AppStatus: app.AppStatus{Revision: 1}})
+		f.Apps = append(f.Apps, app.App{Name: fmt.Sprintf("app-%05d", i), Scale: app.Scale{Instances: each},
+			Spec: app.Spec{MemoryMB: 128 << (i % 3), DiskMB: 100}, AppStatus: app.AppStatus{Revision: 1}})
 	}
 	return f
 }
@@ -242,7 +246,8 @@ func changes(runs int, r *result) {
 		one.Instances = 11 // one is missing, every time
 		p.SetApp(one.Name, &one, placed[one.Name])
 	})
-	fmt.Printf("250,000 instances placed already: a plan takes %.3f ms when nothing has changed, %.3f ms when one app lacks an instance\n", r.Unchanged, r.OneMore)
+	fmt.Printf("250,000 instances placed already: a plan takes %.3f ms when nothing has changed, %.3f ms when one app lacks an instance\n",
+		r.Unchanged, r.OneMore)
 }
 
 func ms(d time.Duration) float64 { return float64(d.Nanoseconds()) / 1e6 }

@@ -45,7 +45,8 @@ func (l *lattice) start(i int) (time.Duration, error) {
 	ctx := context.Background()
 	name := fmt.Sprintf("bench%d", i+1)
 	began := time.Now()
-	if _, err := l.client.CreateApp(ctx, app.App{Name: name, Spec: app.Spec{Image: "lattice/hello", MemoryMB: 64}, Scale: app.Scale{Instances: 1}}); err != nil {
+	if _, err := l.client.CreateApp(ctx,
+		app.App{Name: name, Spec: app.Spec{Image: "lattice/hello", MemoryMB: 64}, Scale: app.Scale{Instances: 1}}); err != nil {
 		return 0, err
 	}
 	err := until200(l.router, "http://"+name+".lattice.localhost/index")

@@ -115,7 +115,8 @@ func bench(runs int, base string) (err error) {
 }
 
 func (f crowdFigures) print(name string) {
-	fmt.Printf("%s: from 1 to 100 instances in %.1f s, with %.1f MB each; 20 apps with %.1f MB each\n", name, f.scale.Seconds(), f.oneAppMB, f.manyAppsMB)
+	fmt.Printf("%s: from 1 to 100 instances in %.1f s, with %.1f MB each; 20 apps with %.1f MB each\n",
+		name, f.scale.Seconds(), f.oneAppMB, f.manyAppsMB)
 }
 
 // A contender starts apps.

@@ -59,7 +59,8 @@ func printLogs(_ context.Context, all plog.Logs) error {
 		for _, scope := range resource.ScopeLogs().All() {
 			for _, r := range scope.LogRecords().All() {
 				err := enc.Encode(map[string]any{
-					"time": r.Timestamp().AsTime(), "text": r.Body().AsString(), "attributes": r.Attributes().AsRaw(), "resource": resource.Resource().Attributes().AsRaw(),
+					"time": r.Timestamp().AsTime(), "text": r.Body().AsString(),
+					"attributes": r.Attributes().AsRaw(), "resource": resource.Resource().Attributes().AsRaw(),
 				})
 				if err != nil {
 					return err
