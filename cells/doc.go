@@ -7,13 +7,13 @@
 //	agent       supervises instances: desired state → container → health check → report
 //	containerd  implements Runtime with containerd and runc
 //	network     implements Network: links, IPAM, port forwarding
-//	volumes     implements Volumes: local folders and NFS
+//	volumes     implements Volumes: local directories and NFS
 //	logship     stores logs on disk and ships them to the brain
 //	exec        runs sessions: exec, ssh, file copies, port forwarding
 //	layerpeer   transfers image layers between cells
 //
 // The program netd is the containers' name server, and the tunnel to other cells.
-// The folders shim, helper and builder contain programs that run next to or
+// The directories shim, helper and builder contain programs that run next to or
 // inside the containers; buildcontext is for those that build images.
 //
 // Start reading at package agent.

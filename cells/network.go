@@ -43,7 +43,7 @@ type Lease struct {
 	NetworkOf   string `json:"network_of,omitempty"`   // GUID of the container whose network it uses, and which has IP
 }
 
-// HasNetwork reports whether the container has a network of its own.
+// HasNetwork reports whether the container has its own network.
 func (l Lease) HasNetwork() bool { return !l.HostNetwork && l.NetworkOf == "" }
 
 // NetNS describes the network namespace of a container.

@@ -15,7 +15,7 @@ type PrivateNetwork struct {
 	Peers    []Peer       // the other cells
 
 	// Egress limits where containers may connect to outside of Range, by project.
-	// Those of others can connect to everything but ControlPorts.
+	// Containers of other projects can connect to everything but ControlPorts.
 	Egress map[string]app.Egress
 
 	// NoEgress has the apps and tasks that can't connect to anything outside of Range, by unique name.
@@ -81,7 +81,7 @@ type Service struct {
 	Networks    []string     // whose other apps may also connect to it, and find it by its name and aliases
 }
 
-// has reports whether ip is the virtual address of s, or that of an instance.
+// has reports whether ip is the virtual address of s, or the address of an instance.
 func (s Service) has(ip netip.Addr) bool {
 	return s.Address == ip || slices.ContainsFunc(s.Instances, func(in ServiceInstance) bool { return in.IP == ip })
 }

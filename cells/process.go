@@ -12,8 +12,8 @@ type Command struct {
 	Args   []string
 	Helper bool     // Args are for lattice-helper, which is available in every container
 	Env    []string // added to the container's environment; the last value of a name wins
-	User   string   // in the format of Spec.User; empty: that of the main process
-	Dir    string   // working directory; empty: that of the main process
+	User   string   // in the format of Spec.User; defaults to the main process's user
+	Dir    string   // working directory; defaults to the main process's
 	TTY    bool     // run it in a terminal; Process.Stderr is then empty
 	Size   app.TerminalSize
 }

@@ -14,11 +14,11 @@ import (
 var (
 	ErrImage         = errors.New("image")          // the image can't be pulled or used: unknown, access denied, registry unreachable
 	ErrCommand       = errors.New("start command")  // the command doesn't exist or can't be executed
-	ErrNotExecutable = errors.New("not executable") // also an ErrCommand: the file exists, but is a folder or lacks the x bit
+	ErrNotExecutable = errors.New("not executable") // also an ErrCommand: the file exists, but is a directory or lacks the x bit
 	ErrMaybeStarted  = errors.New("may have run")   // the start failed, but the process may have run for a moment
 )
 
-// Where containers have programs of ours, see cells/helper and cells/init. No image has files in
+// Where containers have our programs, see cells/helper and cells/init. No image has files in
 // /dev, so the mounts leave no trace in the writable layer.
 const (
 	HelperPath = "/dev/lattice-helper"
@@ -82,8 +82,8 @@ type Runtime interface {
 	ReadFile(ctx context.Context, guid, path string, most int64) ([]byte, error)
 
 	// KeepVolume moves what a container wrote to a volume of its image, at path,
-	// into the folder dir, if that is empty. Only Remove may be called after it. It
-	// does nothing if the container has no folder of its own at path.
+	// into the directory dir, if that is empty. Only Remove may be called after it. It
+	// does nothing if the container doesn't have its own directory at path.
 	KeepVolume(ctx context.Context, guid, path, dir string) error
 
 	// List returns all containers of this cell, including stopped ones.
@@ -119,21 +119,21 @@ type Spec struct {
 	MemoryMB   int      // 0: no limit
 	CPUWeight  int      // 1 to 100
 	MaxPIDs    int
-	Volumes    []string // paths that get an empty folder which is deleted with the container
-	Mounts     []Mount  // folders that outlive the container; their paths are distinct, also from those in Volumes
+	Volumes    []string // paths that get an empty directory which is deleted with the container
+	Mounts     []Mount  // directories that outlive the container; their paths are distinct, also from those in Volumes
 	Secrets    []SecretFile
 	Files      []File
 	HostMounts []HostMount
 	Privileged bool // without a user namespace and with all privileges of the host's root
 	Lease      Lease
-	Nameserver netip.Addr // zero: those of the host
+	Nameserver netip.Addr // defaults to the host's name servers
 	Build      BuildKind
 	OwnCache   bool // a BuildDockerfile starts without the cache that others share
 
 	app.ContainerOptions // ExtraHosts has only addresses
 }
 
-// A Mount is a host folder that is mounted into a container.
+// A Mount is a host directory that is mounted into a container.
 type Mount struct {
 	Dir      string // on the host
 	Path     string // in the container
@@ -149,7 +149,7 @@ type SecretFile struct {
 	Content []byte
 }
 
-// A File is a file or folder of which the container gets a copy.
+// A File is a file or directory of which the container gets a copy.
 type File struct {
 	Image    string      // Image.Name of an image that has nothing but it, see archive.Files
 	Path     string      // in the container
@@ -158,10 +158,10 @@ type File struct {
 	Writable bool
 }
 
-// A HostMount is a file or folder of the host itself that is mounted into a container.
+// A HostMount is a file or directory of the host itself that is mounted into a container.
 type HostMount struct {
 	Dir      string   // on the host
-	Root     string   // Dir or a folder above it; no link leads out of it
+	Root     string   // Dir or a directory above it; no link leads out of it
 	Writable []string // all directories of the host that apps can change; links in them aren't followed on the way to Root
 	Path     string   // in the container
 	ReadOnly bool

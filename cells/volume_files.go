@@ -21,7 +21,7 @@ type VolumeFiles struct {
 // maxConflicts limits the conflicts that are reported.
 const maxConflicts = 100
 
-// ReadVolumeFiles returns the record of a volume, given its folder. It is zero if
+// ReadVolumeFiles returns the record of a volume, given its directory. It is zero if
 // there is none.
 func ReadVolumeFiles(dir string) (v VolumeFiles, err error) {
 	if err := atomicfile.ReadJSON(volumeRecord(dir), &v); err != nil {
@@ -62,7 +62,7 @@ func RemoveVolumeFiles(dir string) error {
 	return errors.Join(os.RemoveAll(volumeRecord(dir)), os.RemoveAll(conflictsFile(dir)))
 }
 
-// volumeRecord is a file beside the volume's folder, whose name ends with .ID.
+// volumeRecord is a file beside the volume's directory, whose name ends with .ID.
 func volumeRecord(dir string) string { return besideVolume(dir, ".files-") }
 
 // conflictsFile has the conflicts by themselves, because they are read often.

@@ -11,7 +11,7 @@ import (
 	"lattice/internal/safefs"
 )
 
-// VolumeContent returns the folder from which files are moved to a new volume,
+// VolumeContent returns the directory from which files are moved to a new volume,
 // given the volume's own, whose name ends with .ID.
 func VolumeContent(dir string) string {
 	return besideVolume(dir, ".content-")
@@ -31,7 +31,7 @@ func SyncVolume(dir string) error {
 // Volumes manages storage that outlives containers. Methods may be called
 // concurrently, but only one at a time for the same volume, except Open.
 type Volumes interface {
-	// Open returns the folder of a named volume. It creates the folder if it
+	// Open returns the directory of a named volume. It creates the directory if it
 	// doesn't exist, unless must is set: then it returns app.ErrNotFound.
 	Open(id string, k app.VolumeKey, must bool) (dir string, err error)
 
@@ -50,7 +50,7 @@ type Volumes interface {
 	Pack(id string, w io.Writer, progress func(int64)) error
 	Unpack(id string, k app.VolumeKey, r io.Reader) error
 
-	// Mount mounts an NFS volume and returns its folder. It stays mounted until
+	// Mount mounts an NFS volume and returns its directory. It stays mounted until
 	// Release was called for every holder. After a restart, RestoreMount
 	// registers the holders of existing mounts again.
 	Mount(ctx context.Context, v app.Volume, holder string) (dir string, err error)

@@ -46,7 +46,7 @@ const (
 type Config struct {
 	Name      string   // unique in the cluster
 	Bind      string   // "ip:port" for UDP and TCP; without an IP, all interfaces; port 0: any free port
-	Advertise string   // IP or "ip:port" at which other nodes reach this one; empty: that of Bind, or the host's private address
+	Advertise string   // IP or "ip:port" at which other nodes reach this one; defaults to Bind's IP or the host's private one
 	Keys      [][]byte // gossip keys, see SetKeys
 	Label     string   // identifies the cluster; packets with another label are dropped
 	Meta      Meta

@@ -28,49 +28,49 @@ var (
 )
 
 // NodeMeta returns the encoded Meta of this node.
-func (l *delegate) NodeMeta(int) []byte { return *l.meta.Load() }
+func (d *delegate) NodeMeta(int) []byte { return *d.meta.Load() }
 
 // NotifyJoin records a node that is new or has returned.
-func (l *delegate) NotifyJoin(n *memberlist.Node) {
+func (d *delegate) NotifyJoin(n *memberlist.Node) {
 	meta, err := decodeMeta(n.Meta)
 	if err != nil { // maybe of a newer version; it still counts as a member
-		l.log.Warn("invalid meta of a node", "host", n.Name, "err", err)
+		d.log.Warn("invalid meta of a node", "host", n.Name, "err", err)
 	}
-	l.table.setJoined(Member{Name: n.Name, Address: n.Address(), Host: n.Addr.String(), Meta: meta})
+	d.table.setJoined(Member{Name: n.Name, Address: n.Address(), Host: n.Addr.String(), Meta: meta})
 }
 
 // NotifyUpdate records the new meta of a node.
-func (l *delegate) NotifyUpdate(n *memberlist.Node) { l.NotifyJoin(n) }
+func (d *delegate) NotifyUpdate(n *memberlist.Node) { d.NotifyJoin(n) }
 
 // NotifyLeave records that a node left or died.
-func (l *delegate) NotifyLeave(n *memberlist.Node) { l.table.setGone(n.Name) }
+func (d *delegate) NotifyLeave(n *memberlist.Node) { d.table.setGone(n.Name) }
 
 // NotifyPingComplete records that a node answered a probe.
-func (l *delegate) NotifyPingComplete(n *memberlist.Node, _ time.Duration, _ []byte) {
-	l.table.setAlive(n.Name)
+func (d *delegate) NotifyPingComplete(n *memberlist.Node, _ time.Duration, _ []byte) {
+	d.table.setAlive(n.Name)
 }
 
 // NotifyConflict records that two addresses use the same name: either a node
 // restarted elsewhere before its failure was detected, or there are two nodes
 // with this name.
-func (l *delegate) NotifyConflict(known, other *memberlist.Node) {
-	l.table.addConflict(known.Name, other.Address())
+func (d *delegate) NotifyConflict(known, other *memberlist.Node) {
+	d.table.addConflict(known.Name, other.Address())
 }
 
 // AckPayload is not used.
-func (l *delegate) AckPayload() []byte { return nil }
+func (d *delegate) AckPayload() []byte { return nil }
 
 // NotifyMsg is not used.
-func (l *delegate) NotifyMsg([]byte) {}
+func (d *delegate) NotifyMsg([]byte) {}
 
 // GetBroadcasts is not used.
-func (l *delegate) GetBroadcasts(int, int) [][]byte { return nil }
+func (d *delegate) GetBroadcasts(int, int) [][]byte { return nil }
 
 // LocalState is not used.
-func (l *delegate) LocalState(bool) []byte { return nil }
+func (d *delegate) LocalState(bool) []byte { return nil }
 
 // MergeRemoteState is not used.
-func (l *delegate) MergeRemoteState([]byte, bool) {}
+func (d *delegate) MergeRemoteState([]byte, bool) {}
 
 // A logWriter passes memberlist's log to slog, one line a call. It also detects
 // from it that a probe of a node failed, which memberlist reports in no other

@@ -42,7 +42,7 @@ func (c *Cluster) rejoinLost(ctx context.Context) {
 	}
 }
 
-// rejoinTargets returns the addresses to try now: those of nodes that moved; if
+// rejoinTargets returns the addresses to try now: the addresses of nodes that moved; if
 // this node has lost all others, every known address; otherwise sometimes one
 // of a dead node, chosen so that all nodes together try each dead one about
 // once a round.

@@ -47,143 +47,143 @@ func newMemberTable(self string, seeds []string) *memberTable {
 }
 
 // setJoined records a member that is new, has returned or has changed.
-func (r *memberTable) setJoined(m Member) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
+func (t *memberTable) setJoined(m Member) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
 	m.State, m.Since = app.CellAlive, time.Now()
-	if old, ok := r.present[m.Name]; ok && old.State == app.CellAlive {
+	if old, ok := t.present[m.Name]; ok && old.State == app.CellAlive {
 		m.Since = old.Since
 	}
-	r.present[m.Name] = m
-	delete(r.gone, m.Name)
-	if m.Name != r.self {
-		delete(r.conflicts, m.Name)
+	t.present[m.Name] = m
+	delete(t.gone, m.Name)
+	if m.Name != t.self {
+		delete(t.conflicts, m.Name)
 	}
-	r.changed.Notify()
+	t.changed.Notify()
 }
 
 // setGone records that a node left or died.
-func (r *memberTable) setGone(name string) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	m, ok := r.present[name]
-	if !ok || name == r.self {
+func (t *memberTable) setGone(name string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	m, ok := t.present[name]
+	if !ok || name == t.self {
 		return
 	}
-	delete(r.present, name)
+	delete(t.present, name)
 	m.State, m.Since, m.Left = app.CellDead, time.Now(), m.Meta.leaving
-	r.gone[name] = m
-	if len(r.gone) > maxGone {
-		delete(r.gone, slices.MinFunc(slices.Collect(maps.Values(r.gone)), bySince).Name)
+	t.gone[name] = m
+	if len(t.gone) > maxGone {
+		delete(t.gone, slices.MinFunc(slices.Collect(maps.Values(t.gone)), bySince).Name)
 	}
-	r.rejoinNow.Notify() // it may already be back at another address
-	r.changed.Notify()
+	t.rejoinNow.Notify() // it may already be back at another address
+	t.changed.Notify()
 }
 
 // addConflict records that a node with the name of a known member was seen at
 // another address.
-func (r *memberTable) addConflict(name, addr string) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if len(r.conflicts) < maxConflicts {
-		r.conflicts[name] = addr
+func (t *memberTable) addConflict(name, addr string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if len(t.conflicts) < maxConflicts {
+		t.conflicts[name] = addr
 	}
 }
 
 // takeConflict returns and removes the address of another node with this node's
 // name, or "" if none was seen.
-func (r *memberTable) takeConflict() string {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	addr := r.conflicts[r.self]
-	delete(r.conflicts, r.self)
+func (t *memberTable) takeConflict() string {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	addr := t.conflicts[t.self]
+	delete(t.conflicts, t.self)
 	return addr
 }
 
 // setSuspect records that a probe of a node failed. It ignores nodes that
 // joined or answered less than a probe interval ago: the probe may have been
 // meant for the node before its restart.
-func (r *memberTable) setSuspect(name string) {
-	r.setState(name, app.CellAlive, app.CellSuspect, probeEvery)
+func (t *memberTable) setSuspect(name string) {
+	t.setState(name, app.CellAlive, app.CellSuspect, probeEvery)
 }
 
 // setAlive records that a node answered.
-func (r *memberTable) setAlive(name string) { r.setState(name, app.CellSuspect, app.CellAlive, 0) }
+func (t *memberTable) setAlive(name string) { t.setState(name, app.CellSuspect, app.CellAlive, 0) }
 
 // setState changes the state of a node that has been in state from for at least
 // after.
-func (r *memberTable) setState(name string, from, to app.CellState, after time.Duration) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	m, ok := r.present[name]
-	if !ok || m.State != from || name == r.self || time.Since(m.Since) < after {
+func (t *memberTable) setState(name string, from, to app.CellState, after time.Duration) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	m, ok := t.present[name]
+	if !ok || m.State != from || name == t.self || time.Since(m.Since) < after {
 		return
 	}
 	m.State, m.Since = to, time.Now()
-	r.present[name] = m
+	t.present[name] = m
 	if to == app.CellSuspect {
-		r.suspectAdded.Notify()
+		t.suspectAdded.Notify()
 	}
-	r.changed.Notify()
+	t.changed.Notify()
 }
 
 // addJoinAddrs remembers addresses given to Join.
-func (r *memberTable) addJoinAddrs(addrs []string) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
+func (t *memberTable) addJoinAddrs(addrs []string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
 	for _, a := range addrs {
-		if !slices.Contains(r.joinAddrs, a) && len(r.joinAddrs) < maxJoinAddrs {
-			r.joinAddrs = append(r.joinAddrs, a)
+		if !slices.Contains(t.joinAddrs, a) && len(t.joinAddrs) < maxJoinAddrs {
+			t.joinAddrs = append(t.joinAddrs, a)
 		}
 	}
 }
 
 // members returns the members that are present, sorted by name.
-func (r *memberTable) members() []Member {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return slices.SortedFunc(maps.Values(r.present), byName)
+func (t *memberTable) members() []Member {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return slices.SortedFunc(maps.Values(t.present), byName)
 }
 
 // departed returns the members that are gone, the latest first.
-func (r *memberTable) departed() []Member {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	maps.DeleteFunc(r.gone, func(_ string, m Member) bool { return time.Since(m.Since) > keepGone })
-	return slices.SortedFunc(maps.Values(r.gone), func(a, b Member) int { return bySince(b, a) })
+func (t *memberTable) departed() []Member {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	maps.DeleteFunc(t.gone, func(_ string, m Member) bool { return time.Since(m.Since) > keepGone })
+	return slices.SortedFunc(maps.Values(t.gone), func(a, b Member) int { return bySince(b, a) })
 }
 
 // peers returns the addresses to try after losing all other nodes, the most
 // useful first.
-func (r *memberTable) peers() []string {
+func (t *memberTable) peers() []string {
 	var addrs []string
-	for _, m := range slices.Concat(r.members(), r.departed()) {
-		if m.Name != r.self {
+	for _, m := range slices.Concat(t.members(), t.departed()) {
+		if m.Name != t.self {
 			addrs = append(addrs, m.Address)
 		}
 	}
-	r.mu.Lock()
-	addrs = slices.Concat(r.joinAddrs, addrs, r.seeds)
-	r.mu.Unlock()
+	t.mu.Lock()
+	addrs = slices.Concat(t.joinAddrs, addrs, t.seeds)
+	t.mu.Unlock()
 	addrs = unique(addrs)
 	return addrs[:min(len(addrs), maxPeers)]
 }
 
 // others returns the present members except this node.
-func (r *memberTable) others() []Member {
-	return slices.DeleteFunc(r.members(), func(m Member) bool { return m.Name == r.self })
+func (t *memberTable) others() []Member {
+	return slices.DeleteFunc(t.members(), func(m Member) bool { return m.Name == t.self })
 }
 
 // lostAddrs returns the last addresses of nodes that died, and the new
 // addresses at which gone nodes were seen. New addresses are returned only
 // once.
-func (r *memberTable) lostAddrs() (died, claimed []string) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	for name, m := range r.gone {
-		if addr, ok := r.conflicts[name]; ok {
+func (t *memberTable) lostAddrs() (died, claimed []string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for name, m := range t.gone {
+		if addr, ok := t.conflicts[name]; ok {
 			claimed = append(claimed, addr)
-			delete(r.conflicts, name)
+			delete(t.conflicts, name)
 		}
 		if !m.Left && time.Since(m.Since) < keepGone {
 			died = append(died, m.Address)

@@ -37,7 +37,7 @@ import (
 
 const testToken = "token-of-a-user"
 
-// execs is api.Execs with one app.
+// execs serves the sessions API for one app.
 type execs struct{ *exec.Broker }
 
 func (execs) FindInstance(name string, index int) (app.Instance, error) {

@@ -98,7 +98,7 @@ func (b *Broker) endOnDeadCells() {
 	}
 	for _, s := range b.open {
 		if !alive[s.order.Target.Cell] {
-			s.end(fmt.Errorf("the cell %s is gone, so the session ended: %w", s.order.Target.Cell, app.ErrUnavailable))
+			s.end(fmt.Errorf("cell %s is gone, so the session ended: %w", s.order.Target.Cell, app.ErrUnavailable))
 		}
 	}
 }
@@ -120,7 +120,7 @@ func (b *Broker) Open(ctx, in context.Context, o app.SessionSpec) (*Session, err
 	case <-ctx.Done():
 		err = context.Cause(ctx)
 	case <-late.C:
-		err = fmt.Errorf("the cell %s, which runs %s, did not connect within %v; it may be overloaded: %w",
+		err = fmt.Errorf("cell %s, which runs %s, did not connect within %v; it may be overloaded: %w",
 			o.Target.Cell, o.Target.Name(), connectTimeout, app.ErrUnavailable)
 	}
 	if err != nil && b.abandon(s, err) {

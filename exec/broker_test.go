@@ -160,7 +160,7 @@ func TestSessionEnds(t *testing.T) {
 		"the cell breaks off": {
 			func(_ *fakeCells, _, _ func(), cell app.SessionConn) { cell.Abort() }, "lost the connection to the cell c",
 		},
-		"the cell dies":             {func(w *fakeCells, _, _ func(), _ app.SessionConn) { w.kill() }, "the cell c is gone"},
+		"the cell dies":             {func(w *fakeCells, _, _ func(), _ app.SessionConn) { w.kill() }, "cell c is gone"},
 		"who opened it must go":     {func(_ *fakeCells, _, leave func(), _ app.SessionConn) { leave() }, "ann was removed"},
 		"the brain stops":           {func(_ *fakeCells, stop, _ func(), _ app.SessionConn) { go stop() }, "the brain is stopping"},
 		"it lasts longer than long": {func(*fakeCells, func(), func(), app.SessionConn) {}, "24h0m0s"},

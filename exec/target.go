@@ -71,7 +71,7 @@ func notRunningError(in app.Instance) error {
 // FindTask returns the running container of a task.
 func FindTask(t app.Task) (app.Instance, error) {
 	if t.Instance == nil || t.Instance.GUID == "" || t.State == app.Completed {
-		return app.Instance{}, fmt.Errorf("the task %s does not run, it is %s: %w", t.Name, t.State, app.ErrConflict)
+		return app.Instance{}, fmt.Errorf("task %s does not run, it is %s: %w", t.Name, t.State, app.ErrConflict)
 	}
 	return *t.Instance, nil
 }

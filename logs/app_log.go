@@ -88,7 +88,7 @@ func (s *Store) write(a *appLog, b *builder) error {
 	return nil
 }
 
-// seal replaces the head with a compressed block of its lines and those of b.
+// seal replaces the head with a compressed block of its lines and b's lines.
 func (s *Store) seal(a *appLog, b *builder) error {
 	blocks, head := a.split()
 	e := extent{kind: segmentFile, file: b.FirstID}

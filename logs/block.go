@@ -35,7 +35,7 @@ type summary struct {
 	MinSortAt, MaxSortAt int64
 }
 
-// extend adds the lines of next, which follow those of s.
+// extend adds the lines of next, which follow the lines of s.
 func (s *summary) extend(next summary) {
 	switch {
 	case s.Lines == 0:

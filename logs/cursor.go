@@ -91,7 +91,7 @@ func (c *cursor) add(l *app.LogLine, b *builder, now int64) {
 	c.SortAt = max(c.SortAt, min(unixNano(l.At), now))
 	b.add(l, c.SortAt)
 	c.Written[streamIndex(l.Stream)], c.LastID = l.Seq, b.LastID
-	if l.IsDropNotice() && !strings.Contains(l.GUID, ".") { // else it's about lines of lattice
+	if l.IsDropNotice() && !strings.Contains(l.GUID, ".") { // otherwise it's about lines of lattice
 		b.lost++
 	}
 }

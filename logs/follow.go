@@ -11,7 +11,7 @@ import (
 // Follow calls fn with the lines after q.Position that q selects, in the order
 // of their IDs, and with new ones as they arrive. So it continues a Search with
 // the same q without a gap or a duplicate. The apps need not exist yet. fn may
-// keep the slice. Follow only returns with an error, as those of Search.
+// keep the slice. Follow only returns with an error, of the same kinds as Search.
 //
 // A slow fn delays no one else. Lines that were deleted before it got them are
 // replaced by one of app.SourceLog without a GUID. Its Seq is their number, or

@@ -18,7 +18,7 @@ import (
 )
 
 // Retention says how much a Store keeps. The oldest lines are deleted first, a
-// segment at a time. Zero fields are those of DefaultRetention.
+// segment at a time. Zero fields take their value from DefaultRetention.
 type Retention struct {
 	Age        time.Duration // since a line arrived; it's deleted up to an eighth of that later
 	AppBytes   int64         // on disk, for each app
@@ -62,9 +62,9 @@ type state struct {
 type sealedHead struct{ head, segment string }
 
 // endsSegment reports whether the block after e begins a new segment.
-func (k Retention) endsSegment(e extent, now time.Time) bool {
-	return e.offset+e.size >= min(min(k.AppBytes, k.TotalBytes)/segmentsPerLog, maxSegmentBytes) ||
-		now.Sub(arrival(e.file)) > k.Age/segmentsPerLog
+func (r Retention) endsSegment(e extent, now time.Time) bool {
+	return e.offset+e.size >= min(min(r.AppBytes, r.TotalBytes)/segmentsPerLog, maxSegmentBytes) ||
+		now.Sub(arrival(e.file)) > r.Age/segmentsPerLog
 }
 
 // Forget hides the lines that an app has so far from searches. They are not
@@ -103,7 +103,7 @@ func (s *Store) Run(ctx context.Context) error {
 	return nil
 }
 
-// prune deletes what an app no longer needs: lines, then cursors, then its folder.
+// prune deletes what an app no longer needs: lines, then cursors, then its directory.
 func (s *Store) prune(a *appLog, now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

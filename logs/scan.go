@@ -136,7 +136,7 @@ func (sc *scan) run(ctx context.Context, o order, fn func(*entry) error) error {
 	return nil
 }
 
-// sorted returns the spans in the order in which they are needed, but those of
+// sorted returns the spans in the order in which they are needed, but the spans of
 // one app by their IDs.
 func (sc *scan) sorted(o order) []*span {
 	spans := slices.Clone(sc.spans)

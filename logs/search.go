@@ -10,12 +10,12 @@ import (
 )
 
 // Search calls fn with the latest n lines up to q.Position that q selects, or
-// with all if n < 0. They are sorted by time, oldest first; those of a container
+// with all if n < 0. They are sorted by time, oldest first; a container's lines
 // are always in the order in which it wrote them. fn may keep the slice.
 //
 // If the search reaches back to lines that were deleted or are damaged, a line
 // of app.SourceLog without a GUID says so. The error is app.ErrInvalid for a bad
-// q.Grep, or that of fn, ctx or the disk.
+// q.Grep, or comes from fn, ctx or the disk.
 func (s *Store) Search(ctx context.Context, q app.LogQuery, n int, fn func([]app.LogLine) error) error {
 	m, err := newMatcher(q.LogFilter)
 	if err != nil || n == 0 {

@@ -1,11 +1,11 @@
 // Package logs keeps the log lines of all apps on the brain's disk, to be
-// searched and followed live. Each app has a folder:
+// searched and followed live. Each app has a directory:
 //
 //	web.log/ID.seg      a segment: compressed blocks of lines, each with a Bloom filter of its text
 //	web.log/ID.head     the newest lines, uncompressed, until they are enough for a block
 //	web.log/state.json  what must be remembered of deleted lines
 //
-// ID is that of the file's first line. Files are only appended to, and deleted
+// ID is the ID of the file's first line. Files are only appended to, and deleted
 // as a whole. Only the headers of blocks are in memory.
 //
 // A block also says how far the log of each container was received. So after a

@@ -53,7 +53,7 @@ func TestAppend(t *testing.T) {
 		{"gap that is told of", [][]app.LogLine{lines("a", 1, 1), {loss}, lines("a", 10, 10)}, "a1,lost,a10"},
 		{"begins with a loss", [][]app.LogLine{{loss}, lines("a", 10, 10)}, "lost,a10"},
 		{"begins in the middle", [][]app.LogLine{lines("a", 5, 6)}, ""},
-		{"begins in the middle, then anew", [][]app.LogLine{lines("a", 5, 6), lines("a", 1, 6)}, "a1,a2,a3,a4,a5,a6"},
+		{"begins in the middle, then starts over", [][]app.LogLine{lines("a", 5, 6), lines("a", 1, 6)}, "a1,a2,a3,a4,a5,a6"},
 	}
 	for _, c := range cases {
 		h := logstest.Open(t)
@@ -66,7 +66,7 @@ func TestAppend(t *testing.T) {
 	}
 }
 
-// Long lines arrive in pieces, maybe with those of the other stream or of other
+// Long lines arrive in pieces, maybe with pieces of the other stream or of other
 // instances between them.
 func TestLongLinesAreWhole(t *testing.T) {
 	piece := func(guid string, seq uint64, s app.Stream, text string, more bool) app.LogLine {
@@ -224,7 +224,7 @@ func TestDamageIsReported(t *testing.T) {
 		os.WriteFile(path, data, 0o600)
 		got := logstest.All(t, logstest.OpenDir(t, dir, keep), "web")
 		if n := accountedFor(t, got, 800); n == 0 || n > 300 || !strings.Contains(texts(got), "damaged") {
-			t.Errorf("%s: %d lines are reported missing, want those of one block", name, n)
+			t.Errorf("%s: %d lines are reported missing, want one block's lines", name, n)
 		}
 	}
 }

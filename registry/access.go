@@ -162,7 +162,7 @@ func (c Caller) authorizeFiles(q request) error {
 }
 
 func (c Caller) errOtherProject(name string) error {
-	return app.Unauthorized("%s only has access to images named PROJECT/NAME, with the project %s", name, strings.Join(c.Projects, " or "))
+	return app.Unauthorized("%s only has access to images named PROJECT/NAME, with project %s", name, strings.Join(c.Projects, " or "))
 }
 
 // puller returns on whose behalf the caller's requests go to other registries.

@@ -12,7 +12,7 @@ import (
 	"lattice/app"
 )
 
-// Paths of the distribution library's storage, relative to the folder of a Registry.
+// Paths of the distribution library's storage, relative to the directory of a Registry.
 const (
 	storageRoot      = "storage"             // root of its storage driver
 	distributionRoot = "/docker/registry/v2" // within the driver's root
@@ -20,14 +20,14 @@ const (
 	blobsDir         = storageRoot + distributionRoot + "/blobs"
 )
 
-// blobFile returns the path of a blob, relative to the folder of a Registry.
+// blobFile returns the path of a blob, relative to the directory of a Registry.
 func blobFile(d digest.Digest) string {
 	return filepath.Join(blobsDir, d.Algorithm().String(), d.Encoded()[:2], d.Encoded(), "data")
 }
 
-// BackupFiles returns the files that a backup needs: those of apps' config files and, if images
+// BackupFiles returns the files that a backup needs: the blobs of apps' config files and, if images
 // is set, of images that were pushed or built here. Images of other registries can be
-// downloaded again. The paths are relative to dir, the folder of a Registry, which may be in use.
+// downloaded again. The paths are relative to dir, the directory of a Registry, which may be in use.
 func BackupFiles(dir string, images bool) ([]string, error) {
 	root := filepath.Join(dir, reposDir)
 	start := root

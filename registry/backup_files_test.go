@@ -14,7 +14,7 @@ import (
 	"lattice/registry"
 )
 
-// TestBackupFilesAreComplete copies only the backup files to another folder: pushed images
+// TestBackupFilesAreComplete copies only the backup files to another directory: pushed images
 // are complete there, cached ones are missing.
 func TestBackupFilesAreComplete(t *testing.T) {
 	dir, ctx := t.TempDir(), contextFor(t, time.Minute)

@@ -130,5 +130,5 @@ func (r *Registry) commitBlob(ctx context.Context, repo string, from *os.File, w
 	return r.driver.PutContent(context.WithoutCancel(ctx), link, []byte(want))
 }
 
-// incomingDir is the folder of downloads that are not committed yet.
+// incomingDir is the directory of downloads that are not committed yet.
 func (r *Registry) incomingDir() string { return filepath.Join(r.cfg.Dir, "incoming") }

@@ -131,7 +131,7 @@ func TestIncompleteDownloadsAreDeletedAtStart(t *testing.T) {
 	}
 }
 
-// An invalid repository name, which could lead out of the folder, is refused.
+// An invalid repository name, which could lead out of the directory, is refused.
 func TestInvalidRepositoryName(t *testing.T) {
 	dir := t.TempDir()
 	u, b, ctx := newTestRegistry(t), newBrain(t, dir), contextFor(t, time.Minute)

@@ -38,19 +38,19 @@ type progress struct {
 	err        error  // why it failed, once done
 }
 
-// update lets fn change f and wakes everyone who waits for a change.
-func (f *download) update(fn func()) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
+// update lets fn change d and wakes everyone who waits for a change.
+func (d *download) update(fn func()) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
 	fn()
-	f.changed.Notify()
+	d.changed.Notify()
 }
 
 // snapshot returns the state and a channel that is closed when it changes.
-func (f *download) snapshot() (progress, <-chan struct{}) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return f.progress, f.changed.Changed()
+func (d *download) snapshot() (progress, <-chan struct{}) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.progress, d.changed.Changed()
 }
 
 // streamBlob downloads a blob and sends it to the client while it arrives. sent is

@@ -51,7 +51,7 @@ func newPullError(r ref, s source, err error) error {
 }
 
 // joinPullErrors combines the errors of a mirror and of its registry, either of which may be
-// nil. The cause is that of the registry.
+// nil. The registry's error is the cause.
 func joinPullErrors(r ref, mirror, origin error) error {
 	var first, then *pullError
 	if !errors.As(mirror, &first) || !errors.As(origin, &then) {

@@ -43,7 +43,7 @@ func (r *Registry) UseFiles(ctx context.Context, dgst string) error {
 	return r.linkFiles(ctx, from, app.FilesRepo, dgst)
 }
 
-// shareFilesInUse adds files to a user's repository if an app in one of the user's projects has them, whoever has
+// shareFilesInUse adds files to a user's repository if an app in one of the user's projects has them, no matter who
 // uploaded them. The caller holds gcLock for reading.
 func (r *Registry) shareFilesInUse(ctx context.Context, with app.Rights, dgst string) error {
 	to := filesRepo(with)
@@ -100,5 +100,5 @@ func mountBlob(ctx context.Context, repo distribution.Repository, from string, d
 	if err != nil {
 		return err
 	}
-	return errors.Join(app.Invalid("the part %s of the files is missing: upload them again", d), upload.Cancel(ctx))
+	return errors.Join(app.Invalid("part %s of the files is missing: upload them again", d), upload.Cancel(ctx))
 }

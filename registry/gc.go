@@ -66,7 +66,7 @@ func (r *Registry) Prune(ctx context.Context, rule PruneOptions) (app.PruneResul
 // maxPushTime is how long the layers of a push are kept for its manifest.
 const maxPushTime = time.Hour
 
-// sweep deletes abandoned uploads and the blobs that no manifest names, except those of pushes that may be under way.
+// sweep deletes abandoned uploads and the blobs that no manifest names, except blobs of pushes that may be in progress.
 func (r *Registry) sweep(ctx context.Context) error {
 	r.uploads.expireAll()
 	// The library gives up at a repository without a directory for layers, and any user can make one.

@@ -103,7 +103,7 @@ func (t *grantTable) replace(next map[string]grant) error {
 func newGrantTable(dir string) *grantTable { return &grantTable{path: filepath.Join(dir, grantsFile)} }
 
 // isGranted reports whether p may have a manifest or blob from the cache: it is part of an image for which its project
-// has a grant, or which that project runs. Whoever has access to all projects may have everything.
+// has a grant, or which that project runs. A user with access to all projects may have everything.
 func (r *Registry) isGranted(ctx context.Context, p puller, repo, dgst string) bool {
 	if len(p.Projects) == 0 {
 		return true

@@ -56,7 +56,7 @@ func parseImageConfig(data []byte) (ImageConfig, error) {
 		return ImageConfig{}, err
 	}
 	if n := len(image.Config.Volumes); n > app.MaxImageVolumes {
-		return ImageConfig{}, app.Invalid("it declares %d volumes: the limit is %d", n, app.MaxImageVolumes)
+		return ImageConfig{}, app.Invalid("it declares too many volumes: %d (maximum %d)", n, app.MaxImageVolumes)
 	}
 	c := ImageConfig{Volumes: []string{}}
 	for p := range image.Config.Volumes {
@@ -66,7 +66,7 @@ func parseImageConfig(data []byte) (ImageConfig, error) {
 	c.Volumes = slices.Compact(c.Volumes)
 	if check := image.Config.Healthcheck.Check(image.Config.Shell); check.Type == app.CheckCommand {
 		if n := len(check.CommandLine()); n > app.MaxCommandBytes {
-			return ImageConfig{}, app.Invalid("its HEALTHCHECK has %d bytes: the limit is %d", n, app.MaxCommandBytes)
+			return ImageConfig{}, app.Invalid("its HEALTHCHECK is too long: %d bytes (maximum %d)", n, app.MaxCommandBytes)
 		}
 		c.Check = &check
 	}
@@ -109,7 +109,7 @@ func (r *Registry) imageConfig(ctx context.Context, x ref, dgst string, as pulle
 	return nil, errors.New("its manifest names none")
 }
 
-// A manifest is that of an image, or an index of several.
+// A manifest describes one image, or is an index of several.
 type manifest struct {
 	Config    ocispec.Descriptor   `json:"config"`
 	Manifests []ocispec.Descriptor `json:"manifests"`

@@ -16,7 +16,7 @@ const (
 	maxTrackedLayers   = 20_000                 // whose cells are tracked
 	maxPeers           = 3                      // named in one redirect
 	delayAfterSend     = 300 * time.Millisecond // until a cell that was sent a layer can serve it
-	delayAfterRedirect = 3 * time.Second        // the same for a cell that was redirected
+	delayAfterRedirect = 3 * time.Second        // the delay for a cell that was redirected
 	minSharedLayer     = 256 << 10              // bytes; sending a smaller one is faster than a redirect
 )
 

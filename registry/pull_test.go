@@ -66,7 +66,7 @@ func TestPullFromFaultyRegistry(t *testing.T) {
 		{"layers break off", func(*testRegistry) func(http.ResponseWriter, *http.Request, http.Handler) {
 			return onlyBlobs(first(func(w http.ResponseWriter, r *http.Request, next http.Handler) { cutAfter(w, r, next, 100_000) }))
 		}, 1.01},
-		{"layers break off, and begin anew", func(*testRegistry) func(http.ResponseWriter, *http.Request, http.Handler) {
+		{"layers break off, and start over", func(*testRegistry) func(http.ResponseWriter, *http.Request, http.Handler) {
 			return onlyBlobs(first(func(w http.ResponseWriter, r *http.Request, next http.Handler) {
 				cutAfter(w, r, next, 100_000)
 			}))
@@ -88,7 +88,7 @@ func TestPullFromFaultyRegistry(t *testing.T) {
 			n.Store(0)
 			if tt.spoil != nil {
 				spoil := tt.spoil(u)
-				if strings.HasSuffix(tt.name, "anew") {
+				if strings.HasSuffix(tt.name, "start over") {
 					inner := spoil
 					spoil = func(w http.ResponseWriter, r *http.Request, next http.Handler) {
 						r.Header.Del("Range")
@@ -116,7 +116,7 @@ func TestPullFromFaultyRegistry(t *testing.T) {
 }
 
 // TestLogins covers basic and token authentication with the registry's login and with
-// that of an app, and the errors for wrong ones.
+// an app's login, and the errors for wrong ones.
 func TestLogins(t *testing.T) {
 	tokens := func(w http.ResponseWriter, r *http.Request) {
 		if user, password, _ := r.BasicAuth(); user != "me" || password != "s3cret" {

@@ -82,7 +82,7 @@ func (r *Registry) change(w http.ResponseWriter, req *http.Request, who Caller, 
 	}()
 	if content.full {
 		if q.what == uploadResource { // the library has accepted its ID, or it wouldn't have read the body
-			_ = os.RemoveAll(r.uploadDir(q.repo, q.target)) // else it expires
+			_ = os.RemoveAll(r.uploadDir(q.repo, q.target)) // otherwise it expires
 		}
 		writeError(w, http.StatusInsufficientStorage, "UNKNOWN", errNoRoom)
 		return

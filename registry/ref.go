@@ -70,7 +70,7 @@ func (r ref) String() string {
 }
 
 // localRepo is the repository where our registry stores the image. Images of other
-// registries are in a folder named after their host.
+// registries are in a directory named after their host.
 func (r ref) localRepo() string {
 	if r.host == "" {
 		return r.repo

@@ -30,19 +30,19 @@ import (
 
 // Config of a Registry. All fields are required.
 type Config struct {
-	Dir       string // folder for layers and manifests
+	Dir       string // directory for layers and manifests
 	Upstreams *Upstreams
 	Log       *slog.Logger
 
-	// Authenticate returns who has sent a request. Its error is shown to the client.
+	// Authenticate returns the sender of a request. Its error is shown to the client.
 	Authenticate func(*http.Request) (Caller, error)
 
 	// CheckDestination returns an error unless the registry may connect to an address for the restricted users of a
 	// project. It isn't asked about registries that an admin has added.
 	CheckDestination func(project, protocol string, to netip.AddrPort) error
 
-	// Peers returns the addresses where those of the cells that are up serve layers
-	// to others, in the form of app.LayersHeader.
+	// Peers returns the addresses where live cells serve layers
+	// to others, in the form of app.LayerPeersHeader.
 	Peers func(cells []string) []string
 
 	// MaxAge is how long an unused image of another registry is kept. It is deleted
@@ -257,9 +257,9 @@ func (r *Registry) Resolve(ctx context.Context, image, owner string, as app.Pull
 	defer cancel()
 	switch {
 	case x.host == "" && isCache(x.repo):
-		return "", app.Invalid("the image %s is in another registry: name it without %s", image, app.ClusterImagePrefix)
+		return "", app.Invalid("image %s is in another registry: name it without %s", image, app.ClusterImagePrefix)
 	case x.host == "" && as.Username != "":
-		return "", app.Invalid("the image %s is in the cluster's own registry: it needs no login", image)
+		return "", app.Invalid("image %s is in the cluster's own registry: it needs no login", image)
 	case x.host != "":
 		return r.resolveUpstream(ctx, x, newPuller(ctx, owner, as))
 	}

@@ -116,7 +116,7 @@ func newTransport(s source, dialer egress.Dialer) (http.RoundTripper, error) {
 	if s.CA != "" {
 		pool := x509.NewCertPool()
 		if !pool.AppendCertsFromPEM([]byte(s.CA)) {
-			return nil, app.Invalid("the CA of the registry %s contains no PEM certificate", s.Host)
+			return nil, app.Invalid("the CA of registry %s contains no PEM certificate", s.Host)
 		}
 		secure.RootCAs = pool
 	}
@@ -135,8 +135,8 @@ func manifestMediaTypes() string {
 }
 
 // manifest returns the manifest of a tag or digest, and its media type.
-func (u *repoClient) manifest(ctx context.Context, target string) (body []byte, kind string, err error) {
-	resp, err := u.get(ctx, "/manifests/"+target, "")
+func (c *repoClient) manifest(ctx context.Context, target string) (body []byte, kind string, err error) {
+	resp, err := c.get(ctx, "/manifests/"+target, "")
 	if err != nil {
 		return nil, "", err
 	}
@@ -149,8 +149,8 @@ func (u *repoClient) manifest(ctx context.Context, target string) (body []byte, 
 }
 
 // get requests a path of the repository, or a byte range of it if bytes is not empty.
-func (u *repoClient) get(ctx context.Context, path, bytes string) (*http.Response, error) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, u.baseURL+path, nil)
+func (c *repoClient) get(ctx context.Context, path, bytes string) (*http.Response, error) {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, c.baseURL+path, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -161,7 +161,7 @@ func (u *repoClient) get(ctx context.Context, path, bytes string) (*http.Respons
 	if bytes != "" {
 		req.Header.Set("Range", "bytes="+bytes)
 	}
-	resp, err := u.http.Do(req)
+	resp, err := c.http.Do(req)
 	if err != nil {
 		return nil, err
 	}
@@ -173,8 +173,8 @@ func (u *repoClient) get(ctx context.Context, path, bytes string) (*http.Respons
 }
 
 // blob opens a layer or a config. Interrupted downloads are resumed.
-func (u *repoClient) blob(ctx context.Context, digest string) (*blobReader, error) {
-	b := &blobReader{ctx: ctx, client: u, path: "/blobs/" + digest, size: -1}
+func (c *repoClient) blob(ctx context.Context, digest string) (*blobReader, error) {
+	b := &blobReader{ctx: ctx, client: c, path: "/blobs/" + digest, size: -1}
 	if err := b.connect(); err != nil {
 		return nil, err
 	}
@@ -292,13 +292,13 @@ func testConnection(ctx context.Context, r app.Registry) error {
 }
 
 // ping requests /v2/, which every registry supports.
-func (u *repoClient) ping(ctx context.Context) error {
-	base := u.baseURL[:strings.Index(u.baseURL, "/v2/")+len("/v2/")]
+func (c *repoClient) ping(ctx context.Context) error {
+	base := c.baseURL[:strings.Index(c.baseURL, "/v2/")+len("/v2/")]
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, base, nil)
 	if err != nil {
 		return err
 	}
-	resp, err := u.http.Do(req)
+	resp, err := c.http.Do(req)
 	if err != nil {
 		return err
 	}

@@ -28,7 +28,7 @@ type source struct {
 type puller struct {
 	app.Rights
 	app.PullCredentials        // if set, only this login is used
-	project             string // else the logins of this project and of the registry; "": of all projects
+	project             string // otherwise the logins of this project and of the registry; "": of all projects
 	forCell             bool   // which only asks for parts of images that the brain has assigned to it
 }
 
@@ -60,18 +60,18 @@ func (s source) key(x ref) string {
 
 // sources returns the ways to get an image in the order in which to try them. If a login
 // is given, only that one is used; otherwise the logins of apps with that image come
-// first, then that of the registry. A mirror comes before the registry behind it, which
+// first, then the registry's login. A mirror comes before the registry behind it, which
 // is never sent the mirror's login. If there is an error, passwords are missing that can't be
 // decrypted.
-func (s *Upstreams) sources(r ref, given puller) ([]source, error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	known := s.current.Registries[r.host]
+func (u *Upstreams) sources(r ref, given puller) ([]source, error) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	known := u.current.Registries[r.host]
 	known.Host = r.host
-	all, err := s.logins(r, given, known.Registry)
+	all, err := u.logins(r, given, known.Registry)
 	origins := slices.Clone(all)
 	if given.Username == "" {
-		password, damaged := s.decrypt(known.EncryptedPassword, r.host)
+		password, damaged := u.decrypt(known.EncryptedPassword, r.host)
 		if damaged != nil {
 			err = errors.Join(err, damaged)
 			known.Username = "" // the image may be public
@@ -90,8 +90,8 @@ func (s *Upstreams) sources(r ref, given puller) ([]source, error) {
 }
 
 // logins returns a source for each login that was set for the image. The caller holds
-// s.mu.
-func (s *Upstreams) logins(r ref, given puller, known app.Registry) (all []source, err error) {
+// u.mu.
+func (u *Upstreams) logins(r ref, given puller, known app.Registry) (all []source, err error) {
 	as := func(username, password string) {
 		known.Username = username
 		all = append(all, source{Registry: known, password: password, private: true})
@@ -100,12 +100,12 @@ func (s *Upstreams) logins(r ref, given puller, known app.Registry) (all []sourc
 		as(given.Username, given.Password)
 		return all, nil
 	}
-	for _, key := range slices.Sorted(maps.Keys(s.current.Logins)) {
-		l := s.current.Logins[key]
+	for _, key := range slices.Sorted(maps.Keys(u.current.Logins)) {
+		l := u.current.Logins[key]
 		if l.Repo != r.name() || !given.mayUseLoginOf(l.Owner) {
 			continue
 		}
-		password, damaged := s.decrypt(l.EncryptedPassword, key)
+		password, damaged := u.decrypt(l.EncryptedPassword, key)
 		if damaged != nil {
 			err = errors.Join(err, damaged)
 			continue

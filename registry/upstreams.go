@@ -88,7 +88,7 @@ func OpenUpstreams(dir string) (s *Upstreams, damaged, err error) {
 const noImage = "cluster/-"
 
 // readUpstreams returns the settings that can be read. If it isn't known which images are allowed,
-// there may be no new ones.
+// no new images are allowed.
 func readUpstreams(data []byte) (upstreamsFile, error) {
 	var f struct {
 		Registries salvage.Map[storedRegistry]
@@ -99,31 +99,31 @@ func readUpstreams(data []byte) (upstreamsFile, error) {
 	if json.Unmarshal(data, &f) != nil || f.Allowed != nil && json.Unmarshal(f.Allowed, &allowed) != nil {
 		return upstreamsFile{
 			f.Registries.All, []string{noImage}, f.Logins.All,
-		}, errors.New("it can't be read which images may run, so there are no new ones until 'ltc registry allow' says it again")
+		}, errors.New("the list of allowed images can't be read, so new images are refused: set it again with 'ltc registry allow'")
 	}
 	var errs []error
 	for _, host := range f.Registries.Damaged {
-		errs = append(errs, fmt.Errorf("the settings of the registry %s can't be read: add it again", host))
+		errs = append(errs, fmt.Errorf("the settings of registry %s can't be read: add it again", host))
 	}
 	for _, key := range f.Logins.Damaged {
-		errs = append(errs, fmt.Errorf("the registry login %s can't be read", key))
+		errs = append(errs, fmt.Errorf("registry login %s can't be read", key))
 	}
 	return upstreamsFile{f.Registries.All, allowed, f.Logins.All}, errors.Join(errs...)
 }
 
 // encrypt encrypts a password; decrypt needs the same name.
-func (s *Upstreams) encrypt(password, name string) []byte {
+func (u *Upstreams) encrypt(password, name string) []byte {
 	if password == "" {
 		return nil
 	}
-	return s.key.Encrypt([]byte(password), name)
+	return u.key.Encrypt([]byte(password), name)
 }
 
-func (s *Upstreams) decrypt(sealed []byte, name string) (string, error) {
+func (u *Upstreams) decrypt(sealed []byte, name string) (string, error) {
 	if len(sealed) == 0 {
 		return "", nil
 	}
-	b, err := s.key.Decrypt(sealed, name)
+	b, err := u.key.Decrypt(sealed, name)
 	if err != nil {
 		return "", fmt.Errorf("the password for %s can't be decrypted; add it again", name)
 	}
@@ -131,10 +131,10 @@ func (s *Upstreams) decrypt(sealed []byte, name string) (string, error) {
 }
 
 // update lets fn change the settings and saves them. If that fails, the old ones stay in force.
-func (s *Upstreams) update(fn func(*upstreamsFile) error) error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	next := upstreamsFile{maps.Clone(s.current.Registries), slices.Clone(s.current.Allowed), maps.Clone(s.current.Logins)}
+func (u *Upstreams) update(fn func(*upstreamsFile) error) error {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	next := upstreamsFile{maps.Clone(u.current.Registries), slices.Clone(u.current.Allowed), maps.Clone(u.current.Logins)}
 	if next.Registries == nil {
 		next.Registries = map[string]storedRegistry{}
 	}
@@ -148,22 +148,22 @@ func (s *Upstreams) update(fn func(*upstreamsFile) error) error {
 	if err != nil {
 		return err
 	}
-	if err := atomicfile.WriteFile(s.path, data); err != nil {
+	if err := atomicfile.WriteFile(u.path, data); err != nil {
 		return err
 	}
-	s.current = next
+	u.current = next
 	return nil
 }
 
 // Put adds a registry or replaces the one with the same host. If the password is empty,
 // the stored one is kept, provided that user and mirror are the same.
-func (s *Upstreams) Put(r app.Registry) error {
+func (u *Upstreams) Put(r app.Registry) error {
 	if err := r.Validate(); err != nil {
 		return err
 	}
 	r.Host = app.NormalizeRegistryHost(r.Host)
-	return s.update(func(f *upstreamsFile) error {
-		sealed := s.encrypt(r.Password, r.Host)
+	return u.update(func(f *upstreamsFile) error {
+		sealed := u.encrypt(r.Password, r.Host)
 		if r.Password == "" {
 			sealed = f.unchangedPassword(r)
 		}
@@ -183,17 +183,17 @@ func (f *upstreamsFile) unchangedPassword(r app.Registry) []byte {
 
 // TestConnection connects to a registry and logs in, with the settings that Put would store.
 // The error is a sentence for users.
-func (s *Upstreams) TestConnection(ctx context.Context, r app.Registry) error {
+func (u *Upstreams) TestConnection(ctx context.Context, r app.Registry) error {
 	if err := r.Validate(); err != nil {
 		return err
 	}
 	r.Host = app.NormalizeRegistryHost(r.Host)
 	if r.Password == "" {
-		s.mu.Lock()
-		sealed := s.current.unchangedPassword(r)
-		s.mu.Unlock()
+		u.mu.Lock()
+		sealed := u.current.unchangedPassword(r)
+		u.mu.Unlock()
 		var err error
-		if r.Password, err = s.decrypt(sealed, r.Host); err != nil {
+		if r.Password, err = u.decrypt(sealed, r.Host); err != nil {
 			return err
 		}
 	}
@@ -202,9 +202,9 @@ func (s *Upstreams) TestConnection(ctx context.Context, r app.Registry) error {
 
 // Remove deletes the settings of a registry. It returns app.ErrNotFound if there are
 // none.
-func (s *Upstreams) Remove(host string) error {
+func (u *Upstreams) Remove(host string) error {
 	host = app.NormalizeRegistryHost(host)
-	return s.update(func(f *upstreamsFile) error {
+	return u.update(func(f *upstreamsFile) error {
 		if _, ok := f.Registries[host]; !ok {
 			return fmt.Errorf("registry %s: %w", host, app.ErrNotFound)
 		}
@@ -214,54 +214,54 @@ func (s *Upstreams) Remove(host string) error {
 }
 
 // List returns all registries, sorted by host and without passwords.
-func (s *Upstreams) List() []app.Registry {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+func (u *Upstreams) List() []app.Registry {
+	u.mu.Lock()
+	defer u.mu.Unlock()
 	all := []app.Registry{}
-	for _, host := range slices.Sorted(maps.Keys(s.current.Registries)) {
-		all = append(all, s.current.Registries[host].Registry)
+	for _, host := range slices.Sorted(maps.Keys(u.current.Registries)) {
+		all = append(all, u.current.Registries[host].Registry)
 	}
 	return all
 }
 
 // Allowed returns the patterns of images that may run. If there are none, all may.
-func (s *Upstreams) Allowed() []string {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return append([]string{}, s.current.Allowed...)
+func (u *Upstreams) Allowed() []string {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	return append([]string{}, u.current.Allowed...)
 }
 
 // SetAllowed replaces the patterns. * matches anything but a slash, ** at the end of a
 // pattern matches anything.
-func (s *Upstreams) SetAllowed(patterns []string) error {
+func (u *Upstreams) SetAllowed(patterns []string) error {
 	for _, p := range patterns {
 		if _, err := path.Match(strings.TrimSuffix(p, "**"), ""); err != nil || p == "" {
 			return app.Invalid("invalid pattern %.100q: write it like registry.example.com/team/* or cluster/**", p)
 		}
 	}
-	return s.update(func(f *upstreamsFile) error { f.Allowed = slices.Clone(patterns); return nil })
+	return u.update(func(f *upstreamsFile) error { f.Allowed = slices.Clone(patterns); return nil })
 }
 
 // isTrusted reports whether an admin has chosen a registry, or it is Docker Hub, which is where names without a host
 // are looked up. Users can't make the brain connect elsewhere by naming it.
-func (s *Upstreams) isTrusted(host string) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	_, added := s.current.Registries[host]
+func (u *Upstreams) isTrusted(host string) bool {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	_, added := u.current.Registries[host]
 	return added || host == "docker.io"
 }
 
 // checkAllowed returns an error if an image may not run.
-func (s *Upstreams) checkAllowed(r ref) error {
-	if !s.isAllowed(r) {
-		return app.Invalid("the image %s may not run here; 'ltc registry allowed' lists the allowed images", r.name())
+func (u *Upstreams) checkAllowed(r ref) error {
+	if !u.isAllowed(r) {
+		return app.Invalid("image %s may not run here; 'ltc registry allowed' lists the allowed images", r.name())
 	}
 	return nil
 }
 
 // isAllowed reports whether an image may run.
-func (s *Upstreams) isAllowed(r ref) bool {
-	patterns := s.Allowed()
+func (u *Upstreams) isAllowed(r ref) bool {
+	patterns := u.Allowed()
 	return len(patterns) == 0 || slices.ContainsFunc(patterns, func(p string) bool {
 		if stem, all := strings.CutSuffix(p, "**"); all {
 			return strings.HasPrefix(r.name(), stem)
@@ -276,7 +276,7 @@ func loginKey(owner, repo string) string { return owner + "/" + repo }
 
 // SetLogin stores the login for an image of an owner, in addition to the logins for
 // other images of that owner. undo restores the previous state.
-func (s *Upstreams) SetLogin(owner, image string, l app.PullCredentials) (undo func() error, err error) {
+func (u *Upstreams) SetLogin(owner, image string, l app.PullCredentials) (undo func() error, err error) {
 	r, err := parseRef(image)
 	if err != nil {
 		return nil, err
@@ -284,13 +284,13 @@ func (s *Upstreams) SetLogin(owner, image string, l app.PullCredentials) (undo f
 	key := loginKey(owner, r.name())
 	var before storedLogin
 	var had bool
-	err = s.update(func(f *upstreamsFile) error {
+	err = u.update(func(f *upstreamsFile) error {
 		before, had = f.Logins[key]
-		f.Logins[key] = storedLogin{owner, r.name(), l.Username, s.encrypt(l.Password, key), time.Now().UTC()}
+		f.Logins[key] = storedLogin{owner, r.name(), l.Username, u.encrypt(l.Password, key), time.Now().UTC()}
 		return nil
 	})
 	return func() error {
-		return s.update(func(f *upstreamsFile) error {
+		return u.update(func(f *upstreamsFile) error {
 			if f.Logins[key] = before; !had {
 				delete(f.Logins, key)
 			}
@@ -304,23 +304,23 @@ const loginGracePeriod = 10 * time.Minute
 
 // PruneLogins deletes the logins of owners that no longer exist. New logins are kept, since
 // their owner may be about to be created.
-func (s *Upstreams) PruneLogins(exists func(owner string) bool) error {
-	return s.deleteLoginsWhere(func(l storedLogin) bool { return !exists(l.Owner) && time.Since(l.At) > loginGracePeriod })
+func (u *Upstreams) PruneLogins(exists func(owner string) bool) error {
+	return u.deleteLoginsWhere(func(l storedLogin) bool { return !exists(l.Owner) && time.Since(l.At) > loginGracePeriod })
 }
 
 // DeleteLogins deletes all logins of an owner.
-func (s *Upstreams) DeleteLogins(owner string) error {
-	return s.deleteLoginsWhere(func(l storedLogin) bool { return l.Owner == owner })
+func (u *Upstreams) DeleteLogins(owner string) error {
+	return u.deleteLoginsWhere(func(l storedLogin) bool { return l.Owner == owner })
 }
 
-func (s *Upstreams) deleteLoginsWhere(gone func(storedLogin) bool) error {
-	s.mu.Lock()
-	some := slices.ContainsFunc(slices.Collect(maps.Values(s.current.Logins)), gone)
-	s.mu.Unlock()
+func (u *Upstreams) deleteLoginsWhere(gone func(storedLogin) bool) error {
+	u.mu.Lock()
+	some := slices.ContainsFunc(slices.Collect(maps.Values(u.current.Logins)), gone)
+	u.mu.Unlock()
 	if !some {
 		return nil
 	}
-	return s.update(func(f *upstreamsFile) error {
+	return u.update(func(f *upstreamsFile) error {
 		maps.DeleteFunc(f.Logins, func(_ string, l storedLogin) bool { return gone(l) })
 		return nil
 	})

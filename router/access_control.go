@@ -13,21 +13,21 @@ import (
 // CheckAccess applies the access rules except basic auth: allowed networks,
 // the redirect to HTTPS and rate limits. It returns nil if the request is allowed.
 // It also reads what the load balancer needs to know.
-func (pr *Request) CheckAccess(info RequestInfo) *ErrorResponse {
-	for _, route := range pr.guards {
-		if errResp := pr.checkRules(route, info); errResp != nil {
+func (req *Request) CheckAccess(info RequestInfo) *ErrorResponse {
+	for _, route := range req.guards {
+		if errResp := req.checkRules(route, info); errResp != nil {
 			return errResp
 		}
 	}
-	if pr.Policy == nil {
+	if req.Policy == nil {
 		return nil
 	}
-	pr.readBalancerKeys(info)
-	return pr.checkRules(pr.route, info)
+	req.readBalancerKeys(info)
+	return req.checkRules(req.route, info)
 }
 
 // checkRules applies the access rules of one route, which has a Policy.
-func (pr *Request) checkRules(route *Route, info RequestInfo) *ErrorResponse {
+func (req *Request) checkRules(route *Route, info RequestInfo) *ErrorResponse {
 	p := route.Policy
 	if !p.hasAccessRules {
 		return nil
@@ -36,9 +36,9 @@ func (pr *Request) checkRules(route *Route, info RequestInfo) *ErrorResponse {
 		return &ErrorResponse{Status: http.StatusForbidden, Cause: "ip_not_allowed", Message: "access from this address is not allowed"}
 	}
 	if p.redirectHTTPS && !info.IsHTTPS() {
-		return pr.Router.httpsRedirect(pr.target.Host, info.RequestURI())
+		return req.Router.httpsRedirect(req.target.Host, info.RequestURI())
 	}
-	now := pr.Router.Now()
+	now := req.Router.Now()
 	if p.rateLimit != nil {
 		if wait := p.rateLimit.take(now); wait > 0 {
 			return rateLimited("too many requests to the app, try again later", wait)

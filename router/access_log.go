@@ -27,18 +27,18 @@ type AccessEntry struct {
 
 // Finish must be called at the end of each request. It updates the statistics, and returns
 // an entry for the access log to be completed, or nil if the request isn't logged.
-func (pr *Request) Finish() *AccessEntry {
-	pr.Done()
-	r, took := pr.Router, pr.Router.Now()-pr.Arrived
-	if !pr.Complete {
+func (req *Request) Finish() *AccessEntry {
+	req.Done()
+	r, took := req.Router, req.Router.Now()-req.Arrived
+	if !req.Complete {
 		r.counters.aborted.Add(1)
 	}
 	switch {
-	case pr.Backend != nil:
-		pr.Upstream.appStats.record(pr.Status, took)
-	case pr.route != nil:
-		if stats := r.statsOfApp(pr.route.Apps[0]); stats != nil {
-			stats.record(pr.Status, took)
+	case req.Backend != nil:
+		req.Upstream.appStats.record(req.Status, took)
+	case req.route != nil:
+		if stats := r.statsOfApp(req.route.Apps[0]); stats != nil {
+			stats.record(req.Status, took)
 		}
 	default:
 		r.counters.unrouted.Add(1)
@@ -47,11 +47,11 @@ func (pr *Request) Finish() *AccessEntry {
 	if r.OnAccess == nil {
 		return nil
 	}
-	a := &AccessEntry{Time: r.startedAt.Add(pr.Arrived), Duration: took, Status: pr.Status}
-	if b := pr.Backend; b != nil {
+	a := &AccessEntry{Time: r.startedAt.Add(req.Arrived), Duration: took, Status: req.Status}
+	if b := req.Backend; b != nil {
 		a.App, a.Index, a.Instance, a.Addr = b.App, b.Index, b.Instance, b.Addr
 	} else {
-		a.App, a.Index = pr.route.Apps[0], -1
+		a.App, a.Index = req.route.Apps[0], -1
 	}
 	return a
 }

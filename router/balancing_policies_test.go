@@ -79,7 +79,7 @@ func TestConsistentHashIsBoundedAndStable(t *testing.T) {
 		}
 	}
 	if moved < 50 || moved > 150 {
-		t.Errorf("after removing one of ten instances %d of 1000 keys moved, want only those of that instance", moved)
+		t.Errorf("after removing one of ten instances %d of 1000 keys moved, want only that instance's keys", moved)
 	}
 	order := rendezvousOrder("hot", pool)
 	for range 1000 { // all for one key

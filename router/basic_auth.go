@@ -38,7 +38,7 @@ func (t turnstile) enter(timeout <-chan time.Time) bool {
 func (t turnstile) leave() { <-t }
 
 // hashingSlots limit the password checks of all projects. Hashes above app.MaxPasswordCost, which only routes of
-// earlier versions have, wait in a queue of their own.
+// earlier versions have, wait in a separate queue.
 type hashingSlots struct{ normal, costly turnstile }
 
 func newHashingSlots() hashingSlots {
@@ -72,14 +72,14 @@ func newBasicAuth(lines []string) *basicAuth {
 }
 
 // PasswordCheck returns nil if the request needs no password, or has one that was accepted before. Otherwise it
-// returns a function that checks the password and returns nil if it is valid. That can take long, and doesn't use pr or info.
-func (pr *Request) PasswordCheck(info RequestInfo) func() *ErrorResponse {
-	if pr.guards == nil && (pr.Policy == nil || pr.Policy.basicAuth == nil) {
+// returns a function that checks the password and returns nil if it is valid. That can take long, and doesn't use req or info.
+func (req *Request) PasswordCheck(info RequestInfo) func() *ErrorResponse {
+	if req.guards == nil && (req.Policy == nil || req.Policy.basicAuth == nil) {
 		return nil
 	}
 	name, password, given := parseBasicAuth(FirstHeader(info, "Authorization"))
 	var unverified []*Route
-	for _, routes := range [][]*Route{pr.guards, {pr.route}} {
+	for _, routes := range [][]*Route{req.guards, {req.route}} {
 		for _, route := range routes {
 			if p := route.Policy; p != nil && p.basicAuth != nil && !p.basicAuth.isVerified(name, password) {
 				unverified = append(unverified, route)
@@ -89,7 +89,7 @@ func (pr *Request) PasswordCheck(info RequestInfo) func() *ErrorResponse {
 	if unverified == nil {
 		return nil
 	}
-	host, slots, routes := strings.Clone(pr.target.Host), pr.Router.hashing, unverified
+	host, slots, routes := strings.Clone(req.target.Host), req.Router.hashing, unverified
 	return func() *ErrorResponse {
 		if !given {
 			return unauthorized(host)
@@ -107,7 +107,7 @@ func (pr *Request) PasswordCheck(info RequestInfo) func() *ErrorResponse {
 	}
 }
 
-// isVerified reports whether authenticate has accepted this password already.
+// isVerified reports whether authenticate has already accepted this password.
 func (a *basicAuth) isVerified(name, password string) bool {
 	sum := sha256.Sum256([]byte(password))
 	a.mu.Lock()

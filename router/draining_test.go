@@ -40,7 +40,7 @@ func TestInFlightWhileDraining(t *testing.T) {
 	eventually(t, func() bool { return r.OpenRequests(instance).Total() == 0 })
 }
 
-// Whoever waits for the end of open requests learns of which kind they are.
+// A caller that waits for open requests to end learns what kind they are.
 func TestKindsOfOpenRequests(t *testing.T) {
 	server := startInstance(t, "", func(w http.ResponseWriter, req *http.Request) {
 		switch req.URL.Path {

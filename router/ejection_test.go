@@ -39,5 +39,5 @@ func TestEjection(t *testing.T) {
 	u.connectSucceeded()
 	check(now, true)
 	fail(now+maxEjectionTime, true, true)
-	check(now+maxEjectionTime+baseEjectionTime, true) // it begins anew
+	check(now+maxEjectionTime+baseEjectionTime, true) // it starts over
 }

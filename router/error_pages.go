@@ -23,13 +23,13 @@ type ErrorPages struct {
 	fallback string
 }
 
-// ReadErrorPages reads error pages from a folder: files such as 503.html for
+// ReadErrorPages reads error pages from a directory: files such as 503.html for
 // one status, 4xx.html and 5xx.html for a class, and error.html for all others.
 // The placeholders {status}, {reason}, {cause} and {request_id} are replaced in
 // them. If there is an error, it says which pages are missing in the result.
-func ReadErrorPages(folder string) (*ErrorPages, error) {
+func ReadErrorPages(directory string) (*ErrorPages, error) {
 	found := map[string]string{}
-	entries, err := os.ReadDir(folder)
+	entries, err := os.ReadDir(directory)
 	if err != nil {
 		return nil, fmt.Errorf("error pages: %w", err)
 	}
@@ -39,7 +39,7 @@ func ReadErrorPages(folder string) (*ErrorPages, error) {
 		if !ok {
 			continue
 		}
-		text, err := readErrorPage(filepath.Join(folder, e.Name()))
+		text, err := readErrorPage(filepath.Join(directory, e.Name()))
 		if err != nil {
 			errs = append(errs, fmt.Errorf("error pages: %w", err))
 			continue
@@ -78,10 +78,10 @@ func readErrorPage(path string) (string, error) {
 	return string(b), err
 }
 
-// SetErrorPage sets the error page of a response: that of the route, or else that of the
+// SetErrorPage sets the error page of a response: the route's page, or else the one configured for the
 // router. There is none if the client doesn't accept HTML.
-func (pr *Request) SetErrorPage(errResp *ErrorResponse, accept []string, id string) {
-	errResp.html = pr.Router.errorPage(pr.route, errResp, accept, id)
+func (req *Request) SetErrorPage(errResp *ErrorResponse, accept []string, id string) {
+	errResp.html = req.Router.errorPage(req.route, errResp, accept, id)
 }
 
 func (r *Router) errorPage(route *Route, errResp *ErrorResponse, accept []string, id string) string {

@@ -335,7 +335,7 @@ func TestBothDirectionsAtOnce(t *testing.T) {
 	}()
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()
-	context.AfterFunc(ctx, func() { in.CloseWithError(ctx.Err()) }) // else Do waits for it for ever
+	context.AfterFunc(ctx, func() { in.CloseWithError(ctx.Err()) }) // otherwise Do waits for it for ever
 	req, _ := http.NewRequestWithContext(ctx, "POST", "http://web.lab/", in)
 	res, err := client.Do(req)
 	if err != nil {

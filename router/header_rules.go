@@ -13,7 +13,7 @@ import (
 type HeaderRules struct {
 	remove  [][]byte    // names
 	add     [][2]string // names and values
-	addText []byte      // the same in wire format
+	addText []byte      // the added headers in wire format
 }
 
 // newHeaderRules returns nil if h is nil. Setting a header means removing and

@@ -10,7 +10,7 @@ import (
 const (
 	HoldTimeout  = 30 * time.Second
 	maxHeld      = 1000     // requests of one project
-	maxHeldBytes = 16 << 20 // the same
+	maxHeldBytes = 16 << 20 // bytes of one project's requests
 	heldProjects = 4        // all projects together may hold that many times as much
 )
 
@@ -25,19 +25,19 @@ func (h *heldRequests) add(requests int64, size int, projects int64) bool {
 
 // Hold reports whether the request, which has a route, may wait while size bytes are kept in memory. If so,
 // Unhold must be called with the same size.
-func (pr *Request) Hold(size int) bool {
-	pr.heldIn = pr.route.budget
-	inProject, inAll := pr.heldIn.held.add(1, size, 1), pr.Router.held.add(1, size, heldProjects)
+func (req *Request) Hold(size int) bool {
+	req.heldIn = req.route.budget
+	inProject, inAll := req.heldIn.held.add(1, size, 1), req.Router.held.add(1, size, heldProjects)
 	if !inProject || !inAll {
-		pr.Unhold(size)
+		req.Unhold(size)
 	}
 	return inProject && inAll
 }
 
 // Unhold is called when the request no longer waits.
-func (pr *Request) Unhold(size int) {
-	pr.heldIn.held.add(-1, size, 1)
-	pr.Router.held.add(-1, size, heldProjects)
+func (req *Request) Unhold(size int) {
+	req.heldIn.held.add(-1, size, 1)
+	req.Router.held.add(-1, size, heldProjects)
 }
 
 // HeldRequests returns the number of requests that wait.

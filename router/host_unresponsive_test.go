@@ -26,22 +26,22 @@ type deadHostListener struct {
 	conns []syscall.Conn
 }
 
-func (v *deadHostListener) Accept() (net.Conn, error) {
-	c, err := v.Listener.Accept()
+func (l *deadHostListener) Accept() (net.Conn, error) {
+	c, err := l.Listener.Accept()
 	if err == nil {
-		v.mu.Lock()
-		v.conns = append(v.conns, c.(syscall.Conn))
-		v.mu.Unlock()
+		l.mu.Lock()
+		l.conns = append(l.conns, c.(syscall.Conn))
+		l.mu.Unlock()
 	}
 	return c, err
 }
 
-func (v *deadHostListener) loseHost(t *testing.T) {
+func (l *deadHostListener) loseHost(t *testing.T) {
 	t.Helper()
-	v.mu.Lock()
-	defer v.mu.Unlock()
+	l.mu.Lock()
+	defer l.mu.Unlock()
 	nothing := unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K, K: 0}
-	for _, c := range append(v.conns, v.Listener.(syscall.Conn)) {
+	for _, c := range append(l.conns, l.Listener.(syscall.Conn)) {
 		raw, err := c.SyscallConn()
 		if err != nil {
 			t.Fatal(err)

@@ -164,7 +164,7 @@ func TestH2Spec(t *testing.T) {
 			known := map[string]bool{ // net/http refuses these in its own way, and as safely
 				"Sends multiple values of SETTINGS_INITIAL_WINDOW_SIZE":                                        true, // it ends the connection
 				"Sends a HEADERS frame that contains the connection-specific header field":                     true, // it answers 400
-				`Sends a HEADERS frame that contains the TE header field with any value other than "trailers"`: true, // the same
+				`Sends a HEADERS frame that contains the TE header field with any value other than "trailers"`: true, // it answers 400
 				// it may be HTTP/1, so it is answered with 400
 				"Sends invalid connection preface": name == "h2c",
 			}

@@ -11,7 +11,7 @@ import (
 // The router forwards paths byte for byte, and servers disagree about what they mean: nginx merges slashes and
 // decodes %2f before it resolves "..", Tomcat drops ";params", Express ignores case and resolves nothing, and Node's
 // URL parser takes "\" for "/" and the x in "//x/y" for a host. So a request has to pass the access rules of every route
-// that some server could read its path as, in addition to those of the route that serves it.
+// that some server could read its path as, in addition to the rules of the route that serves it.
 
 // maxSegments is how many segments of a path are compared. It bounds the work for each guarded route.
 const maxSegments = 32

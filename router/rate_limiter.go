@@ -12,7 +12,7 @@ import (
 // century limits the time that a bucket takes to fill up, so that it can't overflow.
 const century = 100 * 365 * 24 * time.Hour
 
-// A rateLimit is a route's limit for all requests, or for those of each client. Its address identifies the route's buckets.
+// A rateLimit is a route's limit for all requests, or for each client's requests. Its address identifies the route's buckets.
 type rateLimit struct {
 	ratelimit.Limiter[struct{}] // only for all requests
 }

@@ -47,48 +47,49 @@ type Target struct {
 
 // FindRoute looks up the route of the request. It returns an error response if there is no
 // route or no instance.
-func (pr *Request) FindRoute(target Target) *ErrorResponse {
-	pr.target = target
-	if errResp := pr.findRouteIn(pr.Router.table.Load()); errResp != nil {
+func (req *Request) FindRoute(target Target) *ErrorResponse {
+	req.target = target
+	if errResp := req.findRouteIn(req.Router.table.Load()); errResp != nil {
 		return errResp
 	}
 	if !isPlainHost(target.Host) {
 		return &ErrorResponse{Status: http.StatusBadRequest, Cause: "bad_request", Message: "the Host header is not a host name"}
 	}
-	pr.guards = pr.table.otherGuards(target.Host, target.RawPath, pr.route)
+	req.guards = req.table.otherGuards(target.Host, target.RawPath, req.route)
 	return nil
 }
 
-func (pr *Request) findRouteIn(t *Table) *ErrorResponse {
-	route := t.Lookup(pr.target.Host, pr.target.Path)
+func (req *Request) findRouteIn(t *Table) *ErrorResponse {
+	route := t.Lookup(req.target.Host, req.target.Path)
 	if route == nil {
-		port := pr.Router.Ports.HTTP
-		if pr.target.HTTPS {
-			port = pr.Router.Ports.HTTPS
+		port := req.Router.Ports.HTTP
+		if req.target.HTTPS {
+			port = req.Router.Ports.HTTPS
 		}
-		route = t.lookupPort(pr.target.Host, pr.target.Path, netip.AddrPortFrom(pr.target.Local, uint16(port)))
+		route = t.lookupPort(req.target.Host, req.target.Path, netip.AddrPortFrom(req.target.Local, uint16(port)))
 	}
-	if pr.route = route; route == nil {
+	if req.route = route; route == nil {
 		return &ErrorResponse{
-			Status: http.StatusNotFound, Cause: "unknown_route", Message: "no app has a route for " + strconv.QuoteToASCII(pr.target.Host),
+			Status: http.StatusNotFound, Cause: "unknown_route", Message: "no app has a route for " + strconv.QuoteToASCII(req.target.Host),
 		}
 	}
 	if len(route.Backends) == 0 {
 		return &ErrorResponse{Status: http.StatusServiceUnavailable, Cause: "no_endpoints",
-			Message: "the app at " + strconv.QuoteToASCII(pr.target.Host) + " has no healthy instance right now", Awaited: route.awaited}
+			Message: "the app at " + strconv.QuoteToASCII(req.target.Host) + " has no healthy instance right now", Awaited: route.awaited}
 	}
 	ups := *route.upstreams.Load()
-	if pr.target.WantsInstance {
-		i := findInstance(route.Backends, pr.target.Instance)
+	if req.target.WantsInstance {
+		i := findInstance(route.Backends, req.target.Instance)
 		if i < 0 {
 			return &ErrorResponse{Status: http.StatusBadRequest, Cause: "unknown_route",
-				Message: "X-Cf-App-Instance must be APP:INDEX of a healthy instance; there is no " + strconv.QuoteToASCII(pr.target.Instance)}
+				Message: "X-Cf-App-Instance must be APP:INDEX of a healthy instance; there is no " +
+					strconv.QuoteToASCII(req.target.Instance)}
 		}
 		ups = ups[i : i+1]
 	}
-	pr.table, pr.Policy, pr.upstreams, pr.balance = t, route.Policy, ups, nil
-	if pr.Policy != nil {
-		pr.balance = &pr.Policy.balance
+	req.table, req.Policy, req.upstreams, req.balance = t, route.Policy, ups, nil
+	if req.Policy != nil {
+		req.balance = &req.Policy.balance
 	}
 	return nil
 }
@@ -110,9 +111,9 @@ func findInstance(backends []*app.Backend, want string) int {
 
 // AssignInstance assigns the request to its first instance. It returns an error
 // response if all instances have reached their connection limit.
-func (pr *Request) AssignInstance() *ErrorResponse {
-	pr.turn = pr.route.nextTurn.Add(1) - 1
-	if !pr.Pick(pr.upstreams) {
+func (req *Request) AssignInstance() *ErrorResponse {
+	req.turn = req.route.nextTurn.Add(1) - 1
+	if !req.Pick(req.upstreams) {
 		return connectionLimitReached()
 	}
 	return nil
@@ -121,25 +122,25 @@ func (pr *Request) AssignInstance() *ErrorResponse {
 // assignAnother assigns the request to an instance that wasn't tried before, of the
 // newest table. It returns false if there is none or if the request may not be retried
 // any more.
-func (pr *Request) assignAnother() bool {
-	if t := pr.Router.table.Load(); t != pr.table {
-		_ = pr.findRouteIn(t) // if the route was removed, keep its old instances
+func (req *Request) assignAnother() bool {
+	if t := req.Router.table.Load(); t != req.table {
+		_ = req.findRouteIn(t) // if the route was removed, keep its old instances
 	}
-	return pr.Pick(pr.upstreams)
+	return req.Pick(req.upstreams)
 }
 
 // RetryAfter is called when an attempt has failed with err. It assigns the request to
 // another instance if it is safe to send it again, and reports whether it did: either
 // connecting has failed and bodyUnsent returns true, or retryable returns true, although
 // the instance may have received the request.
-func (pr *Request) RetryAfter(err error, bodyUnsent, retryable func() bool) bool {
-	pr.Router.Log.Debug("attempt failed", "app", pr.Backend.App, "instance", pr.Backend.Index, "addr", pr.Backend.Addr, "err", err)
+func (req *Request) RetryAfter(err error, bodyUnsent, retryable func() bool) bool {
+	req.Router.Log.Debug("attempt failed", "app", req.Backend.App, "instance", req.Backend.Index, "addr", req.Backend.Addr, "err", err)
 	if isDialError(err) {
-		pr.Failed(err)
-		return bodyUnsent() && pr.assignAnother()
+		req.Failed(err)
+		return bodyUnsent() && req.assignAnother()
 	}
-	pr.Connected()
-	return retryable() && pr.assignAnother()
+	req.Connected()
+	return retryable() && req.assignAnother()
 }
 
 // IsIdempotent reports whether a request with this method may be sent twice.

@@ -27,7 +27,7 @@ type Policy struct {
 	basicAuth       *basicAuth // nil: no login required
 	redirectHTTPS   bool
 	hasAccessRules  bool        // at least one of the above is set, apart from basicAuth
-	errorPages      *ErrorPages // nil: those of the router
+	errorPages      *ErrorPages // defaults to the router's pages
 	RequestHeaders  *HeaderRules
 	ResponseHeaders *HeaderRules
 	AlwaysH2C       bool // the app only speaks HTTP/2 without TLS
@@ -134,18 +134,18 @@ func FirstHeader(info RequestInfo, name string) string {
 
 // readBalancerKeys reads the parts of the request that determine its instance: the
 // sticky cookie and the hash key.
-func (pr *Request) readBalancerKeys(info RequestInfo) {
-	p := pr.Policy
+func (req *Request) readBalancerKeys(info RequestInfo) {
+	p := req.Policy
 	if p.stickyCookie != "" {
-		pr.sticky = cookieValue(info, p.stickyCookie)
+		req.sticky = cookieValue(info, p.stickyCookie)
 	}
 	switch p.hashSource {
 	case hashHeader:
-		pr.hashKey = FirstHeader(info, p.hashName)
+		req.hashKey = FirstHeader(info, p.hashName)
 	case hashCookie:
-		pr.hashKey = cookieValue(info, p.hashName)
+		req.hashKey = cookieValue(info, p.hashName)
 	case hashClientIP:
-		pr.hashKey = info.ClientIP().String()
+		req.hashKey = info.ClientIP().String()
 	}
-	pr.IsHTTPS = info.IsHTTPS()
+	req.IsHTTPS = info.IsHTTPS()
 }

@@ -168,7 +168,7 @@ func TestHashKeepsKeysTogether(t *testing.T) {
 				_, first := get(t, client, "http://web.lab/", "X-User", user, "Cookie", "user="+user)
 				_, again := get(t, client, "http://web.lab/", "X-User", user, "Cookie", "user="+user)
 				if used[first] = true; first != again {
-					t.Errorf("%s: %s is led to %s and %s", on, user, first, again)
+					t.Errorf("%s: %s is routed to %s and %s", on, user, first, again)
 				}
 			}
 			if len(used) != 3 {
@@ -328,8 +328,8 @@ func TestTrustedProxies(t *testing.T) {
 	})
 }
 
-// TestRateLimitSurvivesTableSwaps checks that a change elsewhere doesn't begin
-// a limit anew.
+// TestRateLimitSurvivesTableSwaps checks that a change elsewhere doesn't reset
+// a limit.
 func TestRateLimitSurvivesTableSwaps(t *testing.T) {
 	s := startInstance(t, "app", nil)
 	b := router.NewTableBuilder("lab", router.Ports{}, nil)
@@ -360,7 +360,7 @@ func TestRateLimitSurvivesTableSwaps(t *testing.T) {
 	}
 }
 
-// Pages of a route go before those of the router, for browsers only, and hold
+// A route's pages take precedence over the router's, for browsers only, and hold
 // for that route only.
 func TestRouteErrorPages(t *testing.T) {
 	onBothDataPaths(t, func(t *testing.T) {

@@ -29,15 +29,15 @@ type Options struct {
 	OnAccess func(*AccessEntry)
 
 	// TrustedProxies are the networks of proxies in front of the router. Only their
-	// X-Forwarded-For, -Host, -Proto and Forwarded headers are used; those of other
+	// X-Forwarded-For, -Host, -Proto and Forwarded headers are used; the headers of other
 	// clients are discarded. Containers only count as part of networks within the private one.
 	TrustedProxies []netip.Prefix
 
 	// ProxyProtocol means that connections begin with a PROXY protocol header: those
-	// of TrustedProxies, or if there are none, all connections except those of containers.
+	// from TrustedProxies, or if there are none, all connections that don't come from containers.
 	ProxyProtocol bool
 
-	// Ports are where clients reach the router. Redirects lead to the HTTPS port; 0 is 443.
+	// Ports are where clients reach the router. Redirects point to the HTTPS port; 0 is 443.
 	Ports Ports
 
 	// ErrorPages are shown to browsers for errors of the router. nil: plain text.

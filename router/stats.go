@@ -24,7 +24,7 @@ func (r *Router) CountRequest() { r.counters.requests.Add(1) }
 func (r *Router) CountConnections(n int) { r.counters.connections.Add(int64(n)) }
 
 // Counts returns the statistics of the router and of the apps and instances in
-// the table. Those of an app start when it gets its first route. They are not
+// the table. An app's counters start when it gets its first route. They are not
 // read atomically, so they may be inconsistent with each other by a few
 // requests.
 func (r *Router) Counts() app.RouterStats {

@@ -28,16 +28,16 @@ func stickyID(b *app.Backend) string {
 // StickyCookie returns the Set-Cookie header that binds the client to the
 // request's instance. It is empty if the client has that cookie already or the
 // route has no sticky sessions.
-func (pr *Request) StickyCookie() string {
-	if pr.Policy == nil || pr.Policy.stickyCookie == "" {
+func (req *Request) StickyCookie() string {
+	if req.Policy == nil || req.Policy.stickyCookie == "" {
 		return ""
 	}
-	want := stickyID(pr.Backend)
-	if want == pr.sticky {
+	want := stickyID(req.Backend)
+	if want == req.sticky {
 		return ""
 	}
-	text := pr.Policy.stickyCookie + "=" + want + "; Path=/; HttpOnly; SameSite=Lax"
-	if pr.IsHTTPS {
+	text := req.Policy.stickyCookie + "=" + want + "; Path=/; HttpOnly; SameSite=Lax"
+	if req.IsHTTPS {
 		text += "; Secure"
 	}
 	return text

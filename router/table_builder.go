@@ -45,7 +45,7 @@ type builtApp struct {
 }
 
 // NewTableBuilder returns a TableBuilder without apps. domain is appended to hosts
-// without a dot. ports are those of the router. local reports whether a cell runs on this host, where the router can
+// without a dot. ports are the router's ports. local reports whether a cell runs on this host, where the router can
 // connect directly to the addresses of its containers; nil means that none does.
 func NewTableBuilder(domain string, ports Ports, local func(cell string) bool) *TableBuilder {
 	if local == nil {

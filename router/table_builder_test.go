@@ -48,10 +48,10 @@ func TestTableBuilderIsIncremental(t *testing.T) {
 			}
 			a, b := got.Lookup(host, route.Path+"/x"), want.Lookup(host, route.Path+"/x")
 			if a == nil || a.Host != b.Host || a.Path != b.Path || !slices.Equal(a.Apps, b.Apps) {
-				t.Fatalf("round %d: %s leads to %v, want %v", round, host, a, b)
+				t.Fatalf("round %d: %s is routed to %v, want %v", round, host, a, b)
 			}
 		}
-		if rnd.IntN(4) > 0 { // else the router misses one
+		if rnd.IntN(4) > 0 { // otherwise the router misses one
 			r.Swap(got)
 			checkUpstreams(t, r, got)
 		}

@@ -22,7 +22,7 @@ func reserveHosts(routes []appRoute, hosts []hostRule) []appRoute {
 	return routes
 }
 
-// oneProject returns those of the apps with a route that serve it, and remembers the others for when these leave.
+// oneProject returns the apps that get to serve a route, and remembers the other claimants in case these are removed.
 // names is sorted.
 func (b *TableBuilder) oneProject(key routeKey, names []string) []string {
 	names = slices.DeleteFunc(names, func(name string) bool {

@@ -10,8 +10,8 @@ import (
 
 // AppURLs returns the URLs of an app, one per route and the primary one first.
 // They have the scheme and port of routerURL (http://DOMAIN[:PORT]). The second
-// default route of the primary port is left out, because its URL leads to the
-// same. The result is never nil.
+// default route of the primary port is left out, because its URL points to the
+// same place. The result is never nil.
 func AppURLs(status app.Status, domain, routerURL string) []string {
 	scheme, port := "http", ""
 	if u, err := url.Parse(routerURL); err == nil && u.Host != "" {

@@ -14,7 +14,7 @@ import (
 // host and path.
 func appRoutes(s *app.Status, domain string, ports Ports, local func(cell string) bool) []appRoute {
 	rules, hosts := localhostRules(s, ports), hostRules(s, domain)
-	if !s.App.Stopped { // else its hosts are unknown, as in Cloud Foundry
+	if !s.App.Stopped { // otherwise its hosts are unknown, as in Cloud Foundry
 		rules = append(hosts, rules...)
 	}
 	routes := make([]appRoute, 0, len(rules))
@@ -44,7 +44,7 @@ func appRoutes(s *app.Status, domain string, ports Ports, local func(cell string
 }
 
 // Backends returns the backends for a container port, or for the primary port if port is
-// 0, like those of a route in a Table.
+// 0, like the backends of a route in a Table.
 func Backends(instances []app.Instance, port int, local func(cell string) bool) []*app.Backend {
 	var all []*app.Backend
 	for _, in := range routableInstances(instances) {
@@ -95,7 +95,7 @@ func routableInstances(all []app.Instance) []*app.Instance {
 }
 
 // PreferTunnels removes the host ports of instances that this host reaches
-// through the private network, so that routes lead to their own addresses.
+// through the private network, so that routes use the instances' own addresses.
 // reached has the subnets of these cells.
 func PreferTunnels(s *app.Status, reached map[string]netip.Prefix) {
 	if len(reached) == 0 {

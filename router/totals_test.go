@@ -33,6 +33,6 @@ func TestTotals(t *testing.T) {
 		t.Errorf("of no requests: %v", p)
 	}
 	if again := before.Since(got); again.Requests != before.Requests {
-		t.Errorf("counts that began anew: %d, want all %d", again.Requests, before.Requests)
+		t.Errorf("counts that started over: %d, want all %d", again.Requests, before.Requests)
 	}
 }

@@ -19,7 +19,7 @@ type Upstream struct {
 
 	Removed         atomic.Bool             // no longer in a route: connections are not kept
 	inFlight        atomic.Int64            // open requests and tunnels
-	kinds           [kindCount]atomic.Int32 // the same by kind; that of OtherRequest isn't valid
+	kinds           [kindCount]atomic.Int32 // open requests by kind; the entry for OtherRequest isn't valid
 	connectFailures atomic.Int64            // consecutive failures to connect
 	lastFailureAt   atomic.Int64            // time.Duration
 	ejectedUntil    atomic.Int64            // time.Duration; 0: not ejected

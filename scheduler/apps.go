@@ -195,7 +195,7 @@ func (s *Scheduler) prepareUpdate(ctx context.Context, a app.App, o app.RolloutO
 			return now, app.StoreChange{}, err
 		}
 		a.SecretVersions = s.currentSecrets(&a)
-		if now.MemoryMB > 0 { // else fitToQuota decides
+		if now.MemoryMB > 0 { // otherwise fitToQuota decides
 			a.MemoryMB = s.memoryLimit(&a)
 		}
 		if a.Global && now.Global {
@@ -331,10 +331,10 @@ func hasRevision(revisions []app.Revision, number uint64) bool {
 	return slices.ContainsFunc(revisions, func(r app.Revision) bool { return r.App.Revision == number })
 }
 
-// withRevision returns now at the revision of then. Only the Spec belongs to a revision.
-func withRevision(now, then app.App) app.App {
-	now.Spec, now.Revision = then.Spec, then.Revision
-	return now
+// withRevision returns current at the revision of earlier. Only the Spec belongs to a revision.
+func withRevision(current, earlier app.App) app.App {
+	current.Spec, current.Revision = earlier.Spec, earlier.Revision
+	return current
 }
 
 // Restart replaces the containers of an app, starting new ones before stopping old ones. An
@@ -354,7 +354,7 @@ func (s *Scheduler) Restart(ctx context.Context, name string, index int) (app.Ap
 		}
 		s.mu.Unlock()
 		if len(c.PutPlacements) == 0 {
-			return now, c, fmt.Errorf("instance %d of app %q %w: none of that number is placed", index, name, app.ErrNotFound)
+			return now, c, fmt.Errorf("instance %d of app %q %w: no instance with that index is placed", index, name, app.ErrNotFound)
 		}
 		return now, c, nil
 	}, func(_, after app.App) {

@@ -160,7 +160,7 @@ func (s *Scheduler) commitDrain(c app.StoreChange, e app.Event) error {
 }
 
 // Strays returns instances that cells run but this brain's store doesn't know, such as
-// those of a brain that was replaced.
+// instances started by a brain that was replaced.
 func (s *Scheduler) Strays() []app.Instance {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -10,7 +10,7 @@ import (
 	"lattice/app"
 )
 
-// maxMissed is how many missed runs are counted at most.
+// maxMissed is the maximum number of missed runs that are counted.
 const maxMissed = 1000
 
 // A cronSchedule computes the times of a cron expression. The library doesn't know its time zone,
@@ -18,7 +18,7 @@ const maxMissed = 1000
 type cronSchedule struct {
 	clock     cron.Schedule // of a clock that is never changed, in UTC
 	zone      *time.Location
-	everyHour bool // it has no hours of its own
+	everyHour bool // it isn't limited to certain hours
 }
 
 // parseCron parses a cron expression in a time zone; an empty zone is UTC. Errors are
@@ -27,7 +27,7 @@ type cronSchedule struct {
 func parseCron(expr, zone string) (cronSchedule, error) {
 	loc, err := time.LoadLocation(zone)
 	if err != nil || zone == "Local" {
-		return cronSchedule{}, app.Invalid("there is no time zone %.60q: write it as Europe/Berlin, or leave it out for UTC", zone)
+		return cronSchedule{}, app.Invalid("unknown time zone %.60q: write it as Europe/Berlin, or leave it out for UTC", zone)
 	}
 	if len(expr) > app.MaxCronBytes || strings.Contains(expr, "TZ=") {
 		return cronSchedule{}, app.Invalid("invalid schedule %.60q: use at most %d characters, and set the time zone separately",

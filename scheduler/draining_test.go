@@ -9,7 +9,7 @@ import (
 	"lattice/store/storetest"
 )
 
-// An instance that leaves is shown with what it waits for. When its time is over, an event tells
+// A draining instance is shown with what it waits for. When its time is over, an event tells
 // what was cut.
 func TestOpenRequestsAreShownAndCutsReported(t *testing.T) {
 	cut := make(chan app.Event, 10)

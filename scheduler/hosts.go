@@ -42,7 +42,7 @@ func (s *Scheduler) checkTaskNames(ctx context.Context, name string, a app.App) 
 	return err
 }
 
-// names returns who has which name now.
+// names returns the current owner of each name.
 func (s *Scheduler) names() *app.Names {
 	var projects []app.Project
 	for _, name := range s.cfg.EditedProjects() {

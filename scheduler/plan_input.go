@@ -127,7 +127,7 @@ func (s *Scheduler) health(in app.Instance, known bool) placement.Health {
 	return placement.Unhealthy
 }
 
-// startingTimeout is how long an instance counts as starting at most. Otherwise instances
+// startingTimeout is the longest that an instance counts as starting. Otherwise instances
 // that hang would block others through the start limits.
 const startingTimeout = 2 * time.Minute
 

@@ -41,7 +41,7 @@ func assignPorts(
 		}
 		free := func(port int) bool {
 			try := *r
-			try.ExternalPort, try.SNI = port, "" // a port of its own
+			try.ExternalPort, try.SNI = port, "" // a dedicated port
 			return !slices.ContainsFunc(routes, try.ConflictsWith) && taken(try) == ""
 		}
 		if at := slices.IndexFunc(had, func(h app.PortRoute) bool {

@@ -24,7 +24,7 @@ func (s *Scheduler) saveRange() error {
 	return s.commit(app.StoreChange{PutNetwork: &n})
 }
 
-// addAddresses gives an address to those of apps that have none. The caller holds s.writeMu.
+// addAddresses gives an address to each app that has none. The caller holds s.writeMu.
 func (s *Scheduler) addAddresses(apps []app.App) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -158,7 +158,7 @@ func (s *Scheduler) updateNetwork(cells []app.Cell) *app.ClusterNetwork {
 	n := s.network.WithCells(missing)
 	n.Nodes = nodes
 	for _, id := range missing {
-		if c, ok := n.Cells[id]; ok { // else the range is full
+		if c, ok := n.Cells[id]; ok { // otherwise the range is full
 			needs, _ := s.cfg.NeedsHostPorts(id)
 			c.NoHostPorts = !needs
 			n.Cells[id] = c

@@ -57,7 +57,7 @@ func (s quotaTest) refused(_ any, err error) {
 	}
 }
 
-// step reports the assigned instances of cell a, and lets the scheduler react. Those of the image "bad" keep crashing.
+// step reports the assigned instances of cell a, and lets the scheduler react. Instances of the image "bad" keep crashing.
 func (s quotaTest) step() []app.Assignment {
 	time.Sleep(2 * time.Second)
 	w, err := s.DesiredState("a")

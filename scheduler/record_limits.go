@@ -47,7 +47,7 @@ func (s *Scheduler) checkInstanceLimit(c app.StoreChange) error {
 			capacity += cell.Capacity.Containers
 		}
 		if limit := max(maxInstances, capacity); total > limit {
-			return app.Invalid("the apps of the project %s would have %d instances, and the limit for each project is %d: "+
+			return app.Invalid("the apps of project %s would have %d instances, and the limit for each project is %d: "+
 				"scale down or remove some", project, total, limit)
 		}
 	}
@@ -77,10 +77,10 @@ func (r recordCounter) check(c app.StoreChange) error {
 		switch after := r.totals[g] + more; {
 		case more <= 0:
 		case g.kind == "" && after > maxProjectBytes:
-			return app.Invalid("the apps, tasks, schedules and secrets of the project %s take %d MiB on the brain, "+
+			return app.Invalid("the apps, tasks, schedules and secrets of project %s take %d MiB on the brain, "+
 				"which is the limit for each project: remove some", g.project, maxProjectBytes>>20)
 		case limits[g.kind] > 0 && after > limits[g.kind]:
-			return app.Invalid("the project %s has %d %s, which is the limit for each project: remove some", g.project, r.totals[g], g.kind)
+			return app.Invalid("project %s has %d %s, which is the limit for each project: remove some", g.project, r.totals[g], g.kind)
 		}
 	}
 	return nil

@@ -13,7 +13,7 @@ import (
 const crashLoopThreshold = 4
 
 // A reportDiffer derives events from the differences between two reports of a cell. If a
-// report is lost, events come later, and those of changes that were undone by then are
+// report is lost, events come later, and events for changes that were undone by then are
 // missing.
 type reportDiffer struct {
 	unstableSince map[string]time.Time // since when an instance in a crash loop has been running, by ID
@@ -22,7 +22,7 @@ type reportDiffer struct {
 // diff returns the events between two reports of a cell. isNew says whether an instance that
 // is missing in before has just been started. The first report after a start of the brain,
 // or after the cell was gone, also has older instances.
-func (t *reportDiffer) diff(before, after []app.Instance, isNew func(id string) bool, now time.Time) []app.Event {
+func (d *reportDiffer) diff(before, after []app.Instance, isNew func(id string) bool, now time.Time) []app.Event {
 	was := make(map[string]*app.Instance, len(before))
 	for i := range before {
 		was[before[i].ID] = &before[i]
@@ -35,17 +35,17 @@ func (t *reportDiffer) diff(before, after []app.Instance, isNew func(id string) 
 			es = append(es, killEvent(in))
 		}
 		switch {
-		case in.Stray, in.Task != nil: // tasks have events of their own
+		case in.Stray, in.Task != nil: // tasks have their own events
 		case known:
-			es = append(es, t.diffInstance(*old, in, now)...)
+			es = append(es, d.diffInstance(*old, in, now)...)
 		case isNew(in.ID):
 			es = append(es, instanceEvent(app.EventInstanceClaimed, in, "starting on %s", in.Cell))
-			es = append(es, t.diffInstance(app.Instance{State: app.Claimed}, in, now)...)
+			es = append(es, d.diffInstance(app.Instance{State: app.Claimed}, in, now)...)
 		}
 	}
 	for _, in := range before { // not over the map, to keep the order
 		if _, gone := was[in.ID]; gone && !in.Stray && in.Task == nil && in.State != app.Completed {
-			delete(t.unstableSince, in.ID)
+			delete(d.unstableSince, in.ID)
 			es = append(es, instanceEvent(app.EventInstanceStopped, in, "stopped on %s", in.Cell))
 		}
 	}
@@ -53,10 +53,10 @@ func (t *reportDiffer) diff(before, after []app.Instance, isNew func(id string) 
 }
 
 // diffInstance returns the events between two reports of one instance.
-func (t *reportDiffer) diffInstance(old, in app.Instance, now time.Time) []app.Event {
+func (d *reportDiffer) diffInstance(old, in app.Instance, now time.Time) []app.Event {
 	var es []app.Event
 	if n := in.Crashes - old.Crashes; n > 0 || in.State == app.Crashed && old.State != app.Crashed {
-		delete(t.unstableSince, in.ID)
+		delete(d.unstableSince, in.ID)
 		if reportsCrash(in.Crashes, max(n, 1)) || in.Reason != old.Reason {
 			es = append(es, crashEvent(old, in))
 		}
@@ -73,15 +73,15 @@ func (t *reportDiffer) diffInstance(old, in app.Instance, now time.Time) []app.E
 		es = append(es, instanceEvent(app.EventInstanceStarted, in, "its container has started"))
 	}
 	up, wasUp := in.State == app.Running, old.State == app.Running && old.GUID == in.GUID
-	switch since, quiet := t.unstableSince[in.ID]; {
+	switch since, quiet := d.unstableSince[in.ID]; {
 	case up && !wasUp && in.Crashes >= crashLoopThreshold:
-		t.unstableSince[in.ID] = now
+		d.unstableSince[in.ID] = now
 	case up && !wasUp && in.Unready:
 		es = append(es, instanceEvent(app.EventInstanceRunning, in, "running on %s; it gets requests once it is ready", in.Cell))
 	case up && !wasUp:
 		es = append(es, instanceEvent(app.EventInstanceRunning, in, "healthy on %s", in.Cell))
 	case up && quiet && now.Sub(since) >= app.StableTime:
-		delete(t.unstableSince, in.ID)
+		delete(d.unstableSince, in.ID)
 		es = append(es, instanceEvent(app.EventInstanceRunning, in, "healthy for %s after %d crashes", app.StableTime, in.Crashes))
 	}
 	if up && in.Unready && (wasUp && !old.Unready || failsReadiness(in) && !(wasUp && failsReadiness(old))) {

@@ -58,7 +58,7 @@ type Config struct {
 	DefaultEgress func(project string) *app.Egress
 
 	// TCP and UDP routes without a port get one from FirstTCPPort to LastTCPPort. ReservedPorts
-	// returns ports that no route can have, with what uses them, and RouterPorts those of the
+	// returns ports that no route can have, with what uses them, and RouterPorts the ports of the
 	// HTTP router, see app.AppStatus.
 	FirstTCPPort, LastTCPPort int
 	ReservedPorts             func() map[int]string

@@ -29,7 +29,7 @@ func (s *Scheduler) CreateSchedule(ctx context.Context, sch app.Schedule) (app.S
 	}
 	sch.CreatedAt = time.Now().UTC()
 	if sch.NextAt = c.next(sch.CreatedAt); sch.NextAt.IsZero() {
-		return app.Schedule{}, app.Invalid("the schedule %q never runs: there is no such day", sch.Cron)
+		return app.Schedule{}, app.Invalid("schedule %q never runs: there is no such day", sch.Cron)
 	}
 	s.writeMu.Lock()
 	defer s.writeMu.Unlock()
@@ -95,10 +95,10 @@ func (s *Scheduler) scheduleStatus(sch app.Schedule) app.Schedule {
 }
 
 // runDueSchedules creates the tasks of all schedules that are due.
-func (w *taskTx) runDueSchedules() {
-	for _, name := range slices.Sorted(maps.Keys(w.s.tasks.schedules)) {
-		if sch, _ := w.schedule(name); !sch.NextAt.IsZero() && !sch.NextAt.After(w.now) {
-			w.runSchedule(sch)
+func (tx *taskTx) runDueSchedules() {
+	for _, name := range slices.Sorted(maps.Keys(tx.s.tasks.schedules)) {
+		if sch, _ := tx.schedule(name); !sch.NextAt.IsZero() && !sch.NextAt.After(tx.now) {
+			tx.runSchedule(sch)
 		}
 	}
 }
@@ -106,55 +106,55 @@ func (w *taskTx) runDueSchedules() {
 // runSchedule runs a schedule that is due: it creates a task, or skips the run if the
 // schedule's concurrency policy or a limit forbids it. Missed runs are caught up with a
 // single task.
-func (w *taskTx) runSchedule(sch app.Schedule) {
+func (tx *taskTx) runSchedule(sch app.Schedule) {
 	c, err := parseCron(sch.Cron, sch.TimeZone)
 	if err != nil { // valid when it was created, but not for this version of Lattice
 		sch.NextAt = time.Time{}
-		w.skipRun(sch, app.ScheduleRun{At: w.now}, err.Error())
+		tx.skipRun(sch, app.ScheduleRun{At: tx.now}, err.Error())
 		return
 	}
 	var r app.ScheduleRun
-	r.At, r.Missed, sch.NextAt = c.catchUp(sch.NextAt, w.now)
+	r.At, r.Missed, sch.NextAt = c.catchUp(sch.NextAt, tx.now)
 	sch.LastAt = r.At
-	if late := w.now.Sub(r.At); late > lateThreshold {
+	if late := tx.now.Sub(r.At); late > lateThreshold {
 		r.Note = fmt.Sprintf("%s late, because the brain was down", late.Round(time.Second))
 	}
-	running := slices.DeleteFunc(w.tasksOf(sch.Name), func(t app.Task) bool { return t.State == app.Completed })
-	off := disabledFeature(w.s.features, sch.Task.App)
+	running := slices.DeleteFunc(tx.tasksOf(sch.Name), func(t app.Task) bool { return t.State == app.Completed })
+	off := disabledFeature(tx.s.features, sch.Task.App)
 	switch {
 	case off != "":
-		w.skipRun(sch, r, "the feature "+off+" is disabled")
+		tx.skipRun(sch, r, "the feature "+off+" is disabled")
 		return
 	case sch.Concurrency == app.ForbidConcurrent && len(running) > 0:
-		w.skipRun(sch, r, running[0].Name+" has not ended")
+		tx.skipRun(sch, r, running[0].Name+" has not ended")
 		return
 	case sch.Concurrency == app.ReplaceConcurrent:
 		for _, t := range running {
-			t = cancelTask(t, "replaced by the next task of schedule "+sch.Name, w.now)
-			w.putTask(t)
-			w.events = append(w.events, taskEvent(app.EventTaskCancelled, t, t.Reason))
+			t = cancelTask(t, "replaced by the next task of schedule "+sch.Name, tx.now)
+			tx.putTask(t)
+			tx.events = append(tx.events, taskEvent(app.EventTaskCancelled, t, t.Reason))
 		}
-		sch.History = w.history(sch)
+		sch.History = tx.history(sch)
 	case len(running) >= maxActiveTasks:
-		w.skipRun(sch, r, fmt.Sprintf("%d of its tasks have not ended", len(running)))
+		tx.skipRun(sch, r, fmt.Sprintf("%d of its tasks have not ended", len(running)))
 		return
 	}
 	runs := sch.Runs
-	t := w.newScheduledTask(&sch)
-	if err := w.admit(t); err != nil {
+	t := tx.newScheduledTask(&sch)
+	if err := tx.admit(t); err != nil {
 		sch.Runs = runs
-		w.skipRun(sch, r, err.Error())
+		tx.skipRun(sch, r, err.Error())
 		return
 	}
 	r.Task = t.Name
-	w.recordRun(sch, r)
-	w.putTask(t)
-	w.events = append(w.events, taskEvent(app.EventScheduleFired, t, "created by schedule "+sch.Name+missedText(r.Missed)))
+	tx.recordRun(sch, r)
+	tx.putTask(t)
+	tx.events = append(tx.events, taskEvent(app.EventScheduleFired, t, "created by schedule "+sch.Name+missedText(r.Missed)))
 }
 
 // history returns the history of a schedule as it will be after the commit.
-func (w *taskTx) history(sch app.Schedule) []app.ScheduleRun {
-	now, _ := w.schedule(sch.Name)
+func (tx *taskTx) history(sch app.Schedule) []app.ScheduleRun {
+	now, _ := tx.schedule(sch.Name)
 	return now.History
 }
 
@@ -167,34 +167,34 @@ func missedText(missed int) string {
 
 // newScheduledTask returns the next task of a schedule. Its name ends in the first free
 // number.
-func (w *taskTx) newScheduledTask(sch *app.Schedule) app.Task {
+func (tx *taskTx) newScheduledTask(sch *app.Schedule) app.Task {
 	t := sch.Task
 	name, project := app.SplitName(sch.Name)
 	for {
 		sch.Runs++
 		t.Name = app.JoinName(fmt.Sprintf("%s-%d", name, sch.Runs), project)
-		_, isApp := w.s.apps[t.Name]
-		if _, isTask := w.task(t.Name); !isApp && !isTask {
+		_, isApp := tx.s.apps[t.Name]
+		if _, isTask := tx.task(t.Name); !isApp && !isTask {
 			break
 		}
 	}
-	t.App.SecretVersions = w.s.newestSecrets(&t.App)
-	t.App.MemoryMB = cmp.Or(t.App.MemoryMB, w.s.project(project).DefaultLimitMB())
-	t.App.Name, t.Schedule, t.State, t.CreatedAt = t.Name, sch.Name, app.Pending, w.now
+	t.App.SecretVersions = tx.s.newestSecrets(&t.App)
+	t.App.MemoryMB = cmp.Or(t.App.MemoryMB, tx.s.project(project).DefaultLimitMB())
+	t.App.Name, t.Schedule, t.State, t.CreatedAt = t.Name, sch.Name, app.Pending, tx.now
 	return t
 }
 
-func (w *taskTx) skipRun(sch app.Schedule, r app.ScheduleRun, why string) {
+func (tx *taskTx) skipRun(sch app.Schedule, r app.ScheduleRun, why string) {
 	r.Note = strings.TrimPrefix(r.Note+"; "+why, "; ")
-	w.recordRun(sch, r)
-	w.events = append(w.events, app.Event{
+	tx.recordRun(sch, r)
+	tx.events = append(tx.events, app.Event{
 		Kind: app.EventScheduleSkipped, Task: sch.Name, Index: app.NoIndex, Message: "schedule " + sch.Name + " skipped a run: " + why,
 	})
 }
 
 // recordRun adds r to the history of a schedule.
-func (w *taskTx) recordRun(sch app.Schedule, r app.ScheduleRun) {
+func (tx *taskTx) recordRun(sch app.Schedule, r app.ScheduleRun) {
 	sch.History = append(slices.Clone(sch.History), r)
 	sch.History = sch.History[max(0, len(sch.History)-app.MaxScheduleHistory):]
-	w.schedules[sch.Name] = sch
+	tx.schedules[sch.Name] = sch
 }

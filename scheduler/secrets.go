@@ -51,7 +51,7 @@ func (s *Scheduler) Secrets() []app.Secret {
 }
 
 // secretUsers returns the apps, schedules and unfinished tasks that use a secret. An app also uses
-// those of the revision to which a failed rollout would return. The caller holds s.mu.
+// the secrets of the revision to which a failed rollout would return. The caller holds s.mu.
 func (s *Scheduler) secretUsers(name string) []string {
 	users := []string{}
 	add := func(a *app.App) {
@@ -101,7 +101,7 @@ func (s *Scheduler) NewestSecret(name string) (app.StoredSecret, error) {
 }
 
 // SetSecret stores a new version of a secret, and replaces the containers of all apps that use it.
-// It returns these apps. If the newest version is the same already, changed is false and nothing
+// It returns these apps. If the newest version is already the same, changed is false and nothing
 // happens. With dryRun, nothing happens in any case.
 func (s *Scheduler) SetSecret(ctx context.Context, v app.StoredSecret, dryRun bool) (changed bool, apps []string, err error) {
 	s.writeMu.Lock()
@@ -248,7 +248,7 @@ func (s *Scheduler) checkSecrets(a *app.App) error {
 		switch {
 		case slices.ContainsFunc(s.secrets[name], func(v app.StoredSecret) bool { return v.Version == version }):
 		case len(s.secrets[name]) > 0: // in a rollback
-			return app.Invalid("the version of the %s %s that this revision used was deleted: update the app instead, which uses the newest one",
+			return app.Invalid("the version of %s %s that this revision used was deleted: update the app instead to use the newest one",
 				kind, shown)
 		default:
 			return app.Invalid("there is no %s %s: add it with '%s'", kind, shown, add)

@@ -8,7 +8,7 @@ import (
 )
 
 // volumesToShare returns the volumes of an app that now belong to its project, because the app
-// says that they are shared: of each name that of its lowest index.
+// says that they are shared. For each name, it picks the volume with the lowest index.
 func (s *Scheduler) volumesToShare(a *app.App) (all []app.StoredVolume) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -33,7 +33,7 @@ func (s *Scheduler) volumesToShare(a *app.App) (all []app.StoredVolume) {
 	return all
 }
 
-// volumeUsers returns the apps, tasks and schedules that have each named volume. Those of an app are under
+// volumeUsers returns the apps, tasks and schedules that have each named volume. An app's volumes are listed under
 // index 0. The caller holds s.mu.
 func (s *Scheduler) volumeUsers() map[app.VolumeKey][]string {
 	users := map[app.VolumeKey][]string{}

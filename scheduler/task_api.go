@@ -91,7 +91,7 @@ func (s *Scheduler) Tasks() []app.Task {
 }
 
 // CancelTask cancels a task. If it is running, it stops after CancelTask has returned. The
-// error is app.ErrConflict if it has ended already.
+// error is app.ErrConflict if it has already ended.
 func (s *Scheduler) CancelTask(ctx context.Context, name string) (app.Task, error) {
 	s.writeMu.Lock()
 	defer s.writeMu.Unlock()

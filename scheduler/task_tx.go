@@ -31,65 +31,65 @@ func (s *Scheduler) newTaskTx(now time.Time) *taskTx {
 }
 
 // change returns the collected changes.
-func (w *taskTx) change() app.StoreChange {
-	return app.StoreChange{PutTasks: slices.Collect(maps.Values(w.tasks)), DeleteTasks: slices.Collect(maps.Keys(w.deleted)),
-		PutSchedules: slices.Collect(maps.Values(w.schedules))}
+func (tx *taskTx) change() app.StoreChange {
+	return app.StoreChange{PutTasks: slices.Collect(maps.Values(tx.tasks)), DeleteTasks: slices.Collect(maps.Keys(tx.deleted)),
+		PutSchedules: slices.Collect(maps.Values(tx.schedules))}
 }
 
 // commit writes the changes and then emits the events. The caller holds s.writeMu, but not
 // s.mu.
-func (w *taskTx) commit() error {
-	if err := w.s.write(w.change()); err != nil {
+func (tx *taskTx) commit() error {
+	if err := tx.s.write(tx.change()); err != nil {
 		return err
 	}
-	w.s.emitTaskEvents(w.events)
-	for name := range w.deleted {
-		w.s.cfg.TaskDeleted(name)
+	tx.s.emitTaskEvents(tx.events)
+	for name := range tx.deleted {
+		tx.s.cfg.TaskDeleted(name)
 	}
 	return nil
 }
 
 // task returns a task as it will be after the commit.
-func (w *taskTx) task(name string) (app.Task, bool) {
-	if t, ok := w.tasks[name]; ok || w.deleted[name] {
+func (tx *taskTx) task(name string) (app.Task, bool) {
+	if t, ok := tx.tasks[name]; ok || tx.deleted[name] {
 		return t, ok
 	}
-	t, ok := w.s.tasks.byName[name]
+	t, ok := tx.s.tasks.byName[name]
 	return t, ok
 }
 
 // schedule returns a schedule as it will be after the commit.
-func (w *taskTx) schedule(name string) (app.Schedule, bool) {
-	if sch, ok := w.schedules[name]; ok {
+func (tx *taskTx) schedule(name string) (app.Schedule, bool) {
+	if sch, ok := tx.schedules[name]; ok {
 		return sch, ok
 	}
-	sch, ok := w.s.tasks.schedules[name]
+	sch, ok := tx.s.tasks.schedules[name]
 	return sch, ok
 }
 
 // putTask adds or replaces a task.
-func (w *taskTx) putTask(t app.Task) {
-	w.tasks[t.Name] = t
-	if sch, ok := w.schedule(t.Schedule); ok && t.State == app.Completed {
-		w.schedules[sch.Name] = recordTaskResult(sch, t)
-		w.deleteOldest(sch)
+func (tx *taskTx) putTask(t app.Task) {
+	tx.tasks[t.Name] = t
+	if sch, ok := tx.schedule(t.Schedule); ok && t.State == app.Completed {
+		tx.schedules[sch.Name] = recordTaskResult(sch, t)
+		tx.deleteOldest(sch)
 	}
 }
 
 // admit is Scheduler.admit for a new task, after the changes so far.
-func (w *taskTx) admit(t app.Task) error {
+func (tx *taskTx) admit(t app.Task) error {
 	c := app.StoreChange{PutTasks: []app.Task{t}}
-	if err := w.s.records.check(c); err != nil || !w.s.projectOf(t.Name).HasQuota() && len(t.App.Volumes) == 0 {
+	if err := tx.s.records.check(c); err != nil || !tx.s.projectOf(t.Name).HasQuota() && len(t.App.Volumes) == 0 {
 		return err
 	}
-	c.PutTasks = slices.AppendSeq(c.PutTasks, maps.Values(w.tasks))
-	return w.s.checkQuotas(c)
+	c.PutTasks = slices.AppendSeq(c.PutTasks, maps.Values(tx.tasks))
+	return tx.s.checkQuotas(c)
 }
 
 // deleteTask deletes a task.
-func (w *taskTx) deleteTask(name string) {
-	delete(w.tasks, name)
-	w.deleted[name] = true
+func (tx *taskTx) deleteTask(name string) {
+	delete(tx.tasks, name)
+	tx.deleted[name] = true
 }
 
 // recordTaskResult records the result of a task in the history of its schedule.
@@ -104,27 +104,27 @@ func recordTaskResult(sch app.Schedule, t app.Task) app.Schedule {
 }
 
 // deleteOldest deletes the oldest completed tasks of a schedule beyond Schedule.KeepTasks.
-func (w *taskTx) deleteOldest(sch app.Schedule) {
+func (tx *taskTx) deleteOldest(sch app.Schedule) {
 	var ended []app.Task
-	for _, t := range w.tasksOf(sch.Name) {
+	for _, t := range tx.tasksOf(sch.Name) {
 		if t.State == app.Completed && t.Callback.Finished() {
 			ended = append(ended, t)
 		}
 	}
 	for _, t := range ended[:max(0, len(ended)-sch.KeepTasks)] {
-		w.deleteTask(t.Name)
+		tx.deleteTask(t.Name)
 	}
 }
 
 // tasksOf returns the tasks that a schedule has created, oldest first.
-func (w *taskTx) tasksOf(schedule string) []app.Task {
+func (tx *taskTx) tasksOf(schedule string) []app.Task {
 	var all []app.Task
-	for name, t := range w.s.tasks.byName {
-		if _, changed := w.tasks[name]; t.Schedule == schedule && !changed && !w.deleted[name] {
+	for name, t := range tx.s.tasks.byName {
+		if _, changed := tx.tasks[name]; t.Schedule == schedule && !changed && !tx.deleted[name] {
 			all = append(all, t)
 		}
 	}
-	for _, t := range w.tasks {
+	for _, t := range tx.tasks {
 		if t.Schedule == schedule {
 			all = append(all, t)
 		}
@@ -136,47 +136,47 @@ func (w *taskTx) tasksOf(schedule string) []app.Task {
 }
 
 // applyReports advances all tasks with a current attempt.
-func (w *taskTx) applyReports(seen map[string]attemptReport) {
-	for name := range w.s.tasks.active {
-		before := w.s.tasks.byName[name]
+func (tx *taskTx) applyReports(seen map[string]attemptReport) {
+	for name := range tx.s.tasks.active {
+		before := tx.s.tasks.byName[name]
 		cur := before.CurrentAttempt()
 		if cur == nil {
 			continue
 		}
-		t, news := advanceTask(before, seen[cur.ID], w.now)
+		t, news := advanceTask(before, seen[cur.ID], tx.now)
 		if !news {
 			continue
 		}
-		w.putTask(t)
+		tx.putTask(t)
 		if cur.StartedAt.IsZero() && !t.LastAttempt().StartedAt.IsZero() {
-			w.events = append(w.events, taskEvent(app.EventTaskStarted, t, "started on cell "+cur.Cell))
+			tx.events = append(tx.events, taskEvent(app.EventTaskStarted, t, "started on cell "+cur.Cell))
 		}
 		switch {
 		case t.State == app.Completed && !t.Failed:
-			w.events = append(w.events, taskEvent(app.EventTaskSucceeded, t, "ended with exit code 0"))
+			tx.events = append(tx.events, taskEvent(app.EventTaskSucceeded, t, "ended with exit code 0"))
 		case t.State == app.Completed:
-			w.events = append(w.events, taskEvent(app.EventTaskFailed, t, t.Reason))
+			tx.events = append(tx.events, taskEvent(app.EventTaskFailed, t, t.Reason))
 		case t.State == app.Pending:
-			w.events = append(w.events,
+			tx.events = append(tx.events,
 				taskEvent(app.EventTaskFailed, t, fmt.Sprintf("%s; the next attempt is in %s", t.Reason, retryDelay(len(t.Attempts)))))
 		}
 	}
 }
 
 // deleteExpired deletes the tasks that have expired.
-func (w *taskTx) deleteExpired() {
-	if w.nextExpiry.IsZero() || w.now.Before(w.nextExpiry) {
+func (tx *taskTx) deleteExpired() {
+	if tx.nextExpiry.IsZero() || tx.now.Before(tx.nextExpiry) {
 		return
 	}
-	w.expired, w.nextExpiry = true, time.Time{}
-	for name, t := range w.s.tasks.byName {
-		if t.State != app.Completed || !t.Callback.Finished() || w.deleted[name] {
+	tx.expired, tx.nextExpiry = true, time.Time{}
+	for name, t := range tx.s.tasks.byName {
+		if t.State != app.Completed || !t.Callback.Finished() || tx.deleted[name] {
 			continue
 		}
-		if at := t.ExpiresAt(); !w.now.Before(at) {
-			w.deleteTask(name)
-		} else if w.nextExpiry.IsZero() || at.Before(w.nextExpiry) {
-			w.nextExpiry = at
+		if at := t.ExpiresAt(); !tx.now.Before(at) {
+			tx.deleteTask(name)
+		} else if tx.nextExpiry.IsZero() || at.Before(tx.nextExpiry) {
+			tx.nextExpiry = at
 		}
 	}
 }

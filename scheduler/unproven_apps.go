@@ -45,7 +45,7 @@ func (s *Scheduler) earliestProven(name string, now time.Time) time.Time {
 	return since.Add(app.StableTime)
 }
 
-// failedToStart reports whether an app is new and fails, so that whoever created it probably tries
+// failedToStart reports whether an app is new and fails, in which case its creator will probably try
 // again with another command or image.
 func (s *Scheduler) failedToStart(name string) bool {
 	s.mu.Lock()

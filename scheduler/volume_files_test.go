@@ -9,7 +9,7 @@ import (
 	"lattice/store"
 )
 
-// Several apps have files for one volume. All get those of the app that was changed last, so that an
+// Several apps have files for one volume. All get the files of the app that was changed last, so that an
 // instance that restarts doesn't bring older ones back.
 func TestVolumeHasFilesOfTheLastChange(t *testing.T) {
 	st, err := store.Open(filepath.Join(t.TempDir(), "brain.db"))

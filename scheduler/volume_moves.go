@@ -101,7 +101,7 @@ func (s *Scheduler) ReplaceVolume(ctx context.Context, old string, v app.StoredV
 	s.mu.Lock()
 	if o := s.volumes[old]; old != "" && (o.Removing || o.VolumeKey != v.VolumeKey) {
 		s.mu.Unlock()
-		return conflictError{fmt.Sprintf("the volume %s was changed or deleted meanwhile: try again if it's still there", v.VolumeKey)}
+		return conflictError{fmt.Sprintf("volume %s was changed or deleted in the meantime: try again if it's still there", v.VolumeKey)}
 	}
 	for _, o := range s.volumes {
 		switch {
@@ -110,7 +110,7 @@ func (s *Scheduler) ReplaceVolume(ctx context.Context, old string, v app.StoredV
 			c.PutVolumes = append(c.PutVolumes, o)
 		case o.VolumeKey == v.VolumeKey && o.ID != v.ID && !o.Removing:
 			s.mu.Unlock()
-			return conflictError{fmt.Sprintf("there is a new volume %s meanwhile: try again", v.VolumeKey)}
+			return conflictError{fmt.Sprintf("a new volume %s was created in the meantime: try again", v.VolumeKey)}
 		}
 	}
 	s.mu.Unlock()
@@ -139,7 +139,7 @@ func (s *Scheduler) PlanVolumeBackups(id string, p app.VolumeBackupPlan) error {
 			return err
 		}
 		if p.NextAt = c.next(time.Now()); p.NextAt.IsZero() || p.Keep < 0 {
-			return app.Invalid("the schedule %q never runs, or fewer than no backups are kept", p.Cron)
+			return app.Invalid("schedule %q never runs, or the number of backups to keep is negative", p.Cron)
 		}
 		v.Backups = &p
 	}

@@ -101,7 +101,7 @@ func (s *Scheduler) assignedVolumes(spec *app.App, index int) (all []app.Assigne
 }
 
 // filesOf returns the digest of the files for a volume of an app. If several apps have files for
-// it, those of the one that was changed last count: else instances that restart would replace each
+// it, the most recently changed app wins; otherwise instances that restart would replace each
 // other's. The caller holds s.mu.
 func (s *Scheduler) filesOf(v app.Volume, name string) string {
 	if !v.Shared {
@@ -320,7 +320,7 @@ func (s *Scheduler) RemoveVolume(ctx context.Context, id string) error {
 	return nil
 }
 
-// conflictError is an app.ErrConflict with a message of its own.
+// conflictError is an app.ErrConflict with a custom message.
 type conflictError struct{ sentence string }
 
 func (e conflictError) Error() string        { return e.sentence }

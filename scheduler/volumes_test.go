@@ -75,7 +75,7 @@ func TestVolumesPersist(t *testing.T) {
 		return placedOn(s, "web") == "a b" && len(now.Assignments) == 1 && now.Assignments[0].ID == w.Assignments[0].ID
 	})
 
-	// A user moves the folder to b, where it is found.
+	// A user moves the directory to b, where it is found.
 	if _, err := s.Scale(ctx, "web", 0); err != nil {
 		t.Fatal(err)
 	}
@@ -226,7 +226,7 @@ func TestVolumesBecomeShared(t *testing.T) {
 	}
 }
 
-// The volumes that an image declares are those of its apps.
+// The volumes that an image declares become volumes of its apps.
 func TestImageVolumes(t *testing.T) {
 	g := newFakeMembers(aliveCell("a", 1024), aliveCell("b", 1024))
 	st, err := store.Open(filepath.Join(t.TempDir(), "brain.db"))

@@ -38,7 +38,7 @@ var (
 	bucketApps       = []byte("apps")       // App.Name → JSON of App
 	bucketPlacements = []byte("placements") // Placement.ID → JSON of Placement
 	bucketRevisions  = []byte("revisions")  // revisionKey → JSON of Revision
-	bucketOrders     = []byte("orders")     // CellOrder.Cell → JSON of CellOrder
+	bucketOrders     = []byte("orders")     // CellDrain.Cell → JSON of CellDrain
 	bucketTasks      = []byte("tasks")      // Task.Name → JSON of Task
 	bucketSchedules  = []byte("schedules")  // Schedule.Name → JSON of Schedule
 	bucketVolumes    = []byte("volumes")    // StoredVolume.ID → JSON of StoredVolume
@@ -83,7 +83,7 @@ func Open(path string) (*Store, error) {
 func openFile(path string, readOnly bool) (*bbolt.DB, error) {
 	db, err := bbolt.Open(path, 0o600, &bbolt.Options{Timeout: lockWait, FreelistType: bbolt.FreelistMapType, ReadOnly: readOnly})
 	if errors.Is(err, bbolterrors.ErrTimeout) {
-		return nil, fmt.Errorf("open store %s: another process has it open: is a brain running already?", path)
+		return nil, fmt.Errorf("open store %s: another process has it open: is a brain already running?", path)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("open store %s: %w", path, err)
@@ -98,7 +98,7 @@ func (s *Store) prepare() (err error) {
 		return fmt.Errorf("it has schema %s, but this version of lattice uses %s: start the version that wrote it", schema, Schema)
 	}
 	if schema == plainSchema && s.meta(keyNetwork) == "" {
-		return errors.New("a build before 0.1.0 wrote it: start version 0.1.0 once, and upgrade then")
+		return errors.New("a build before 0.1.0 wrote it: start version 0.1.0 once, and then upgrade")
 	}
 	if s.key, err = openKey(s.db.Path(), s.meta(keyCheck)); err != nil {
 		return err
@@ -313,7 +313,7 @@ func (s *Store) Check() error {
 		}
 		for _, r := range st.Revisions {
 			if tx.Bucket(bucketApps).Get([]byte(r.App.Name)) == nil {
-				errs = append(errs, fmt.Errorf("there is revision %d of app %q, and no such app", r.App.Revision, r.App.Name))
+				errs = append(errs, fmt.Errorf("revision %d belongs to app %q, which doesn't exist", r.App.Revision, r.App.Name))
 			}
 		}
 		for _, p := range st.Placements {

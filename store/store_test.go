@@ -73,7 +73,7 @@ func TestReopenKeepsIDAndContent(t *testing.T) {
 func TestOpenRefusesAStoreInUse(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "brain.db")
 	storetest.OpenAt(t, path)
-	if _, err := store.Open(path); err == nil || !strings.Contains(err.Error(), "is a brain running already?") {
+	if _, err := store.Open(path); err == nil || !strings.Contains(err.Error(), "is a brain already running?") {
 		t.Errorf("second open: got %v, want a sentence that asks for another brain", err)
 	}
 }

@@ -37,13 +37,13 @@ type Brain interface {
 type Config struct {
 	ID      string // cell ID
 	Host    string // address where other machines reach the host ports
-	Dir     string // folder for the agent's instance records
+	Dir     string // directory for the agent's instance records
 	Runtime cells.Runtime
 	Network cells.Network
 	Brain   Brain
 	Volumes cells.Volumes
 
-	SecretDir string       // folder for the secrets of instances, encrypted with SecretKey
+	SecretDir string       // directory for the secrets of instances, encrypted with SecretKey
 	SecretKey *keyfile.Key // of this cell only
 
 	// LogEvent adds a line to the log of an instance. The source is CELL or
@@ -82,7 +82,7 @@ type PrivateNetwork interface {
 	// HasHostPorts reports whether the ports of a container are open on the host,
 	// too.
 	HasHostPorts(ip netip.Addr) bool
-	// Nameserver is for new containers. It is zero for that of the host.
+	// Nameserver is for new containers. Zero means the host's name servers.
 	Nameserver() netip.Addr
 	// Tunnel is how other cells reach this one.
 	Tunnel() app.Tunnel

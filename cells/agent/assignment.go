@@ -22,14 +22,14 @@ func (in *instance) updateAssignment(store string, as app.Assignment) {
 	in.mu.Unlock()
 	if changed {
 		for _, v := range now.Volumes[old:] {
-			in.agent.volumeClaims.tryAcquire(claimFor(now, v), now.ID) // else it waits for the volume when it starts
+			in.agent.volumeClaims.tryAcquire(claimFor(now, v), now.ID) // otherwise it waits for the volume when it starts
 		}
 		in.tryPersist(func(*record) {})
 	}
 }
 
 // updateVolumes returns the instance's volumes with MustExist and Files updated. From
-// then on, a missing folder means lost data and must not be replaced by an empty
+// then on, a missing directory means lost data and must not be replaced by an empty
 // one. New ones are volumes of the image that the brain didn't know when the container
 // started: they get their content when it is removed.
 func updateVolumes(have, now []app.AssignedVolume) []app.AssignedVolume {

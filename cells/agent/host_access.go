@@ -11,7 +11,7 @@ import (
 	"lattice/cells"
 )
 
-// hostMounts returns the files and folders of the host that a mounts. The error says what the
+// hostMounts returns the files and directories of the host that a mounts. The error says what the
 // cell doesn't let apps use: the brain may not know yet that its settings have changed.
 func hostMounts(a app.App, allowed app.HostResources) ([]cells.HostMount, error) {
 	if lack := a.UnmetHostResource(allowed); lack != "" {
@@ -30,7 +30,7 @@ func hostMounts(a app.App, allowed app.HostResources) ([]cells.HostMount, error)
 }
 
 // reserveNetwork reserves an address and host ports for a container. In the host's network, it
-// uses those of the host.
+// uses the host's address and ports.
 func (in *instance) reserveNetwork(ctx context.Context, guid string, ports []int) (cells.Lease, error) {
 	a, cfg := in.assignment().App, in.agent.cfg
 	if a.NetworkOf != "" {
@@ -50,7 +50,7 @@ func (in *instance) reserveNetwork(ctx context.Context, guid string, ports []int
 	return l, nil
 }
 
-// nameserver returns the name server for a container, or zero for those of the host.
+// nameserver returns the name server for a container, or zero to use the host's name servers.
 func (a *Agent) nameserver(of app.App) netip.Addr {
 	if of.HostNetwork {
 		return netip.Addr{}

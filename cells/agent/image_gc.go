@@ -39,7 +39,7 @@ func (a *Agent) runImageGC(ctx context.Context) {
 	}
 }
 
-// imagesInUse returns the images of all instances on the cell, and those of their files.
+// imagesInUse returns the images of all instances on the cell, including the images that hold their files.
 func (a *Agent) imagesInUse() []string {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -65,7 +65,7 @@ func (a *Agent) requestPrune(o *app.ImagePrune) {
 	a.lastPrune = o.At
 	select {
 	case a.pruneRequests <- *o:
-	default: // another order is waiting already, and has nearly the same effect
+	default: // another order is already waiting, and has nearly the same effect
 	}
 }
 

@@ -399,7 +399,7 @@ func (in *instance) stopAndRemove(life context.Context) {
 			return
 		}
 		if killed != "" {
-			in.agent.awaitReport(life) // else nobody would learn of it
+			in.agent.awaitReport(life) // otherwise nobody would learn of it
 		}
 	}
 	if err := in.agent.records.remove(in.rec.Assignment.ID); err != nil {

@@ -12,7 +12,7 @@ import (
 const (
 	firstProbeDelay = time.Millisecond // after the process started; the delay then grows
 	maxProbes       = 64               // that start at the same time on one cell
-	maxExecProbes   = 8                // the same for checks of type command, which start a process each
+	maxExecProbes   = 8                // the limit for checks of type command, which start a process each
 	slowProbeTime   = time.Second      // a probe that takes longer releases its slot, since it only waits
 
 	commandStartupInterval = time.Second      // of a starting instance, for checks of type command, whatever their own interval

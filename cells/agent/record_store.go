@@ -48,8 +48,8 @@ type recordStore struct {
 
 func (r recordStore) path(id string) string { return filepath.Join(r.dir, id+".json") }
 
-// save writes the record. Those of tasks and of instances that have ended are synced to disk,
-// because they must never be started twice. Those of app instances may be lost in a crash of the machine, but then the
+// save writes the record. Records of tasks and of instances that have ended are synced to disk,
+// because they must never be started twice. Records of app instances may be lost in a crash of the machine, but then the
 // container is gone as well.
 func (r recordStore) save(rec record) error {
 	data, err := json.Marshal(rec)
@@ -71,7 +71,7 @@ func (r recordStore) save(rec record) error {
 	return nil
 }
 
-// DeleteAppRecords deletes the records in dir of all app instances. Those of
+// DeleteAppRecords deletes the records in dir of all app instances. Records of
 // tasks are kept, so that no later process starts a task a second time.
 func DeleteAppRecords(dir string) error {
 	if _, err := os.Stat(dir); errors.Is(err, fs.ErrNotExist) {

@@ -48,7 +48,7 @@ func (a *Agent) vcapServices(ctx context.Context, of *app.App) (string, error) {
 			return spec, fmt.Errorf("get the service %s: %w", name, err)
 		}
 		if json.Unmarshal(content, &spec) != nil { // its error could quote credentials
-			return spec, fmt.Errorf("the service %s can't be read: set it again", name)
+			return spec, fmt.Errorf("service %s can't be read: set it again", name)
 		}
 		return spec, nil
 	})

@@ -56,7 +56,7 @@ type runtimeInfo struct {
 	services           string // VCAP_SERVICES
 	files              []cells.File
 	hostMounts         []cells.HostMount
-	nameserver         netip.Addr // zero: those of the host
+	nameserver         netip.Addr // defaults to the host's name servers
 	private            bool       // other apps reach it at the address of its lease
 }
 
@@ -108,8 +108,8 @@ func withoutMounts(paths []string, a app.App, files []cells.File) []string {
 }
 
 // environment merges the variables of the image, defaults of the platform,
-// those of the user, and fixed ones of the platform; later ones win. The
-// platform's names are those of Cloud Foundry. The order is that of the first
+// the user's variables, and the platform's fixed ones; later ones win. The
+// platform's names match Cloud Foundry's. Variables are ordered by their first
 // occurrence.
 func environment(a app.App, img cells.Image, p runtimeInfo) ([]string, error) {
 	vcap, err := vcapApplication(a, p)

@@ -28,7 +28,7 @@ type fakeHost struct {
 	dir string // of the agent's records
 
 	apps    bool   // it runs apps, which have ports
-	volumes string // folder of the named volumes; empty: one that no test looks at
+	volumes string // directory of the named volumes; empty: one that no test looks at
 
 	mu         sync.Mutex
 	containers map[string]*cells.Exit // by GUID; nil: running

@@ -93,7 +93,7 @@ func (c *volumeClaims) tryAcquire(want claim, placement string) bool {
 }
 
 // freeze keeps a volume for those that have it now, and returns their placement
-// IDs. ok is false if it is frozen already.
+// IDs. ok is false if it is already frozen.
 func (c *volumeClaims) freeze(volume string) (users map[string]bool, ok bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -30,34 +30,34 @@ type step struct {
 
 const maxTail = 8 << 10
 
-func (r *buildLog) step(d digest.Digest) *step {
-	s := r.steps[d]
+func (b *buildLog) step(d digest.Digest) *step {
+	s := b.steps[d]
 	if s == nil {
 		s = &step{}
-		r.steps[d] = s
-		r.order = append(r.order, d)
+		b.steps[d] = s
+		b.order = append(b.order, d)
 	}
 	return s
 }
 
 // update adds a status update.
-func (r *buildLog) update(st *client.SolveStatus) {
+func (b *buildLog) update(st *client.SolveStatus) {
 	for _, v := range st.Vertexes {
-		s := r.step(v.Digest)
+		s := b.step(v.Digest)
 		s.name, s.failed = v.Name, v.Error
 	}
 	for _, l := range st.Logs {
-		s := r.step(l.Vertex)
+		s := b.step(l.Vertex)
 		s.tail = append(s.tail, l.Data...)
 		s.tail = s.tail[max(0, len(s.tail)-maxTail):]
 	}
 }
 
 // explainError returns an error that says which step failed and why.
-func (r *buildLog) explainError(err error, memoryMB int, killed bool) error {
+func (b *buildLog) explainError(err error, memoryMB int, killed bool) error {
 	var failed *step
-	for _, d := range r.order {
-		if s := r.steps[d]; s.failed != "" && !strings.Contains(s.failed, "context canceled") {
+	for _, d := range b.order {
+		if s := b.steps[d]; s.failed != "" && !strings.Contains(s.failed, "context canceled") {
 			failed = s
 			break
 		}

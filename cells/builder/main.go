@@ -1,7 +1,7 @@
 // Command builder builds a Dockerfile with BuildKit. It runs in its own
-// container, which may run nested containers. It waits for an app.BuildOrder
+// container, which may run nested containers. It waits for an app.BuilderConfig
 // and the build context, builds the image, pushes it to the cluster's registry,
-// and writes an app.BuildOutcome to a file. Its output is shown to the user who
+// and writes an app.BuildResult to a file. Its output is shown to the user who
 // started the build.
 //
 // Start reading at run and build.

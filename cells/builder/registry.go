@@ -44,15 +44,15 @@ type registryTransport struct {
 	next  http.RoundTripper
 }
 
-func (a *registryTransport) RoundTrip(r *http.Request) (*http.Response, error) {
+func (t *registryTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	r = r.Clone(r.Context())
-	r.Header.Set("Authorization", "Bearer "+a.token)
+	r.Header.Set("Authorization", "Bearer "+t.token)
 	q := r.URL.Query()
 	if rest, own := strings.CutPrefix(r.URL.Path, "/v2/"+app.ClusterImagePrefix); own && q.Get("ns") == "docker.io" {
 		q.Del("ns") // BuildKit mistakes cluster/NAME for an image on Docker Hub
 		r.URL.Path, r.URL.RawQuery = "/v2/"+rest, q.Encode()
 	}
-	resp, err := a.next.RoundTrip(r)
+	resp, err := t.next.RoundTrip(r)
 	if err != nil || !isErrorStatus(resp.StatusCode) {
 		return resp, err
 	}
@@ -60,7 +60,7 @@ func (a *registryTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 		resp.Body.Close()
 		again := r.Clone(r.Context())
 		again.Method = http.MethodGet
-		if resp, err = a.next.RoundTrip(again); err != nil {
+		if resp, err = t.next.RoundTrip(again); err != nil {
 			return nil, err
 		}
 	}

@@ -31,7 +31,7 @@ import (
 	"go.etcd.io/bbolt"
 )
 
-// A store is the build cache that is kept between builds, in a single folder.
+// A store is the build cache that is kept between builds, in a single directory.
 type store struct {
 	opt base.WorkerOpt
 	db  *bbolt.DB

@@ -30,7 +30,7 @@ var appArmorProfiles string
 // remove them at any time, so each start of a container looks for them.
 type appArmor struct {
 	mu      sync.Mutex // guards the fields below
-	current bool       // this process has loaded them, so they aren't those of another version
+	current bool       // this process has loaded them, so they aren't from another version
 	problem error      // why containers run without them
 }
 
@@ -64,7 +64,7 @@ func chooseProfile(wanted string, privileged, mayMount bool, loaded []string) (s
 	case wanted == "":
 		return "", nil
 	}
-	return "", fmt.Errorf("the AppArmor profile %s is not loaded on this cell: enable AppArmor there, and load it with apparmor_parser",
+	return "", fmt.Errorf("AppArmor profile %s is not loaded on this cell: enable AppArmor there, and load it with apparmor_parser",
 		wanted)
 }
 

@@ -27,7 +27,7 @@ const (
 	// Dockerfiles. They all use the same range because they share a cache.
 	buildIDBase = firstID + maxRanges*rangeSize
 
-	// sharedIDBase is that of containers of all apps that share a volume on a
+	// sharedIDBase is the ID base for the containers of all apps that share a volume on a
 	// file system without id-mapped mounts.
 	sharedIDBase = buildIDBase + rangeSize
 
@@ -86,7 +86,7 @@ func (r *Runtime) prepareBuild(s cells.Spec, spec *specs.Spec, base uint32) erro
 	if err != nil {
 		return fmt.Errorf("create the directory of the build cache: %w", err)
 	}
-	// The whole folder is mounted, because runc needs to find itself in it.
+	// The whole directory is mounted, because runc needs to find itself in it.
 	spec.Mounts = append(spec.Mounts,
 		specs.Mount{
 			Destination: filepath.Dir(app.BuildProgram), Type: "bind", Source: r.cfg.Bin, Options: []string{"bind", "ro", "nosuid", "nodev"},
@@ -110,7 +110,7 @@ func allowNesting(spec *specs.Spec) {
 	})
 }
 
-// registrySocketDir is the folder of the socket through which a build reaches
+// registrySocketDir is the directory of the socket through which a build reaches
 // the registry.
 func (r *Runtime) registrySocketDir(guid string) string {
 	return filepath.Join(r.cfg.State, "build", guid)

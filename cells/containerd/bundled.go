@@ -56,8 +56,8 @@ func programs() (all []program, version string, err error) {
 	return all, hex.EncodeToString(sum[:8]), nil
 }
 
-// Unpack unpacks the bundled programs into a subfolder of dir and returns its
-// path. Each version has its own folder, so that running containers keep the
+// Unpack unpacks the bundled programs into a subdirectory of dir and returns its
+// path. Each version has its own directory, so that running containers keep the
 // programs they were started with. Existing files are verified and kept;
 // versions that no process uses any more are deleted. lattice-builder is not
 // unpacked, since most cells never build images.
@@ -71,7 +71,7 @@ func UnpackNetd(dir string) (string, error) {
 	return filepath.Join(bin, netdName), err
 }
 
-// unpackVersion unpacks the wanted programs into the subfolder of this version, and returns its
+// unpackVersion unpacks the wanted programs into the subdirectory of this version, and returns its
 // path.
 func unpackVersion(dir string, wanted func(program) bool) (bin string, err error) {
 	all, version, err := programs()
@@ -88,7 +88,7 @@ func unpackVersion(dir string, wanted func(program) bool) (bin string, err error
 	return bin, removeUnused(dir, version)
 }
 
-// unpackBuilder unpacks lattice-builder into the folder of the other programs.
+// unpackBuilder unpacks lattice-builder into the directory of the other programs.
 func (r *Runtime) unpackBuilder() error {
 	all, _, err := programs()
 	if err != nil {
@@ -101,7 +101,7 @@ func (r *Runtime) unpackBuilder() error {
 	return unpack(r.cfg.Bin, all[i:i+1], all)
 }
 
-// unpack writes the wanted programs that are missing from the folder or
+// unpack writes the wanted programs that are missing from the directory or
 // damaged.
 func unpack(bin string, wanted, all []program) error {
 	missing := map[string]bool{}

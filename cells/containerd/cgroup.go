@@ -129,8 +129,8 @@ func (r *Runtime) prewarmCgroups(ctx context.Context) {
 	}
 }
 
-// cgroupDir returns the folder of a process's cgroup, given its /proc/PID/cgroup.
-// With cgroups v1, it is that of the pids controller.
+// cgroupDir returns the directory of a process's cgroup, given its /proc/PID/cgroup.
+// With cgroups v1, it is the one in the pids controller's hierarchy.
 func cgroupDir(list string, v2 bool) (dir string, ok bool) {
 	controller := "pids"
 	if v2 {
@@ -145,7 +145,7 @@ func cgroupDir(list string, v2 bool) (dir string, ok bool) {
 	return "", false
 }
 
-// cgroupHasProcess reports whether a process is in the cgroup with the folder dir.
+// cgroupHasProcess reports whether a process is in the cgroup with the directory dir.
 func cgroupHasProcess(dir string, pid int) bool {
 	pids, err := os.ReadFile(filepath.Join(dir, "cgroup.procs"))
 	return err == nil && slices.Contains(strings.Fields(string(pids)), strconv.Itoa(pid))

@@ -22,7 +22,7 @@ import (
 	"lattice/internal/tarball"
 )
 
-// A volume is a host folder that is mounted at path in the container.
+// A volume is a host directory that is mounted at path in the container.
 type volume struct {
 	path string
 	dir  string
@@ -51,7 +51,7 @@ func (r *Runtime) writeEtcFiles(s cells.Spec, uidBase uint32) error {
 			return err
 		}
 	}
-	if len(s.DNS) > 0 && (s.Lease.HostNetwork || !s.Nameserver.IsValid()) { // else our own server asks them
+	if len(s.DNS) > 0 && (s.Lease.HostNetwork || !s.Nameserver.IsValid()) { // otherwise our own server asks them
 		resolv = "nameserver " + strings.Join(s.DNS, "\nnameserver ") + "\n"
 	}
 	if len(s.DNSSearch) > 0 {
@@ -62,7 +62,7 @@ func (r *Runtime) writeEtcFiles(s cells.Spec, uidBase uint32) error {
 	if !ip.IsValid() {
 		ip = netip.AddrFrom4([4]byte{127, 0, 0, 1})
 	}
-	// Containers have no IPv6 but for their loopback. Most programs listen on IPv4 only, and many
+	// Containers have no IPv6 except on their loopback. Most programs listen on IPv4 only, and many
 	// clients would try only the first address of localhost.
 	hosts := "127.0.0.1 localhost\n::1 ip6-localhost ip6-loopback\n" + ip.String() + " " + name + "\n"
 	for _, extra := range slices.Sorted(maps.Keys(s.ExtraHosts)) {
@@ -131,7 +131,7 @@ func withoutLoopback(conf []byte) (text string, usable bool) {
 	return out.String(), usable
 }
 
-// createVolumes creates a folder for each path. It contains a copy of what the
+// createVolumes creates a directory for each path. It contains a copy of what the
 // image has at this path; otherwise it is empty and belongs to the container's
 // root.
 func (r *Runtime) createVolumes(ctx context.Context, guid string, img *image, paths []string, uidBase uint32) ([]volume, error) {
@@ -188,7 +188,7 @@ func openInImage(image *safefs.Dir, path string) (*safefs.Dir, error) {
 // isMissing reports whether err says that a path doesn't exist.
 func isMissing(err error) bool { return errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ENOTDIR) }
 
-// withRootfs mounts the image read-only and calls f with the folder.
+// withRootfs mounts the image read-only and calls f with the directory.
 func (r *Runtime) withRootfs(ctx context.Context, guid string, img *image, f func(root *safefs.Dir) error) error {
 	key := "view-" + guid
 	sn := r.client.SnapshotService(r.snapshotter)

@@ -25,7 +25,7 @@ import (
 // containerd is shared with others.
 const namespace = "lattice"
 
-// Config configures a Runtime. All folders must be absolute paths.
+// Config configures a Runtime. All directories must be absolute paths.
 type Config struct {
 	Root    string        // for data that must survive a reboot
 	State   string        // for other data, such as /run/lattice/1a2b3c4d; at most 40 characters, and the last part must be unique on the host
@@ -56,7 +56,7 @@ type Runtime struct {
 	cfg         Config
 	id          string    // names the parent cgroup, unique on the host
 	server      *server   // nil if Config.Address is set
-	shims       *shimPool // the same; an external containerd starts a shim for each container
+	shims       *shimPool // nil with an external containerd, which starts a shim for each container
 	client      *client.Client
 	snapshotter string
 	logger      *log.Entry // receives containerd's log messages
@@ -71,7 +71,7 @@ type Runtime struct {
 	unpacking    sync.Mutex   // held while lattice-builder is unpacked
 	pinnedRoots  sync.Map     // by GUID: *os.File, see pinRootfs
 	unsavedExits sync.Map     // by GUID: cells.Exit, see saveExit
-	volumeLocks  sync.Map     // by folder: *sync.Mutex, held while a volume is prepared
+	volumeLocks  sync.Map     // by directory: *sync.Mutex, held while a volume is prepared
 }
 
 var _ cells.Runtime = (*Runtime)(nil)
@@ -113,7 +113,7 @@ func Open(ctx context.Context, cfg Config) (_ *Runtime, err error) {
 	if r.snapshotter, err = r.pickSnapshotter(ctx); err != nil {
 		return nil, err
 	}
-	if err := r.prepareFolders(); err != nil {
+	if err := r.prepareDirs(); err != nil {
 		return nil, err
 	}
 	if err := r.killLeftoverExecs(ctx); err != nil {
@@ -166,9 +166,9 @@ func (r *Runtime) connect(ctx context.Context) (err error) {
 	return nil
 }
 
-// prepareFolders creates the folders of this package, and unmounts images that
+// prepareDirs creates the directories of this package, and unmounts images that
 // an earlier process was reading when it died.
-func (r *Runtime) prepareFolders() error {
+func (r *Runtime) prepareDirs() error {
 	temp := filepath.Join(r.cfg.Root, "mounts")
 	for _, dir := range []string{filepath.Join(r.cfg.Root, "containers"), temp, r.cfg.LogRoot} {
 		if err := os.MkdirAll(dir, 0o700); err != nil {
@@ -194,7 +194,7 @@ func (r *Runtime) context(ctx context.Context) context.Context {
 	return namespaces.WithNamespace(log.WithLogger(ctx, r.logger), namespace)
 }
 
-// containerDir is the folder for a container's own files, apart from its
+// containerDir is the directory for a container's own files, apart from its
 // snapshot.
 func (r *Runtime) containerDir(guid string) string {
 	return filepath.Join(r.cfg.Root, "containers", guid)

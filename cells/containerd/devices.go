@@ -143,9 +143,9 @@ func addDevicePath(spec *specs.Spec, d app.Device) error {
 	})
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return fmt.Errorf("the device %s doesn't exist on this cell: plug it in, or load its driver", d.Path)
+		return fmt.Errorf("device %s doesn't exist on this cell: plug it in, or load its driver", d.Path)
 	case err == nil && len(spec.Linux.Devices) == before:
-		return fmt.Errorf("%s is not a device, and has none in it: mount it as a volume", d.Path)
+		return fmt.Errorf("%s is not a device, and contains no devices: mount it as a volume", d.Path)
 	}
 	return err
 }

@@ -36,7 +36,7 @@ func (r *Runtime) DiskUsage(ctx context.Context, guid string) (int64, error) {
 	return max(0, total), nil
 }
 
-// writableLayer returns the folder of the container's writable layer, and how
+// writableLayer returns the directory of the container's writable layer, and how
 // many bytes in it belong to the image.
 func (r *Runtime) writableLayer(ctx context.Context, guid string) (dir string, ofImage int64, err error) {
 	sn := r.client.SnapshotService(r.snapshotter)
@@ -58,7 +58,7 @@ func (r *Runtime) writableLayer(ctx context.Context, guid string) (dir string, o
 	return dir, parent.Size, err
 }
 
-// upperDir returns the folder that receives all writes to the mounts, or "".
+// upperDir returns the directory that receives all writes to the mounts, or "".
 func upperDir(mounts []mount.Mount) string {
 	for _, m := range mounts {
 		for _, o := range m.Options {

@@ -30,7 +30,7 @@ const (
 )
 
 // An execProcess is a cells.Process: an exec of containerd with its FIFOs in a
-// separate folder. If lattice dies, the folder's name tells the next process
+// separate directory. If lattice dies, the directory's name tells the next process
 // what to clean up.
 type execProcess struct {
 	runtime *Runtime

@@ -29,12 +29,12 @@ const labelExit = "lattice/exit"
 // shimTimeout limits how long a shim may take to respond.
 const shimTimeout = 5 * time.Second
 
-// bundleDir is the folder that contains a bundle per task.
+// bundleDir is the directory that contains a bundle per task.
 func (r *Runtime) bundleDir() string {
 	return filepath.Join(r.cfg.State, "io.containerd.runtime.v2.task", namespace)
 }
 
-// runcDir is the folder that contains runc's state of each container.
+// runcDir is the directory that contains runc's state of each container.
 func (r *Runtime) runcDir() string { return filepath.Join(r.cfg.State, "runc", namespace) }
 
 // missedExits asks the shims of an earlier process which containers ended in

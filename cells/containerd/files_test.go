@@ -21,7 +21,7 @@ import (
 )
 
 // fileRegistry returns a configuration whose registry is in memory, and a function that uploads a
-// file or folder there and pulls it.
+// file or directory there and pulls it.
 func fileRegistry(t *testing.T) (containerd.Config, func(r *containerd.Runtime, path string) cells.File) {
 	t.Helper()
 	srv := httptest.NewServer(memory.New(memory.Logger(slog.NewLogLogger(slog.DiscardHandler, slog.LevelError))))

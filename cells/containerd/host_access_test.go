@@ -18,8 +18,8 @@ import (
 	"lattice/cells"
 )
 
-// TestHostFolders: users of a container are those of the host, but for root, and links don't
-// lead out of the folder that the cell allows.
+// TestHostFolders: a container's users map to the host's, except for root, and links don't
+// lead out of the directory that the cell allows.
 func TestHostFolders(t *testing.T) {
 	cfg := config(t)
 	r := open(t, cfg)
@@ -68,7 +68,7 @@ func TestHostFolders(t *testing.T) {
 	fails("key", mount("0", media, false), "cat", "/mnt/key")
 	fails("read-only", mount("1000", media, true), "write", "/mnt/more", "x")
 	err := tryStart(t, r, "link", mount("0", filepath.Join(media, "link"), true), "cat", "/mnt")
-	if err == nil || !strings.Contains(err.Error(), "leads out of") {
+	if err == nil || !strings.Contains(err.Error(), "points outside") {
 		t.Errorf("a link that leads out of the directory: %v", err)
 	}
 	if left, _ := filepath.Glob(cfg.State + "/mounts/*"); len(left) > 0 {

@@ -17,11 +17,11 @@ import (
 )
 
 // nobody is the host's user without any rights. The root of a container is this user in
-// folders of the host.
+// directories of the host.
 const nobody = 65534
 
-// addHostMounts adds files and folders of the host, with the same users as on the host but for
-// root. What is mounted is first attached to a folder of our own, because a container that can
+// addHostMounts adds files and directories of the host, with the same users as on the host except for
+// root. What is mounted is first attached to a private directory, because a container that can
 // write to its surroundings could replace it by a link before runc mounts it. removeHostMounts
 // must be called once runc has mounted it.
 func (r *Runtime) addHostMounts(spec *specs.Spec, s cells.Spec, user, base uint32) error {
@@ -69,7 +69,7 @@ func detachCopy(target string) error {
 }
 
 // attachHostPath mounts m.Dir at target, which it creates. base is the host ID of the
-// container's root, and user the ID in the container to which a new folder belongs.
+// container's root, and user the ID in the container to which a new directory belongs.
 func (r *Runtime) attachHostPath(m cells.HostMount, target string, user, base uint32) error {
 	source, err := openBeneath(m, ownerOnHost(user, base))
 	if err != nil {
@@ -122,7 +122,7 @@ func restrictTree(tree int, readOnly, noDevices bool) error {
 	return os.NewSyscallError("mount_setattr", err)
 }
 
-// ownerOnHost returns the host's ID of a user of a container, in folders of the host.
+// ownerOnHost returns the host's ID of a user of a container, in directories of the host.
 func ownerOnHost(user, base uint32) int {
 	if base != 0 && user == 0 {
 		return nobody
@@ -147,13 +147,13 @@ func openBeneath(m cells.HostMount, owner int) (*os.File, error) {
 	defer at.Close()
 	source, err := safefs.Handle(at, inside, safefs.Beneath)
 	if errors.Is(err, unix.ENOENT) && !m.ReadOnly {
-		if err = createFolders(at, inside, owner); err == nil {
+		if err = createDirs(at, inside, owner); err == nil {
 			source, err = safefs.Handle(at, inside, safefs.Beneath)
 		}
 	}
 	switch {
 	case errors.Is(err, unix.EXDEV):
-		return nil, fmt.Errorf("a link in it leads out of %s, which apps may use", m.Root)
+		return nil, fmt.Errorf("a link in it points outside %s, which apps may use", m.Root)
 	case errors.Is(err, unix.ENOENT):
 		return nil, errors.New("it doesn't exist on this cell: create it")
 	}
@@ -178,8 +178,8 @@ func openAllowed(path string, writable []string) (*os.File, error) {
 	})
 }
 
-// createFolders creates the missing directories of a path below the handle at.
-func createFolders(at *os.File, name string, owner int) error {
+// createDirs creates the missing directories of a path below the handle at.
+func createDirs(at *os.File, name string, owner int) error {
 	root, err := safefs.OpenHandle(at)
 	if err != nil {
 		return err
@@ -213,7 +213,7 @@ func chownIfEmpty(root *safefs.Dir, name string, owner int) error {
 }
 
 // cloneForContainer returns a detached copy of the mount in which the users of the container
-// are those of the host with the same IDs, and its root is nobody. On a file system that
+// map to the host's users with the same IDs, and its root is nobody. On a file system that
 // can't do that, and for a container without a user namespace, the users stay as they are.
 func (r *Runtime) cloneForContainer(source *os.File, base uint32) (int, error) {
 	tree, err := unix.OpenTree(int(source.Fd()), "", unix.AT_EMPTY_PATH|unix.AT_RECURSIVE|unix.OPEN_TREE_CLONE|unix.OPEN_TREE_CLOEXEC)

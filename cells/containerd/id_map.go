@@ -43,7 +43,7 @@ func hostID(base uint32, id int) int {
 	return id - rangeSize + highIDs
 }
 
-// changeOwners changes the owners and groups of a volume's files, and records base as that of their IDs.
+// changeOwners changes the owners and groups of a volume's files, and records base as the volume's ID base.
 // Other containers may be changing the files meanwhile.
 func changeOwners(ctx context.Context, dir *safefs.Dir, base uint32, change func(id uint32) int) error {
 	err := dir.Walk(func(e safefs.Entry) error {
@@ -74,13 +74,13 @@ func changeOwner(dir *safefs.Dir, name string, info fs.FileInfo, change func(id 
 	return dir.Chmod(name, info.Mode()) // chown has removed these bits
 }
 
-// ownersAttribute is an attribute of a volume's folder with the base of the IDs that own its files:
+// ownersAttribute is an attribute of a volume's directory with the base of the IDs that own its files:
 // 0 if they are those that containers see. Containers can't change it.
 const ownersAttribute = "trusted.lattice.owners"
 
 // volumeBase returns the base of the IDs that own the files of a volume. Volumes without the
-// attribute are new, or from a version that only knew IDs below rangeSize: they have those of their
-// folder.
+// attribute are new, or from a version that only knew IDs below rangeSize: they use the IDs of their
+// directory.
 func volumeBase(dir *safefs.Dir) (uint32, error) {
 	f, err := dir.File()
 	if err != nil {
@@ -111,13 +111,13 @@ func setVolumeBase(dir *safefs.Dir, base uint32) error {
 	defer f.Close()
 	err = unix.Fsetxattr(int(f.Fd()), ownersAttribute, []byte(strconv.FormatUint(uint64(base), 10)), 0)
 	if errors.Is(err, unix.ENOTSUP) {
-		return nil // volumeBase then looks at the folder each time
+		return nil // volumeBase then looks at the directory each time
 	}
 	return os.NewSyscallError("setxattr", err)
 }
 
 // movedID returns the new owner of a file when the IDs in its volume move from one base to another.
-// If an earlier call was interrupted, it may have been changed already.
+// If an earlier call was interrupted, it may already have been changed.
 func movedID(id, from, to uint32) int {
 	switch {
 	case id >= firstID && id < highIDs:

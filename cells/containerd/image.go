@@ -53,46 +53,46 @@ func newImageCache() *imageCache {
 	return &imageCache{byName: map[string]*image{}, pulls: ratelimit.Slots[string]{PerKey: 1}, failures: map[string]failedPull{}}
 }
 
-func (s *imageCache) get(name string) *image {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.byName[name]
+func (c *imageCache) get(name string) *image {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.byName[name]
 }
 
 // failedSince returns the error of the last pull of name if it started after
 // asked, otherwise nil.
-func (s *imageCache) failedSince(name string, requested time.Time) error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if f := s.failures[name]; f.at.After(requested) {
+func (c *imageCache) failedSince(name string, requested time.Time) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if f := c.failures[name]; f.at.After(requested) {
 		return f.err
 	}
 	return nil
 }
 
 // recordFailure stores the error of a pull and when the pull started.
-func (s *imageCache) recordFailure(name string, begun time.Time, err error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.failures[name] = failedPull{err, begun}
+func (c *imageCache) recordFailure(name string, begun time.Time, err error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.failures[name] = failedPull{err, begun}
 }
 
 // evict removes an image, so that it is inspected again on the next use.
-func (s *imageCache) evict(name string) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	delete(s.byName, name)
+func (c *imageCache) evict(name string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	delete(c.byName, name)
 }
 
 // put adds an image to the cache.
-func (s *imageCache) put(i *image) *image {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	delete(s.failures, i.Name)
-	if old := s.byName[i.Name]; old != nil && old.parent == i.parent {
+func (c *imageCache) put(i *image) *image {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	delete(c.failures, i.Name)
+	if old := c.byName[i.Name]; old != nil && old.parent == i.parent {
 		i.files = old.files
 	}
-	s.byName[i.Name] = i
+	c.byName[i.Name] = i
 	return i
 }
 

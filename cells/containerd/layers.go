@@ -11,13 +11,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// layersDir is the folder with all snapshots of the overlayfs snapshotter.
+// layersDir is the directory with all snapshots of the overlayfs snapshotter.
 func (r *Runtime) layersDir() string {
 	return filepath.Join(r.cfg.Root, "io.containerd.snapshotter.v1.overlayfs", "snapshots")
 }
 
 // mappedLayersDir is where mapLayers mounts it for a container. Only the host's root may enter the
-// folder above: all images belong to the container's root here, and it may see the host's files.
+// directory above: all images belong to the container's root here, and it may see the host's files.
 func (r *Runtime) mappedLayersDir(guid string) string {
 	return filepath.Join(r.cfg.State, "layers", guid)
 }

@@ -17,7 +17,7 @@ import (
 )
 
 // Listeners implements cells.Runtime. It leaves out sockets that no process of the container has,
-// such as those of port forwards, and Unix sockets of containers that also have others.
+// such as port forwarding sockets, and Unix sockets of containers that also have others.
 func (r *Runtime) Listeners(_ context.Context, guid string) ([]app.Listener, error) {
 	pids, err := r.processes(guid)
 	if err != nil {
@@ -42,7 +42,7 @@ func (r *Runtime) Listeners(_ context.Context, guid string) ([]app.Listener, err
 	return []app.Listener{}, nil
 }
 
-// listenersOf returns those of the sockets that one of the processes has.
+// listenersOf returns the sockets that belong to one of the processes.
 func listenersOf(waiting []sockets.Socket, pids []int) []app.Listener {
 	inodes := map[string]bool{}
 	for _, s := range waiting {

@@ -17,7 +17,7 @@ import (
 	"lattice/cells/containerd"
 )
 
-// bin is the folder of the programs that the tests need, created by TestMain.
+// bin is the directory of the programs that the tests need, created by TestMain.
 var bin string
 
 func TestMain(m *testing.M) {
@@ -69,7 +69,7 @@ func runTests(m *testing.M) int {
 	return m.Run()
 }
 
-// config returns the configuration of an installation with new folders.
+// config returns the configuration of an installation with new directories.
 func config(t testing.TB) containerd.Config {
 	t.Helper()
 	state, err := os.MkdirTemp("/run", "lattice-")

@@ -73,7 +73,7 @@ func TestContainersAddNoMountsToHost(t *testing.T) {
 	}
 }
 
-// openRoots counts the root folders that this process has open.
+// openRoots counts the root directories that this process has open.
 func openRoots() (n int) {
 	files, _ := filepath.Glob("/proc/self/fd/*")
 	for _, f := range files {

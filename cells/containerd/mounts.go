@@ -18,7 +18,7 @@ import (
 	"lattice/internal/tarball"
 )
 
-// addMounts adds the folders that outlive the container. If the file system
+// addMounts adds the directories that outlive the container. If the file system
 // supports id-mapped mounts, files are stored with the user IDs seen inside the
 // container, so that the next container can use them although its host IDs may
 // differ. Otherwise the files are changed to the host IDs of this container.
@@ -44,7 +44,7 @@ func (r *Runtime) addMounts(ctx context.Context, spec *specs.Spec, s cells.Spec,
 	return nil
 }
 
-// supportsIDMap reports whether the folder's file system supports id-mapped
+// supportsIDMap reports whether the directory's file system supports id-mapped
 // mounts, by creating a detached one.
 func (r *Runtime) supportsIDMap(dir string) bool {
 	userns, err := r.newUserNamespace(idMappings(firstID))
@@ -65,7 +65,7 @@ func (r *Runtime) supportsIDMap(dir string) bool {
 // prepareVolume copies the image's content into an empty volume, and moves the
 // owners of its files to the ID range that starts with owner. Where the image has
 // nothing, a new volume belongs to the user of the container's process. With files
-// of the user, it has nothing of the image, like a folder mounted by Docker.
+// of the user, it has nothing of the image, like a directory mounted by Docker.
 func (r *Runtime) prepareVolume(ctx context.Context, guid string, img *image, m cells.Mount, u *user.ExecUser, owner uint32) error {
 	lock, _ := r.volumeLocks.LoadOrStore(m.Dir, &sync.Mutex{}) // other containers may use it, too
 	lock.(*sync.Mutex).Lock()
@@ -129,7 +129,7 @@ func stageContent(volume, content *safefs.Dir) error {
 	})
 }
 
-// giveToUser changes the owner of an empty folder that belongs to root.
+// giveToUser changes the owner of an empty directory that belongs to root.
 func giveToUser(dir *safefs.Dir, u *user.ExecUser) error {
 	base, err := volumeBase(dir)
 	if err != nil {
@@ -141,8 +141,8 @@ func giveToUser(dir *safefs.Dir, u *user.ExecUser) error {
 	return dir.Lchown(".", hostID(base, u.Uid), hostID(base, u.Gid))
 }
 
-// moveContent moves what was copied for a volume into its folder, if there is
-// anything. The folder itself must stay, because containers may have mounted it.
+// moveContent moves what was copied for a volume into its directory, if there is
+// anything. The directory itself must stay, because containers may have mounted it.
 func moveContent(dir *safefs.Dir) error {
 	staged := cells.VolumeContent(dir.Path("."))
 	from, err := safefs.Open(staged)

@@ -24,7 +24,7 @@ import (
 	"lattice/cells"
 )
 
-// bundledPrefix distinguishes bundled images from those of a registry.
+// bundledPrefix distinguishes bundled images from images pulled from a registry.
 const bundledPrefix = "bundled/"
 
 // Pull makes sure that the image is on the cell and unpacked. An image with a
@@ -189,8 +189,8 @@ func (r *Runtime) OpenLayer(ctx context.Context, dgst string) (io.ReadCloser, in
 // error. containerd would ignore the message.
 type registryTransport struct{ http.RoundTripper }
 
-func (a registryTransport) RoundTrip(r *http.Request) (*http.Response, error) {
-	resp, err := a.RoundTripper.RoundTrip(r)
+func (t registryTransport) RoundTrip(r *http.Request) (*http.Response, error) {
+	resp, err := t.RoundTripper.RoundTrip(r)
 	if err != nil || resp.StatusCode < http.StatusInternalServerError {
 		return resp, err
 	}
@@ -198,7 +198,7 @@ func (a registryTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 		resp.Body.Close()
 		again := r.Clone(r.Context())
 		again.Method = http.MethodGet
-		if resp, err = a.RoundTripper.RoundTrip(again); err != nil {
+		if resp, err = t.RoundTripper.RoundTrip(again); err != nil {
 			return nil, err
 		}
 	}

@@ -57,7 +57,7 @@ func (r *Runtime) readFile(ctx context.Context, guid, path string, most int64) (
 	return data, err
 }
 
-// bindMounts returns the host folders that were mounted into the container.
+// bindMounts returns the host directories that were mounted into the container.
 func (r *Runtime) bindMounts(ctx context.Context, guid string) ([]volume, error) {
 	c, err := r.client.ContainerService().Get(ctx, guid)
 	if errdefs.IsNotFound(err) {
@@ -107,7 +107,7 @@ func readInContainer(root *safefs.Dir, volumes []volume, path string, most int64
 			if info, err := dir.Lstat(name); err == nil {
 				size = max(size, info.Size())
 			}
-			return app.Invalid("%s has %d bytes, the limit is %d", path, size, most)
+			return app.Invalid("%s is too large: %d bytes (maximum %d)", path, size, most)
 		}
 		return err
 	})

@@ -24,7 +24,7 @@ func (r *Runtime) detachRootfs(guid string, pid uint32) error {
 // overlay waits until the whole disk is synced. If that were the container, its exit would be
 // noticed that much later.
 func (r *Runtime) pinRootfs(guid string, pid uint32) {
-	if root, err := openRoot(int(pid)); err == nil { // else it has ended
+	if root, err := openRoot(int(pid)); err == nil { // otherwise it has ended
 		r.pinnedRoots.Store(guid, root)
 	}
 }
@@ -36,7 +36,7 @@ func (r *Runtime) unpinRootfs(guid string) {
 	}
 }
 
-// openRoot opens the root folder of a process, but not for reading.
+// openRoot opens the root directory of a process, but not for reading.
 func openRoot(pid int) (*os.File, error) {
 	return os.OpenFile(fmt.Sprintf("/proc/%d/root", pid), unix.O_PATH, 0)
 }

@@ -39,11 +39,11 @@ import (
 	tasksapi "github.com/containerd/containerd/api/services/tasks/v1"
 )
 
-// maxSocketDir is the longest path that containerd accepts for the folder of
+// maxSocketDir is the longest path that containerd accepts for the directory of
 // the shims' sockets, because a socket path is limited to 108 bytes.
 const maxSocketDir = 42
 
-// sharedState contains the state folders of the installations on this host.
+// sharedState contains the state directories of the installations on this host.
 const sharedState = "/run/lattice"
 
 // A server is containerd's server inside this process. It initializes the
@@ -85,7 +85,7 @@ func startServer(ctx context.Context, root, state string, log *slog.Logger) (_ *
 		return nil, fmt.Errorf("the path of directory %s is too long for the sockets in it: use one with at most %d characters",
 			state, maxSocketDir-2)
 	}
-	// Without a timeout, a second process with the same folders would wait
+	// Without a timeout, a second process with the same directories would wait
 	// forever.
 	timeout.Set("io.containerd.timeout.bolt.open", 2*time.Second)
 
@@ -120,8 +120,8 @@ func (s *server) shimAddress(id string) (string, error) {
 	return shim.CreateSocketAddress(ctx, s.shimSockets, s.address, id, false)
 }
 
-// openToUsers creates the folder state, and lets all users traverse it: the users
-// of containers must reach their root file system there. Of the folders above,
+// openToUsers creates the directory state, and lets all users traverse it: the users
+// of containers must reach their root file system there. Of the directories above,
 // it changes only own, and those that it creates.
 func openToUsers(state, own string) error {
 	for _, dir := range parents(state) {
@@ -148,7 +148,7 @@ func openToUsers(state, own string) error {
 	return nil
 }
 
-// parents returns the absolute path dir and the folders above it, the outermost
+// parents returns the absolute path dir and the directories above it, the outermost
 // first.
 func parents(dir string) []string {
 	if dir == filepath.Dir(dir) {

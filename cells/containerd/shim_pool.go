@@ -72,7 +72,7 @@ type sharedShim struct {
 }
 
 // openShimPool prepares dir for the shims, which look there for a FIFO to log to,
-// and for a link to the folder of their sockets.
+// and for a link to the directory of their sockets.
 func openShimPool(s *server, program, dir string) (*shimPool, error) {
 	fifo := filepath.Join(dir, "log")
 	for _, err := range []error{os.Mkdir(dir, 0o700), os.Symlink(s.shimSockets, filepath.Join(dir, "s")), unix.Mkfifo(fifo, 0o600)} {
@@ -135,7 +135,7 @@ func (p *shimPool) scheduleSpare() {
 	p.refill = time.AfterFunc(spareDelay, func() {
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		if p.refill != nil { // else stopSpare came too late for the timer
+		if p.refill != nil { // otherwise stopSpare came too late for the timer
 			p.startSpare()
 		}
 	})
@@ -247,7 +247,7 @@ func (p *shimPool) shimOf(name string) (s *sharedShim, err error) {
 	return s, nil
 }
 
-// startShim doesn't wait until the shim is ready: its socket is open already.
+// startShim doesn't wait until the shim is ready: its socket is already open.
 func (p *shimPool) startShim() (*sharedShim, error) {
 	id := app.NewGUID()
 	address, err := p.server.shimAddress(id)

@@ -18,7 +18,7 @@ const (
 	native    = "native" // copies files; works everywhere
 )
 
-// pickSnapshotter returns overlayfs if it works in our folder, with id-mapped
+// pickSnapshotter returns overlayfs if it works in our directory, with id-mapped
 // mounts, otherwise native.
 func (r *Runtime) pickSnapshotter(ctx context.Context) (string, error) {
 	caps, err := r.client.GetSnapshotterCapabilities(ctx, overlayfs)
@@ -29,7 +29,7 @@ func (r *Runtime) pickSnapshotter(ctx context.Context) (string, error) {
 		err = errors.New("overlayfs does not support this file system")
 	}
 	if err == nil && r.server != nil {
-		// containerd only tested another folder.
+		// containerd only tested another directory.
 		err = errors.Join(overlayutils.Supported(r.cfg.Root), r.testIDMap(r.cfg.Root))
 	}
 	if err == nil || errors.Is(err, syscall.ENOSPC) { // a full disk says nothing about it

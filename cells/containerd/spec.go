@@ -238,7 +238,7 @@ func (r *Runtime) baseMounts(s cells.Spec, vols []volume) []specs.Mount {
 	return out
 }
 
-// hasProgram reports whether a program of ours is mounted in the container.
+// hasProgram reports whether one of our programs is mounted in the container.
 func hasProgram(s *specs.Spec, path string) bool {
 	return slices.ContainsFunc(s.Mounts, func(m specs.Mount) bool { return m.Destination == path })
 }

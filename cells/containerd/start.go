@@ -126,8 +126,8 @@ func (r *Runtime) Start(ctx context.Context, s cells.Spec) (err error) {
 // wrapped error.
 type maybeStarted struct{ error }
 
-func (e maybeStarted) Unwrap() error        { return e.error }
-func (e maybeStarted) Is(target error) bool { return target == cells.ErrMaybeStarted }
+func (m maybeStarted) Unwrap() error        { return m.error }
+func (m maybeStarted) Is(target error) bool { return target == cells.ErrMaybeStarted }
 
 // hostIDBase returns the host ID of the container's root. A privileged
 // container also has a range of IDs, but doesn't use it.
@@ -188,7 +188,7 @@ func (r *Runtime) createContainer(
 	if err != nil {
 		return nil, nil, fmt.Errorf("describe container %s: %w", s.GUID, err)
 	}
-	slices.SortStableFunc(spec.Mounts, func(a, b specs.Mount) int { // else an outer one would hide those in it
+	slices.SortStableFunc(spec.Mounts, func(a, b specs.Mount) int { // otherwise an outer one would hide those in it
 		return cmp.Compare(strings.Count(a.Destination, "/"), strings.Count(b.Destination, "/"))
 	})
 	record, err := r.containerRecord(s, spec, ids)

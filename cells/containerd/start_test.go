@@ -71,7 +71,7 @@ func describe(
 	return d
 }
 
-// output returns the container's stdout as soon as it ends with end.
+// outputReader returns the container's stdout as soon as it ends with end.
 func outputReader(t *testing.T, cfg containerd.Config, guid, end string) string {
 	t.Helper()
 	var text string
@@ -210,7 +210,7 @@ func TestInside(t *testing.T) {
 	}
 	for line := range strings.Lines(d.Hosts) {
 		if f := strings.Fields(line); slices.Contains(f, "localhost") && f[0] != "127.0.0.1" {
-			t.Errorf("localhost leads to %s, where hardly any program listens", f[0])
+			t.Errorf("localhost resolves to %s, where hardly any program listens", f[0])
 		}
 	}
 	for _, want := range []string{"PORT=8080", "X=a b"} {
@@ -224,7 +224,7 @@ func TestInside(t *testing.T) {
 		}
 	}
 	if f := strings.Fields(d.UIDMap); len(f) < 3 || f[0] != "0" || f[1] == "0" || f[2] != "65536" {
-		t.Errorf("uid_map is %q, want a range of its own", d.UIDMap)
+		t.Errorf("uid_map is %q, want its own range", d.UIDMap)
 	}
 	if d.Owners["/tmp"] != "0:0 dtrwxrwxrwx" || d.Owners["/etc/hosts"] != "0:0 -rw-r--r--" {
 		t.Errorf("owners are %v", d.Owners)

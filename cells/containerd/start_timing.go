@@ -21,12 +21,12 @@ func newStartTiming(log *slog.Logger, s cells.Spec) *startTiming {
 }
 
 // mark records that the named step has ended now.
-func (p *startTiming) mark(name string) {
+func (t *startTiming) mark(name string) {
 	now := time.Now()
-	p.args = append(p.args, slog.Duration(name, now.Sub(p.last)))
-	p.last = now
+	t.args = append(t.args, slog.Duration(name, now.Sub(t.last)))
+	t.last = now
 }
 
-func (p *startTiming) log() {
-	p.logger.Debug("container started", "took", p.last.Sub(p.begin), slog.Group("phases", p.args...))
+func (t *startTiming) log() {
+	t.logger.Debug("container started", "took", t.last.Sub(t.begin), slog.Group("phases", t.args...))
 }

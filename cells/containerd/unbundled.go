@@ -11,7 +11,7 @@ import (
 )
 
 // Unpack finds the programs if lattice was built without the tag "bundle": next
-// to its own binary, or on PATH. It returns a subfolder of dir with links to
+// to its own binary, or on PATH. It returns a subdirectory of dir with links to
 // them.
 func Unpack(dir string) (bin string, err error) {
 	self, err := os.Executable()

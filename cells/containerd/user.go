@@ -58,7 +58,8 @@ func (r *Runtime) resolveUser(ctx context.Context, guid string, img *image, spec
 	}
 	groups, err := user.GetAdditionalGroups(more, bytes.NewReader(f.group))
 	if err != nil {
-		return nil, &commandError{fmt.Sprintf("the groups %s are not all in the image's /etc/group, or numbers", strings.Join(more, ", ")), err}
+		return nil, &commandError{fmt.Sprintf("groups %s: each must be a number or in the image's /etc/group",
+			strings.Join(more, ", ")), err}
 	}
 	u.Sgids = append(u.Sgids, groups...)
 	return u, nil

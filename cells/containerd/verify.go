@@ -25,7 +25,7 @@ import (
 )
 
 // containerd keeps one copy of each blob, and of each unpacked layer, for all images. It takes an image's word for
-// the digests of both, and skips whatever it has already. So an image could get the content of another project's by
+// the digests of both, and skips whatever it already has. So an image could get the content of another project's by
 // naming its digests. This file makes each image prove that it has what it names.
 
 // labelUnverified is on an image from its pull until verify has accepted it. Such an image counts as missing.
@@ -88,7 +88,7 @@ func limitManifests(store content.Store, h imagestore.Handler) imagestore.Handle
 }
 
 // separateDownloads wraps containerd's image handlers to name each download after the registry of an image. Downloads with
-// the same name wait for each other and continue each other's data, so one user's registry could stall or spoil any layer.
+// the same name wait for each other and continue each other's data, so one user's registry could stall or corrupt any layer.
 func separateDownloads(image string, h imagestore.Handler) imagestore.Handler {
 	registry, _, _ := strings.Cut(image, "/")
 	return imagestore.HandlerFunc(func(ctx context.Context, d ocispec.Descriptor) ([]ocispec.Descriptor, error) {
@@ -124,7 +124,7 @@ func (r *Runtime) verify(ctx context.Context, img client.Image, from *brainResol
 			return fmt.Errorf("read the layer %s: %w", d.Digest, err)
 		}
 		if got != diffIDs[i] {
-			return fmt.Errorf("the layer %s is not the one that its configuration lists", d.Digest)
+			return fmt.Errorf("layer %s doesn't match the image's configuration", d.Digest)
 		}
 	}
 	_, err = r.client.ImageService().Update(ctx, imagestore.Image{Name: img.Name()}, "labels."+labelUnverified)

@@ -104,7 +104,7 @@ func mergeFiles(
 	})
 }
 
-// eachFile calls do for all files, links and folders below the top folder of a
+// eachFile calls do for all files, links and directories below the top directory of a
 // stream.
 func eachFile(open func() (io.ReadCloser, error), do func(name string, h *tar.Header, content io.Reader) error) error {
 	from, err := open()
@@ -185,12 +185,12 @@ func stateInVolume(ctx context.Context, volume *safefs.Dir, name string) string 
 }
 
 // writeToVolume writes a file in one step, because other containers may be
-// using the volume. It belongs to whom the replaced file belongs to, or else the
-// folder.
+// using the volume. Its owner is the owner of the replaced file, or else of the
+// directory.
 func writeToVolume(volume *safefs.Dir, name string, h *tar.Header, content io.Reader) error {
 	mode := h.FileInfo().Mode()
 	dir := path.Dir(name)
-	if err := makeFolders(volume, dir); err != nil {
+	if err := makeDirs(volume, dir); err != nil {
 		return err
 	}
 	like, err := volume.Lstat(name)
@@ -226,14 +226,14 @@ func writeToVolume(volume *safefs.Dir, name string, h *tar.Header, content io.Re
 	return err
 }
 
-// makeFolders creates a folder that the app has deleted, with its parents. They
-// belong to whom the folder around them belongs to.
-func makeFolders(volume *safefs.Dir, dir string) error {
+// makeDirs creates a directory that the app has deleted, with its parents. They
+// belong to whom the directory around them belongs to.
+func makeDirs(volume *safefs.Dir, dir string) error {
 	if _, err := volume.Stat(dir); !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	parent := path.Dir(dir)
-	if err := makeFolders(volume, parent); err != nil {
+	if err := makeDirs(volume, parent); err != nil {
 		return err
 	}
 	around, err := volume.Stat(parent)

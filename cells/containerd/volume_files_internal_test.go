@@ -37,7 +37,7 @@ func TestMergeFile(t *testing.T) {
 	}
 }
 
-// merge copies a folder to a volume and returns what the next call needs, and the conflicts.
+// merge copies a directory to a volume and returns what the next call needs, and the conflicts.
 func merge(t *testing.T, from, volume string, base map[string]string) (map[string]string, []string) {
 	t.Helper()
 	root, err := safefs.Open(volume)

@@ -22,11 +22,11 @@ import (
 
 // Brain is the part of the brain's API that a Server uses.
 type Brain interface {
-	// Sessions calls fn with all sessions that wait for the cell: once
+	// WatchPendingSessions calls fn with all sessions that wait for the cell: once
 	// immediately, then on every change, until ctx is done or the connection
 	// breaks.
 	WatchPendingSessions(ctx context.Context, cell string, fn func([]app.PendingSession) error) error
-	// Attend connects to a session. It returns app.ErrNotFound if the client is
+	// ConnectSession connects to a session. It returns app.ErrNotFound if the client is
 	// gone.
 	ConnectSession(ctx context.Context, cell, id string) (app.SessionConn, error)
 }

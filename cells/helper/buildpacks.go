@@ -52,7 +52,7 @@ func runBuildpacks(ctx context.Context) (out app.BuildResult, err error) {
 		return out, err
 	}
 	if _, err := os.Stat(creator); err != nil {
-		return out, fmt.Errorf("the image %s is not a builder: it has no %s", order.Builder, creator)
+		return out, fmt.Errorf("image %s is not a builder: it has no %s", order.Builder, creator)
 	}
 	if err := forwardRegistry(ctx); err != nil {
 		return out, err
@@ -121,7 +121,7 @@ func creatorArgs(b app.Build) ([]string, error) {
 	return append(args, name), nil
 }
 
-// writeLifecycleFiles creates the folders and files that the lifecycle reads.
+// writeLifecycleFiles creates the directories and files that the lifecycle reads.
 func writeLifecycleFiles(b app.Build, o buildcontext.Owner) error {
 	for _, dir := range []string{"/layers", "/platform/env"} {
 		if err := os.MkdirAll(dir, 0o755); err != nil {
@@ -160,7 +160,7 @@ func orderFile(dir string, packs []string) (string, error) {
 			return "", err
 		}
 		if version == "" && len(entries) != 1 {
-			return "", fmt.Errorf("the builder has %d versions of the buildpack %s: choose one with %[2]s@VERSION", len(entries), id)
+			return "", fmt.Errorf("the builder has %d versions of buildpack %s: choose one with %[2]s@VERSION", len(entries), id)
 		}
 		if version == "" {
 			version = entries[0].Name()

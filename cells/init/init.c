@@ -40,7 +40,7 @@
 enum { FAILED = 1, USAGE = 2, NOT_EXECUTABLE = 126, NOT_FOUND = 127 };
 
 static pid_t app;
-static int stop_signal; // that the processes get which are left when the app has ended; 0: none, they are killed with the container
+static int stop_signal; // sent to processes that outlive the app; if 0, they are killed with the container
 
 static int failed(const char *what) {
 	dprintf(2, "lattice-init: %s: %s\n", what, strerror(errno));

@@ -52,58 +52,58 @@ func NewClient(brain http.RoundTripper, t PeerTLS, log *slog.Logger) *Client {
 var layerPath = regexp.MustCompile(`^/v2/.+/blobs/(sha256:[0-9a-f]{64})$`)
 
 // RoundTrip sends the request to the brain, or to a cell that the brain names.
-func (t *Client) RoundTrip(req *http.Request) (*http.Response, error) {
+func (c *Client) RoundTrip(req *http.Request) (*http.Response, error) {
 	m := layerPath.FindStringSubmatch(req.URL.Path)
-	if m == nil || req.Method != http.MethodGet || req.Header.Get("Range") != "" || !t.firstRequest(m[1]) {
-		return t.Brain.RoundTrip(req)
+	if m == nil || req.Method != http.MethodGet || req.Header.Get("Range") != "" || !c.firstRequest(m[1]) {
+		return c.Brain.RoundTrip(req)
 	}
 	ask := req.Clone(req.Context())
 	ask.Header.Set(app.LayerPeersHeader, "take")
-	resp, err := t.Brain.RoundTrip(ask)
+	resp, err := c.Brain.RoundTrip(ask)
 	if err != nil || resp.StatusCode != http.StatusSeeOther {
 		return resp, err
 	}
 	places := strings.Split(resp.Header.Get(app.LayerPeersHeader), ",")
 	resp.Body.Close()
 	for _, place := range places[:min(maxPeers, len(places))] {
-		got, err := t.fetchFromPeer(req.Context(), place, m[1])
+		got, err := c.fetchFromPeer(req.Context(), place, m[1])
 		if err == nil {
-			t.log.Debug("downloading a layer from another cell", "addr", place, "digest", m[1])
+			c.log.Debug("downloading a layer from another cell", "addr", place, "digest", m[1])
 			got.Request = req
 			return got, nil
 		}
 		if req.Context().Err() != nil {
 			return nil, req.Context().Err()
 		}
-		t.log.Debug("can't download a layer from another cell", "addr", place, "err", err)
+		c.log.Debug("can't download a layer from another cell", "addr", place, "err", err)
 	}
-	return t.Brain.RoundTrip(req)
+	return c.Brain.RoundTrip(req)
 }
 
 // firstRequest reports whether the layer was not requested recently.
-func (t *Client) firstRequest(digest string) bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
+func (c *Client) firstRequest(digest string) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	now := time.Now()
-	if now.Sub(t.requested[digest]) < peerRetryDelay {
+	if now.Sub(c.requested[digest]) < peerRetryDelay {
 		return false
 	}
-	if len(t.requested) >= maxRequested {
-		clear(t.requested)
+	if len(c.requested) >= maxRequested {
+		clear(c.requested)
 	}
-	t.requested[digest] = now
+	c.requested[digest] = now
 	return true
 }
 
 // fetchFromPeer requests a layer from a cell.
-func (t *Client) fetchFromPeer(ctx context.Context, place, digest string) (*http.Response, error) {
+func (c *Client) fetchFromPeer(ctx context.Context, place, digest string) (*http.Response, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "https://"+place+app.LayersPath+digest, nil)
 	if err != nil {
 		cancel()
 		return nil, err
 	}
-	resp, err := t.peers.RoundTrip(req)
+	resp, err := c.peers.RoundTrip(req)
 	if err == nil && (resp.StatusCode != http.StatusOK || resp.ContentLength < 0) {
 		resp.Body.Close()
 		err = errors.New(resp.Status)
@@ -124,17 +124,17 @@ type stallReader struct {
 	cancel context.CancelFunc
 }
 
-func (w *stallReader) Read(b []byte) (int, error) {
-	w.timer.Reset(stallTimeout)
-	n, err := w.ReadCloser.Read(b)
+func (r *stallReader) Read(b []byte) (int, error) {
+	r.timer.Reset(stallTimeout)
+	n, err := r.ReadCloser.Read(b)
 	if err != nil && !errors.Is(err, io.EOF) {
 		err = io.ErrUnexpectedEOF
 	}
 	return n, err
 }
 
-func (w *stallReader) Close() error {
-	w.timer.Stop()
-	w.cancel()
-	return w.ReadCloser.Close()
+func (r *stallReader) Close() error {
+	r.timer.Stop()
+	r.cancel()
+	return r.ReadCloser.Close()
 }

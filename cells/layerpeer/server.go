@@ -37,24 +37,24 @@ type Server struct {
 func NewServer(s Store, t PeerTLS) *Server { return &Server{s, t, make(chan struct{}, maxTransfers)} }
 
 // TLSConfig returns the configuration that the server must be used with.
-func (g *Server) TLSConfig() *tls.Config { return g.tls.config() }
+func (s *Server) TLSConfig() *tls.Config { return s.tls.config() }
 
 var digestPattern = regexp.MustCompile(`^sha256:[0-9a-f]{64}$`)
 
-func (g *Server) ServeHTTP(w http.ResponseWriter, req *http.Request) {
+func (s *Server) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	digest, ok := strings.CutPrefix(req.URL.Path, app.LayersPath)
 	if req.Method != http.MethodGet || !ok || !digestPattern.MatchString(digest) {
 		http.NotFound(w, req)
 		return
 	}
 	select {
-	case g.slots <- struct{}{}:
-		defer func() { <-g.slots }()
+	case s.slots <- struct{}{}:
+		defer func() { <-s.slots }()
 	default:
 		http.Error(w, "too many transfers, try another cell", http.StatusServiceUnavailable)
 		return
 	}
-	r, size, err := g.store.OpenLayer(req.Context(), digest)
+	r, size, err := s.store.OpenLayer(req.Context(), digest)
 	if errors.Is(err, app.ErrNotFound) {
 		http.NotFound(w, req)
 		return
@@ -83,10 +83,10 @@ type deadlineWriter struct {
 	ctl *http.ResponseController
 }
 
-func (p deadlineWriter) Write(b []byte) (n int, err error) {
-	if err := p.ctl.SetWriteDeadline(time.Now().Add(writeTimeout)); err != nil {
+func (w deadlineWriter) Write(b []byte) (n int, err error) {
+	if err := w.ctl.SetWriteDeadline(time.Now().Add(writeTimeout)); err != nil {
 		return 0, err
 	}
-	err = tlsbuffer.Coalesce(p.req, func() error { n, err = p.ResponseWriter.Write(b); return err })
+	err = tlsbuffer.Coalesce(w.req, func() error { n, err = w.ResponseWriter.Write(b); return err })
 	return n, err
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/fsnotify/fsnotify"
 )
 
-// A dirWatcher detects changes in the subfolders of root. It always drains the
+// A dirWatcher detects changes in the subdirectories of root. It always drains the
 // kernel's event queue; if the queue overflows anyway, it reports that anything
 // may have changed.
 type dirWatcher struct {
@@ -58,10 +58,10 @@ func (w *dirWatcher) run(ctx context.Context) {
 	}
 }
 
-// add starts watching a subfolder.
+// add starts watching a subdirectory.
 func (w *dirWatcher) add(name string) error { return w.fs.Add(filepath.Join(w.root, name)) }
 
-// mark records a change in a subfolder, or in all of them.
+// mark records a change in a subdirectory, or in all of them.
 func (w *dirWatcher) mark(name string, all bool) {
 	w.mu.Lock()
 	if all {
@@ -73,7 +73,7 @@ func (w *dirWatcher) mark(name string, all bool) {
 	w.wake.Notify()
 }
 
-// changes returns the subfolders that may have changed since the last call. all
+// changes returns the subdirectories that may have changed since the last call. all
 // means that any of them may have.
 func (w *dirWatcher) changes() (names map[string]bool, all bool) {
 	w.mu.Lock()

@@ -2,7 +2,7 @@
 // to the brain. The disk space is limited; lines stay there until the brain has
 // them.
 //
-// Each log has its own folder, named by its GUID:
+// Each log has its own directory, named by its GUID:
 //
 //	LOGROOT/GUID/meta                       owner and size limit of the log
 //	LOGROOT/GUID/00000000000000000001.log   segment whose first line has Seq 1

@@ -38,7 +38,7 @@ func (s *shipperState) housekeep(now time.Time) {
 	}
 }
 
-// checkDir handles a change in a folder.
+// checkDir handles a change in a directory.
 func (s *shipperState) checkDir(name string) {
 	if t, ok := s.logs[name]; ok {
 		s.enqueue(t)
@@ -68,7 +68,7 @@ func (s *shipperState) checkDir(name string) {
 	s.enqueue(t)
 }
 
-// scanAll checks every folder in Root.
+// scanAll checks every directory in Root.
 func (s *shipperState) scanAll() {
 	entries, err := os.ReadDir(s.Root)
 	if err != nil {

@@ -11,7 +11,7 @@ import (
 )
 
 // A LineWriter splits a stream of bytes into lines and appends them to a log.
-// Lines end with \n or \r\n. Lines longer than app.MaxLine are split between
+// Lines end with \n or \r\n. Lines longer than app.MaxLogPieceBytes are split between
 // two characters. It is not safe for concurrent use, but different LineWriters
 // of the same Writer are.
 type LineWriter struct {
@@ -67,7 +67,7 @@ func (l *LineWriter) add(at time.Time, s string, partial bool) {
 	l.w.add(app.LogLine{At: at, Stream: l.stream, Source: l.source, Text: s, Partial: partial})
 }
 
-// splitIndex returns where to split s, which is longer than app.MaxLine,
+// splitIndex returns where to split s, which is longer than app.MaxLogPieceBytes,
 // without breaking a character.
 func splitIndex(s string) int {
 	for i := app.MaxLogPieceBytes; i > app.MaxLogPieceBytes-utf8.UTFMax; i-- {

@@ -19,7 +19,7 @@ import (
 type ID struct {
 	App   string
 	Index int
-	GUID  string // name of the folder; never reused
+	GUID  string // name of the directory; never reused
 }
 
 // Size limits of one log on disk, in bytes.
@@ -62,7 +62,7 @@ func (m meta) write(dir string) error {
 	return atomicfile.WriteFileNoSync(filepath.Join(dir, metaName), data)
 }
 
-// ensure creates or updates the meta file. It fails if the folder belongs to
+// ensure creates or updates the meta file. It fails if the directory belongs to
 // another log.
 func (m meta) ensure(dir string) error {
 	if m.GUID != filepath.Base(dir) {

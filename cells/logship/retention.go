@@ -47,7 +47,7 @@ func (e endedLog) isEventLog() bool { return strings.Contains(e.GUID, ".") }
 
 // selectLogs returns the logs to delete, and those to truncate: undelivered
 // logs for which there is not enough space.
-func (k Retention) selectLogs(logs []endedLog, now time.Time) (remove, empty []endedLog) {
+func (r Retention) selectLogs(logs []endedLog, now time.Time) (remove, empty []endedLog) {
 	type group struct {
 		app    string
 		index  int
@@ -63,8 +63,8 @@ func (k Retention) selectLogs(logs []endedLog, now time.Time) (remove, empty []e
 		g := group{e.App, e.Index, e.isEventLog()}
 		have[g]++
 		age := now.Sub(e.lastWrite)
-		switch fits := total+e.bytes <= k.Bytes; {
-		case e.delivered && (!fits || age > k.Age || have[g] > k.PerInstance || k.Logs > 0 && kept >= k.Logs), age > maxUndeliveredAge:
+		switch fits := total+e.bytes <= r.Bytes; {
+		case e.delivered && (!fits || age > r.Age || have[g] > r.PerInstance || r.Logs > 0 && kept >= r.Logs), age > maxUndeliveredAge:
 			remove = append(remove, e)
 		case !fits && e.bytes > maxNoticeBytes:
 			empty = append(empty, e)
@@ -151,7 +151,7 @@ func truncateAfter(dir string, after uint64, why string) (uint64, error) {
 	return last - after, nil
 }
 
-// removeUnknownDir deletes a folder that is not a log and hasn't changed for a
+// removeUnknownDir deletes a directory that is not a log and hasn't changed for a
 // long time.
 func removeUnknownDir(dir string, now time.Time) error {
 	info, err := os.Stat(dir)

@@ -25,9 +25,9 @@ type shipperState struct {
 	watcher     *dirWatcher
 	logs        map[string]*tail // by GUID
 	queue       []*tail          // logs that may have unread lines
-	unknownDirs map[string]bool  // folders that are not logs, or not yet
+	unknownDirs map[string]bool  // directories that are not logs, or not yet
 
-	nextScan  time.Time // when to check all folders
+	nextScan  time.Time // when to check all directories
 	nextPoll  time.Time // when to check the logs that can't be watched
 	nextPrune time.Time // when to delete old logs
 }
@@ -36,7 +36,7 @@ type shipperState struct {
 type tail struct {
 	reader   *Reader
 	queued   bool
-	removed  bool      // the folder was deleted
+	removed  bool      // the directory was deleted
 	watched  bool      // false: polled every second
 	synced   bool      // the reader's position matches the sink
 	cursor   uint64    // last Seq that the sink confirmed

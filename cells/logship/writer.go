@@ -40,7 +40,7 @@ type Writer struct {
 	dropReason error  // last reason for dropping lines
 }
 
-// Open opens the log of id in the folder dir, and creates it if necessary. The
+// Open opens the log of id in the directory dir, and creates it if necessary. The
 // last part of dir must be the GUID. An incomplete last line is cut off. The
 // log never gets larger than limit bytes: 0 means DefaultLimit, and MinLimit is
 // the minimum. If the log is already open, Open returns app.ErrConflict.

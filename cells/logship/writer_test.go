@@ -46,7 +46,7 @@ func inOrder(t testing.TB, after uint64, lines []app.LogLine) {
 
 func TestLineWriter(t *testing.T) {
 	long := strings.Repeat("x", app.MaxLogPieceBytes)
-	euros := strings.Repeat("€", app.MaxLogPieceBytes/3+1) // app.MaxLine is a multiple of 3
+	euros := strings.Repeat("€", app.MaxLogPieceBytes/3+1) // app.MaxLogPieceBytes is a multiple of 3
 	cases := map[string]struct {
 		in   []string
 		want []string

@@ -76,7 +76,7 @@ type upstream struct {
 	networks []string // by which it may be asked, in order: udp, tcp or both
 }
 
-// ownServers returns those of the servers that a container has chosen which it could also ask itself: we ask
+// ownServers returns the servers that a container has chosen, limited to the ones it could query itself, since we query them
 // with the rights of the host. chosen is false if it uses the host's, which those without egress can't.
 func (t *table) ownServers(from netip.Addr) (servers []upstream, chosen bool) {
 	name, project, _ := strings.Cut(t.config.Containers[from], ".")

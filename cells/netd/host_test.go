@@ -40,7 +40,7 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// A machine is a process with a network and a resolv.conf of its own: a cell,
+// A machine is a process with its own network and resolv.conf: a cell,
 // or a container.
 type machine struct {
 	t   testing.TB

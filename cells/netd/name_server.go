@@ -274,7 +274,7 @@ func (t *table) answer(from netip.Addr, q *dns.Msg) (reply *dns.Msg, ours bool) 
 	return reply, true
 }
 
-// isRouted reports whether a name leads to the router. What else is known of
+// isRouted reports whether a name resolves to the router. What else is known of
 // such names, such as mail servers, is resolved as on the host.
 func (t *table) isRouted(who asker, name string, kind uint16) bool {
 	switch kind {

@@ -361,7 +361,7 @@ func TestForwardsToTheHostsResolver(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := box.lookup(programs["glibc"], "example.com"); got != "198.51.100.2" {
-		t.Errorf("a container with a server of its own finds %q", got)
+		t.Errorf("a container with its own server finds %q", got)
 	}
 	if n := len(strings.Fields(box.lookup(programs["glibc"], "many.example.com"))); n != 200 {
 		t.Errorf("found %d addresses, want 200, by TCP", n)

@@ -29,7 +29,7 @@ func scopesOf(s *cells.Service) []scope {
 	return all
 }
 
-// newNames indexes the apps. A name that several apps of a network have leads to
+// newNames indexes the apps. A name that several apps of a network share resolves to
 // all of them. So does an alias, unless it is the name of another app.
 func newNames(c *control.Config) names {
 	n := names{}
@@ -62,7 +62,7 @@ func isNamed(s *cells.Service, name string) bool {
 	return own == name
 }
 
-// An asker is who asks for a name.
+// An asker is the client that looks up a name.
 type asker struct {
 	client   string   // as in cells.Service.Clients; "": unknown
 	project  string   // "": none, so there are no apps
@@ -113,7 +113,7 @@ type aliasRule bool
 
 const withAliases, withoutAliases aliasRule = true, false
 
-// has reports whether an app has the name, whoever may connect to it. Others are
+// has reports whether an app has the name, regardless of who may connect to it. Others are
 // told that there is none, and never sent to a host of the internet instead.
 func (n names) has(name string) bool {
 	_, exists := n.lookupFull(asker{host: true}, name, withoutAliases)

@@ -230,7 +230,7 @@ func (t *tunnel) unreachable() *netlink.Route {
 // fitMTU sets the largest MTU that fits through the links to all peers, as far
 // as the kernel knows them. What it has learnt of narrow links further along is
 // kept until a link or peer changes, although the kernel forgets it: each time
-// it is learnt anew, TCP stands still.
+// it is relearned, TCP stalls.
 func (t *tunnel) fitMTU() error {
 	mtu, linkMTU := maxMTU-overhead6, maxMTU
 	for _, p := range t.peers {

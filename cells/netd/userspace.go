@@ -11,7 +11,7 @@ import (
 	"golang.zx2c4.com/wireguard/tun"
 )
 
-// startUserspace starts wireguard-go on a new TUN device, or on that of the
+// startUserspace starts wireguard-go on a new TUN device, or on the device of the
 // previous version. It is configured like the kernel's WireGuard, by wgctrl,
 // through a socket that wg(8) knows as well.
 func (t *tunnel) startUserspace(name string) error {
@@ -50,7 +50,7 @@ func (t *tunnel) startUserspace(name string) error {
 	t.stop = func() {
 		ln.Close()
 		wg.Close()
-		_ = os.Remove("/run/wireguard") // the socket's folder, unless others use it
+		_ = os.Remove("/run/wireguard") // the socket's directory, unless others use it
 	}
 	return nil
 }

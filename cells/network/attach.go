@@ -87,7 +87,7 @@ func (n *Network) connect(l cells.Lease, pid int) error {
 	}
 	defer ns.Close()
 	if info, err := ns.Stat(); err != nil || os.SameFile(info, n.hostNetNS) {
-		return errors.Join(err, fmt.Errorf("process %d has no network namespace of its own", pid))
+		return errors.Join(err, fmt.Errorf("process %d is not in a separate network namespace", pid))
 	}
 	in, err := netlinkIn(ns)
 	if err != nil {

@@ -2,8 +2,8 @@
 // (IPAM), routed veth pairs, port forwarding, and outbound NAT. It uses netlink
 // and nftables directly and needs no helper programs.
 //
-// Each container has a link of its own to the host. Its address is a /32 and its
-// default route leads to 169.254.1.1, so all packets pass the host's routes and
+// Each container has its own link to the host. Its address is a /32 and its
+// default route points to 169.254.1.1, so all packets pass the host's routes and
 // nftables rules, also those between two containers. The host uses the first
 // address of the subnet to connect to containers; it is on lo.
 //
@@ -20,9 +20,9 @@
 // port, or through a TCP proxy in this process, which also keeps other programs
 // from using the port. The proxy handles connections from loopback. It handles
 // all connections while another firewall on the host drops forwarded packets,
-// since no rule of ours can override that.
+// since none of our rules can override that.
 //
-// Everything in the kernel outlives the process. The rest, who has which
+// Everything in the kernel outlives the process. The rest, such as who has which
 // address and port, is restored by Restore.
 //
 // Start reading at Network.Reserve and Network.Attach.

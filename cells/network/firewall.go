@@ -19,29 +19,29 @@ type firewallConflict struct {
 	legacy               bool // iptables-legacy, whose rules are invisible to nft
 }
 
-func (b firewallConflict) String() string {
-	if b.legacy {
+func (c firewallConflict) String() string {
+	if c.legacy {
 		return "chain FORWARD of iptables-legacy"
 	}
-	return fmt.Sprintf("chain %s of nftables table %s %s", b.chain, b.family, b.table)
+	return fmt.Sprintf("chain %s of nftables table %s %s", c.chain, c.family, c.table)
 }
 
 // fixCommand returns the command that adds an exception for our links. The
 // rules in our own table still block access from other hosts to unpublished
 // ports.
-func (b firewallConflict) fixCommand(links string) string {
+func (c firewallConflict) fixCommand(links string) string {
 	tool := "iptables"
 	switch {
-	case b.input && b.family == "ip" && b.table == "filter" && b.chain == "INPUT": // created by iptables-nft
+	case c.input && c.family == "ip" && c.table == "filter" && c.chain == "INPUT": // created by iptables-nft
 		rule := "iptables -I INPUT -i " + links + "+ -p %s --dport 53 -j ACCEPT"
 		return fmt.Sprintf(rule+" && "+rule, "udp", "tcp")
-	case b.input:
+	case c.input:
 		return fmt.Sprintf(`nft 'insert rule %s %s %s iifname "%s*" meta l4proto { tcp, udp } th dport 53 accept'`,
-			b.family, b.table, b.chain, links)
-	case b.legacy:
+			c.family, c.table, c.chain, links)
+	case c.legacy:
 		tool = "iptables-legacy"
-	case b.family != "ip" || b.table != "filter" || b.chain != "FORWARD": // not created by iptables-nft
-		rule := "insert rule " + b.family + " " + b.table + " " + b.chain
+	case c.family != "ip" || c.table != "filter" || c.chain != "FORWARD": // not created by iptables-nft
+		rule := "insert rule " + c.family + " " + c.table + " " + c.chain
 		return fmt.Sprintf(`nft '%s iifname "%s*" accept; %s oifname "%s*" accept'`, rule, links, rule, links)
 	}
 	return fmt.Sprintf("%s -I FORWARD -i %s+ -j ACCEPT && %s -I FORWARD -o %s+ -j ACCEPT", tool, links, tool, links)
@@ -162,7 +162,7 @@ func findConflicts(conn *nftables.Conn, own, links string) (forward, input []fir
 }
 
 // allowsSomeInput reports whether the chain of the input hook, or one without a
-// hook in the same table, accepts any packets from our links. Whoever made such
+// hook in the same table, accepts any packets from our links. The author of such
 // a rule has thought of containers.
 func allowsSomeInput(conn *nftables.Conn, input *nftables.Chain, chains []*nftables.Chain, links string) bool {
 	for _, c := range chains {

@@ -22,7 +22,7 @@ type groups struct {
 	overLimit []string            // projects that would have more than maxPortGroups
 }
 
-// maxPortGroups is how many portGroups the apps of a project can be in. Each is a rule, and a table with too
+// maxPortGroups is how many port groups the apps of a project can be in. Each is a rule, and a table with too
 // many of them couldn't be written for anybody.
 const maxPortGroups = 200
 
@@ -34,7 +34,7 @@ type portGroup struct {
 	ports    app.PortRange
 }
 
-// name returns the name under which g is a group of its own.
+// name returns the name under which g is a separate group.
 func (g portGroup) name() string {
 	return app.Client{Name: g.group, Protocol: g.protocol, Ports: g.ports}.String()
 }

@@ -94,7 +94,7 @@ func TestRulesForPortsAreBounded(t *testing.T) {
 		p.Services[2].PortClients = app.ParseClients([]string{"a.bank:53/udp"})
 		check(t, n.SetPrivateNetwork(t.Context(), p))
 		if got := len(n.portRules()); got != maxPortGroups+1 {
-			t.Errorf("there are %d rules, want %d for one project and 1 for the other", got, maxPortGroups)
+			t.Errorf("got %d rules, want %d for one project and 1 for the other", got, maxPortGroups)
 		}
 	})
 }

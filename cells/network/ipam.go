@@ -115,7 +115,7 @@ func (n *Network) fitHostPorts() {
 	closeProxies(unused)
 }
 
-// openHostPorts opens the host ports that a container has already. The caller
+// openHostPorts opens a container's existing host ports. The caller
 // must hold n.mu.
 func (n *Network) openHostPorts(h *allocation) {
 	for i, pair := range h.lease.Ports {

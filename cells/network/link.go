@@ -128,7 +128,7 @@ func (n *Network) addAddress(ip netip.Addr, label string) error {
 }
 
 // privateRoute returns the route to lo for the private network. Its metric is
-// just below that of the unreachable route of lattice-netd.
+// just below the metric of lattice-netd's unreachable route.
 func privateRoute(private netip.Prefix) *netlink.Route {
 	return &netlink.Route{LinkIndex: loIndex, Dst: ipNet(private.Masked().Addr(), private.Bits()), Priority: 9998}
 }
@@ -295,7 +295,7 @@ func (n *Network) repairLinks(ctx context.Context) (lost []cells.Lease, err erro
 	}
 	if links[n.prefix] != nil {
 		return nil,
-			fmt.Errorf("containers of a build before 0.1.0 are on the bridge %s: run 0.1.0, restart their apps, and upgrade then", n.prefix)
+			fmt.Errorf("containers of a build before 0.1.0 are on the bridge %s: run 0.1.0, restart their apps, and then upgrade", n.prefix)
 	}
 	errs := []error{n.deleteStrayLinks(ctx, links)}
 	for _, lease := range n.attachedLeases() {
@@ -327,7 +327,7 @@ func (n *Network) reconnect(lease cells.Lease) error {
 	return n.waitUntilUp(l)
 }
 
-// deleteStrayLinks deletes those of the links that are veth pairs without a
+// deleteStrayLinks deletes the links that are veth pairs without a
 // lease.
 func (n *Network) deleteStrayLinks(ctx context.Context, links map[string]netlink.Link) error {
 	// The allocations are read after the links, so a link without an allocation

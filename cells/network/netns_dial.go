@@ -122,7 +122,7 @@ func (n *Network) enterNetNS(pid int, fn func() error) error {
 	}
 	defer ns.Close()
 	if info, err := ns.Stat(); err != nil || os.SameFile(info, n.hostNetNS) {
-		return errors.Join(err, fmt.Errorf("process %d has no network namespace of its own", pid))
+		return errors.Join(err, fmt.Errorf("process %d is not in a separate network namespace", pid))
 	}
 	if err := unix.Setns(int(ns.Fd()), unix.CLONE_NEWNET); err != nil {
 		return fmt.Errorf("enter the network namespace of the instance: %w", err)

@@ -141,7 +141,7 @@ func (c Config) validate() error {
 }
 
 // SetMTU sets the MTU of links to containers that are started from now on. The
-// default is that of the host's default route.
+// default is the MTU of the host's default route.
 func (n *Network) SetMTU(mtu int) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

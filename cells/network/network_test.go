@@ -47,7 +47,7 @@ func TestConnectivity(t *testing.T) {
 		l, err := netlink.LinkByName(n.linkName(a.lease.IP))
 		check(t, err)
 		if l.Attrs().MTU != uplinkMTU {
-			t.Errorf("MTU of the link is %d, want that of the uplink, %d", l.Attrs().MTU, uplinkMTU)
+			t.Errorf("MTU of the link is %d, want the uplink's MTU, %d", l.Attrs().MTU, uplinkMTU)
 		}
 		if as, _ := a.ask("addresses", ""); strings.Contains(as, "fe80") {
 			t.Errorf("container has an automatic IPv6 address: %s", as)
@@ -302,7 +302,7 @@ func TestContainersKeepTheirAddressWhenTheSubnetChanges(t *testing.T) {
 		check(t, first.Close())
 		n := newNetwork(t, Config{Dir: dir, Subnet: prefixOf("10.1.0.0/24")}, a.lease)
 		b := newContainer(t, n, "b", 0)
-		if b.lease.IP.String() != "10.1.0.3" { // the interface of 10.1.0.2 would have the same name as that of a
+		if b.lease.IP.String() != "10.1.0.3" { // the interface of 10.1.0.2 would have the same name as a's interface
 			t.Errorf("new container has address %v", b.lease.IP)
 		}
 		for range 2 {

@@ -186,7 +186,7 @@ func TestPrivateTableIsAsDocumented(t *testing.T) {
 }
 `
 		if got := run(t, "nft list ruleset"); !strings.Contains(got, "snat to ip daddr map @sources:1024-32767") {
-			t.Errorf("containers get no source ports of their own:\n%s", got)
+			t.Errorf("containers don't get their own source ports:\n%s", got)
 		}
 		if _, got, _ := strings.Cut(run(t, "nft list ruleset"), "\n\n\tchain services"); "\tchain services"+got != want {
 			t.Errorf("got\n%s\nwant\n%s", got, want)

@@ -422,7 +422,7 @@ type staleConnections struct {
 	egress        map[string]app.Egress // by address of the container
 	private       cells.PrivateNetwork
 
-	ports map[string]map[string]app.Client // of portGroups, by the number of the group and by their own
+	ports map[string]map[string]app.Client // protocol and ports, by group number and port group number
 }
 
 // MatchConntrackFlow implements netlink.CustomConntrackFilter.

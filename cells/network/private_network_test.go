@@ -274,7 +274,7 @@ func TestInstancesComeAndGo(t *testing.T) {
 	})
 }
 
-// Addresses that users have chosen lead to apps of the same project only.
+// Addresses that users have chosen reach apps of the same project only.
 func TestChosenAddresses(t *testing.T) {
 	onHost(t, func(t *testing.T) {
 		dir := t.TempDir()

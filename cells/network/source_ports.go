@@ -61,7 +61,7 @@ func (n *Network) findSources(machines []netip.Addr) (changed bool) {
 		if !to.Is4() {
 			continue
 		}
-		if routes, err := n.links.RouteGet(to.AsSlice()); err == nil && len(routes) > 0 && routes[0].Src != nil { // else it is unreachable
+		if routes, err := n.links.RouteGet(to.AsSlice()); err == nil && len(routes) > 0 && routes[0].Src != nil { // or unreachable
 			sources[string(to.AsSlice())] = ipString(routes[0].Src)
 		}
 	}

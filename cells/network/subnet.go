@@ -110,7 +110,7 @@ func overlaps(p netip.Prefix, taken []netip.Prefix) bool {
 const minRoute = 8
 
 // hostRoutes returns the destinations of the host's IPv4 routes, including
-// local addresses but without those of this installation.
+// local addresses but excluding this installation's own.
 func (n *Network) hostRoutes() (taken []netip.Prefix, err error) {
 	links, err := n.ownLinks()
 	if err != nil {

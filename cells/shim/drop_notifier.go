@@ -18,35 +18,35 @@ type dropNotifier struct {
 }
 
 // schedule retries after a delay until it succeeds.
-func (s *dropNotifier) schedule() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.timer == nil {
-		s.timer = time.AfterFunc(noticeRetryDelay, s.retry)
+func (n *dropNotifier) schedule() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.timer == nil {
+		n.timer = time.AfterFunc(noticeRetryDelay, n.retry)
 	}
 }
 
-func (s *dropNotifier) retry() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.closed || s.w.WriteDropNotice() == nil {
-		s.timer = nil
+func (n *dropNotifier) retry() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.closed || n.w.WriteDropNotice() == nil {
+		n.timer = nil
 		return
 	}
-	s.timer.Reset(noticeRetryDelay)
+	n.timer.Reset(noticeRetryDelay)
 }
 
 // close closes the log. If the disk is full, it waits a few seconds for free
 // space.
-func (s *dropNotifier) close() error {
-	s.mu.Lock()
-	s.closed = true
-	s.mu.Unlock()
+func (n *dropNotifier) close() error {
+	n.mu.Lock()
+	n.closed = true
+	n.mu.Unlock()
 	for range maxFinalRetries {
-		if s.w.WriteDropNotice() == nil {
+		if n.w.WriteDropNotice() == nil {
 			break
 		}
 		time.Sleep(noticeRetryDelay)
 	}
-	return s.w.Close()
+	return n.w.Close()
 }

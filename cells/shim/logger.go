@@ -41,7 +41,7 @@ type pipe struct{ r, w *os.File }
 
 // openLogger opens the log of a container. uri is
 //
-//	lattice:///FOLDER?app=NAME&index=N
+//	lattice:///DIR?app=NAME&index=N
 //
 // The caller must close the logger.
 func openLogger(guid, uri string) (*logger, error) {
@@ -51,7 +51,7 @@ func openLogger(guid, uri string) (*logger, error) {
 	}
 	id := logship.ID{App: u.Query().Get("app"), GUID: guid}
 	if id.Index, err = strconv.Atoi(u.Query().Get("index")); err != nil {
-		return nil, fmt.Errorf("the index in %q: %w", uri, err)
+		return nil, fmt.Errorf("invalid index in %q: %w", uri, err)
 	}
 	w, err := logship.Open(u.Path, id, 0)
 	if err != nil {
@@ -67,7 +67,7 @@ func openLogger(guid, uri string) (*logger, error) {
 func (p *pipe) open() (err error) {
 	if p.r, p.w, err = os.Pipe(); err == nil {
 		// Fd also makes w blocking, as programs expect of their output.
-		_, _ = unix.FcntlInt(p.w.Fd(), unix.F_SETPIPE_SZ, pipeBytes) // else it stays at 64 KiB
+		_, _ = unix.FcntlInt(p.w.Fd(), unix.F_SETPIPE_SZ, pipeBytes) // otherwise it stays at 64 KiB
 	}
 	return err
 }

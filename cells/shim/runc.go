@@ -49,7 +49,7 @@ func (m monitor) Wait(cmd *exec.Cmd, exits chan runc.Exit) (int, error) {
 // A command is what the shim asks runc to do with a container.
 type command struct {
 	verb, id string
-	root     string // runc's folder
+	root     string // runc's directory
 	bundle   string
 }
 

@@ -32,7 +32,7 @@ type nfsMount struct {
 	readOnly bool
 }
 
-// MountDir returns the folder below a cell's state folder where NFS volumes are
+// MountDir returns the directory below a cell's state directory where NFS volumes are
 // mounted.
 func MountDir(state string) string { return filepath.Join(state, "nfs") }
 
@@ -55,7 +55,7 @@ func (v *Volumes) addHolder(m nfsMount, holder string) {
 	v.holders[m][holder] = true
 }
 
-// Mount mounts vol if necessary and returns its folder. It stays mounted until
+// Mount mounts vol if necessary and returns its directory. It stays mounted until
 // all holders have released it.
 func (v *Volumes) Mount(ctx context.Context, vol app.Volume, holder string) (string, error) {
 	host, port, dir, err := vol.NFS()
@@ -129,13 +129,13 @@ func explainMountError(host, dir, output string, late bool, err error) error {
 	case has("unknown filesystem type", "no such device", "protocol not supported") && !kernelHasNFS():
 		return errors.New("the kernel of the cell has no NFS client: it needs the nfs module")
 	case late, has("timed out", "connection refused", "no route to host", "network is unreachable", "unable to receive"):
-		return fmt.Errorf("the NFS server %s does not respond: is it running, and does its firewall allow the cell on TCP port 2049? (%s)",
+		return fmt.Errorf("NFS server %s does not respond: is it running, and does its firewall allow the cell on TCP port 2049? (%s)",
 			host, firstLine(output, err))
 	case has("access denied", "permission denied", "not permitted"):
-		return fmt.Errorf("the NFS server %s denies access to %s: does it exist, and is it exported to the cell's address? (%s)",
+		return fmt.Errorf("NFS server %s denies access to %s: does it exist, and is it exported to the cell's address? (%s)",
 			host, dir, firstLine(output, err))
 	case has("no such file or directory", "does not exist"):
-		return fmt.Errorf("the NFS server %s has no directory %s (%s)", host, dir, firstLine(output, err))
+		return fmt.Errorf("NFS server %s has no directory %s (%s)", host, dir, firstLine(output, err))
 	}
 	return fmt.Errorf("mount.nfs failed: %s", firstLine(output, err))
 }
@@ -217,8 +217,8 @@ func lazyUnmount(at string) error {
 	return nil
 }
 
-// UnmountAll unmounts all NFS volumes below a cell's state folder. Don't delete
-// that folder before this has succeeded, or you would delete the data on the
+// UnmountAll unmounts all NFS volumes below a cell's state directory. Don't delete
+// that directory before this has succeeded, or you would delete the data on the
 // servers.
 func UnmountAll(state string) error {
 	places, err := filepath.Glob(filepath.Join(MountDir(state), "*"))

@@ -18,7 +18,7 @@ import (
 	"lattice/internal/tarball"
 )
 
-// incomingPrefix is the name prefix of folders that are being received.
+// incomingPrefix is the name prefix of directories that are being received.
 const incomingPrefix = ".receive-"
 
 // maxWindow limits the memory that an archive can make us use, in bytes.
@@ -121,11 +121,11 @@ func writeRecord(w io.Writer, dir string) error {
 func readRecord(r *bufio.Reader, dir string) error {
 	head, err := r.Peek(8)
 	if err != nil || binary.LittleEndian.Uint32(head) != skippableFrame {
-		return nil // there is none; what else is wrong is found when it's unpacked
+		return nil // there is none; other problems are found when it's unpacked
 	}
 	size := binary.LittleEndian.Uint32(head[4:])
 	if size > maxRecord {
-		return fmt.Errorf("the archive begins with %d bytes that aren't files: the limit is %d", size, maxRecord)
+		return fmt.Errorf("the archive's header is too large: %d bytes (maximum %d)", size, maxRecord)
 	}
 	data := make([]byte, 8+size)
 	if _, err := io.ReadFull(r, data); err != nil {
@@ -133,7 +133,7 @@ func readRecord(r *bufio.Reader, dir string) error {
 	}
 	var files cells.VolumeFiles
 	if err := json.Unmarshal(data[8:], &files); err != nil {
-		return fmt.Errorf("read which files of it were copied: %w", err)
+		return fmt.Errorf("read the volume's list of copied files: %w", err)
 	}
 	return cells.WriteVolumeFiles(dir, files)
 }

@@ -1,4 +1,4 @@
-// Package volumes manages storage that outlives containers: local folders for
+// Package volumes manages storage that outlives containers: local directories for
 // named volumes, and mounts of NFS volumes. It doesn't decide which instance
 // may use a volume; that is up to the agent. A Volumes is safe for concurrent
 // use.
@@ -22,7 +22,7 @@ import (
 	"lattice/internal/safefs"
 )
 
-// trashPrefix is the name prefix of folders that are being deleted.
+// trashPrefix is the name prefix of directories that are being deleted.
 const trashPrefix = ".trash-"
 
 // Volumes manages the volumes of a cell.
@@ -30,7 +30,7 @@ type Volumes struct {
 	dir    string // contains the named volumes
 	mounts string // contains the NFS mounts
 
-	opening sync.Mutex                // held while the folder of a named volume is found or created
+	opening sync.Mutex                // held while the directory of a named volume is found or created
 	turns   ratelimit.Slots[nfsMount] // one caller at a time mounts or unmounts each
 
 	mu      sync.Mutex // guards the fields below
@@ -38,7 +38,7 @@ type Volumes struct {
 }
 
 // Open returns the volumes in dir, which must survive a reboot. NFS volumes are
-// mounted below the state folder, which doesn't have to.
+// mounted below the state directory, which doesn't have to.
 func Open(dir, state string) (*Volumes, error) {
 	root, err := safefs.Make(dir, 0o700)
 	if err != nil {
@@ -61,8 +61,8 @@ func Open(dir, state string) (*Volumes, error) {
 	return v, nil
 }
 
-// Open returns the folder of a named volume. It creates the folder if
-// necessary, unless must is set. A folder with another name is renamed: the
+// Open returns the directory of a named volume. It creates the directory if
+// necessary, unless must is set. A directory with another name is renamed: the
 // volume has become one of a project.
 func (v *Volumes) Open(id string, k app.VolumeKey, must bool) (string, error) {
 	if !k.IsValid() || !app.IsVolumeID(id) {
@@ -103,7 +103,7 @@ func (v *Volumes) Open(id string, k app.VolumeKey, must bool) (string, error) {
 }
 
 // List returns the named volumes sorted by app, name and index. Other files in
-// the folder are ignored.
+// the directory are ignored.
 func (v *Volumes) List() ([]app.ReportedVolume, error) {
 	var entries []fs.DirEntry
 	err := safefs.In(v.dir, func(root *safefs.Dir) (err error) {

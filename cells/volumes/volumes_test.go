@@ -133,11 +133,11 @@ func TestMountsAreSharedAndReleased(t *testing.T) {
 func TestMountFailuresAreExplained(t *testing.T) {
 	for told, want := range map[string]string{
 		"mount.nfs: " +
-			"Connection refused for 10.0.0.1:/export on /x": "the NFS server 10.0.0.1 does not respond",
+			"Connection refused for 10.0.0.1:/export on /x": "NFS server 10.0.0.1 does not respond",
 		"mount.nfs: " +
-			"Connection timed out for 10.0.0.1:/export on /x": "the NFS server 10.0.0.1 does not respond",
+			"Connection timed out for 10.0.0.1:/export on /x": "NFS server 10.0.0.1 does not respond",
 		"mount.nfs: " +
-			"No route to host for 10.0.0.1:/export on /x": "the NFS server 10.0.0.1 does not respond",
+			"No route to host for 10.0.0.1:/export on /x": "NFS server 10.0.0.1 does not respond",
 		"mount.nfs: access denied by server while mounting 10.0.0.1:/export":                             "denies access to /export",
 		"mount.nfs: mounting 10.0.0.1:/export failed, reason given by server: No such file or directory": "has no directory /export",
 		"mount.nfs: something else\nand more":                                                            "mount.nfs failed: something else",

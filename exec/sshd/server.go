@@ -169,7 +169,7 @@ func (s *Server) userByKey(public ssh.PublicKey) (User, error) {
 	}
 	return User{Name: g.Name, CheckAccess: func() error {
 		if _, ok := s.cfg.Keys.find(public); !ok {
-			return app.Unauthorized("the key %s was removed", key.Name)
+			return app.Unauthorized("key %s was removed", key.Name)
 		}
 		return g.CheckAccess()
 	}}, nil

@@ -2,7 +2,7 @@
 // It checks each address after the name has been resolved and before a packet is sent, so neither a redirect nor a
 // name that changes its address gets past the check. What is allowed is up to the caller, see app.Perimeter.
 //
-// TestWhoMayDial, in the root package, keeps other code from opening connections of its own.
+// TestWhoMayDial, in the root package, keeps other code from opening its own connections.
 package egress
 
 import (

@@ -1,4 +1,4 @@
-// Package keyfile encrypts data with a key in a file of its own, so that a copy of the data
+// Package keyfile encrypts data with a key in a separate file, so that a copy of the data
 // alone reveals nothing.
 package keyfile
 
@@ -42,7 +42,7 @@ func Open(path string) (*Key, error) {
 func Read(path string) (*Key, error) {
 	key, err := os.ReadFile(path)
 	if err == nil && len(key) != keyBytes {
-		err = fmt.Errorf("the key %s is damaged: it has %d bytes instead of %d; "+
+		err = fmt.Errorf("key %s is damaged: it has %d bytes instead of %d; "+
 			"restore it from a backup, or delete it and set everything again that it encrypts",
 			path, len(key), keyBytes)
 	}

@@ -23,11 +23,11 @@ const (
 // another connection, and so do every 4 KiB that an anonymous client has sent for an unfinished request.
 // It is safe for concurrent use.
 //
-// Anonymous connections make room for new ones. So a stranger who holds connections open locks
+// Anonymous connections make room for new ones. So an anonymous client that holds connections open locks
 // nobody out, not even those who share the address.
 type ConnLimiter struct {
 	PerAddress int // anonymous connections of an address
-	Anonymous  int // those of all addresses; the address with the most loses one
+	Anonymous  int // anonymous connections of all addresses; the address with the most loses one
 	PerUser    int // further connections of a user are closed
 
 	// Extra returns how many connections to allow in addition to PerAddress and Anonymous, for trusted clients

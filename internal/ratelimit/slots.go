@@ -31,7 +31,7 @@ func (s *Slots[K]) TryAcquire(key K) (release func(), ok bool) {
 	}
 }
 
-// Acquire is TryAcquire, but it waits for a slot. The error is that of ctx.
+// Acquire is TryAcquire, but it waits for a slot. It returns ctx.Err() if ctx is done first.
 func (s *Slots[K]) Acquire(ctx context.Context, key K) (release func(), err error) {
 	sem := s.enter(key)
 	select {

@@ -1,4 +1,4 @@
-// Package safefs works on files that somebody less privileged can influence, such as those of an
+// Package safefs works on files that somebody less privileged can influence, such as the files in an
 // image, an archive, a volume or a running container.
 //
 // The caller opens a directory whose path it trusts. Everything below it is reached through file

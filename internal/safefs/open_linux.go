@@ -118,7 +118,7 @@ func OpenHandle(handle *os.File) (*Dir, error) {
 	return d, nil
 }
 
-// Mknod creates a named pipe or a device. mode and dev are those of mknod(2).
+// Mknod creates a named pipe or a device. mode and dev are as in mknod(2).
 func (d *Dir) Mknod(name string, mode uint32, dev uint64) error {
 	parent, err := d.root.Open(filepath.Dir(name) + onlyDir)
 	if err == nil {

@@ -7,7 +7,7 @@ import (
 	"syscall"
 )
 
-// maxSteps limits the path elements that Resolve looks at, those of links included.
+// maxSteps limits the path elements that Resolve looks at, including the elements of link targets.
 const maxSteps = 1000
 
 // Resolve returns the absolute path without symbolic links that name resolves to. target is called with

@@ -58,7 +58,7 @@ func (m *Map[T]) UnmarshalJSON(data []byte) error {
 	return nil
 }
 
-// Suffix is added to the name of a damaged file to get that of its copy.
+// Suffix is added to the name of a damaged file to name its copy.
 const Suffix = ".damaged"
 
 // Keep keeps a damaged file under another name, before the next change replaces it. An earlier copy

@@ -16,8 +16,8 @@ import (
 	"strings"
 )
 
-// Host is the folder with the tables of this process's network namespace, and
-// /proc/PID/net with those of another process's.
+// Host is the directory with the tables of this process's network namespace, and
+// /proc/PID/net is the one for another process's namespace.
 const Host = "/proc/net"
 
 // Networks that Waiting can read.
@@ -149,7 +149,7 @@ type Program struct {
 	Name string // as in ps, at most 15 bytes; the program chooses it
 }
 
-// maxFiles is how many open files Programs looks at, at most.
+// maxFiles is the maximum number of open files that Programs looks at.
 const maxFiles = 200_000
 
 // Programs returns the processes that have sockets, by inode, as far as this process may know

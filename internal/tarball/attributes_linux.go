@@ -12,10 +12,10 @@ import (
 	"lattice/internal/safefs"
 )
 
-// xattrPrefix is that of extended attributes in PAX records, as in GNU tar.
+// xattrPrefix is the prefix of extended attributes in PAX records, as in GNU tar.
 const xattrPrefix = "SCHILY.xattr."
 
-// readAttributes returns the extended attributes of a file or folder, with its ACLs.
+// readAttributes returns the extended attributes of a file or directory, with its ACLs.
 func readAttributes(f *os.File) (map[string]string, error) {
 	names := make([]byte, 64<<10) // the kernel's limit
 	n, err := unix.Flistxattr(int(f.Fd()), names)
@@ -46,7 +46,7 @@ func readAttributes(f *os.File) (map[string]string, error) {
 	return all, nil
 }
 
-// writeAttributes sets the extended attributes of a file or folder.
+// writeAttributes sets the extended attributes of a file or directory.
 func writeAttributes(root *safefs.Dir, name string, h *tar.Header) error {
 	var f *os.File
 	for key, value := range h.PAXRecords {

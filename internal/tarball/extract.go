@@ -20,7 +20,7 @@ import (
 
 // Options configure Extract.
 type Options struct {
-	KeepOwners bool                   // preserve owners and setuid bits; else files belong to the caller
+	KeepOwners bool                   // preserve owners and setuid bits; otherwise files belong to the caller
 	Exact      bool                   // also restore named pipes, extended attributes, holes in files, and dest itself
 	Skipped    func(name, why string) // called for each entry that is skipped; may be nil
 	Only       string                 // the name of the one file or directory that the stream may contain; empty: any
@@ -78,7 +78,7 @@ func ExtractAs(r io.Reader, dir *safefs.Dir, name string, o Options) error {
 			return err
 		}
 	}
-	if _, err := io.Copy(io.Discard, r); err != nil { // else the sender gets a broken pipe
+	if _, err := io.Copy(io.Discard, r); err != nil { // otherwise the sender gets a broken pipe
 		return err
 	}
 	return x.finish()
@@ -95,11 +95,11 @@ type extractor struct {
 	entered bool   // it is a directory, and root is that directory now
 	created bool   // it didn't exist before
 
-	folders []folder
+	directories []directory
 }
 
-// A folder gets its mode and time last: it may be read-only.
-type folder struct {
+// A directory gets its mode and time last: it may be read-only.
+type directory struct {
 	name string
 	mode fs.FileMode
 	at   time.Time
@@ -166,7 +166,7 @@ func (x *extractor) entry(h *tar.Header, content io.Reader) error {
 		if x.as != "" && !x.entered { // the first entry may have been a link of the same name
 			return fmt.Errorf("the stream contains %.200q twice: stopped unpacking", h.Name)
 		}
-		err = x.makeFolder(name, mode, h)
+		err = x.makeDirectory(name, mode, h)
 	case tar.TypeReg:
 		err = x.writeFile(name, mode, h, content)
 	case tar.TypeSymlink:
@@ -220,14 +220,14 @@ func (x *extractor) allowedMode(m fs.FileMode) fs.FileMode {
 	return m & (fs.ModePerm | fs.ModeSticky)
 }
 
-func (x *extractor) makeFolder(name string, mode fs.FileMode, h *tar.Header) error {
+func (x *extractor) makeDirectory(name string, mode fs.FileMode, h *tar.Header) error {
 	if info, err := x.root.Stat(name); err == nil && info.IsDir() && !x.Exact && (name != "." || !x.created) {
-		return nil // existing folders keep their mode
+		return nil // existing directories keep their mode
 	}
 	if err := x.root.MkdirAll(name, 0o700); err != nil {
 		return err
 	}
-	x.folders = append(x.folders, folder{name, x.allowedMode(mode), h.ModTime})
+	x.directories = append(x.directories, directory{name, x.allowedMode(mode), h.ModTime})
 	return nil
 }
 
@@ -273,7 +273,7 @@ func copySparse(f *os.File, r io.Reader) error {
 	}
 }
 
-// removeExisting makes room for a file, and creates its parent folders.
+// removeExisting makes room for a file, and creates its parent directories.
 func (x *extractor) removeExisting(name string) error {
 	if dir := filepath.Dir(name); dir != "." {
 		if err := x.root.MkdirAll(dir, 0o755); err != nil {
@@ -290,9 +290,9 @@ func (x *extractor) removeExisting(name string) error {
 	return x.root.Remove(name)
 }
 
-// finish sets modes and times of folders, inner ones first.
+// finish sets modes and times of directories, inner ones first.
 func (x *extractor) finish() error {
-	for _, f := range slices.Backward(x.folders) {
+	for _, f := range slices.Backward(x.directories) {
 		if err := errors.Join(x.root.Chmod(f.name, f.mode), x.root.Chtimes(f.name, f.at, f.at)); err != nil {
 			return err
 		}

@@ -1,4 +1,4 @@
-// Package tarball copies files and folders between a machine and a container as a tar
+// Package tarball copies files and directories between a machine and a container as a tar
 // stream. Both ends use it, so copies behave the same in both directions. It preserves modes,
 // times and links, and optionally owners. Devices, pipes and sockets are skipped.
 package tarball
@@ -17,16 +17,16 @@ import (
 	"lattice/internal/safefs"
 )
 
-// Write writes the file or folder name as a tar stream, whose entries start with the last
-// element of name. If name ends with "/.", it only writes the folder's content. It calls
+// Write writes the file or directory name as a tar stream, whose entries start with the last
+// element of name. If name ends with "/.", it only writes the directory's content. It calls
 // skipped for each file that is left out.
 func Write(w io.Writer, name string, skipped func(path, why string)) error {
 	return WriteFiltered(w, name, func(string, bool) (bool, bool) { return true, true }, skipped)
 }
 
-// WriteFiltered is like Write, but asks wanted about each file and folder by its
-// slash-separated path relative to name. take includes it; enter visits a folder's content,
-// even if the folder itself isn't included.
+// WriteFiltered is like Write, but asks wanted about each file and directory by its
+// slash-separated path relative to name. take includes it; enter visits a directory's content,
+// even if the directory itself isn't included.
 func WriteFiltered(w io.Writer, name string, wanted func(rel string, dir bool) (take, enter bool), skipped func(path, why string)) error {
 	top := filepath.Base(filepath.Clean(name))
 	content := name == "." || strings.HasSuffix(filepath.ToSlash(name), "/.")
@@ -39,9 +39,9 @@ func WriteFiltered(w io.Writer, name string, wanted func(rel string, dir bool) (
 	return x.tree(name, top, wanted)
 }
 
-// WriteContent is like Write, but calls the file or folder "content", and leaves out owners, times
+// WriteContent is like Write, but calls the file or directory "content", and leaves out owners, times
 // and which names are links to the same file. So what is equal makes an equal stream, and can be
-// found by its digest. without is the path of a file or folder in it that is left out, or "".
+// found by its digest. without is the path of a file or directory in it that is left out, or "".
 func WriteContent(w io.Writer, name, without string, skipped func(path, why string)) error {
 	x := writer{tw: tar.NewWriter(w), links: map[inode]string{}, skipped: skipped, contentOnly: true}
 	return x.tree(name, "content", func(rel string, _ bool) (take, enter bool) { return rel != without, rel != without })
@@ -55,15 +55,15 @@ func WriteExact(w io.Writer, dir *safefs.Dir) error {
 	return x.directory(dir, ".", func(string, bool) (bool, bool) { return true, true })
 }
 
-// Copy makes the empty directory to equal to from, apart from sockets and devices.
-func Copy(to, from *safefs.Dir) error {
+// Copy copies the contents of src into the empty directory dst, except for sockets and devices.
+func Copy(dst, src *safefs.Dir) error {
 	r, w := io.Pipe()
 	written := make(chan struct{})
 	go func() {
 		defer close(written)
-		w.CloseWithError(WriteExact(w, from))
+		w.CloseWithError(WriteExact(w, src))
 	}()
-	err := ExtractInto(r, to, Options{KeepOwners: true, Exact: true})
+	err := ExtractInto(r, dst, Options{KeepOwners: true, Exact: true})
 	r.Close()
 	<-written
 	return err
@@ -88,10 +88,10 @@ type source struct {
 
 // tree writes the file or directory name, whose entries start with top. The caller has chosen name, so
 // links in it are followed.
-func (x writer) tree(name, top string, wanted func(rel string, dir bool) (take, enter bool)) error {
+func (w writer) tree(name, top string, wanted func(rel string, dir bool) (take, enter bool)) error {
 	info, err := os.Stat(name)
 	if err == nil && info.IsDir() {
-		return safefs.In(name, func(d *safefs.Dir) error { return x.directory(d, top, wanted) })
+		return safefs.In(name, func(d *safefs.Dir) error { return w.directory(d, top, wanted) })
 	}
 	file := source{FileInfo: info, path: name, open: func() (*os.File, error) { return os.Open(name) }}
 	if err != nil { // it may be a link to nothing
@@ -103,21 +103,21 @@ func (x writer) tree(name, top string, wanted func(rel string, dir bool) (take, 
 		}
 	}
 	if take, _ := wanted(".", false); take {
-		if err := x.entry(file, top); err != nil {
+		if err := w.entry(file, top); err != nil {
 			return err
 		}
 	}
-	return x.tw.Close()
+	return w.tw.Close()
 }
 
 // directory writes d with its content.
-func (x writer) directory(d *safefs.Dir, top string, wanted func(rel string, dir bool) (take, enter bool)) error {
+func (w writer) directory(d *safefs.Dir, top string, wanted func(rel string, dir bool) (take, enter bool)) error {
 	visit := func(e safefs.Entry, name string) (err error) {
 		take, enter := wanted(e.Path, e.IsDir())
 		if take {
 			var file source
 			if file, err = sourceOf(e, name); err == nil {
-				err = x.entry(file, path.Join(top, e.Path))
+				err = w.entry(file, path.Join(top, e.Path))
 			}
 		}
 		if err == nil && e.IsDir() && !enter {
@@ -126,7 +126,7 @@ func (x writer) directory(d *safefs.Dir, top string, wanted func(rel string, dir
 		return err
 	}
 	walk := d.WalkSorted
-	if x.exact {
+	if w.exact {
 		walk = d.Walk
 	}
 	info, err := d.Stat(".")
@@ -139,7 +139,7 @@ func (x writer) directory(d *safefs.Dir, top string, wanted func(rel string, dir
 	if err != nil && !errors.Is(err, fs.SkipDir) {
 		return err
 	}
-	return x.tw.Close()
+	return w.tw.Close()
 }
 
 // sourceOf returns the file that is called name in e.Dir.
@@ -165,11 +165,11 @@ func openEntry(d *safefs.Dir, name string, isDir bool) (*os.File, error) {
 }
 
 // entry writes one entry.
-func (x writer) entry(file source, name string) error {
+func (w writer) entry(file source, name string) error {
 	switch mode := file.Mode(); {
-	case mode&fs.ModeSymlink != 0, mode&fs.ModeNamedPipe != 0 && x.exact:
+	case mode&fs.ModeSymlink != 0, mode&fs.ModeNamedPipe != 0 && w.exact:
 	case mode&(fs.ModeDevice|fs.ModeNamedPipe|fs.ModeSocket|fs.ModeIrregular) != 0:
-		x.skipped(file.path, "it is a device, pipe or socket")
+		w.skipped(file.path, "it is a device, pipe or socket")
 		return nil
 	}
 	h, err := tar.FileInfoHeader(file, filepath.ToSlash(file.link))
@@ -180,28 +180,28 @@ func (x writer) entry(file source, name string) error {
 	if file.IsDir() {
 		h.Name += "/"
 	}
-	if x.contentOnly {
+	if w.contentOnly {
 		h = &tar.Header{Typeflag: h.Typeflag, Name: h.Name, Linkname: h.Linkname, Size: h.Size, Mode: portableMode(h.Mode), Format: tar.FormatPAX}
-	} else if first, again := hardLink(file, name, x.links); again {
+	} else if first, again := hardLink(file, name, w.links); again {
 		h.Typeflag, h.Linkname, h.Size = tar.TypeLink, first, 0
 	}
-	if h.Typeflag != tar.TypeReg && (h.Typeflag != tar.TypeDir || !x.exact) {
-		return x.tw.WriteHeader(h)
+	if h.Typeflag != tar.TypeReg && (h.Typeflag != tar.TypeDir || !w.exact) {
+		return w.tw.WriteHeader(h)
 	}
 	f, err := file.open()
 	if err != nil {
 		return err
 	}
 	defer f.Close()
-	if x.exact {
+	if w.exact {
 		if h.PAXRecords, err = readAttributes(f); err != nil {
 			return fmt.Errorf("%s: %w", file.path, err)
 		}
 	}
-	if err := x.tw.WriteHeader(h); err != nil || file.IsDir() {
+	if err := w.tw.WriteHeader(h); err != nil || file.IsDir() {
 		return err
 	}
-	return writeContent(x.tw, f, file.path, h.Size)
+	return writeContent(w.tw, f, file.path, h.Size)
 }
 
 // portableMode removes the write permission of a file's group unless all others have it, too:

@@ -16,7 +16,7 @@ import (
 	"lattice/logs/logstest"
 )
 
-// A restartingBrain sink is a brain that is away for a while, or starts anew.
+// A restartingBrain sink is a brain that is away for a while, or restarts.
 type restartingBrain struct {
 	mu    sync.Mutex // guards what follows
 	store *logs.Store
@@ -84,7 +84,7 @@ func TestDebugLogReachesTheBrain(t *testing.T) {
 		texts()
 		brain.set(logstest.Open(t), false)
 		if got := texts(); got != want+"\ncell-1: INFO while it is away" {
-			t.Errorf("a brain that starts anew got\n%s", got)
+			t.Errorf("a restarted brain got\n%s", got)
 		}
 
 		brain.disconnect()

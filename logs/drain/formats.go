@@ -105,7 +105,7 @@ type lokiStream struct {
 type lokiLine [3]any
 
 // encodeLoki sorts the lines of each stream by time, because Loki refuses old ones after new ones. It only
-// stores one of two equal lines with the same time, so each gets a time of its own.
+// stores one of two equal lines with the same time, so each gets a distinct time.
 func encodeLoki(lines []app.LogLine) ([]byte, error) {
 	lines = slices.Clone(lines)
 	slices.SortStableFunc(lines, func(a, b app.LogLine) int { return cmp.Or(strings.Compare(a.App, b.App), a.At.Compare(b.At)) })

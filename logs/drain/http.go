@@ -66,7 +66,7 @@ func newHTTPReceiver(r app.LogReceiver, secure *tls.Config, dialer egress.Dialer
 	h.http = &http.Client{
 		Timeout:   requestTimeout,
 		Transport: dialer.Transport(func(t *http.Transport) { t.TLSClientConfig, t.ForceAttemptHTTP2 = secure, true }),
-		// Don't follow redirects, which could lead to internal services.
+		// Don't follow redirects, which could point to internal services.
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
 	return h

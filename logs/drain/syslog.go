@@ -27,7 +27,7 @@ const (
 	connectTimeout = 10 * time.Second
 
 	// ackTimeout is how long a receiver's machine may not answer until the connection counts as broken.
-	// Without this limit of ours, Linux goes on for a quarter of an hour.
+	// Without this limit, Linux keeps trying for a quarter of an hour.
 	ackTimeout = 20 * time.Second
 
 	// refusalDelay is how long a receiver may take to refuse a TLS client. With TLS 1.3, connecting and

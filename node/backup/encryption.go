@@ -33,7 +33,7 @@ func Encrypt(w io.Writer, passphrase string) (io.WriteCloser, error) {
 func Decrypt(r io.Reader, passphrase func() (string, error)) (io.Reader, error) {
 	b := bufio.NewReader(r)
 	if start, _ := b.Peek(len(encryptedHeader)); !bytes.Equal(start, encryptedHeader) {
-		return nil, app.Invalid("this is not an encrypted backup: if a build before 0.1.0 wrote it, restore it with 0.1.0 and upgrade then")
+		return nil, app.Invalid("this is not an encrypted backup: if a build before 0.1.0 wrote it, restore it with 0.1.0 and then upgrade")
 	}
 	text, err := passphrase()
 	if err != nil {

@@ -17,7 +17,7 @@ import (
 	"lattice/store"
 )
 
-// newBrainDir makes a brain's folder with one app, and returns its configuration
+// newBrainDir makes a brain's directory with one app, and returns its configuration
 // and the ID of its store.
 func newBrainDir(t *testing.T) (config.BrainConfig, string) {
 	t.Helper()
@@ -124,7 +124,7 @@ func TestRestoreRefuses(t *testing.T) {
 }
 
 // FuzzRestore gives Restore what nobody wrote: it may refuse, and must not
-// touch anything outside of its folder.
+// touch anything outside of its directory.
 func FuzzRestore(f *testing.F) {
 	f.Add([]byte("\x1f\x8b"), uint64(1))
 	f.Fuzz(func(t *testing.T, b []byte, seed uint64) {

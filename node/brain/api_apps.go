@@ -124,7 +124,7 @@ func (s tasksAPI) CreateTask(ctx context.Context, t app.Task) (app.Task, error) 
 		undo()
 		return t, err
 	}
-	if t.State != app.Completed { // else it's the former one, see app.ReplaceChanged
+	if t.State != app.Completed { // otherwise it's the former one, see app.ReplaceChanged
 		s.b.logs.Forget(t.Name)
 	}
 	return t, nil

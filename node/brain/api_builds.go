@@ -48,7 +48,7 @@ func (s buildsAPI) waitForContainer(ctx context.Context, name string) (app.Insta
 		case t.Build == nil:
 			return app.Instance{}, app.BuilderConfig{}, fmt.Errorf("build %s: %w", name, app.ErrNotFound)
 		case t.State == app.Completed:
-			return app.Instance{}, app.BuilderConfig{}, fmt.Errorf("the build %s has already ended: %s: %w", name, t.Reason, app.ErrConflict)
+			return app.Instance{}, app.BuilderConfig{}, fmt.Errorf("build %s has already ended: %s: %w", name, t.Reason, app.ErrConflict)
 		}
 		target, err := execAPI{s.b.broker, s.b}.FindTask(name)
 		if err == nil {

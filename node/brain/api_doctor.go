@@ -63,7 +63,7 @@ func (b *brain) checkRouter(ctx context.Context) app.Finding {
 	return app.Finding{Check: "router", State: app.FindingOK, Message: "responds at " + addr}
 }
 
-// Support returns diagnostic files about the process. They contain no secrets:
+// SupportFiles returns diagnostic files about the process. They contain no secrets:
 // settings are masked, and secrets are never logged.
 func (p doctorAPI) SupportFiles(ctx context.Context) (map[string][]byte, error) {
 	var stacks, memory bytes.Buffer

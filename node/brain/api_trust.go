@@ -36,7 +36,7 @@ func (a cellsAPI) Report(r app.CellReport) error {
 	return err
 }
 
-// trustAPI implements api.Trust: joining, certificates, join tokens and gossip
+// trustAPI serves the API for joining, certificates, join tokens and gossip
 // keys.
 type trustAPI struct{ b *brain }
 
@@ -76,7 +76,7 @@ func (t trustAPI) RenewCertificate(cell string, csr []byte) ([]byte, error) {
 
 func (t trustAPI) Membership(cell string) (api.Membership, error) {
 	if !t.b.allowed(cell) {
-		return api.Membership{}, app.Unauthorized("the cell %s is no longer in the cluster", cell)
+		return api.Membership{}, app.Unauthorized("cell %s is no longer in the cluster", cell)
 	}
 	return t.b.membership(), nil
 }

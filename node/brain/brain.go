@@ -243,7 +243,7 @@ func (b *brain) openStore(path string) (st app.StoreState, err error) {
 		b.leaveOut(errors.New(d.Problem))
 		lost = lost || d.Lost
 	}
-	if lost { // cells would stop instances of unknown apps, but not those of another store
+	if lost { // cells would stop instances of unknown apps, but not instances from another store
 		err = b.store.RenewID()
 	}
 	return st, err
@@ -268,7 +268,7 @@ func (b *brain) openRegistry(dir string) error {
 	return err
 }
 
-// networkRange returns the range of the private network: that of the store, or a
+// networkRange returns the range of the private network: the stored range, or a
 // free one for a new cluster.
 func (b *brain) networkRange(have netip.Prefix) (netip.Prefix, error) {
 	wanted := b.cfg.Network
@@ -290,7 +290,7 @@ func (b *brain) close() {
 		b.apiLn.Close() // already closed if its server ran
 	}
 	if b.ssh != nil && b.ssh.ln != nil {
-		b.ssh.ln.Close() // likewise
+		b.ssh.ln.Close() // already closed if its server ran
 	}
 	if b.store != nil {
 		if err := b.store.Close(); err != nil {

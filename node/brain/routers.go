@@ -158,7 +158,7 @@ func (c routersAPI) ReportRouter(r app.RouterReport) error {
 
 func (c routersAPI) AppsCertificate(cell string, csr []byte) ([]byte, error) {
 	if !c.b.allowed(cell) {
-		return nil, app.Unauthorized("the cell %s is no longer in the cluster", cell)
+		return nil, app.Unauthorized("cell %s is no longer in the cluster", cell)
 	}
 	return c.b.appsCA.Sign(csr, c.b.cfg.CertificateLife)
 }

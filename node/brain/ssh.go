@@ -17,7 +17,7 @@ import (
 	"lattice/node/run"
 )
 
-// execAPI implements api.Execs: sessions in containers.
+// execAPI serves the API for sessions in containers.
 type execAPI struct {
 	*exec.Broker
 	b *brain
@@ -110,7 +110,7 @@ func (b *brain) serveSSH(ctx context.Context) error {
 func (b *brain) sshTarget(user, name string, index int) (app.Instance, error) {
 	who, ok := b.directory.Caller(user)
 	if !ok {
-		return app.Instance{}, app.Unauthorized("the user %s was removed", user)
+		return app.Instance{}, app.Unauthorized("user %s was removed", user)
 	}
 	if cf := b.cloudFoundry.Load(); cf != nil {
 		var err error

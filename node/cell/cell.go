@@ -58,7 +58,7 @@ func New(cfg config.CellConfig, host OpenHost, version string, log *slog.Logger)
 
 func (c *Cell) dir(name string) string { return dir(c.cfg.Common, name) }
 
-// dir returns the path of a file or folder of the cell.
+// dir returns the path of a file or directory of the cell.
 func dir(c config.Common, name string) string { return filepath.Join(c.DataDir, "cell", name) }
 
 // Open starts the container runtime, the network and the volumes. Running
@@ -187,7 +187,7 @@ func (c *Cell) repairNetwork(ctx context.Context) error {
 	}
 }
 
-// liveLogs returns the GUIDs of logs that can still grow: those of containers
+// liveLogs returns the GUIDs of logs that can still grow: the logs of containers
 // and of placements, to which the platform's own messages belong.
 func (c *Cell) liveLogs() map[string]bool {
 	live := map[string]bool{}
@@ -213,10 +213,10 @@ type brainLogs struct {
 	cell   string
 }
 
-func (s brainLogs) LogCursors(ctx context.Context, guids []string) (map[string]uint64, error) {
-	return s.client.LogCursors(ctx, s.cell, guids)
+func (l brainLogs) LogCursors(ctx context.Context, guids []string) (map[string]uint64, error) {
+	return l.client.LogCursors(ctx, l.cell, guids)
 }
 
-func (s brainLogs) SendLogs(ctx context.Context, lines []app.LogLine) error {
-	return s.client.SendLogs(ctx, s.cell, lines)
+func (l brainLogs) SendLogs(ctx context.Context, lines []app.LogLine) error {
+	return l.client.SendLogs(ctx, l.cell, lines)
 }

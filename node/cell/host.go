@@ -62,7 +62,7 @@ type OpenHost func(
 ) (Host, error)
 
 // Containerd is the OpenHost that runs containers on this machine, with
-// containerd and a network of its own.
+// containerd and its own network.
 func Containerd(ctx context.Context, cfg config.CellConfig, registry func() (*url.URL, http.RoundTripper), log *slog.Logger) (Host, error) {
 	if os.Getuid() != 0 {
 		return Host{}, errors.New("a cell needs root to run containers: start it with sudo")

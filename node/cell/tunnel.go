@@ -14,7 +14,7 @@ import (
 )
 
 // OpenNetd returns the tunnel for a machine without containers. If this process
-// may not configure the network, a service of its own must run it.
+// may not configure the network, a separate service must run it.
 func OpenNetd(c config.Common, log *slog.Logger) (routesync.Netd, error) {
 	p := &control.Process{Dir: netdDir(c), Log: log.With("part", "private network")}
 	var caps [2]unix.CapUserData

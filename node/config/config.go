@@ -59,7 +59,7 @@ type BrainConfig struct {
 	LogRetention         time.Duration // how long lines of apps are kept
 	LogAppMB, LogTotalMB int           // size limits of logs on disk, in MiB
 
-	VolumeBackups string // folder, or s3://BUCKET/PREFIX
+	VolumeBackups string // directory, or s3://BUCKET/PREFIX
 	S3Endpoint    string // URL of the S3 service
 	S3Credentials string // file in the format of ~/.aws/credentials; empty: what AWS's own tools use
 }

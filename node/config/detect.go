@@ -49,7 +49,7 @@ func firstAddress(i net.Interface) string {
 	return ""
 }
 
-// isBridge reports whether an interface is a bridge, such as those of container
+// isBridge reports whether an interface is a bridge, such as the bridges of container
 // networks: its address is not the host's.
 func isBridge(name string) bool {
 	_, err := os.Stat(filepath.Join("/sys/class/net", name, "bridge"))

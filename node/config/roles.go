@@ -33,9 +33,9 @@ const (
 	maxCertificateLife = 365 * 24 * time.Hour
 )
 
-// stateDir returns the folder of an installation in dir. Its name, eight
+// stateDir returns the directory of an installation in dir. Its name, eight
 // hexadecimal digits, also names the installation's interfaces and cgroups, and
-// `lattice down` deletes it. If dir has such a name, it is that folder.
+// `lattice down` deletes it. If dir has such a name, it is that directory.
 func stateDir(dir, dataDir string) string {
 	if name := filepath.Base(dir); len(name) == 8 && strings.Trim(name, "0123456789abcdef") == "" {
 		return dir
@@ -254,7 +254,7 @@ func (r *reader) tokenFile(path string) Secret {
 }
 
 // advertise returns the address announced to other nodes: the configured one,
-// else the one that gossip is bound to, else that of the default route.
+// else the one that gossip is bound to, else the address of the default route.
 func (r *reader) advertise(gossip string) string {
 	if s := r.text("advertise"); s != "" {
 		if ip, err := netip.ParseAddr(s); err != nil || ip.IsUnspecified() {

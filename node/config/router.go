@@ -20,12 +20,12 @@ type RouterConfig struct {
 	CertificateDir string            // directory with more certificates; empty: none
 	ACMEURL        string            // of an ACME directory; empty: no ACME
 	ACMEEmail      string
-	ACMERoots      string // file with the CAs to trust for the ACME directory; empty: those of the host
+	ACMERoots      string // file with the CAs to trust for the ACME directory; defaults to the host's CAs
 
 	TrustedProxies []netip.Prefix // proxies whose X-Forwarded-* headers are trusted
 	ProxyProtocol  bool           // these proxies send a PROXY protocol header
 
-	FirstTCPPort, LastTCPPort int // port range for TCP and UDP routes without a port of their own; 0 on a cell
+	FirstTCPPort, LastTCPPort int // port range for TCP and UDP routes without an explicit port; 0 on a cell
 
 	AccessLog    bool   // log each request to the log of its app
 	AccessFormat string // of the access log; empty: the default format
@@ -92,7 +92,7 @@ func (r *reader) router() RouterConfig {
 	r.requireDistinctPorts("metrics", c.MetricsAddr, "https", c.HTTPS)
 	certs, keys := r.list("tls-cert"), r.list("tls-key")
 	if len(certs) != len(keys) {
-		r.invalid("tls-cert", "there are %d certificates but %d keys; each --tls-cert needs its own --tls-key", len(certs), len(keys))
+		r.invalid("tls-cert", "got %d certificates but %d keys; each --tls-cert needs its own --tls-key", len(certs), len(keys))
 		return c
 	}
 	for i := range certs {

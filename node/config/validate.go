@@ -71,7 +71,7 @@ func (r *reader) allowedPaths() []string {
 	return all
 }
 
-// hostPort splits "host[:port]". The port defaults to that of the API.
+// hostPort splits "host[:port]". The port defaults to the API's port.
 func hostPort(s string) (host, port string, ok bool) {
 	host, port, err := net.SplitHostPort(s)
 	if err != nil {

@@ -43,7 +43,7 @@ func Open(cfg registry.Config, sched *scheduler.Scheduler, bundled map[string]fu
 // imagesInUse returns the names of the apps, tasks and schedules that use each
 // image. Older revisions count, too, so that apps can roll back. It is
 // registry.Config.InUse.
-func (m *Images) imagesInUse() map[string][]string {
+func (im *Images) imagesInUse() map[string][]string {
 	by := map[string][]string{}
 	addImage := func(name, image, digest string) {
 		if key := registry.ImageKey(image, digest); digest != "" && !slices.Contains(by[key], name) {
@@ -56,9 +56,9 @@ func (m *Images) imagesInUse() map[string][]string {
 			addImage(name, app.ClusterImagePrefix+app.FilesRepo, digest)
 		}
 	}
-	for _, s := range m.sched.Statuses() {
+	for _, s := range im.sched.Statuses() {
 		add(s.App.Name, s.App)
-		revisions, err := m.sched.Revisions(s.App.Name)
+		revisions, err := im.sched.Revisions(s.App.Name)
 		if err != nil {
 			continue // removed in the meantime
 		}
@@ -66,13 +66,13 @@ func (m *Images) imagesInUse() map[string][]string {
 			add(s.App.Name, r.App)
 		}
 	}
-	for _, as := range m.sched.StrayAssignments() { // they can be adopted
+	for _, as := range im.sched.StrayAssignments() { // they can be adopted
 		add(as.App.Name, as.App)
 	}
-	for _, t := range m.sched.Tasks() {
+	for _, t := range im.sched.Tasks() {
 		add(t.Name, t.App)
 	}
-	for _, s := range m.sched.Schedules() {
+	for _, s := range im.sched.Schedules() {
 		add(s.Name, s.Task.App)
 	}
 	return by
@@ -86,9 +86,9 @@ const (
 )
 
 // UseFiles returns an error if files that an app needs were not uploaded.
-func (m *Images) UseFiles(ctx context.Context, a app.App) error {
+func (im *Images) UseFiles(ctx context.Context, a app.App) error {
 	for _, digest := range a.FileDigests() {
-		if err := m.Registry.UseFiles(ctx, digest); err != nil {
+		if err := im.Registry.UseFiles(ctx, digest); err != nil {
 			return err
 		}
 	}
@@ -98,40 +98,40 @@ func (m *Images) UseFiles(ctx context.Context, a app.App) error {
 // Pin sets the digest of an app's image, so that all instances run the
 // same one. It also checks that the app's files are there. If the request has a registry login, it is stored for the owner.
 // undo deletes it again, for use when the app can't be created.
-func (m *Images) Pin(ctx context.Context, owner string, a app.App) (_ app.App, undo func(), err error) {
+func (im *Images) Pin(ctx context.Context, owner string, a app.App) (_ app.App, undo func(), err error) {
 	undo = func() {}
-	if err := m.UseFiles(ctx, a); err != nil {
+	if err := im.UseFiles(ctx, a); err != nil {
 		return a, undo, err
 	}
 	as := app.PullCredentialsFromContext(ctx)
-	if _, ok := m.bundled[strings.TrimSuffix(a.Image, ":latest")]; ok {
+	if _, ok := im.bundled[strings.TrimSuffix(a.Image, ":latest")]; ok {
 		if as.Username != "" {
-			return a, undo, app.Invalid("the image %s is bundled with lattice and needs no login", a.Image)
+			return a, undo, app.Invalid("image %s is bundled with lattice and needs no login", a.Image)
 		}
 		a.Digest = ""
 		return a, undo, nil
 	}
-	if err = m.checkImageAllowed(a.Image); err != nil {
+	if err = im.checkImageAllowed(a.Image); err != nil {
 		return a, undo, err
 	}
-	if a.Digest, err = m.Registry.Resolve(ctx, a.Image, owner, as); err != nil || as.Username == "" {
+	if a.Digest, err = im.Registry.Resolve(ctx, a.Image, owner, as); err != nil || as.Username == "" {
 		return a, undo, err
 	}
-	back, err := m.upstreams.SetLogin(owner, a.Image, as)
+	back, err := im.upstreams.SetLogin(owner, a.Image, as)
 	return a, func() {
 		if err := back(); err != nil {
-			m.log.Warn("can't delete an unused registry login", "app", a.Name, "err", err)
+			im.log.Warn("can't delete an unused registry login", "app", a.Name, "err", err)
 		}
 	}, err
 }
 
 // checkImageAllowed returns an error if an image needs a feature that is
 // disabled.
-func (m *Images) checkImageAllowed(image string) error {
+func (im *Images) checkImageAllowed(image string) error {
 	need := app.App{Spec: app.Spec{Image: image, Digest: "any"}}.RequiredFeature()
-	for _, f := range m.sched.Features() {
+	for _, f := range im.sched.Features() {
 		if f.Name == need && !f.Enabled {
-			return app.Invalid("the image %s is from another registry, but the feature %s is disabled: use a bundled image or "+
+			return app.Invalid("image %s is from another registry, but the feature %s is disabled: use a bundled image or "+
 				"one that was pushed to the cluster (see 'ltc images'), or ask an administrator to run 'ltc feature enable %s'",
 				image, need, need)
 		}
@@ -140,35 +140,35 @@ func (m *Images) checkImageAllowed(image string) error {
 }
 
 // DeleteLogins deletes the registry logins of an owner.
-func (m *Images) DeleteLogins(owner string) {
-	if err := m.upstreams.DeleteLogins(owner); err != nil {
-		m.log.Warn("can't delete an unused registry login", "app", owner, "err", err)
+func (im *Images) DeleteLogins(owner string) {
+	if err := im.upstreams.DeleteLogins(owner); err != nil {
+		im.log.Warn("can't delete an unused registry login", "app", owner, "err", err)
 	}
 }
 
 // deleteUnusedLogins deletes the registry logins of apps, tasks and schedules
 // that no longer exist.
-func (m *Images) deleteUnusedLogins() {
+func (im *Images) deleteUnusedLogins() {
 	exists := map[string]bool{}
-	for _, s := range m.sched.Statuses() {
+	for _, s := range im.sched.Statuses() {
 		exists[OwnerApp+s.App.Name] = true
 	}
-	for _, t := range m.sched.Tasks() {
+	for _, t := range im.sched.Tasks() {
 		exists[OwnerTask+t.Name] = true
 	}
-	for _, s := range m.sched.Schedules() {
+	for _, s := range im.sched.Schedules() {
 		exists[OwnerSchedule+s.Name] = true
 	}
-	if err := m.upstreams.PruneLogins(func(owner string) bool { return exists[owner] }); err != nil {
-		m.log.Warn("can't delete unused registry logins", "err", err)
+	if err := im.upstreams.PruneLogins(func(owner string) bool { return exists[owner] }); err != nil {
+		im.log.Warn("can't delete unused registry logins", "err", err)
 	}
 }
 
 // layerPeers returns the addresses at which the given cells serve image layers.
 // It is registry.Config.Peers.
-func (m *Images) layerPeers(cells []string) (places []string) {
+func (im *Images) layerPeers(cells []string) (places []string) {
 	at := map[string]string{}
-	for _, c := range m.sched.Cells() {
+	for _, c := range im.sched.Cells() {
 		if c.State == app.CellAlive && c.HostStatus != nil && c.HostStatus.LayersPort > 0 {
 			at[c.ID] = net.JoinHostPort(c.Address, strconv.Itoa(c.HostStatus.LayersPort))
 		}
@@ -181,36 +181,36 @@ func (m *Images) layerPeers(cells []string) (places []string) {
 	return places
 }
 
-func (m *Images) Registries() []app.Registry { return m.upstreams.List() }
+func (im *Images) Registries() []app.Registry { return im.upstreams.List() }
 
-func (m *Images) PutRegistry(ctx context.Context, r app.Registry, check bool) error {
+func (im *Images) PutRegistry(ctx context.Context, r app.Registry, check bool) error {
 	if check {
-		if err := m.upstreams.TestConnection(ctx, r); err != nil {
+		if err := im.upstreams.TestConnection(ctx, r); err != nil {
 			return err
 		}
 	}
-	return m.upstreams.Put(r)
+	return im.upstreams.Put(r)
 }
 
-func (m *Images) RemoveRegistry(_ context.Context, host string) error {
-	return m.upstreams.Remove(host)
+func (im *Images) RemoveRegistry(_ context.Context, host string) error {
+	return im.upstreams.Remove(host)
 }
 
-func (m *Images) AllowedImages() []string { return m.upstreams.Allowed() }
+func (im *Images) AllowedImages() []string { return im.upstreams.Allowed() }
 
-func (m *Images) SetAllowedImages(_ context.Context, patterns []string) error {
-	return m.upstreams.SetAllowed(patterns)
+func (im *Images) SetAllowedImages(_ context.Context, patterns []string) error {
+	return im.upstreams.SetAllowed(patterns)
 }
 
 // Images doesn't list uploaded files: their digests could confirm a guess of the content.
-func (m *Images) Images(ctx context.Context) ([]app.StoredImage, error) {
-	all, err := m.Registry.List(ctx)
+func (im *Images) Images(ctx context.Context) ([]app.StoredImage, error) {
+	all, err := im.Registry.List(ctx)
 	all = slices.DeleteFunc(all, func(i app.StoredImage) bool {
 		repo, own := app.ClusterRepo(i.Name)
 		return own && app.IsFilesRepo(repo)
 	})
 	at := map[string][]string{}
-	for pulled, cells := range m.sched.ImageLocations() {
+	for pulled, cells := range im.sched.ImageLocations() {
 		name, dgst, _ := strings.Cut(pulled, "@")
 		key := registry.ImageKey(name, dgst)
 		at[key] = slices.Compact(slices.Sorted(slices.Values(append(at[key], cells...))))
@@ -222,21 +222,21 @@ func (m *Images) Images(ctx context.Context) ([]app.StoredImage, error) {
 }
 
 // Prune also tells all cells to delete their unused images.
-func (m *Images) Prune(ctx context.Context, r api.PruneRequest) (app.PruneResult, error) {
-	p, err := m.Registry.Prune(ctx, registry.PruneOptions{
+func (im *Images) Prune(ctx context.Context, r api.PruneRequest) (app.PruneResult, error) {
+	p, err := im.Registry.Prune(ctx, registry.PruneOptions{
 		UnusedFor: time.Duration(r.UnusedFor), IncludePushed: r.IncludePushed, Name: r.Image, Digest: r.Digest, DryRun: r.DryRun,
 	})
 	p.Cells = []string{}
 	if err != nil || r.Image != "" {
 		return p, err
 	}
-	for _, c := range m.sched.Cells() {
+	for _, c := range im.sched.Cells() {
 		if c.State == app.CellAlive {
 			p.Cells = append(p.Cells, c.ID)
 		}
 	}
 	if !r.DryRun {
-		m.sched.PruneImages(time.Duration(r.UnusedFor))
+		im.sched.PruneImages(time.Duration(r.UnusedFor))
 	}
 	return p, nil
 }
@@ -245,19 +245,19 @@ func (m *Images) Prune(ctx context.Context, r api.PruneRequest) (app.PruneResult
 const pruneLoginsInterval = time.Hour
 
 // PruneLogins regularly deletes unused registry logins until ctx is done.
-func (m *Images) PruneLogins(ctx context.Context) error {
+func (im *Images) PruneLogins(ctx context.Context) error {
 	for backoff.Sleep(ctx, pruneLoginsInterval) {
-		m.deleteUnusedLogins()
+		im.deleteUnusedLogins()
 	}
 	return nil
 }
 
 // WithConfig adds the volumes and the HEALTHCHECK that a's image declares.
-func (m *Images) WithConfig(ctx context.Context, a app.App) (app.App, error) {
+func (im *Images) WithConfig(ctx context.Context, a app.App) (app.App, error) {
 	if a.Digest == "" {
 		return a, nil
 	}
-	c, err := m.Registry.ImageConfig(ctx, a.Image, a.Digest, OwnerApp+a.Name, app.PullCredentialsFromContext(ctx))
+	c, err := im.Registry.ImageConfig(ctx, a.Image, a.Digest, OwnerApp+a.Name, app.PullCredentialsFromContext(ctx))
 	a.ImageVolumes, a.ImageCheck = c.Volumes, c.Check
 	return a, err
 }

@@ -1,4 +1,4 @@
-// Package ingress opens the HTTP and HTTPS ports of a brain or cell, and those of routes, and
+// Package ingress opens the HTTP and HTTPS ports of a brain or cell, as well as route ports, and
 // serves apps on them. It adds certificates, the access log and metrics to the
 // router. Begin with Ingress.
 package ingress

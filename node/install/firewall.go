@@ -14,7 +14,7 @@ import (
 // needs and those in Open.
 type Firewall struct {
 	Ports Ports
-	Open  []int          // additional ports open to everyone by TCP and UDP, such as that of sshd
+	Open  []int          // additional ports open to everyone by TCP and UDP, such as sshd's port
 	Nodes []netip.Prefix // addresses of the other nodes; empty: any
 }
 
@@ -35,7 +35,7 @@ func (f Firewall) check() error {
 	return nil
 }
 
-// rules returns the rules as a file for nft. They have a table of their own, so
+// rules returns the rules as a file for nft. They have their own table, so
 // that they can be reloaded and removed without affecting other tables.
 func (f Firewall) rules(role string) string {
 	p := f.Ports

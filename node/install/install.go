@@ -100,11 +100,11 @@ func (p Plan) Files() []File {
 	return files
 }
 
-// dataDirs returns the folders that the service writes to.
+// dataDirs returns the directories that the service writes to.
 func (p Plan) dataDirs() []string {
 	dirs := []string{p.DataDir}
 	for _, s := range p.Settings {
-		if s.Key == "volume-backups" && strings.HasPrefix(s.Value, "/") { // else they are in S3
+		if s.Key == "volume-backups" && strings.HasPrefix(s.Value, "/") { // otherwise they are in S3
 			dirs = append(dirs, s.Value)
 		}
 	}

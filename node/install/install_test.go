@@ -32,7 +32,7 @@ func text(t *testing.T, p Plan, path string) string {
 }
 
 func TestUnitLetsContainersLive(t *testing.T) {
-	// These give each start of the service a mount namespace of its own: a
+	// These give each start of the service its own mount namespace: a
 	// restarted lattice would not see the containers' mounts any more.
 	namespaces := []string{"ProtectSystem", "PrivateTmp", "ProtectHome", "PrivateDevices",
 		"ReadWritePaths", "ProtectKernelTunables", "ProtectControlGroups", "ProtectHostname"}

@@ -22,7 +22,7 @@ const nodeInterval = 3 * time.Second
 
 // Watch calls set at once, and whenever the ports of this process or the addresses of its machine
 // change, until ctx is done. The ports come from the kernel, so no listener can be forgotten: all count,
-// except those of the router in, which may be nil, and the host ports of containers.
+// except the router's ports (if in is not nil) and the host ports of containers.
 func Watch(ctx context.Context, in *ingress.Ingress, log *slog.Logger, set func(app.Node)) error {
 	finder := nodeFinder{forApps: func(s sockets.Socket) bool { return in != nil && in.ServesApps(s) }}
 	var last *app.Node

@@ -37,9 +37,9 @@ type certificateFile struct {
 }
 
 // load reads the stored certificate, if there is one.
-func (o *appsCertificate) load() error {
+func (c *appsCertificate) load() error {
 	var k certificateFile
-	err := atomicfile.ReadJSON(o.path, &k)
+	err := atomicfile.ReadJSON(c.path, &k)
 	if err != nil && !errors.Is(err, atomicfile.ErrDamaged) {
 		return fmt.Errorf("read the router's certificate: %w", err)
 	}
@@ -48,16 +48,16 @@ func (o *appsCertificate) load() error {
 	}
 	cert, err := auth.KeyPair([]byte(k.Certificate), auth.Secret(k.Key))
 	if err != nil {
-		o.log.Error("the router's certificate is damaged, requesting a new one", "file", o.path, "err", err)
+		c.log.Error("the router's certificate is damaged, requesting a new one", "file", c.path, "err", err)
 		return nil
 	}
-	o.current.Store(cert)
+	c.current.Store(cert)
 	return nil
 }
 
 // certificate is certs.Config.Own.
-func (o *appsCertificate) certificate(string) (*tls.Certificate, error) {
-	if cert := o.current.Load(); cert != nil {
+func (c *appsCertificate) certificate(string) (*tls.Certificate, error) {
+	if cert := c.current.Load(); cert != nil {
 		return cert, nil
 	}
 	return nil, errors.New("this cell has not received a certificate from the brain yet")
@@ -65,8 +65,8 @@ func (o *appsCertificate) certificate(string) (*tls.Certificate, error) {
 
 // covers reports whether there is a certificate for all names that needs no
 // renewal.
-func (o *appsCertificate) covers(names []string) bool {
-	cert := o.current.Load()
+func (c *appsCertificate) covers(names []string) bool {
+	cert := c.current.Load()
 	return cert != nil && time.Now().Before(auth.RenewAt(cert.Leaf)) &&
 		!slices.ContainsFunc(names, func(n string) bool { return !slices.Contains(cert.Leaf.DNSNames, n) })
 }

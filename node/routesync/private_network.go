@@ -281,7 +281,7 @@ func (rs *Sync) networkMembers() map[string]app.RouteConfig {
 	return more
 }
 
-// confine adds the limits that apps and tasks have of their own to n.
+// confine adds the limits set on individual apps and tasks to n.
 func confine(n *cells.PrivateNetwork, members map[string]app.RouteConfig) {
 	n.Isolated, n.NoEgress = map[string][]string{}, map[string]bool{}
 	for name, a := range members {
@@ -379,7 +379,7 @@ func (p *PrivateNetwork) routerAddress(routes *Sync) netip.Addr {
 	return ip
 }
 
-// serviceOf returns an app as others reach it. subnets has those of the other
+// serviceOf returns an app as others reach it. subnets holds the subnets of the other
 // cells. An instance there with another address was started before its cell had
 // the subnet, and a container elsewhere may have the same address.
 //
@@ -447,7 +447,7 @@ func (p *PrivateNetwork) apply(ctx context.Context) error {
 // done.
 func (p *PrivateNetwork) followTunnels(ctx context.Context) error {
 	for more := true; more; more = backoff.Sleep(ctx, control.StatusInterval) {
-		if status, err := p.netd.Status(ctx); err == nil { // else it is starting again
+		if status, err := p.netd.Status(ctx); err == nil { // otherwise it is starting again
 			p.routes.setTunnels(status.Tunnel.Connected(time.Now()))
 		}
 	}

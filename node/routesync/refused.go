@@ -51,7 +51,7 @@ func (p *PrivateNetwork) limitConnections(ctx context.Context) error {
 		}
 		failed, pause = err != nil, max(time.Second, 3*time.Since(began)) // counting many takes its time
 		for _, project := range reached {
-			text := fmt.Sprintf("new connections are refused, because the project %s has %d open ones on this cell: "+
+			text := fmt.Sprintf("new connections are refused, because project %s has %d open ones on this cell: "+
 				"close some, or raise net.netfilter.nf_conntrack_max there", project, limit)
 			p.log.Warn("a project has too many connections", "reason", text)
 			for _, in := range p.routes.localByAddress() {

@@ -48,7 +48,7 @@ const (
 type Sync struct {
 	Ingress          *ingress.Ingress // nil: the cell has no router
 	Network          *PrivateNetwork
-	InstancesChanged notify.Signal // to be notified when those of the cell change
+	InstancesChanged notify.Signal // to be notified when the cell's instances change
 
 	log         *slog.Logger
 	id          string // of the cell

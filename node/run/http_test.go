@@ -34,7 +34,7 @@ func (l *pipeListener) Accept() (net.Conn, error) {
 func (l *pipeListener) Close() error   { close(l.closed); return nil }
 func (l *pipeListener) Addr() net.Addr { return &net.UnixAddr{Name: "pipe", Net: "unix"} }
 
-// get sends a request over a connection of its own and returns the body.
+// get sends a request over a new connection and returns the body.
 func (l *pipeListener) get() (string, error) {
 	client, server := net.Pipe()
 	defer client.Close()

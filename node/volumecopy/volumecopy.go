@@ -35,13 +35,13 @@ func New(s *scheduler.Scheduler, backups *volumebackup.Store, broker *exec.Broke
 
 // BackUpVolume saves a copy of a volume. The instances that use it are paused meanwhile, or with stop they
 // are stopped.
-func (a Copier) BackUpVolume(ctx context.Context, id string, stop bool, progress func(app.VolumeProgress)) (app.VolumeBackup, error) {
-	v, err := a.FindVolume(id, app.VolumeKey{})
+func (vc Copier) BackUpVolume(ctx context.Context, id string, stop bool, progress func(app.VolumeProgress)) (app.VolumeBackup, error) {
+	v, err := vc.FindVolume(id, app.VolumeKey{})
 	if err != nil {
 		return app.VolumeBackup{}, err
 	}
 	if stop {
-		release, err := a.HoldVolume(id, "is being backed up")
+		release, err := vc.HoldVolume(id, "is being backed up")
 		if err != nil {
 			return app.VolumeBackup{}, err
 		}
@@ -49,17 +49,17 @@ func (a Copier) BackUpVolume(ctx context.Context, id string, stop bool, progress
 	}
 	now := time.Now().UTC()
 	b := app.VolumeBackup{Name: app.VolumeDir(strings.ReplaceAll(now.Format("20060102t150405.000z"), ".", ""), v.VolumeKey),
-		Volume: v.VolumeKey, At: now, Cell: v.Cell, Bytes: a.size(id)}
-	err = a.send(ctx, v, !stop, progress, func(r io.Reader) error {
-		b, err = a.backups.Save(ctx, b, r)
+		Volume: v.VolumeKey, At: now, Cell: v.Cell, Bytes: vc.size(id)}
+	err = vc.send(ctx, v, !stop, progress, func(r io.Reader) error {
+		b, err = vc.backups.Save(ctx, b, r)
 		return err
 	})
 	return b, err
 }
 
 // size returns the approximate size of a volume, 0 if it is unknown.
-func (a Copier) size(id string) int64 {
-	for _, v := range a.Volumes() {
+func (vc Copier) size(id string) int64 {
+	for _, v := range vc.Volumes() {
 		if v.ID == id {
 			return v.Bytes
 		}
@@ -68,21 +68,21 @@ func (a Copier) size(id string) int64 {
 }
 
 // Backups returns all backups by volume, the newest first.
-func (a Copier) Backups(ctx context.Context) ([]app.VolumeBackup, error) {
-	return a.backups.List(ctx)
+func (vc Copier) Backups(ctx context.Context) ([]app.VolumeBackup, error) {
+	return vc.backups.List(ctx)
 }
 
 // RemoveBackup deletes a backup.
-func (a Copier) RemoveBackup(ctx context.Context, name string) error {
-	return a.backups.Remove(ctx, name)
+func (vc Copier) RemoveBackup(ctx context.Context, name string) error {
+	return vc.backups.Remove(ctx, name)
 }
 
-// RestoreVolume makes a volume from a backup, in place of the one that there may be. The zero key is that of
+// RestoreVolume makes a volume from a backup, replacing any existing one. A zero key means the key stored in
 // the backup. An empty cell is the one that has the volume, or had it. It returns where the volume is.
-func (a Copier) RestoreVolume(
+func (vc Copier) RestoreVolume(
 	ctx context.Context, name string, key app.VolumeKey, cell string, progress func(app.VolumeProgress),
 ) (string, error) {
-	b, archive, err := a.backups.Open(ctx, name)
+	b, archive, err := vc.backups.Open(ctx, name)
 	if err != nil {
 		return "", err
 	}
@@ -90,7 +90,7 @@ func (a Copier) RestoreVolume(
 	if key == (app.VolumeKey{}) {
 		key = b.Volume
 	}
-	v, err := a.FindVolume("", key)
+	v, err := vc.FindVolume("", key)
 	if err != nil {
 		v = app.StoredVolume{VolumeKey: key, Cell: b.Cell}
 	}
@@ -98,36 +98,36 @@ func (a Copier) RestoreVolume(
 	if cell != "" {
 		v.Cell = cell
 	}
-	if err := a.checkCell(v.Cell); err != nil {
+	if err := vc.checkCell(v.Cell); err != nil {
 		return "", err
 	}
 	v.ID = app.NewGUID()
-	unreserve, err := a.ReserveVolume(v)
+	unreserve, err := vc.ReserveVolume(v)
 	if err != nil {
 		return "", err
 	}
 	defer unreserve()
-	if err := a.receive(ctx, v, &progressReader{archive, progress, 0, b.ArchiveBytes}); err != nil {
+	if err := vc.receive(ctx, v, &progressReader{archive, progress, 0, b.ArchiveBytes}); err != nil {
 		return "", err
 	}
 	if old != "" {
-		release, err := a.HoldVolume(old, "is being restored")
+		release, err := vc.HoldVolume(old, "is being restored")
 		if err == nil {
 			defer release()
-			err = a.WaitVolumeFree(ctx, old)
+			err = vc.WaitVolumeFree(ctx, old)
 		}
 		if err != nil {
-			return "", errors.Join(err, a.RemoveVolume(ctx, v.ID))
+			return "", errors.Join(err, vc.RemoveVolume(ctx, v.ID))
 		}
 	}
-	return v.Cell, a.ReplaceVolume(ctx, old, v, "volume %s was restored on cell %s from the backup %s", key, v.Cell, name)
+	return v.Cell, vc.ReplaceVolume(ctx, old, v, "volume %s was restored on cell %s from the backup %s", key, v.Cell, name)
 }
 
 // MoveVolume moves a volume to another cell. The instances that use it are stopped meanwhile, and start there.
-func (a Copier) MoveVolume(ctx context.Context, id, cell string, progress func(app.VolumeProgress)) error {
-	v, err := a.FindVolume(id, app.VolumeKey{})
+func (vc Copier) MoveVolume(ctx context.Context, id, cell string, progress func(app.VolumeProgress)) error {
+	v, err := vc.FindVolume(id, app.VolumeKey{})
 	if err == nil {
-		err = a.checkCell(cell)
+		err = vc.checkCell(cell)
 	}
 	if err != nil {
 		return err
@@ -135,52 +135,52 @@ func (a Copier) MoveVolume(ctx context.Context, id, cell string, progress func(a
 	if v.Cell == cell {
 		return app.Invalid("volume %s is on cell %s already", v.VolumeKey, cell)
 	}
-	release, err := a.HoldVolume(id, "is being moved")
+	release, err := vc.HoldVolume(id, "is being moved")
 	if err != nil {
 		return err
 	}
 	defer release()
-	if err := a.WaitVolumeFree(ctx, id); err != nil {
+	if err := vc.WaitVolumeFree(ctx, id); err != nil {
 		return err
 	}
 	moved := v
 	moved.ID, moved.Cell = app.NewGUID(), cell
-	err = a.send(ctx, v, false, progress, func(r io.Reader) error { return a.receive(ctx, moved, r) })
+	err = vc.send(ctx, v, false, progress, func(r io.Reader) error { return vc.receive(ctx, moved, r) })
 	if err != nil {
 		return err
 	}
-	return a.ReplaceVolume(ctx, id, moved, "volume %s was moved from cell %s to cell %s", v.VolumeKey, v.Cell, cell)
+	return vc.ReplaceVolume(ctx, id, moved, "volume %s was moved from cell %s to cell %s", v.VolumeKey, v.Cell, cell)
 }
 
 // checkCell returns an error unless a cell can get a volume.
-func (a Copier) checkCell(id string) error {
-	all := a.Cells()
+func (vc Copier) checkCell(id string) error {
+	all := vc.Cells()
 	i := slices.IndexFunc(all, func(c app.Cell) bool { return c.ID == id })
 	switch {
 	case i < 0:
 		return fmt.Errorf("cell %q %w: name another one", id, app.ErrNotFound)
 	case all[i].State != app.CellAlive:
-		return fmt.Errorf("the cell %s doesn't answer: name another one, or wait until it's back: %w", id, app.ErrConflict)
+		return fmt.Errorf("cell %s doesn't answer: name another one, or wait until it's back: %w", id, app.ErrConflict)
 	}
 	return nil
 }
 
 // send calls use with the packed content of a volume.
-func (a Copier) send(
+func (vc Copier) send(
 	ctx context.Context, v app.StoredVolume, pause bool, progress func(app.VolumeProgress), use func(io.Reader) error,
 ) error {
-	link, err := a.open(ctx, v, app.SessionSendVolume, pause)
+	link, err := vc.open(ctx, v, app.SessionSendVolume, pause)
 	if err != nil {
 		return err
 	}
 	defer link.Close()
-	told := func(done int64) { progress(app.VolumeProgress{Done: done, Total: a.size(v.ID)}) }
+	told := func(done int64) { progress(app.VolumeProgress{Done: done, Total: vc.size(v.ID)}) }
 	return use(app.ReadStream(progressConn{link, told}, app.ChanStdout))
 }
 
 // receive makes a volume on its cell from packed content.
-func (a Copier) receive(ctx context.Context, v app.StoredVolume, content io.Reader) error {
-	link, err := a.open(ctx, v, app.SessionReceiveVolume, false)
+func (vc Copier) receive(ctx context.Context, v app.StoredVolume, content io.Reader) error {
+	link, err := vc.open(ctx, v, app.SessionReceiveVolume, false)
 	if err != nil {
 		return err
 	}
@@ -201,8 +201,8 @@ func (a Copier) receive(ctx context.Context, v app.StoredVolume, content io.Read
 	return <-ended
 }
 
-func (a Copier) open(ctx context.Context, v app.StoredVolume, kind app.SessionKind, pause bool) (*exec.Session, error) {
-	return a.broker.Open(ctx, ctx, app.SessionSpec{
+func (vc Copier) open(ctx context.Context, v app.StoredVolume, kind app.SessionKind, pause bool) (*exec.Session, error) {
+	return vc.broker.Open(ctx, ctx, app.SessionSpec{
 		Actor: app.ActorFromContext(ctx), NoEvents: true,
 		Target:  app.Instance{App: "volume " + v.VolumeKey.String(), Cell: v.Cell, Index: app.NoIndex},
 		Request: app.SessionRequest{Kind: kind, Volume: &app.VolumeTransfer{ID: v.ID, Key: v.VolumeKey, Pause: pause}},
@@ -245,13 +245,13 @@ const backupInterval = 5 * time.Second
 
 // MakePlannedBackups makes the backups that are due until ctx is done: one at a time in each project, so that no project
 // waits for another. emit gets an event for each that fails.
-func (a Copier) MakePlannedBackups(ctx context.Context, log *slog.Logger, emit func(app.Event)) error {
+func (vc Copier) MakePlannedBackups(ctx context.Context, log *slog.Logger, emit func(app.Event)) error {
 	var running sync.WaitGroup
 	defer running.Wait()
 	var queued sync.Map // IDs of the volumes whose backup waits or runs
 	turns := ratelimit.Slots[string]{PerKey: 1}
 	for backoff.Sleep(ctx, backupInterval) {
-		due, err := a.DueVolumeBackups(time.Now())
+		due, err := vc.DueVolumeBackups(time.Now())
 		if err != nil {
 			log.Error("can't plan the next backups of volumes, will retry", "err", err)
 			continue
@@ -264,7 +264,7 @@ func (a Copier) MakePlannedBackups(ctx context.Context, log *slog.Logger, emit f
 				defer queued.Delete(v.ID)
 				if release, err := turns.Acquire(ctx, app.ProjectOf(v.Owner())); err == nil {
 					defer release()
-					a.makePlannedBackup(ctx, v, log, emit)
+					vc.makePlannedBackup(ctx, v, log, emit)
 				}
 			})
 		}
@@ -272,8 +272,8 @@ func (a Copier) MakePlannedBackups(ctx context.Context, log *slog.Logger, emit f
 	return nil
 }
 
-func (a Copier) makePlannedBackup(ctx context.Context, v app.StoredVolume, log *slog.Logger, emit func(app.Event)) {
-	if err := a.backUpAndPrune(ctx, v); err != nil && ctx.Err() == nil {
+func (vc Copier) makePlannedBackup(ctx context.Context, v app.StoredVolume, log *slog.Logger, emit func(app.Event)) {
+	if err := vc.backUpAndPrune(ctx, v); err != nil && ctx.Err() == nil {
 		log.Error("can't back up a volume", "volume", v.VolumeKey, "err", err)
 		emit(app.Event{
 			Kind: app.EventVolumeBackupFailed, App: v.App, Index: v.Index, Cell: v.Cell, Message: fmt.Sprintf("volume %s: %v", v.VolumeKey, err),
@@ -282,16 +282,16 @@ func (a Copier) makePlannedBackup(ctx context.Context, v app.StoredVolume, log *
 }
 
 // backUpAndPrune makes a planned backup, and deletes the oldest ones that are too many.
-func (a Copier) backUpAndPrune(ctx context.Context, v app.StoredVolume) error {
-	if _, err := a.BackUpVolume(ctx, v.ID, v.Backups.Stop, func(app.VolumeProgress) {}); err != nil || v.Backups.Keep == 0 {
+func (vc Copier) backUpAndPrune(ctx context.Context, v app.StoredVolume) error {
+	if _, err := vc.BackUpVolume(ctx, v.ID, v.Backups.Stop, func(app.VolumeProgress) {}); err != nil || v.Backups.Keep == 0 {
 		return err
 	}
-	all, err := a.backups.List(ctx)
+	all, err := vc.backups.List(ctx)
 	if err != nil {
 		return err
 	}
 	for _, b := range surplus(all, v.VolumeKey, v.Backups.Keep) {
-		err = errors.Join(err, a.backups.Remove(ctx, b.Name))
+		err = errors.Join(err, vc.backups.Remove(ctx, b.Name))
 	}
 	return err
 }

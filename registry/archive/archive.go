@@ -207,7 +207,7 @@ func openOCI(path, want string) (_ *Image, err error) {
 	return i, err
 }
 
-// unpack extracts an archive to a folder; paths can't lead out of it.
+// unpack extracts an archive to a directory; paths can't lead out of it.
 func unpack(path, dir string) error {
 	root, err := safefs.Open(dir)
 	if err != nil {

@@ -20,7 +20,7 @@ import (
 	"lattice/internal/tarball"
 )
 
-// Files are a file or a folder of files that containers get a copy of. The registry keeps them
+// Files are a file or a directory of files that containers get a copy of. The registry keeps them
 // as an image: its only layer is a stream of tarball.WriteContent, and its digest depends on
 // nothing but the content.
 type Files struct {
@@ -35,7 +35,7 @@ type Files struct {
 // emptyConfig is the configuration of images that can't run.
 const emptyConfig = "{}"
 
-// PackFiles reads the file or folder at path, except what is called without in it; "" is for
+// PackFiles reads the file or directory at path, except what is called without in it; "" is for
 // nothing. It calls skipped for each file that can't be copied, such as a socket.
 func PackFiles(path, without string, skipped func(path, why string)) (Files, error) {
 	f, err := packFiles(func(w io.Writer) error { return tarball.WriteContent(w, path, without, skipped) })
@@ -48,7 +48,7 @@ func PackText(text string) (Files, error) {
 	return packEntry(tar.Header{Typeflag: tar.TypeReg, Name: "content", Size: int64(len(text)), Mode: 0o444}, text)
 }
 
-// PackNothing returns an empty folder.
+// PackNothing returns an empty directory.
 func PackNothing() (Files, error) {
 	return packEntry(tar.Header{Typeflag: tar.TypeDir, Name: "content/", Mode: 0o755}, "")
 }

@@ -46,7 +46,7 @@ type KeyPair struct{ Cert, Key string }
 type ACME struct {
 	URL       string                 // of the ACME directory
 	Email     string                 // may be empty
-	Roots     *x509.CertPool         // to verify the directory; nil: those of the system
+	Roots     *x509.CertPool         // to verify the directory; defaults to the system's roots
 	Dir       string                 // stores the account, keys and certificates
 	HTTPPort  int                    // where the router handles http-01 challenges
 	HTTPSPort int                    // where it handles tls-alpn-01 challenges

@@ -275,7 +275,7 @@ func TestACME(t *testing.T) {
 			}
 			for _, host := range []string{"other.example.com", "any.wild.example.com"} {
 				if _, err := client.Get("https://" + host + "/"); err == nil || strings.Contains(err.Error(), "Timeout") {
-					t.Errorf("%s has no route of its own: got %v, want a refused handshake", host, err)
+					t.Errorf("%s has no exact route: got %v, want a refused handshake", host, err)
 				}
 			}
 			if found, err := filepath.Glob(filepath.Join(dir, "certificates", "*", "*", "*.crt")); err != nil || len(found) != 1 {

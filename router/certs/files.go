@@ -12,14 +12,14 @@ import (
 	"time"
 )
 
-// maxKeyPairs is the maximum number of certificates in a folder.
+// maxKeyPairs is the maximum number of certificates in a directory.
 const maxKeyPairs = 10_000
 
 // fileCerts are the certificates loaded from files. They are immutable.
 type fileCerts struct {
 	byName   map[string]*tls.Certificate
 	byPair   map[KeyPair]*tls.Certificate // those in use
-	stamps   map[string]fileStamp         // of all files and folders that were read
+	stamps   map[string]fileStamp         // of all files and directories that were read
 	problems []problem
 }
 
@@ -49,7 +49,7 @@ func statFile(path string) fileStamp {
 // loadFiles loads all certificates. If there are several for the same name it uses the one that
 // expires last. A file that can't be used doesn't affect the others: the certificate that it had
 // in old stays in use, if there was one. old is nil at the start.
-func loadFiles(pairs []KeyPair, folder string, old *fileCerts, now time.Time) *fileCerts {
+func loadFiles(pairs []KeyPair, directory string, old *fileCerts, now time.Time) *fileCerts {
 	f := &fileCerts{byName: map[string]*tls.Certificate{}, byPair: map[KeyPair]*tls.Certificate{}, stamps: map[string]fileStamp{}}
 	if old == nil {
 		old, now = &fileCerts{}, time.Time{}
@@ -61,10 +61,10 @@ func loadFiles(pairs []KeyPair, folder string, old *fileCerts, now time.Time) *f
 		}
 		f.problems = append(f.problems, p)
 	}
-	found, err := f.findKeyPairs(folder)
+	found, err := f.findKeyPairs(directory)
 	if err != nil {
 		report(err.Error())
-		found = slices.AppendSeq(found, maps.Keys(old.byPair)) // the folder may come back
+		found = slices.AppendSeq(found, maps.Keys(old.byPair)) // the directory may come back
 	}
 	for _, p := range slices.Concat(pairs, found) {
 		if f.byPair[p] != nil {
@@ -99,20 +99,20 @@ func (f *fileCerts) add(cert *tls.Certificate) {
 	}
 }
 
-// findKeyPairs returns the certificates and keys in a folder. If there is an error, some are
+// findKeyPairs returns the certificates and keys in a directory. If there is an error, some are
 // missing.
-func (f *fileCerts) findKeyPairs(folder string) ([]KeyPair, error) {
-	if folder == "" {
+func (f *fileCerts) findKeyPairs(directory string) ([]KeyPair, error) {
+	if directory == "" {
 		return nil, nil
 	}
-	f.stamps[folder] = statFile(folder)
-	entries, err := os.ReadDir(folder)
+	f.stamps[directory] = statFile(directory)
+	entries, err := os.ReadDir(directory)
 	if err != nil {
 		return nil, fmt.Errorf("the directory with certificates can't be read: %w", err)
 	}
 	var pairs []KeyPair
 	for _, e := range entries {
-		path := filepath.Join(folder, e.Name())
+		path := filepath.Join(directory, e.Name())
 		p := KeyPair{filepath.Join(path, "fullchain.pem"), filepath.Join(path, "privkey.pem")}
 		if base, ok := strings.CutSuffix(path, ".crt"); ok {
 			p = KeyPair{path, base + ".key"}
@@ -120,7 +120,7 @@ func (f *fileCerts) findKeyPairs(folder string) ([]KeyPair, error) {
 			continue
 		}
 		if pairs = append(pairs, p); len(pairs) == maxKeyPairs {
-			return pairs, fmt.Errorf("the directory %s contains more than %d certificates: the others are not used", folder, maxKeyPairs)
+			return pairs, fmt.Errorf("too many certificates in %s: only the first %d are used", directory, maxKeyPairs)
 		}
 	}
 	return pairs, nil

@@ -271,7 +271,7 @@ func (l *eventLoop) rejectHead(c *clientConn, err error) {
 	errResp := router.ErrorResponse{Status: http.StatusBadRequest, Cause: "bad_request", Message: err.Error()}
 	switch {
 	case err == message.ErrIncomplete:
-		c.req = message.Head{} // it is still that of the previous request
+		c.req = message.Head{} // it still holds the head of the previous request
 		errResp = router.ErrorResponse{
 			Status: http.StatusRequestHeaderFieldsTooLarge, Cause: "header_too_large", Message: "the request header is larger than 64 KiB",
 		}

@@ -240,7 +240,7 @@ func (l *eventLoop) register(fd int, c *clientConn) (*loopSocket, error) {
 	return sock, nil
 }
 
-// closeSocket closes a socket, unless it is closed already.
+// closeSocket closes a socket, unless it is already closed.
 func (l *eventLoop) closeSocket(sock *loopSocket) {
 	if l.sockets[sock.fd] == sock {
 		l.sockets[sock.fd] = nil

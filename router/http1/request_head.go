@@ -163,7 +163,7 @@ func (c *clientConn) appendRouterHeaders(out []byte, hasID, hasStart bool) []byt
 	}
 	if !hasID {
 		out = append(out, "\r\nX-Request-Id: "...)
-		if len(c.requestID) == 0 { // else it is a retry
+		if len(c.requestID) == 0 { // otherwise it is a retry
 			c.requestID = router.AppendRequestID(c.requestID)
 		}
 		out = append(out, c.requestID...)

@@ -103,7 +103,7 @@ func (l *eventLoop) spliceResponse(c *clientConn) (more bool) {
 	return l.continueResponse(c)
 }
 
-// handleResponseHead parses the head of the response, which continues with in. It reports
+// handleResponseHead parses the head of the response, given its next bytes. It reports
 // whether to read more.
 func (l *eventLoop) handleResponseHead(c *clientConn, in []byte) (more bool) {
 	sock, res := c.upstream, &l.scratch.res

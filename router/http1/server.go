@@ -81,7 +81,7 @@ type server struct {
 	loopGroup  sync.WaitGroup
 
 	mu        sync.Mutex    // guards the fields below
-	openConns int           // including tunnels, without those of net/http
+	openConns int           // including tunnels, excluding connections handed to net/http
 	tunnels   int           // number of connections that are tunnels
 	drained   chan struct{} // closed when only tunnels are left; nil: not draining
 }
@@ -109,7 +109,7 @@ func (s *server) accept(ln net.Listener) error {
 		if errors.Is(err, net.ErrClosed) {
 			return err
 		}
-		// Too many open files, or the client has disconnected already.
+		// Too many open files, or the client has already disconnected.
 		s.router.Log.Warn("accepting a connection failed", "err", err)
 		select {
 		case <-s.baseCtx.Done():

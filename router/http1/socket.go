@@ -64,7 +64,7 @@ func splice(from, to, n int) (int, syscall.Errno) {
 
 // splice moves up to limit bytes from one socket to another without copying them. unsent is
 // what the receiving socket had no room for. If received is 0, err tells why: EAGAIN if
-// there is nothing to read, and 0 for EOF. Otherwise err is that of the receiving socket.
+// there is nothing to read, and 0 for EOF. Otherwise err comes from the receiving socket.
 func (l *eventLoop) splice(from, to *loopSocket, limit int64) (received int, unsent []byte, err syscall.Errno) {
 	received, err = splice(from.fd, l.splicePipe[1], int(min(limit, splicePipeSize)))
 	if err == unix.EAGAIN {

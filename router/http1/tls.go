@@ -47,7 +47,7 @@ func (s *server) handshake(conn *net.TCPConn) {
 		case "", "http/1.1":
 			s.assignToLoop(conn, peer, nil, c)
 			return
-		} // else it was an ACME tls-alpn-01 challenge, which ends after the handshake
+		} // otherwise it was an ACME tls-alpn-01 challenge, which ends after the handshake
 	}
 	conn.Close()
 	s.connClosed(false)
@@ -119,7 +119,7 @@ func (c *tlsConn) appendEncrypted(out, p []byte) []byte {
 
 // endOfData returns what must be sent before the socket is closed.
 func (c *tlsConn) endOfData() []byte {
-	_ = c.CloseWrite() // the same
+	_ = c.CloseWrite() // can't fail: it only appends to c.out
 	return c.takeOutput()
 }
 

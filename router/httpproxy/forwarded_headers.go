@@ -9,10 +9,10 @@ import (
 )
 
 // setForwardedHeaders sets X-Forwarded-For, -Host, -Proto and Forwarded.
-func (pr *request) setForwardedHeaders(in, out *http.Request) {
-	peer, scheme := requestHeader{pr}.peerIP(), requestScheme(in)
+func (r *request) setForwardedHeaders(in, out *http.Request) {
+	peer, scheme := requestHeader{r}.peerIP(), requestScheme(in)
 	host, proto, forwardedFor, forwarded := in.Host, scheme, []string(nil), []string(nil)
-	if pr.Router.IsTrustedProxy(peer) {
+	if r.Router.IsTrustedProxy(peer) {
 		forwardedFor, forwarded = in.Header["X-Forwarded-For"], in.Header["Forwarded"]
 		if h := in.Header.Get("X-Forwarded-Host"); h != "" {
 			host = h
@@ -33,22 +33,22 @@ func (pr *request) setForwardedHeaders(in, out *http.Request) {
 // requestHeader implements router.RequestInfo.
 type requestHeader struct{ req *request }
 
-func (i requestHeader) HeaderValues(name string) []string {
-	return i.req.in.Header.Values(name)
+func (h requestHeader) HeaderValues(name string) []string {
+	return h.req.in.Header.Values(name)
 }
 
-func (i requestHeader) peerIP() netip.Addr {
-	a, _ := netip.ParseAddrPort(i.req.in.RemoteAddr)
+func (h requestHeader) peerIP() netip.Addr {
+	a, _ := netip.ParseAddrPort(h.req.in.RemoteAddr)
 	return a.Addr().Unmap().WithZone("")
 }
 
-func (i requestHeader) ClientIP() netip.Addr {
-	return i.req.Router.ClientBehindProxies(i.peerIP(), i.HeaderValues("X-Forwarded-For"))
+func (h requestHeader) ClientIP() netip.Addr {
+	return h.req.Router.ClientBehindProxies(h.peerIP(), h.HeaderValues("X-Forwarded-For"))
 }
 
-func (i requestHeader) IsHTTPS() bool {
-	return requestScheme(i.req.in) == "https" ||
-		i.req.Router.IsTrustedProxy(i.peerIP()) && router.FirstHeader(i, "X-Forwarded-Proto") == "https"
+func (h requestHeader) IsHTTPS() bool {
+	return requestScheme(h.req.in) == "https" ||
+		h.req.Router.IsTrustedProxy(h.peerIP()) && router.FirstHeader(h, "X-Forwarded-Proto") == "https"
 }
 
-func (i requestHeader) RequestURI() string { return i.req.in.URL.RequestURI() }
+func (h requestHeader) RequestURI() string { return h.req.in.URL.RequestURI() }

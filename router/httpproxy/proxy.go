@@ -59,13 +59,13 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 }
 
 // assignOrWait is assign, but waits if the app gets an instance soon.
-func (pr *request) assignOrWait() *router.ErrorResponse {
-	changed := pr.Router.TableChanged()
-	errResp := pr.assign()
-	if errResp == nil || !errResp.Awaited || !pr.Hold(0) {
+func (r *request) assignOrWait() *router.ErrorResponse {
+	changed := r.Router.TableChanged()
+	errResp := r.assign()
+	if errResp == nil || !errResp.Awaited || !r.Hold(0) {
 		return errResp
 	}
-	defer pr.Unhold(0)
+	defer r.Unhold(0)
 	timeout := time.NewTimer(router.HoldTimeout)
 	defer timeout.Stop()
 	for errResp != nil && errResp.Awaited {
@@ -73,52 +73,52 @@ func (pr *request) assignOrWait() *router.ErrorResponse {
 		case <-changed:
 		case <-timeout.C:
 			return errResp
-		case <-pr.in.Context().Done():
+		case <-r.in.Context().Done():
 			return errResp
 		}
-		changed = pr.Router.TableChanged()
-		pr.Arrived = pr.Router.Now()
-		errResp = pr.assign()
+		changed = r.Router.TableChanged()
+		r.Arrived = r.Router.Now()
+		errResp = r.assign()
 	}
 	return errResp
 }
 
 // assign finds the route and the first instance of the request. It returns an error
 // response if there is none, or if the client has no access.
-func (pr *request) assign() *router.ErrorResponse {
-	if pr.in.Method == http.MethodConnect {
+func (r *request) assign() *router.ErrorResponse {
+	if r.in.Method == http.MethodConnect {
 		return &router.ErrorResponse{Status: http.StatusBadRequest, Cause: "connect_refused",
 			Message: "CONNECT is not supported: the router does not open tunnels to other hosts"}
 	}
-	if pr.in.Host == "" {
+	if r.in.Host == "" {
 		return &router.ErrorResponse{Status: http.StatusBadRequest, Cause: "empty_host", Message: "the request has no Host header: send one"}
 	}
-	if strings.Contains(pr.in.RequestURI, " ") { // possible in HTTP/2; in the request line of HTTP/1 it would end the target
+	if strings.Contains(r.in.RequestURI, " ") { // possible in HTTP/2; in the request line of HTTP/1 it would end the target
 		return &router.ErrorResponse{Status: http.StatusBadRequest, Cause: "bad_request", Message: "the request target contains a space"}
 	}
-	target := router.Target{HTTPS: requestScheme(pr.in) == "https", Host: pr.in.Host, Path: pr.in.URL.Path}
-	if local, ok := pr.in.Context().Value(http.LocalAddrContextKey).(*net.TCPAddr); ok {
+	target := router.Target{HTTPS: requestScheme(r.in) == "https", Host: r.in.Host, Path: r.in.URL.Path}
+	if local, ok := r.in.Context().Value(http.LocalAddrContextKey).(*net.TCPAddr); ok {
 		target.Local = local.AddrPort().Addr().Unmap().WithZone("")
 	}
-	if target.RawPath = rawPath(pr.in.RequestURI); target.RawPath == "" {
-		target.RawPath = escapedPath(pr.in.URL)
+	if target.RawPath = rawPath(r.in.RequestURI); target.RawPath == "" {
+		target.RawPath = escapedPath(r.in.URL)
 	}
-	if want := pr.in.Header["X-Cf-App-Instance"]; len(want) > 0 {
+	if want := r.in.Header["X-Cf-App-Instance"]; len(want) > 0 {
 		target.WantsInstance, target.Instance = true, want[0]
 	}
-	if errResp := pr.FindRoute(target); errResp != nil {
+	if errResp := r.FindRoute(target); errResp != nil {
 		return errResp
 	}
-	info := requestHeader{pr}
-	if errResp := pr.CheckAccess(info); errResp != nil {
+	info := requestHeader{r}
+	if errResp := r.CheckAccess(info); errResp != nil {
 		return errResp
 	}
-	if check := pr.PasswordCheck(info); check != nil {
+	if check := r.PasswordCheck(info); check != nil {
 		if errResp := check(); errResp != nil {
 			return errResp
 		}
 	}
-	return pr.AssignInstance()
+	return r.AssignInstance()
 }
 
 // prepareWriter returns a ResponseWriter for full-duplex bodies and upgrades.
@@ -136,9 +136,9 @@ func prepareWriter(w http.ResponseWriter, req *http.Request) http.ResponseWriter
 }
 
 // respondError sends an error to the client.
-func (pr *request) respondError(w http.ResponseWriter, errResp *router.ErrorResponse) {
-	pr.Status = errResp.Status
-	pr.SetErrorPage(errResp, pr.in.Header["Accept"], pr.in.Header.Get("X-Request-Id"))
+func (r *request) respondError(w http.ResponseWriter, errResp *router.ErrorResponse) {
+	r.Status = errResp.Status
+	r.SetErrorPage(errResp, r.in.Header["Accept"], r.in.Header.Get("X-Request-Id"))
 	errResp.EachHeader(w.Header().Set)
 	w.WriteHeader(errResp.Status)
 	// An error means that the client has disconnected.

@@ -19,21 +19,21 @@ const flushInterval = 10 * time.Millisecond
 
 // reverseProxy returns the proxy for this request. It handles hop-by-hop
 // headers, upgrades, 1xx responses, trailers and flushing.
-func (pr *request) reverseProxy() *httputil.ReverseProxy {
+func (r *request) reverseProxy() *httputil.ReverseProxy {
 	return &httputil.ReverseProxy{
-		Rewrite:        pr.rewrite,
-		Transport:      pr,
+		Rewrite:        r.rewrite,
+		Transport:      r,
 		FlushInterval:  flushInterval,
-		ErrorLog:       pr.proxy.log,
-		BufferPool:     &pr.proxy.buffers,
-		ModifyResponse: pr.modifyResponse,
-		ErrorHandler:   pr.handleProxyError,
+		ErrorLog:       r.proxy.log,
+		BufferPool:     &r.proxy.buffers,
+		ModifyResponse: r.modifyResponse,
+		ErrorHandler:   r.handleProxyError,
 	}
 }
 
 // rewrite creates the request to the instance. Path, query and Host are
 // forwarded byte for byte.
-func (pr *request) rewrite(p *httputil.ProxyRequest) {
+func (r *request) rewrite(p *httputil.ProxyRequest) {
 	in, out := p.In, p.Out
 	out.URL.Scheme = "http"
 	out.URL.Opaque = rawPath(in.RequestURI)
@@ -47,18 +47,18 @@ func (pr *request) rewrite(p *httputil.ProxyRequest) {
 		out.Header.Del("Upgrade")
 		out.Header.Del("Connection")
 	}
-	pr.setForwardedHeaders(in, out)
+	r.setForwardedHeaders(in, out)
 	if out.Header["X-Request-Start"] == nil {
 		out.Header["X-Request-Start"] = []string{strconv.FormatInt(time.Now().UnixMilli(), 10)}
 	}
-	if pr.id = out.Header.Get("X-Request-Id"); pr.id == "" || len(pr.id) > router.MaxRequestID {
-		pr.id = string(router.AppendRequestID(nil))
-		out.Header["X-Request-Id"] = []string{pr.id}
+	if r.id = out.Header.Get("X-Request-Id"); r.id == "" || len(r.id) > router.MaxRequestID {
+		r.id = string(router.AppendRequestID(nil))
+		out.Header["X-Request-Id"] = []string{r.id}
 	}
-	if pr.Policy != nil {
-		pr.Policy.RequestHeaders.Apply(out.Header)
+	if r.Policy != nil {
+		r.Policy.RequestHeaders.Apply(out.Header)
 	}
-	pr.addressToInstance(out)
+	r.addressToInstance(out)
 }
 
 // rawPath returns the path as it was sent in the request line, or "" if it
@@ -85,37 +85,37 @@ func escapedPath(u *url.URL) string {
 }
 
 // addressToInstance sets the address and the headers that depend on the instance.
-func (pr *request) addressToInstance(out *http.Request) {
-	out.URL.Host = pr.Backend.Addr
-	out.Header["X-Cf-Applicationid"] = []string{pr.Backend.App}
-	out.Header["X-Cf-Instanceid"] = []string{pr.Backend.Instance}
-	out.Header["X-Cf-Instanceindex"] = []string{strconv.Itoa(pr.Backend.Index)}
+func (r *request) addressToInstance(out *http.Request) {
+	out.URL.Host = r.Backend.Addr
+	out.Header["X-Cf-Applicationid"] = []string{r.Backend.App}
+	out.Header["X-Cf-Instanceid"] = []string{r.Backend.Instance}
+	out.Header["X-Cf-Instanceindex"] = []string{strconv.Itoa(r.Backend.Index)}
 }
 
 // readdress returns a copy of the request for a new instance. The original must
 // not be modified, because the failed attempt may still read it.
-func (pr *request) readdress(out *http.Request) *http.Request {
+func (r *request) readdress(out *http.Request) *http.Request {
 	next := out.WithContext(out.Context())
 	u := *out.URL
 	next.URL, next.Header = &u, out.Header.Clone()
-	pr.addressToInstance(next)
+	r.addressToInstance(next)
 	return next
 }
 
 // modifyResponse is called when an instance has responded.
-func (pr *request) modifyResponse(res *http.Response) error {
-	pr.Status = res.StatusCode
-	pr.SetKind(responseKind(res))
-	if pr.Policy != nil {
-		pr.Policy.ResponseHeaders.Apply(res.Header)
-		if c := pr.StickyCookie(); c != "" {
+func (r *request) modifyResponse(res *http.Response) error {
+	r.Status = res.StatusCode
+	r.SetKind(responseKind(res))
+	if r.Policy != nil {
+		r.Policy.ResponseHeaders.Apply(res.Header)
+		if c := r.StickyCookie(); c != "" {
 			res.Header.Add("Set-Cookie", c)
 		}
 	}
-	if len(res.Trailer) > 0 && pr.in.ProtoMajor == 1 { // HTTP/1 only allows trailers in chunked bodies
+	if len(res.Trailer) > 0 && r.in.ProtoMajor == 1 { // HTTP/1 only allows trailers in chunked bodies
 		res.Header.Del("Content-Length")
 	}
-	pr.timers.responseStarted(res)
+	r.timers.responseStarted(res)
 	return nil
 }
 
@@ -130,28 +130,28 @@ func responseKind(res *http.Response) router.RequestKind {
 }
 
 // handleProxyError is called when no instance has responded.
-func (pr *request) handleProxyError(w http.ResponseWriter, _ *http.Request, err error) {
-	if pr.timers.expired() {
+func (r *request) handleProxyError(w http.ResponseWriter, _ *http.Request, err error) {
+	if r.timers.expired() {
 		err = os.ErrDeadlineExceeded
 	}
 	errResp := router.UpstreamError(err)
-	if pr.in.Context().Err() != nil {
+	if r.in.Context().Err() != nil {
 		errResp = &router.ErrorResponse{
 			Status: router.StatusClientClosedRequest, Cause: "client_gone", Message: "the client disconnected before the response",
 		}
 	}
-	pr.respondError(w, errResp)
+	r.respondError(w, errResp)
 }
 
 // logAccess ends the request.
-func (pr *request) logAccess() {
-	a, in := pr.Finish(), pr.in
+func (r *request) logAccess() {
+	a, in := r.Finish(), r.in
 	if a == nil {
 		return
 	}
 	a.Method, a.Host, a.Target, a.Proto, a.BytesSent = in.Method, in.Host, in.RequestURI, in.Proto, -1
 	a.UserAgent, a.Referer, a.ForwardedFor = in.UserAgent(), in.Referer(), in.Header.Get("X-Forwarded-For")
-	a.ID = pr.id
-	a.Client = requestHeader{pr}.ClientIP().String()
-	pr.Router.OnAccess(a)
+	a.ID = r.id
+	a.Client = requestHeader{r}.ClientIP().String()
+	r.Router.OnAccess(a)
 }

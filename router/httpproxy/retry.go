@@ -12,38 +12,38 @@ import (
 // RoundTrip sends the request to its instance and, as long as that fails and a
 // retry is safe, to others. It implements http.RoundTripper for the reverse
 // proxy.
-func (pr *request) RoundTrip(out *http.Request) (*http.Response, error) {
+func (r *request) RoundTrip(out *http.Request) (*http.Response, error) {
 	for {
 		a := newAttempt(out)
 		if a.body != nil {
-			pr.SetKind(router.Upload)
+			r.SetKind(router.Upload)
 		}
-		res, err := pr.proxy.transport(pr.Upstream, pr.transportKind(a)).RoundTrip(a.req)
+		res, err := r.proxy.transport(r.Upstream, r.transportKind(a)).RoundTrip(a.req)
 		if err == nil {
-			pr.Connected()
+			r.Connected()
 			return res, nil
 		}
-		if !pr.retryAfter(a, err) {
+		if !r.retryAfter(a, err) {
 			return nil, err
 		}
-		out = pr.readdress(out)
+		out = r.readdress(out)
 	}
 }
 
 // retryAfter is called when a failed with err. It assigns the request to
 // another instance if a retry is safe, and reports whether it did.
-func (pr *request) retryAfter(a *attempt, err error) bool {
-	if pr.in.Context().Err() != nil || pr.timers.expired() {
+func (r *request) retryAfter(a *attempt, err error) bool {
+	if r.in.Context().Err() != nil || r.timers.expired() {
 		return false
 	}
-	return pr.Request.RetryAfter(err, a.bodyUnread, func() bool { return a.retryable(err) })
+	return r.Request.RetryAfter(err, a.bodyUnread, func() bool { return a.retryable(err) })
 }
 
 // transportKind returns how to send a. The instance may be about to close an idle connection. If
 // so, http.Transport sends some requests again; all others get a new connection.
-func (pr *request) transportKind(a *attempt) transportKind {
+func (r *request) transportKind(a *attempt) transportKind {
 	switch {
-	case pr.useHTTP2(a.req):
+	case r.useHTTP2(a.req):
 		return overHTTP2
 	case a.body != nil, !a.idempotent(), a.req.Method == http.MethodPut, a.req.Method == http.MethodDelete:
 		return singleUseHTTP1
@@ -54,11 +54,11 @@ func (pr *request) transportKind(a *attempt) transportKind {
 // useHTTP2 reports whether to send the request with HTTP/2: if the route is
 // configured that way, and otherwise for gRPC, which requires it. Upgrades only
 // exist in HTTP/1.
-func (pr *request) useHTTP2(req *http.Request) bool {
-	if req.Header["Upgrade"] != nil || pr.Policy != nil && pr.Policy.NeverH2C {
+func (r *request) useHTTP2(req *http.Request) bool {
+	if req.Header["Upgrade"] != nil || r.Policy != nil && r.Policy.NeverH2C {
 		return false
 	}
-	return pr.Policy != nil && pr.Policy.AlwaysH2C ||
+	return r.Policy != nil && r.Policy.AlwaysH2C ||
 		req.ProtoMajor == 2 && strings.HasPrefix(req.Header.Get("Content-Type"), "application/grpc")
 }
 

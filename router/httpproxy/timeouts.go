@@ -20,15 +20,15 @@ type requestTimers struct {
 }
 
 // serveHTTP forwards the request with the timeouts of its route.
-func (pr *request) serveHTTP(w http.ResponseWriter, req *http.Request) {
-	if pr.Policy != nil && pr.Policy.Timeouts != (router.Timeouts{}) {
+func (r *request) serveHTTP(w http.ResponseWriter, req *http.Request) {
+	if r.Policy != nil && r.Policy.Timeouts != (router.Timeouts{}) {
 		ctx, cancel := context.WithCancel(req.Context())
 		defer cancel()
-		pr.timers = newRequestTimers(pr.Policy.Timeouts, cancel)
-		defer pr.timers.stop()
+		r.timers = newRequestTimers(r.Policy.Timeouts, cancel)
+		defer r.timers.stop()
 		req = req.WithContext(ctx)
 	}
-	pr.reverseProxy().ServeHTTP(w, req)
+	r.reverseProxy().ServeHTTP(w, req)
 }
 
 func newRequestTimers(timeouts router.Timeouts, cancel context.CancelFunc) *requestTimers {

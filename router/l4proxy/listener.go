@@ -143,7 +143,7 @@ func (p *Proxy) open(ctx context.Context, wg *sync.WaitGroup, l *listener, addre
 	}
 	if err == nil || errors.Is(err, syscall.EADDRNOTAVAIL) {
 		delete(l.problems, address)
-		if err != nil && l.addresses[address] { // else it has just gone
+		if err != nil && l.addresses[address] { // otherwise it has just gone
 			l.problems[address] = app.NoSuchAddress
 		}
 		return

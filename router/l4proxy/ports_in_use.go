@@ -86,7 +86,7 @@ func portsInUse(others []sockets.Socket, local []netip.Addr) []app.PortInUse {
 	for key, at := range taken {
 		free := func(a netip.Addr) bool { return at[a] == "" && !a.IsLoopback() }
 		for _, a := range slices.SortedFunc(slices.Values(local), netip.Addr.Compare) {
-			// Who asks for localhost would reach the other program.
+			// A client that connects to localhost would reach the other program.
 			if at[a] != "" && at[netip.IPv4Unspecified()] == "" && (a.IsLoopback() && key.port != namesPort || !slices.ContainsFunc(local, free)) {
 				all = append(all, app.PortInUse{Port: key.port, Protocol: key.protocol, By: at[a]})
 				break

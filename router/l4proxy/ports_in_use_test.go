@@ -48,7 +48,7 @@ func TestPortsInUse(t *testing.T) {
 }
 
 // TestPortsInUseHere checks that real sockets of other programs are found with their program, and
-// those of routes are not.
+// route ports are not.
 func TestPortsInUseHere(t *testing.T) {
 	other, err := net.Listen("tcp", "127.0.9.1:0")
 	if err != nil {

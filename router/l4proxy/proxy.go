@@ -30,7 +30,8 @@ type Config struct {
 	Local func(cell string) bool // see NewTableBuilder
 	Log   *slog.Logger           // nil: no logging
 
-	// Peer returns the client's address for PROXY protocol headers, see router.Router.Peer. nil: that of the connection.
+	// Peer returns the client's address for PROXY protocol headers, see router.Router.Peer. If Peer is nil, the
+	// connection's remote address is used.
 	Peer func(*net.TCPConn) net.Addr
 
 	// OnUnreachable is the same as in Options.
@@ -95,7 +96,7 @@ func New(cfg Config) *Proxy {
 	}
 }
 
-// Set adds or updates an app. Its routes have the same instances as those of a
+// Set adds or updates an app. Its routes have the same instances as the routes in a
 // Table. Open connections to other instances are not closed.
 func (p *Proxy) Set(s *app.Status) {
 	var routes []route

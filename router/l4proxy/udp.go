@@ -17,7 +17,7 @@ import (
 	"lattice/router"
 )
 
-// The timeouts are those of the kernel's connection tracking, so that a route forgets a
+// The timeouts match the kernel's connection tracking, so that a route forgets a
 // client no sooner than a home router does.
 const (
 	udpIdleTimeout      = 2 * time.Minute
@@ -59,7 +59,7 @@ type sessionKey struct {
 
 // udpSessions are the sessions of a Proxy. mu is locked before Proxy.mu.
 type udpSessions struct {
-	limit int // maxUDPSessions, but for tests
+	limit int // maxUDPSessions, except in tests
 	mu    sync.Mutex
 	all   map[sessionKey]*session
 }

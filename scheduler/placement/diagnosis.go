@@ -95,22 +95,22 @@ func (cc *clusterCapacity) diagnose(spec *app.App, cells []*cellCapacity) *diagn
 	return s
 }
 
-func (s *diagnosis) addAvailable(cell *cellCapacity, starts int) {
-	s.available = append(s.available, cell)
-	if starts > 0 && cell.starting >= starts && s.fits(cell) {
-		s.startLimited++
+func (d *diagnosis) addAvailable(cell *cellCapacity, starts int) {
+	d.available = append(d.available, cell)
+	if starts > 0 && cell.starting >= starts && d.fits(cell) {
+		d.startLimited++
 	}
 }
 
-func (s *diagnosis) fits(cell *cellCapacity) bool {
-	return !slices.ContainsFunc(resourceKinds(), func(k resourceKind) bool { return k.free(cell) < k.of(s.need) })
+func (d *diagnosis) fits(cell *cellCapacity) bool {
+	return !slices.ContainsFunc(resourceKinds(), func(k resourceKind) bool { return k.free(cell) < k.of(d.need) })
 }
 
 // throttled reports whether a cell has room and only too many instances are starting.
-func (s *diagnosis) throttled() bool { return s.startLimited > 0 }
+func (d *diagnosis) throttled() bool { return d.startLimited > 0 }
 
-func (s *diagnosis) cause() app.Cause {
-	if s.throttled() {
+func (d *diagnosis) cause() app.Cause {
+	if d.throttled() {
 		return app.CauseTurn
 	}
 	return app.CauseRoom
@@ -119,25 +119,25 @@ func (s *diagnosis) cause() app.Cause {
 // String says what is needed, what the cells have free, and why some are ruled out:
 // "needs 512 MiB memory; the most any of 3 cells has free is 128 MiB memory
 // (cell-2); 1 cell is draining, 1 lacks label gpu=true".
-func (s *diagnosis) String() string {
+func (d *diagnosis) String() string {
 	switch {
-	case s.cells == 0:
+	case d.cells == 0:
 		return "no cell has joined yet"
-	case s.throttled():
+	case d.throttled():
 		return fmt.Sprintf("waits for its turn: %s room, but %s starting on each already",
-			plural(s.startLimited, "cell has", "cells have"), plural(s.startLimit, "instance is", "instances are"))
+			plural(d.startLimited, "cell has", "cells have"), plural(d.startLimit, "instance is", "instances are"))
 	}
-	parts := []string{s.requirements()}
+	parts := []string{d.requirements()}
 	for _, k := range resourceKinds() {
-		parts = append(parts, s.shortage(k)...)
+		parts = append(parts, d.shortage(k)...)
 	}
 	var out []string
-	for i, why := range s.order {
+	for i, why := range d.order {
 		one, many, _ := strings.Cut(why, "|")
 		if i == 0 {
 			one, many = "cell "+one, "cells "+many
 		}
-		out = append(out, plural(s.excluded[why], one, many))
+		out = append(out, plural(d.excluded[why], one, many))
 	}
 	if len(out) > 0 {
 		parts = append(parts, strings.Join(out, ", "))
@@ -146,10 +146,10 @@ func (s *diagnosis) String() string {
 }
 
 // requirements says what the instance needs.
-func (s *diagnosis) requirements() string {
+func (d *diagnosis) requirements() string {
 	var all []string
 	for _, k := range resourceKinds() {
-		if n := k.of(s.need); n > 0 && k.name != "containers" {
+		if n := k.of(d.need); n > 0 && k.name != "containers" {
 			all = append(all, k.format(n))
 		}
 	}
@@ -164,11 +164,11 @@ func (s *diagnosis) requirements() string {
 }
 
 // shortage says how much of one resource the cells have, if that is too little for some.
-func (s *diagnosis) shortage(k resourceKind) []string {
+func (d *diagnosis) shortage(k resourceKind) []string {
 	var most *cellCapacity
-	n, all := 0, len(s.available)
-	for _, cell := range s.available {
-		if k.free(cell) < k.of(s.need) {
+	n, all := 0, len(d.available)
+	for _, cell := range d.available {
+		if k.free(cell) < k.of(d.need) {
 			if n++; most == nil || k.free(cell) > k.free(most) {
 				most = cell
 			}

@@ -173,7 +173,7 @@ func (w *randomCluster) injectFaults() {
 	}
 }
 
-// randomVolumes returns up to two volumes of its own for one app in four, and a shared one for
+// randomVolumes returns up to two private volumes for one app in four, and a shared one for
 // another.
 func (w *randomCluster) randomVolumes() []app.Volume {
 	switch w.r.IntN(4) {

@@ -28,7 +28,7 @@ type Input struct {
 type Options struct {
 	Pack             bool // fill one cell after another (bin packing) instead of spreading the load
 	MaxStarts        int  // limit of instances and tasks starting at the same time; 0: no limit
-	MaxStartsPerCell int  // the same for each cell; 0: no limit
+	MaxStartsPerCell int  // the same limit for each cell; 0: no limit
 }
 
 // An Instance is a placement together with its observed state.

@@ -192,7 +192,7 @@ func (p *Planner) cellChanged(c app.Cell) bool {
 		cell.AllowsPrivileged != c.AllowsPrivileged || !maps.Equal(cell.Labels, c.Labels) || !cell.HostResources.Equal(c.HostResources)
 }
 
-// SetImages sets the images that each cell has already.
+// SetImages sets the images that each cell already has.
 func (p *Planner) SetImages(byCell map[string][]string) {
 	p.images = byCell
 	p.capacity.cellsByImage = cellsWithImages(p.capacity, byCell)

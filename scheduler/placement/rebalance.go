@@ -60,8 +60,8 @@ type rebalancer struct {
 
 // addMovable adds the instances of an app if they may move: there is exactly one for each
 // index, all are healthy, and the app isn't changing.
-func (b *rebalancer) addMovable(state *appState) {
-	if state.spec == nil || state.spec.NetworkOf != "" || len(b.guests[state.name]) > 0 || len(state.spec.NamedVolumes()) > 0 ||
+func (r *rebalancer) addMovable(state *appState) {
+	if state.spec == nil || state.spec.NetworkOf != "" || len(r.guests[state.name]) > 0 || len(state.spec.NamedVolumes()) > 0 ||
 		state.spec.Rollout != nil && !state.spec.Rollout.Ended() || len(state.instances) != state.spec.DesiredInstances() {
 		return
 	}
@@ -71,21 +71,21 @@ func (b *rebalancer) addMovable(state *appState) {
 			return
 		}
 	}
-	b.movable = append(b.movable, state)
+	r.movable = append(r.movable, state)
 	for i := range state.instances {
 		inst, cell := &state.instances[i], state.cells[i]
-		b.cellOf[inst], b.appOf[inst] = cell, state
-		b.instancesOn[cell] = append(b.instancesOn[cell], inst)
+		r.cellOf[inst], r.appOf[inst] = cell, state
+		r.instancesOn[cell] = append(r.instancesOn[cell], inst)
 	}
 }
 
 // spreadApps moves instances to cells that suit their placement rules and spread better.
-func (b *rebalancer) spreadApps() {
-	for _, state := range b.movable {
+func (r *rebalancer) spreadApps() {
+	for _, state := range r.movable {
 		for i := range state.instances {
 			inst := &state.instances[i]
-			if to, why := b.betterCell(state, inst); to != nil && len(b.moves) < b.maxMoves {
-				b.addMove(state, i, to, why)
+			if to, why := r.betterCell(state, inst); to != nil && len(r.moves) < r.maxMoves {
+				r.addMove(state, i, to, why)
 			}
 		}
 	}
@@ -93,15 +93,15 @@ func (b *rebalancer) spreadApps() {
 
 // betterCell returns a cell that is better for an instance for other reasons than load, and
 // the reason; nil if there is none.
-func (b *rebalancer) betterCell(state *appState, inst *Instance) (to *cellCapacity, why string) {
-	from, spec := b.cellOf[inst], b.specAt(state, inst.Revision)
-	b.Planner.beginApp(state, spec)
-	defer b.capacity.end()
-	to = b.capacity.best(from)
+func (r *rebalancer) betterCell(state *appState, inst *Instance) (to *cellCapacity, why string) {
+	from, spec := r.cellOf[inst], r.specAt(state, inst.Revision)
+	r.Planner.beginApp(state, spec)
+	defer r.capacity.end()
+	to = r.capacity.best(from)
 	if to == nil || to == from {
 		return nil, ""
 	}
-	c := &b.capacity.cellSelector
+	c := &r.capacity.cellSelector
 	here, there := int(c.perCell[from.index])-1, int(c.perCell[to.index])
 	zoneHere, zoneThere := int(c.perZone[from.zone])-1, int(c.perZone[to.zone])
 	if to.zone == from.zone {
@@ -127,18 +127,18 @@ func (b *rebalancer) betterCell(state *appState, inst *Instance) (to *cellCapaci
 }
 
 // levelLoad moves instances from the fullest cells to emptier ones.
-func (b *rebalancer) levelLoad() {
-	cells := slices.DeleteFunc(slices.Clone(b.capacity.cells), func(cell *cellCapacity) bool { return !cell.schedulable() })
+func (r *rebalancer) levelLoad() {
+	cells := slices.DeleteFunc(slices.Clone(r.capacity.cells), func(cell *cellCapacity) bool { return !cell.schedulable() })
 	byShare := func(inst, y *cellCapacity) int {
 		return cmp.Or(cmp.Compare(inst.reservedLoad(), y.reservedLoad()), cmp.Compare(inst.index, y.index))
 	}
-	for len(cells) > 1 && len(b.moves) < b.maxMoves {
+	for len(cells) > 1 && len(r.moves) < r.maxMoves {
 		slices.SortFunc(cells, byShare)
 		from := cells[len(cells)-1]
 		if from.reservedLoad() < cells[0].reservedLoad()+rebalanceThreshold {
 			return
 		}
-		if !b.moveLargest(from) {
+		if !r.moveLargest(from) {
 			cells = cells[:len(cells)-1] // none of its instances can move
 		}
 	}
@@ -146,26 +146,27 @@ func (b *rebalancer) levelLoad() {
 
 // moveLargest moves the largest instance that improves the balance away from a cell, and
 // reports whether there was one.
-func (b *rebalancer) moveLargest(from *cellCapacity) bool {
-	on := b.instancesOn[from]
+func (r *rebalancer) moveLargest(from *cellCapacity) bool {
+	on := r.instancesOn[from]
 	slices.SortFunc(on, func(inst, y *Instance) int {
-		return cmp.Or(cmp.Compare(b.specAt(b.appOf[y], y.Revision).MemoryMB, b.specAt(b.appOf[inst], inst.Revision).MemoryMB),
+		return cmp.Or(cmp.Compare(r.specAt(r.appOf[y], y.Revision).MemoryMB, r.specAt(r.appOf[inst], inst.Revision).MemoryMB),
 			strings.Compare(inst.App, y.App), cmp.Compare(inst.Index, y.Index))
 	})
 	before := from.reservedLoad()
 	for _, inst := range on {
-		state := b.appOf[inst]
-		to := b.emptierCell(state, inst)
+		state := r.appOf[inst]
+		to := r.emptierCell(state, inst)
 		if to == nil {
 			continue
 		}
-		need := b.specAt(state, inst.Revision).Resources()
-		b.capacity.reserve(to, need, 1)
+		need := r.specAt(state, inst.Revision).Resources()
+		r.capacity.reserve(to, need, 1)
 		after := to.reservedLoad()
-		b.capacity.reserve(to, need, -1)
+		r.capacity.reserve(to, need, -1)
 		if after+rebalanceThreshold <= before {
 			i, _ := slices.BinarySearchFunc(state.instances, inst.Index, func(p Instance, index int) int { return cmp.Compare(p.Index, index) })
-			b.addMove(state, i, to, fmt.Sprintf("%s is %d %% full, %s %d %%", from.ID, before*100/fullLoad, to.ID, to.reservedLoad()*100/fullLoad))
+			r.addMove(state, i, to, fmt.Sprintf("%s is %d %% full, %s %d %%",
+				from.ID, before*100/fullLoad, to.ID, to.reservedLoad()*100/fullLoad))
 			return true
 		}
 	}
@@ -174,15 +175,15 @@ func (b *rebalancer) moveLargest(from *cellCapacity) bool {
 
 // emptierCell returns the best cell for an instance, or nil if the app would be spread
 // worse.
-func (b *rebalancer) emptierCell(state *appState, inst *Instance) *cellCapacity {
-	from, spec := b.cellOf[inst], b.specAt(state, inst.Revision)
-	b.Planner.beginApp(state, spec)
-	defer b.capacity.end()
-	to := b.capacity.best(from)
+func (r *rebalancer) emptierCell(state *appState, inst *Instance) *cellCapacity {
+	from, spec := r.cellOf[inst], r.specAt(state, inst.Revision)
+	r.Planner.beginApp(state, spec)
+	defer r.capacity.end()
+	to := r.capacity.best(from)
 	if to == nil || to == from {
 		return nil
 	}
-	c := &b.capacity.cellSelector
+	c := &r.capacity.cellSelector
 	if to.zone != from.zone && c.perZone[to.zone] > c.perZone[from.zone]-1 || c.perCell[to.index] > c.perCell[from.index]-1 ||
 		spec.PlacementRules.UnmetPreferences(to.Cell) > spec.PlacementRules.UnmetPreferences(from.Cell) {
 		return nil
@@ -191,19 +192,19 @@ func (b *rebalancer) emptierCell(state *appState, inst *Instance) *cellCapacity 
 }
 
 // addMove records a move and reserves the resources on the new cell.
-func (b *rebalancer) addMove(state *appState, i int, to *cellCapacity, why string) {
+func (r *rebalancer) addMove(state *appState, i int, to *cellCapacity, why string) {
 	inst, from := &state.instances[i], state.cells[i]
-	b.moveCount++
-	if at, again := b.moveIndex[inst]; again {
-		b.moves[at].To, b.moves[at].Reason = to.ID, why
+	r.moveCount++
+	if at, again := r.moveIndex[inst]; again {
+		r.moves[at].To, r.moves[at].Reason = to.ID, why
 	} else {
-		b.moveIndex[inst] = len(b.moves)
-		b.moves = append(b.moves, app.RebalanceMove{App: state.name, Index: inst.Index, ID: inst.ID, From: from.ID, To: to.ID, Reason: why})
+		r.moveIndex[inst] = len(r.moves)
+		r.moves = append(r.moves, app.RebalanceMove{App: state.name, Index: inst.Index, ID: inst.ID, From: from.ID, To: to.ID, Reason: why})
 	}
-	b.capacity.reserve(from, state.reserved[i], -1)
-	b.capacity.reserve(to, state.reserved[i], 1)
-	state.cells[i], b.cellOf[inst] = to, to
-	b.instancesOn[from] = slices.DeleteFunc(b.instancesOn[from], func(y *Instance) bool { return inst == y })
-	b.instancesOn[to] = append(b.instancesOn[to], inst)
-	b.capacity.invalidate() // a cell has more free resources than before
+	r.capacity.reserve(from, state.reserved[i], -1)
+	r.capacity.reserve(to, state.reserved[i], 1)
+	state.cells[i], r.cellOf[inst] = to, to
+	r.instancesOn[from] = slices.DeleteFunc(r.instancesOn[from], func(y *Instance) bool { return inst == y })
+	r.instancesOn[to] = append(r.instancesOn[to], inst)
+	r.capacity.invalidate() // a cell has more free resources than before
 }

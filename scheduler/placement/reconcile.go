@@ -92,9 +92,9 @@ func (p *Planner) keepOnCell(state *appState, inst *Instance) bool {
 	return true
 }
 
-// addMissing records that the indices from from to to-1 have no placement.
-func (p *Planner) addMissing(state *appState, from, to int) {
-	for i := from; i < to; i++ {
+// addMissing records that the indices from start to end-1 have no placement.
+func (p *Planner) addMissing(state *appState, start, end int) {
+	for i := start; i < end; i++ {
 		state.settled = false
 		p.missing = append(p.missing, pendingInstance{app: state, spec: p.targetSpec(state, i), index: i})
 	}

@@ -80,7 +80,7 @@ func (c *cellSelector) begin(spec *app.App, tasks bool) {
 	c.spec, c.candidates, c.exhausted = spec, v, false
 }
 
-// countInstances counts the instances that the app has already.
+// countInstances counts the instances that the app already has.
 func (c *cellSelector) countInstances(state *appState) {
 	for _, cell := range state.cells {
 		if cell != nil {
@@ -223,8 +223,8 @@ func (c *cellSelector) currentNode(cell *cellCapacity) costNode {
 	return c.costNode(c.candidates, cell)
 }
 
-func (v *candidateCells) set(cell *cellCapacity, n costNode) {
-	v.trees[v.treeOf[cell.index]].set(int(v.leaves[cell.index]), n)
+func (c *candidateCells) set(cell *cellCapacity, n costNode) {
+	c.trees[c.treeOf[cell.index]].set(int(c.leaves[cell.index]), n)
 }
 
 // refresh updates the leaf of a cell and reports whether it was stale.

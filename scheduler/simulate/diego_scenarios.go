@@ -5,7 +5,7 @@ import (
 	"math/rand/v2"
 )
 
-// The scenarios of this file are those of Diego's auction simulation, so that results can be
+// The scenarios in this file match Diego's auction simulation, so that results can be
 // compared. Its cells are in two zones and have 100 MB of memory and disk and room for 100
 // containers.
 

@@ -24,7 +24,7 @@ const (
 // A Scenario describes a cluster and the events to simulate.
 type Scenario struct {
 	Name             string      `json:"name,omitempty"`
-	Placement        string      `json:"placement,omitempty"` // spread or pack; empty: spread
+	Placement        string      `json:"placement,omitempty"` // spread or pack; defaults to spread
 	MaxStarts        int         `json:"max_starts,omitempty"`
 	MaxStartsPerCell int         `json:"max_starts_per_cell,omitempty"`
 	Cells            []CellGroup `json:"cells,omitempty"`
@@ -35,13 +35,13 @@ type Scenario struct {
 
 // A CellGroup describes identical cells.
 type CellGroup struct {
-	Name       string            `json:"name,omitempty"`       // empty: cell; numbers are appended if there are several
-	Count      int               `json:"count,omitempty"`      // 0: 1
-	Zones      []string          `json:"zones,omitempty"`      // cells are assigned in turn; empty: z1
+	Name       string            `json:"name,omitempty"`       // defaults to "cell"; numbers are appended if there are several
+	Count      int               `json:"count,omitempty"`      // defaults to 1
+	Zones      []string          `json:"zones,omitempty"`      // cells are assigned in turn; defaults to z1
 	MemoryMB   int               `json:"memory_mb"`            // of each
-	DiskMB     int               `json:"disk_mb,omitempty"`    // 0: 10 times the memory
-	CPUs       int               `json:"cpus,omitempty"`       // 0: one for each 4 GiB
-	Containers int               `json:"containers,omitempty"` // 0: 250
+	DiskMB     int               `json:"disk_mb,omitempty"`    // defaults to 10 times the memory
+	CPUs       int               `json:"cpus,omitempty"`       // defaults to one for each 4 GiB
+	Containers int               `json:"containers,omitempty"` // defaults to 250
 	Labels     map[string]string `json:"labels,omitempty"`
 	Running    []AppGroup        `json:"running,omitempty"` // what each cell runs already
 }
@@ -50,7 +50,7 @@ type CellGroup struct {
 type AppGroup struct {
 	Name      string  `json:"name,omitempty"` // numbers are appended if there are several
 	Count     int     `json:"count,omitempty"`
-	Instances int     `json:"instances,omitempty"` // of each; 0: 1
+	Instances int     `json:"instances,omitempty"` // of each; defaults to 1
 	MemoryMB  int     `json:"memory_mb,omitempty"`
 	DiskMB    int     `json:"disk_mb,omitempty"`
 	CPUs      float64 `json:"cpus,omitempty"` // reserved for each instance
@@ -122,7 +122,7 @@ func (s Scenario) Validate() error {
 			instances += max(1, c.Count) * max(1, r.Count) * max(1, r.Instances)
 		}
 		if c.Count < 0 || c.MemoryMB < 0 || c.DiskMB < 0 || c.CPUs < 0 || c.Containers < 0 || c.Count > maxCells {
-			return app.Invalid("cells %q: no number can be below 0, and at most %d cells are possible", cmp.Or(c.Name, "cell"), maxCells)
+			return app.Invalid("cells %q: numbers must not be negative, and the count must be at most %d", cmp.Or(c.Name, "cell"), maxCells)
 		}
 	}
 	for _, a := range slices.Concat(s.Apps, s.Tasks) {
@@ -144,7 +144,7 @@ func (s Scenario) Validate() error {
 	}
 	for i, e := range s.Events {
 		if e == (Event{}) {
-			return app.Invalid("event %d says nothing: name one of lose_cell, lose_zone, "+
+			return app.Invalid("event %d is empty: name one of lose_cell, lose_zone, "+
 				"return, upgrade, rebalance, add_cells, add_apps, add_tasks, scale, remove_apps",
 				i+1)
 		}

@@ -95,7 +95,7 @@ func (st Stage) Summary() string {
 // Fits reports whether everything has a cell and all cells could be upgraded.
 func (st Stage) Fits() bool { return len(st.Unplaceable) == 0 && len(st.NotDrained) == 0 }
 
-// recordUnplaceable replaces the unplaceable instances and tasks by those of the last plan.
+// recordUnplaceable replaces the unplaceable instances and tasks with the ones from the last plan.
 func (st *Stage) recordUnplaceable(refused []app.Unplaceable) {
 	st.Unplaceable = []Unplaceable{}
 	st.Waiting = 0

@@ -62,15 +62,15 @@ func NewSender(tasks Tasks, dialer func(string, bool) egress.Dialer, log *slog.L
 }
 
 // Run sends webhooks until ctx is done.
-func (c *Sender) Run(ctx context.Context) error {
+func (s *Sender) Run(ctx context.Context) error {
 	var calls sync.WaitGroup
 	defer calls.Wait()
 	for {
-		changed := c.tasks.Changed()
-		due, next := c.tasks.DueCallbacks(time.Now())
+		changed := s.tasks.Changed()
+		due, next := s.tasks.DueCallbacks(time.Now())
 		for _, t := range due {
-			if _, already := c.sending.LoadOrStore(t.Name, true); !already {
-				calls.Go(func() { c.sendWhenFree(ctx, t) })
+			if _, already := s.sending.LoadOrStore(t.Name, true); !already {
+				calls.Go(func() { s.sendWhenFree(ctx, t) })
 			}
 		}
 		var later <-chan time.Time
@@ -81,37 +81,37 @@ func (c *Sender) Run(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		case <-changed:
-		case <-c.sent:
+		case <-s.sent:
 		case <-later:
 		}
 	}
 }
 
 // sendWhenFree makes one attempt as soon as there is a free slot.
-func (c *Sender) sendWhenFree(ctx context.Context, t app.Task) {
-	if release, err := c.slots.Acquire(ctx, app.ProjectOf(t.Name)); err == nil {
-		c.send(ctx, t)
+func (s *Sender) sendWhenFree(ctx context.Context, t app.Task) {
+	if release, err := s.slots.Acquire(ctx, app.ProjectOf(t.Name)); err == nil {
+		s.send(ctx, t)
 		release()
 	}
-	c.sending.Delete(t.Name)
-	c.sent.Notify()
+	s.sending.Delete(t.Name)
+	s.sent.Notify()
 }
 
 // send makes one attempt and stores the result.
-func (c *Sender) send(ctx context.Context, t app.Task) {
-	err := c.post(ctx, t)
+func (s *Sender) send(ctx context.Context, t app.Task) {
+	err := s.post(ctx, t)
 	if ctx.Err() != nil {
 		return // sent again after the restart
 	}
 	next := afterAttempt(*t.Callback, err, time.Now().UTC())
 	switch {
 	case next.GaveUp:
-		c.log.Warn("giving up on the webhook of a task", "task", t.Name, "tries", next.Attempts, "err", err)
+		s.log.Warn("giving up on the webhook of a task", "task", t.Name, "tries", next.Attempts, "err", err)
 	case err != nil:
-		c.log.Info("webhook of a task failed, retrying", "task", t.Name, "tries", next.Attempts, "err", err)
+		s.log.Info("webhook of a task failed, retrying", "task", t.Name, "tries", next.Attempts, "err", err)
 	}
-	if err := c.tasks.RecordCallback(t, next); err != nil {
-		c.log.Error("can't store the result of a webhook, sending it again", "task", t.Name, "err", err)
+	if err := s.tasks.RecordCallback(t, next); err != nil {
+		s.log.Error("can't store the result of a webhook, sending it again", "task", t.Name, "err", err)
 		backoff.Sleep(ctx, firstRetry) // don't retry immediately: the disk may be full
 	}
 }
@@ -136,7 +136,7 @@ func afterAttempt(c app.CallbackStatus, err error, now time.Time) app.CallbackSt
 
 // post sends the task. Its errors don't contain the URL, which can include a
 // secret.
-func (c *Sender) post(ctx context.Context, t app.Task) error {
+func (s *Sender) post(ctx context.Context, t app.Task) error {
 	address := t.CallbackURL
 	t = app.HideSecrets(t)
 	t.Callback = nil
@@ -152,8 +152,8 @@ func (c *Sender) post(ctx context.Context, t app.Task) error {
 	req.Header.Set("User-Agent", "lattice")
 	client := http.Client{
 		Timeout:   timeout,
-		Transport: c.dialer(t.Name, t.Restricted).Transport(func(t *http.Transport) { t.DisableKeepAlives = true }),
-		// Don't follow redirects, which could lead to internal services.
+		Transport: s.dialer(t.Name, t.Restricted).Transport(func(t *http.Transport) { t.DisableKeepAlives = true }),
+		// Don't follow redirects, which could point to internal services.
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
 	resp, err := client.Do(req)

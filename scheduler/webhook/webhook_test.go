@@ -145,7 +145,7 @@ func TestSlowWebhooksHoldUpOnlyTheirProject(t *testing.T) {
 	}
 	send("bank", 1)
 	if got := <-calls; got != "/bank" {
-		t.Errorf("got a call of %s while those of shop are at their limit, want /bank", got)
+		t.Errorf("got a call of %s while shop's calls are at their limit, want /bank", got)
 	}
 }
 

@@ -1,4 +1,4 @@
-// Package volumebackup keeps backups of volumes in a folder or in S3. Each is an archive, NAME.tar.zst, and
+// Package volumebackup keeps backups of volumes in a directory or in S3. Each is an archive, NAME.tar.zst, and
 // its description, NAME.json, which is written last: an archive without one is incomplete. A Store is
 // safe for concurrent use.
 package volumebackup
@@ -45,7 +45,7 @@ type Store struct {
 
 // Config says where backups are.
 type Config struct {
-	Location string // a folder, or s3://BUCKET/PREFIX
+	Location string // a directory, or s3://BUCKET/PREFIX
 
 	// S3Endpoint is the URL of the S3 service. S3Credentials is a file in the format of
 	// ~/.aws/credentials; empty: AWS's environment variables, that file, or the role of the machine.
@@ -58,14 +58,14 @@ func Open(cfg Config) (*Store, error) {
 		f, err := openS3(cfg, rest)
 		return &Store{f, cfg.Location}, err
 	}
-	f, err := openFolder(cfg.Location)
+	f, err := openDirectory(cfg.Location)
 	return &Store{f, cfg.Location}, err
 }
 
 // Save writes a backup and returns it with the size and checksum of its archive. The error is app.ErrDiskFull if
 // the volume's project may store no more in the directory, see diskspace.Check.
 func (s *Store) Save(ctx context.Context, b app.VolumeBackup, archive io.Reader) (app.VolumeBackup, error) {
-	if dir, ok := s.files.(folder); ok {
+	if dir, ok := s.files.(directory); ok {
 		archive = diskspace.Reader(archive, string(dir), s.projectBytes(ctx, b.Volume))
 	}
 	r := &summedReader{r: archive, sum: sha256.New()}
@@ -82,7 +82,7 @@ func (s *Store) Save(ctx context.Context, b app.VolumeBackup, archive io.Reader)
 	}
 	if err != nil {
 		err = errors.Join(err, s.files.remove(context.WithoutCancel(ctx), b.Name+archiveSuffix))
-		return b, fmt.Errorf("write the description of the backup %s to %s: %w", b.Name, s.where, err)
+		return b, fmt.Errorf("write the description of backup %s to %s: %w", b.Name, s.where, err)
 	}
 	return b, nil
 }
@@ -99,7 +99,7 @@ func (s *Store) projectBytes(ctx context.Context, volume app.VolumeKey) (sum int
 	return sum
 }
 
-// A diskFullError is an app.ErrDiskFull with a text of its own.
+// A diskFullError is an app.ErrDiskFull with a custom message.
 type diskFullError struct{ error }
 
 func (diskFullError) Unwrap() error { return app.ErrDiskFull }
@@ -134,7 +134,7 @@ func (s *Store) manifest(ctx context.Context, name string) (b app.VolumeBackup, 
 		err = json.NewDecoder(io.LimitReader(f, maxManifest)).Decode(&b)
 	}
 	if err != nil {
-		return b, fmt.Errorf("read the description of the backup %s from %s: %w", name, s.where, err)
+		return b, fmt.Errorf("read the description of backup %s from %s: %w", name, s.where, err)
 	}
 	b.Name = name
 	return b, nil
@@ -200,7 +200,7 @@ func (s *summedReader) Read(p []byte) (int, error) {
 	s.n, s.err = s.n+int64(n), err
 	s.sum.Write(p[:n])
 	if err == io.EOF && s.want != "" && hex.EncodeToString(s.sum.Sum(nil)) != s.want {
-		return n, errors.New("the backup is damaged: its checksum differs from that in its description")
+		return n, errors.New("the backup is damaged: its checksum doesn't match its description")
 	}
 	return n, err
 }

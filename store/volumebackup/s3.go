@@ -85,7 +85,7 @@ func (b bucket) list(ctx context.Context) (names []string, err error) {
 	return names, nil
 }
 
-// explainS3 makes errors of S3 those of files where they mean the same.
+// explainS3 converts S3 errors to the equivalent file errors, where there are any.
 func explainS3(err error) error {
 	var r minio.ErrorResponse
 	switch {

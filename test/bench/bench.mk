@@ -20,7 +20,7 @@ bench-start: build $(if $(BASE),$(BASE_DIR)/bin/lattice) ## time from create to 
 bench-images: build ## time to pull an image, beside ctr, on one cell and on three at once
 	$(GO) run ./test/bench/images
 
-# Docker doesn't start: the benchmark runs a daemon of its own.
+# Docker doesn't start: the benchmark runs its own daemon.
 .PHONY: bench-network
 bench-network: build ## throughput and latency between apps, beside the bare network and Docker's bridge
 	@dpkg -s docker.io >/dev/null 2>&1 || { apt-get update -qq && RUNLEVEL=1 DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends docker.io iptables && \

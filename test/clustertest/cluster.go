@@ -71,7 +71,7 @@ type Cluster struct {
 	programs  sync.Map // Program by name
 }
 
-// New starts a brain. flags are added to those of `lattice brain`.
+// New starts a brain. flags are added to the default flags of `lattice brain`.
 func New(t testing.TB, flags ...string) *Cluster {
 	t.Helper()
 	c, fs := newCluster(t)
@@ -88,7 +88,7 @@ func New(t testing.TB, flags ...string) *Cluster {
 }
 
 // NewWithCell starts a brain and the cell "local" in one process. flags are added
-// to those of `lattice up`.
+// to the default flags of `lattice up`.
 func NewWithCell(t testing.TB, flags ...string) *Cluster {
 	t.Helper()
 	c, fs := newCluster(t)
@@ -262,7 +262,7 @@ func (c *Cluster) PushImage(image, token string) error {
 // Program makes a program available in all containers.
 func (c *Cluster) Program(name string, p Program) { c.programs.Store(name, p) }
 
-// AddCell starts a cell that joins the cluster. flags are added to those of
+// AddCell starts a cell that joins the cluster. flags are added to the default flags of
 // `lattice cell`, such as --router.
 func (c *Cluster) AddCell(id string, flags ...string) *Node {
 	c.t.Helper()

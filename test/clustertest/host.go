@@ -30,8 +30,8 @@ import (
 	"lattice/test/porttest"
 )
 
-// A host runs the containers of a cell as goroutines, each with a loopback
-// address of its own. They outlive the cell's process. Commands of sessions run
+// A host runs the containers of a cell as goroutines, each with its own loopback
+// address. They outlive the cell's process. Commands of sessions run
 // on this machine.
 type host struct {
 	exectest.Local
@@ -40,7 +40,7 @@ type host struct {
 	programs *sync.Map // Program by name
 
 	mu         sync.Mutex // guards what follows
-	logs       string     // folder
+	logs       string     // directory
 	registry   func() (*url.URL, http.RoundTripper)
 	images     map[string]cells.Image // by ref
 	containers map[string]*container  // by GUID

@@ -134,7 +134,7 @@ func (b *browser) run(steps ...chromedp.Action[chromedp.Void]) {
 	}
 }
 
-// limited returns a context for one step. That of the first must outlive it.
+// limited returns a context for one step. The first step's context must outlive it.
 func (b *browser) limited() (context.Context, context.CancelFunc) {
 	if chromedp.FromContext(b.ctx).Target == nil {
 		return b.ctx, func() {}
@@ -142,7 +142,7 @@ func (b *browser) limited() (context.Context, context.CancelFunc) {
 	return context.WithTimeout(b.ctx, 60*time.Second)
 }
 
-// open loads a path of the site anew.
+// open loads a path of the site from scratch.
 func (b *browser) open(path string) {
 	b.t.Helper()
 	b.run(chromedp.Navigate(b.url + path))

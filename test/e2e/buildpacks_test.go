@@ -17,7 +17,7 @@ import (
 	"lattice/app"
 )
 
-// lifecycle is the folder of the programs of Cloud Native Buildpacks; `make
+// lifecycle is the directory of the programs of Cloud Native Buildpacks; `make
 // test-deps` builds them.
 const lifecycle = "../../build/lifecycle"
 

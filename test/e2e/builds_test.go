@@ -46,7 +46,7 @@ func saveImage(t *testing.T, file, ref string, img v1.Image) {
 	}
 }
 
-// folder makes a folder with files, by their names.
+// folder makes a directory with files, by their names.
 func (h *host) folder(name string, files map[string]string) string {
 	h.t.Helper()
 	dir := filepath.Join(h.dir, name)

@@ -252,7 +252,7 @@ func (c *chaos) look() (app.Status, string) {
 		containers += len(h.containers())
 	}
 	if containers != c.want {
-		return st, fmt.Sprintf("want %d containers, there are %d", c.want, containers)
+		return st, fmt.Sprintf("want %d containers, got %d", c.want, containers)
 	}
 	if out := c.brain.ltc("cells", "-o", "json"); strings.Count(out, `"state": "ALIVE"`) != len(c.cells) {
 		return st, "not all cells are alive: " + out

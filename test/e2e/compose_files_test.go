@@ -23,7 +23,7 @@ import (
 // stands in for.
 type standIn struct {
 	entrypoint   string // split at spaces
-	cmd          string // the same
+	cmd          string // split at spaces
 	volume, user string
 	ports        string
 }
@@ -103,7 +103,7 @@ var standIns = map[string]standIn{
 	"acme/python:3":       {cmd: "sh"},
 }
 
-// image returns the image, whose files are those of layer.
+// image returns the image, whose files come from layer.
 func (s standIn) image(t *testing.T, layer v1.Layer) v1.Image {
 	t.Helper()
 	img, err := mutate.AppendLayers(empty.Image, layer)
@@ -185,10 +185,10 @@ func standInLayer(t *testing.T) v1.Layer {
 	return layer
 }
 
-// A composeCase is a folder of testdata/compose, and what the app in it is for.
+// A composeCase is a directory of testdata/compose, and what the app in it is for.
 type composeCase struct {
 	dir     string
-	project string // default: the folder's name
+	project string // default: the directory's name
 	check   func(p composeProject)
 }
 
@@ -196,7 +196,7 @@ type composeCase struct {
 type composeProject struct {
 	*host
 	name  string
-	files string // the folder with all of them
+	files string // the directory with all of them
 }
 
 // curl asks a URL from the machine of the brain until the answer contains want.
@@ -387,7 +387,7 @@ func TestComposeFiles(t *testing.T) {
 	}
 }
 
-// hostFolders makes a folder with media, whose path it returns, and a GPU that really is
+// hostFolders makes a directory with media, whose path it returns, and a GPU that really is
 // /dev/zero.
 func hostFolders(t *testing.T, l *lab) string {
 	t.Helper()

@@ -10,7 +10,7 @@ import (
 )
 
 // A Compose project with files beside it runs on two cells: a web server with a config file and a
-// read-only folder, and an app that keeps its data in a folder. What changes here gets there, but
+// read-only directory, and an app that keeps its data in a directory. What changes here gets there, but
 // never over what the app has written.
 func TestFilesBesideComposeFile(t *testing.T) {
 	t.Parallel()

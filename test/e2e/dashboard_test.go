@@ -137,7 +137,7 @@ func (b *browser) rollBack(brain *host) {
 	b.see("4 of 4 instances")
 }
 
-// deleteVolume deletes a volume that its app has no use for any more.
+// projects checks how the dashboard shows apps of several projects.
 func (b *browser) projects(brain *host) {
 	b.t.Helper()
 	brain.ltc("--project", "shop", "create", "hello", "lattice/hello", "--no-routes")

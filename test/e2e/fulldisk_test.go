@@ -21,7 +21,7 @@ import (
 	"lattice/app"
 )
 
-// A disk is a small file system of its own.
+// A disk is a small, separate file system.
 type disk struct {
 	t   *testing.T
 	dir string
@@ -58,7 +58,7 @@ func newDisk(t *testing.T, mb int) *disk {
 	return d
 }
 
-// hold makes d the disk of the host's data folder.
+// hold makes d the disk of the host's data directory.
 func (d *disk) hold(h *host) {
 	d.t.Helper()
 	if err := errors.Join(os.Remove(h.data()), os.Symlink(d.dir, h.data())); err != nil {

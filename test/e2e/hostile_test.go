@@ -89,7 +89,7 @@ func (s *sampler) report(t *testing.T, while string, limit time.Duration) {
 	}
 }
 
-// askAPI reads what there is to know of an app, over a connection of its own.
+// askAPI reads what there is to know of an app, over a new connection.
 func (h *host) askAPI(name string) func() error {
 	return func() error {
 		if code, body := h.api("GET", "/api/v1/apps/"+name, "", true); code != 200 {

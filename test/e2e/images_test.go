@@ -210,7 +210,7 @@ func (h *host) withoutDockerImages(image string, refused func(code int, want str
 	h.ltc("remove", "pushed")
 }
 
-// loginsOfApps runs apps and a task with logins of their own, which nobody else
+// loginsOfApps runs apps and a task with their own logins, which nobody else
 // has, and which go with them.
 func (h *host) loginsOfApps(image string) {
 	h.t.Helper()
@@ -275,7 +275,7 @@ func (h *host) withInput(input string, args ...string) (out string, code int) {
 
 // TestTheCacheOutlivesTheRegistry starts instances on another cell when the
 // registry that the image came from is gone, and keeps the bits of a tag until
-// they are asked for anew.
+// they are asked for again.
 func TestTheCacheOutlivesTheRegistry(t *testing.T) {
 	t.Parallel()
 	l := newLab(t, "brain", "c1", "c2")

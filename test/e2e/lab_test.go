@@ -50,7 +50,7 @@ type lab struct {
 	hosts  []*host
 }
 
-// A host is a network namespace with an address, a data folder and a client's home.
+// A host is a network namespace with an address, a data directory and a client's home.
 type host struct {
 	*lab
 	in             *testlab.Host

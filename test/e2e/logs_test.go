@@ -31,7 +31,7 @@ func TestLogsLoseNothing(t *testing.T) {
 	t.Parallel()
 	l := newLab(t, "brain", "c1")
 	brain, c1, shared := l.host("brain"), l.host("c1"), filepath.Join(l.dir, "sync")
-	// containers can't write to folders of root
+	// containers can't write to directories of root
 	if err := errors.Join(os.Mkdir(shared, 0o777), os.Chmod(shared, 0o777), os.Chown(shared, 1000, 1000)); err != nil {
 		t.Fatal(err)
 	}

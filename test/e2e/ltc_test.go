@@ -11,7 +11,7 @@ import (
 	"lattice/app"
 )
 
-// write writes a file into the host's folder of files and returns its path.
+// write writes a file into the host's directory of files and returns its path.
 func (h *host) write(name, text string) string {
 	h.t.Helper()
 	path := filepath.Join(h.dir, name)

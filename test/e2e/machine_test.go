@@ -19,12 +19,12 @@ import (
 // another; `make test-long-deps` makes it.
 const machineTree = "../../build/machine/tree"
 
-// A machine is a host of the lab with a Debian of its own, in which systemd is
+// A machine is a host of the lab with its own Debian, in which systemd is
 // init. It is a systemd-nspawn container that sees no other one: its own
 // processes, files, network and control groups.
 type machine struct {
 	*host
-	base   string // folder with what follows
+	base   string // directory with what follows
 	root   string // its files, seen from here
 	nspawn *exec.Cmd
 	init   int // process

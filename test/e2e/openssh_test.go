@@ -17,7 +17,7 @@ import (
 	"lattice/api"
 )
 
-// ssh runs one of OpenSSH's programs with a password, against the brain's port.
+// openSSH runs one of OpenSSH's programs with a password, against the brain's port.
 func (h *host) openSSH(in io.Reader, password, program string, args ...string) (int, string, string) {
 	h.t.Helper()
 	ask := filepath.Join(h.dir, "askpass")

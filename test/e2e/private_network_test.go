@@ -102,7 +102,7 @@ func TestPrivateNetwork(t *testing.T) {
 	c1.nft("delete", "table", "ip", "cut")
 	answers("after a partition")
 
-	// The router of a revoked cell is out at once, those of others aren't.
+	// The router of a revoked cell is out at once, other cells' routers aren't.
 	asks := func(from *host) string {
 		out, _ := from.command("busybox", "nc", "-w", "3", h.status("db.shop").Instances[0].IP, "5432").Output()
 		return strings.TrimSpace(string(out))

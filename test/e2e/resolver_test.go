@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// serveDNS runs a resolver in the host's network, to which every name leads to ip.
+// serveDNS runs a resolver in the host's network, which resolves every name to ip.
 func (h *host) serveDNS(at, ip string) {
 	h.t.Helper()
 	var pc net.PacketConn

@@ -65,7 +65,7 @@ func TestSecretsStaySecret(t *testing.T) {
 		t.Errorf("an app without secrets has %s", out)
 	}
 
-	// All that shows or copies something, into the folder that is searched.
+	// All that shows or copies something, into the directory that is searched.
 	passphrase, saved := filepath.Join(h.home(), "passphrase"), filepath.Join(l.dir, "saved")
 	if err := os.WriteFile(passphrase, []byte("correct horse"), 0o600); err != nil {
 		t.Fatal(err)

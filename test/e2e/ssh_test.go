@@ -232,7 +232,7 @@ func taskSession(h *host) {
 	h.ltc("delete-task", "job")
 }
 
-// site makes a folder with files of all sizes, the largest of them big.
+// site makes a directory with files of all sizes, the largest of them big.
 func (h *host) site() (src string, big []byte) {
 	src = filepath.Join(h.dir, "site")
 	big = make([]byte, 20<<20)

@@ -66,7 +66,7 @@ func (h *host) occupy(args ...string) {
 }
 
 // TestUDPRoute asks a name server in a container on another cell than the router's, at port 53 of
-// a machine that has other name servers: one like systemd-resolved, and that of the containers.
+// a machine that has other name servers: one like systemd-resolved, and the one for containers.
 func TestUDPRoute(t *testing.T) {
 	t.Parallel()
 	l := newLab(t, "brain", "c1", "outside")

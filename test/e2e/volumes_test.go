@@ -132,7 +132,7 @@ func TestVolumes(t *testing.T) {
 		l.host(home).waitReady(procs[home])
 		kept("the cell was gone")
 		if got := h.status("redis").Instances[0]; got.GUID != runs {
-			t.Errorf("it was started anew: %+v", got)
+			t.Errorf("it was restarted: %+v", got)
 		}
 	})
 
@@ -256,7 +256,7 @@ volumes: {data: {}}
 		code, _, errs := h.lattice("create", "shared", "10.99.0.1:5000/box:1",
 			"--no-routes", "--no-monitor", "-v", "nfs://10.99.0.1/export:/mnt", "-t", "20s")
 		sentences := []string{
-			"install nfs-common (Debian, Ubuntu)", "the kernel of the cell has no NFS client", "the NFS server 10.99.0.1 does not respond",
+			"install nfs-common (Debian, Ubuntu)", "the kernel of the cell has no NFS client", "NFS server 10.99.0.1 does not respond",
 		}
 		if code == 0 || !slices.ContainsFunc(sentences, func(s string) bool { return strings.Contains(errs, s) }) {
 			t.Errorf("exit code %d\n%s", code, errs)

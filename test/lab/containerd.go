@@ -10,8 +10,8 @@ import (
 
 const containerdModule = "github.com/containerd/containerd/v2"
 
-// BuildContainerd builds containerd and ctr into the directory bin, in the version that our go.mod pins but with the
-// dependencies of their own.
+// BuildContainerd builds containerd and ctr into the directory bin, in the version that our go.mod pins but with their
+// own dependencies.
 func BuildContainerd(bin string) error {
 	version, err := Output(exec.Command("go", "list", "-m", "-f", "@{{.Version}}", containerdModule))
 	if err != nil {

@@ -12,7 +12,7 @@ import (
 	"testing"
 )
 
-// The ports are below the kernel's ephemeral ports, and below those of TCP routes.
+// The ports are below the kernel's ephemeral ports, and below the range for TCP routes.
 const (
 	first = 10_000
 	count = 10_000

@@ -28,7 +28,7 @@ func ReadAll(t testing.TB, dir string, after uint64) []app.LogLine {
 	}
 }
 
-// SmallDisk returns a folder with room for 5 MiB, which is removed at the end of the
+// SmallDisk returns a directory with room for 5 MiB, which is removed at the end of the
 // test. It skips the test if it can't mount a tmpfs.
 func SmallDisk(t testing.TB) string {
 	t.Helper()

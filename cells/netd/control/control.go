@@ -18,7 +18,7 @@ type Config struct {
 	cells.PrivateNetwork
 
 	// Containers has the app of each container on this cell, healthy or not, as by
-	// app.ClientName, by address. Without an app, it is the project; those of no
+	// app.ClientName, by address. Without an app, it is the project; containers without a
 	// project find no apps.
 	Containers map[netip.Addr]string
 
@@ -26,7 +26,7 @@ type Config struct {
 	Servers map[netip.Addr][]string
 
 	NoNames bool       // no name server: the machine has no containers
-	Domains []string   // host names below them lead to Router
+	Domains []string   // host names below them resolve to Router
 	Hosts   []string   // further names that do, in order; "*.x.y" is all below x.y
 	Router  netip.Addr // zero: they are resolved as on the host
 

@@ -198,7 +198,7 @@ func (p *Process) start() error {
 		if err == nil {
 			return // see Stop
 		}
-		text, _ := os.ReadFile(messages.Name()) // may be gone with the folder
+		text, _ := os.ReadFile(messages.Name()) // may be gone with the directory
 		p.Log.Warn("the name server and tunnel of the cell have ended", "err", err, "reason", string(text[:min(len(text), 2000)]))
 	}()
 	conn, err := dial(p.Dir)

@@ -109,8 +109,8 @@ func (h *Head) parseConnection(v []byte) {
 }
 
 // IsHopByHop reports whether the Connection header lists the field, so that it
-// must not be forwarded. It is always false for fields with a HeaderID of their
-// own: the caller decides what to do with those.
+// must not be forwarded. It is always false for fields that have their own
+// HeaderID: the caller decides what to do with those.
 func (h *Head) IsHopByHop(f *Field) bool {
 	for _, name := range h.connectionTokens {
 		if f.ID == Other && bytes.EqualFold(name, f.Name) {

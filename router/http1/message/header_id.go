@@ -3,7 +3,7 @@ package message
 // HeaderID identifies the header fields that a proxy handles specially.
 type HeaderID uint8
 
-// All header fields without an ID of their own are Other.
+// All header fields without their own ID are Other.
 const (
 	Other HeaderID = iota
 	Connection

@@ -166,7 +166,7 @@ func (l *lattice) delay(name string, rate int) (ms []float64, err error) {
 		return nil, err
 	}
 	err = l.eachLine([]string{name, "-f", "-n", "0"}, func(text []byte) bool {
-		written, _ := strconv.ParseInt(string(text[bytes.LastIndexByte(text, ' ')+1:]), 10, 64) // else the delay is decades
+		written, _ := strconv.ParseInt(string(text[bytes.LastIndexByte(text, ' ')+1:]), 10, 64) // otherwise the delay is decades
 		ms = append(ms, 1000*time.Since(time.Unix(0, written)).Seconds())
 		return len(ms) < 16*rate
 	})

@@ -15,12 +15,12 @@ import (
 
 const (
 	burstLines = 1_000_000
-	mountPoint = "/bench" // of the shared folder, in containers
+	mountPoint = "/bench" // of the shared directory, in containers
 )
 
 func burstFile(dir string, i int) string { return filepath.Join(dir, fmt.Sprint("burst-", i)) }
 
-// generate fills a new folder with this program, a file for each burst, and "all" with all lines.
+// generate fills a new directory with this program, a file for each burst, and "all" with all lines.
 func generate(dir string) error {
 	self, err := os.ReadFile("/proc/self/exe")
 	if err := errors.Join(err, os.Mkdir(dir, 0o755), os.WriteFile(filepath.Join(dir, "write"), self, 0o755)); err != nil {

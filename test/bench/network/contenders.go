@@ -49,7 +49,7 @@ func (l *setup) startBare() ([]client, error) {
 	return []client{{bare, func(args ...string) *exec.Cmd { return l.hosts["a"].Command(l.agent, args...) }, []string{"10.99.2.2"}}}, err
 }
 
-// startDocker starts a daemon of its own with two containers.
+// startDocker starts a separate daemon with two containers.
 func (l *setup) startDocker() ([]client, error) {
 	dir := l.hosts["docker"].Data
 	docker := func(args ...string) *exec.Cmd {

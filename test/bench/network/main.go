@@ -5,8 +5,8 @@
 // address beside connecting to the instance. The last line it prints is one JSON
 // object.
 //
-// Everything runs in network namespaces of its own: two machines with a cell
-// each, and one with a Docker daemon that has a folder of its own. The two ends of
+// Everything runs in separate network namespaces: two machines with a cell
+// each, and one with a Docker daemon that has its own directory. The two ends of
 // each measurement share the machine's processors. Start reading at bench.
 package main
 

@@ -52,7 +52,7 @@ func serve(part, listen, backend string, routes int) error {
 	return http1.Serve(ctx, ln, httpproxy.New(r), 100*time.Millisecond)
 }
 
-// routeOptions are those of optionsHost. They let all requests through.
+// routeOptions are the options of optionsHost. They let all requests through.
 var routeOptions = &app.RouteOptions{
 	AllowedIPs:     []string{"10.0.0.0/8", "127.0.0.0/8"},
 	RateLimit:      "1000000/s",

@@ -21,11 +21,11 @@ type scenario struct {
 	path   string // /small is 100 bytes, /large is 64 KiB
 	routes int
 	post   bool   // send 1 KiB with each request
-	host   string // empty: those of all routes
+	host   string // if empty, the hosts of all routes
 	peers  string // who takes part, separated by spaces; empty: all
 }
 
-// The scenarios that the last line of the output tells of.
+// The scenarios that the last line of the output reports.
 var (
 	plain   = scenario{conns: 32, path: "/small", routes: 1}
 	post    = scenario{conns: 32, path: "/small", routes: 1, post: true, peers: "lattice haproxy stdlib base"}
@@ -44,7 +44,7 @@ func (s scenario) String() string {
 	return text
 }
 
-// participants returns those of all that take part.
+// participants returns the contenders that take part.
 func (s scenario) participants(all []*contender) []*contender {
 	return slices.DeleteFunc(slices.Clone(all), func(c *contender) bool {
 		return c.name == haproxyApps && s != many || s.peers != "" && !slices.Contains(strings.Fields(s.peers), c.name)

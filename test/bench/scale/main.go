@@ -80,7 +80,7 @@ type result struct {
 	MostChurn  float64 `json:"most_churn_cpu_percent"`
 	MostP99    float64 `json:"most_churn_api_p99_ms"`
 
-	// Our figures divided by those of the older build.
+	// Our figures divided by the older build's.
 	BaseRSS     float64 `json:"rss_base_ratio,omitempty"`
 	BaseIdleCPU float64 `json:"idle_cpu_base_ratio,omitempty"`
 	BasePlace   float64 `json:"place_and_report_base_ratio,omitempty"`

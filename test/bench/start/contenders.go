@@ -158,7 +158,7 @@ func memory(pid int, field string) (float64, error) {
 	return 0, fmt.Errorf("no %s in smaps_rollup of %d", field, pid)
 }
 
-// ctr is a containerd of its own with its command line.
+// ctr is a separate containerd with its command line.
 type ctr struct {
 	*lab.Host
 	bin string

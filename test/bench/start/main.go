@@ -4,7 +4,7 @@
 // and how much memory lattice takes when idle and for each container.
 // The last line it prints is one JSON object.
 //
-// Both run in a network namespace of their own, with folders of their own. ctr,
+// Both run in their own network namespace, with their own directories. ctr,
 // its containerd and its shim are built from the versions that go.mod pins, and use
 // the runc that is bundled with lattice. ctr is given the easier task: its
 // container has the host's network, no user namespace and no limits.
@@ -47,7 +47,7 @@ type result struct {
 	OneAppMB    float64 `json:"per_container_one_app_mb"`
 	ContainerMB float64 `json:"per_container_mb"` // each of another app
 
-	// Ratios are our figure divided by that of the older build.
+	// Ratios are our figure divided by the older build's.
 	BaseP50       float64 `json:"base_p50_ms,omitempty"`
 	BaseRatio     float64 `json:"base_ratio,omitempty"`
 	BaseScale     float64 `json:"scale_base_ratio,omitempty"`

@@ -146,7 +146,7 @@ func main() {
 	}
 }
 
-// child starts this program again, in a session of its own.
+// child starts this program again, in its own session.
 func child(args []string, in, out *os.File) *exec.Cmd {
 	c := exec.Command("/proc/self/exe", args...)
 	c.Stdin, c.Stdout, c.Stderr, c.SysProcAttr = in, out, os.Stderr, &syscall.SysProcAttr{Setsid: true}

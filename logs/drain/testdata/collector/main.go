@@ -1,5 +1,5 @@
 // Command collector runs the OpenTelemetry collector's receivers for OTLP and for Loki's push API, and prints each
-// log record that they get as a line of JSON. It is a module of its own, because only tests need it.
+// log record that they get as a line of JSON. It is a separate module, because only tests need it.
 package main
 
 import (

@@ -56,7 +56,7 @@ func databaseCommand(f *flag.FlagSet) func() error {
 	}
 }
 
-// prepare takes possession of the folder, drops from root, and runs the scripts for a new database.
+// prepare takes possession of the directory, drops from root, and runs the scripts for a new database.
 func (db *database) prepare(uid int) error {
 	if err := errors.Join(os.MkdirAll(db.dir, 0o700), dropTo(uid, db.dir)); err != nil {
 		return err
@@ -80,7 +80,7 @@ func (db *database) prepare(uid int) error {
 	return os.WriteFile(filepath.Join(db.dir, ".initialised"), nil, 0o600)
 }
 
-// dropTo gives a folder to a user and becomes that user, if it's started as root.
+// dropTo gives a directory to a user and becomes that user, if it's started as root.
 func dropTo(uid int, dir string) error {
 	if os.Getuid() != 0 {
 		return nil

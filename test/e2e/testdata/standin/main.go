@@ -1,5 +1,5 @@
 // Standin stands in for the images that people name in their Compose files. It has a few
-// small servers with the habits of the real ones: their variables, users, folders and ports.
+// small servers with the habits of the real ones: their variables, users, directories and ports.
 //
 // Arguments may contain variables, such as $DB_HOST.
 package main

@@ -11,21 +11,21 @@ import (
 	"lattice/internal/atomicfile"
 )
 
-// A folder is files in a folder, which is created with the first one.
-type folder string
+// A directory stores files in a local directory, which is created along with the first file.
+type directory string
 
-// openFolder deletes what a killed process has left.
-func openFolder(dir string) (files, error) {
+// openDirectory deletes what a killed process has left.
+func openDirectory(dir string) (files, error) {
 	left, _ := filepath.Glob(filepath.Join(dir, ".*"+archiveSuffix+"-*")) // as atomicfile names them
 	for _, name := range left {
 		if err := os.Remove(name); err != nil {
 			return nil, err
 		}
 	}
-	return folder(dir), nil
+	return directory(dir), nil
 }
 
-func (f folder) put(ctx context.Context, name string, r io.Reader) error {
+func (f directory) put(ctx context.Context, name string, r io.Reader) error {
 	path := filepath.Join(string(f), name)
 	if _, err := os.Lstat(path); !errors.Is(err, fs.ErrNotExist) {
 		return errors.Join(err, fs.ErrExist)
@@ -36,15 +36,15 @@ func (f folder) put(ctx context.Context, name string, r io.Reader) error {
 	})
 }
 
-func (f folder) open(_ context.Context, name string) (io.ReadCloser, error) {
+func (f directory) open(_ context.Context, name string) (io.ReadCloser, error) {
 	return os.Open(filepath.Join(string(f), name))
 }
 
-func (f folder) remove(_ context.Context, name string) error {
+func (f directory) remove(_ context.Context, name string) error {
 	return os.Remove(filepath.Join(string(f), name))
 }
 
-func (f folder) list(context.Context) (names []string, err error) {
+func (f directory) list(context.Context) (names []string, err error) {
 	entries, err := os.ReadDir(string(f))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
