@@ -117,9 +117,9 @@ func TestDamagedSettings(t *testing.T) {
 	u := newTestRegistry(t)
 	image, _, _ := u.push(t, "team/web:1", 1000, 1)
 	for text, want := range map[string]string{
-		`{`: "which images may run",
-		`{"allowed": 3, "registries": {"a.lan": {"host": "a.lan"}}}`:                     "which images may run",
-		`{"registries": {"bad.lan": 3, "a.lan": {"host": "a.lan"}}, "logins": {"x": 3}}`: "the registry bad.lan can't be read",
+		`{`: "list of allowed images",
+		`{"allowed": 3, "registries": {"a.lan": {"host": "a.lan"}}}`:                     "list of allowed images",
+		`{"registries": {"bad.lan": 3, "a.lan": {"host": "a.lan"}}, "logins": {"x": 3}}`: "registry bad.lan can't be read",
 	} {
 		dir := t.TempDir()
 		file := filepath.Join(dir, "registries.json")
@@ -134,7 +134,7 @@ func TestDamagedSettings(t *testing.T) {
 			t.Errorf("%s: the good registry is lost: %v", text, s.List())
 		}
 		_, err = newBrain(t, dir).Resolve(t.Context(), image, "", app.PullCredentials{})
-		if allowed := !strings.Contains(want, "may run"); allowed != (err == nil) {
+		if allowed := !strings.Contains(want, "allowed images"); allowed != (err == nil) {
 			t.Errorf("%s: a new image: %v", text, err)
 		}
 		if kept, err := os.ReadFile(file + ".damaged"); string(kept) != text {

@@ -60,7 +60,7 @@ func reads(t *testing.T, r *containerd.Runtime) {
 		}
 	}
 	if _, err := r.ReadFile(t.Context(), "results", "/data/volume", 5); !errors.Is(err, app.ErrInvalid) ||
-		!strings.HasPrefix(err.Error(), "/data/volume has 6 bytes") {
+		!strings.HasPrefix(err.Error(), "/data/volume is too large: 6 bytes") {
 		t.Errorf("too large: %v", err)
 	}
 	ours, err := os.ReadFile("/etc/passwd")

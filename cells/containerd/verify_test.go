@@ -96,7 +96,7 @@ func TestImageMustHaveWhatItNames(t *testing.T) {
 			index := v1.IndexManifest{SchemaVersion: 2, MediaType: types.OCIImageIndex, Manifests: []v1.Descriptor{private}}
 			return shop.add(index.MediaType, must(json.Marshal(index)))
 		}},
-		{"a diff ID", "is not the one", func(shop rawRegistry) v1.Descriptor {
+		{"a diff ID", "match the image", func(shop rawRegistry) v1.Descriptor {
 			return shop.manifest(shop.config(diffIDs[0]), junk(shop))
 		}},
 		{"diff IDs without layers", "layers", func(shop rawRegistry) v1.Descriptor {

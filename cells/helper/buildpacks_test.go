@@ -37,7 +37,7 @@ func TestOrderFile(t *testing.T) {
 	}
 	for packs, want := range map[string]string{
 		"a/one b@2": "[[order]]\n[[order.group]]\nid = \"a/one\"\nversion = \"1.0\"\n[[order.group]]\nid = \"b\"\nversion = \"2\"\n",
-		"b":         "!2 versions of the buildpack b: choose one with b@VERSION",
+		"b":         "!2 versions of buildpack b: choose one with b@VERSION",
 		"c":         "!no buildpack c",
 	} {
 		got, err := orderFile(dir, strings.Fields(packs))

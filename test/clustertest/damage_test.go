@@ -83,7 +83,7 @@ func TestDamagedFilesDontAffectOthers(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, want := range []string{
-		"record of web in apps", "'ltc adopt lost'", "users.json is damaged", "ssh_keys, line 1", "the registry bad.lan", "shop.crt",
+		"record of web in apps", "'ltc adopt lost'", "users.json is damaged", "ssh_keys, line 1", "registry bad.lan", "shop.crt",
 	} {
 		if !slices.ContainsFunc(findings, func(f app.Finding) bool {
 			return f.State == app.FindingWarning && strings.Contains(f.Message, want)

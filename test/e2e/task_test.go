@@ -99,7 +99,7 @@ func TestLifeOfTasks(t *testing.T) {
 		if x := h.task("result"); x.Result != "42" || x.Failed {
 			t.Errorf("%+v", x)
 		}
-		for size, says := range map[string]string{"20480": "", "20481": "the limit is 20480"} {
+		for size, says := range map[string]string{"20480": "", "20481": "(maximum 20480)"} {
 			code, _, errs := h.lattice(append([]string{"run", "lattice/hello", "--name", "big" + size, "--result-file", "/tmp/out"},
 				hello("-write", "/tmp/out", "-size", size)...)...)
 			if x := h.task("big" + size); (code == 0) != (says == "") || x.Failed != (says != "") ||
