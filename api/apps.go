@@ -70,7 +70,7 @@ type QuotaChange struct {
 	MemoryMB        *int `json:"memory_mb,omitempty"`         // MiB, or NoLimit
 	Instances       *int `json:"instances,omitempty"`         // a number, or NoLimit
 	Volumes         *int `json:"volumes,omitempty"`           // a number, or NoLimit
-	DefaultMemoryMB *int `json:"default_memory_mb,omitempty"` // NoLimit: that of Lattice
+	DefaultMemoryMB *int `json:"default_memory_mb,omitempty"` // NoLimit means Lattice's default
 }
 
 // Apply returns p with the change.

@@ -86,13 +86,13 @@ func NewErrorBody(err error) ErrorBody {
 
 // Err returns an error with the same message that matches the error of the
 // code.
-func (w ErrorDetail) Err() error {
+func (e ErrorDetail) Err() error {
 	for _, k := range errorKinds {
-		if k.code == w.Code {
-			return Errorf(k.err, "%s", w.Message)
+		if k.code == e.Code {
+			return Errorf(k.err, "%s", e.Message)
 		}
 	}
-	return Errorf(ErrInternal, "%s", w.Message) // a code from a newer brain
+	return Errorf(ErrInternal, "%s", e.Message) // a code from a newer brain
 }
 
 // An Error has a message for users and matches several errors.

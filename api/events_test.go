@@ -23,15 +23,15 @@ type fakeEvents struct {
 	emitted chan app.Event
 }
 
-func (j fakeEvents) Emit(e app.Event) { j.emitted <- e }
+func (f fakeEvents) Emit(e app.Event) { f.emitted <- e }
 
-func (j fakeEvents) Tail(q app.EventQuery) []app.Event {
-	j.asked <- q
-	return j.kept
+func (f fakeEvents) Tail(q app.EventQuery) []app.Event {
+	f.asked <- q
+	return f.kept
 }
 
-func (j fakeEvents) Follow(ctx context.Context, q app.EventQuery, fn func([]app.Event) error) error {
-	if err := fn(j.Tail(q)); err != nil {
+func (f fakeEvents) Follow(ctx context.Context, q app.EventQuery, fn func([]app.Event) error) error {
+	if err := fn(f.Tail(q)); err != nil {
 		return err
 	}
 	<-ctx.Done()

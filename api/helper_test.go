@@ -64,7 +64,7 @@ type fakeBackend struct {
 	changed chan struct{}
 }
 
-// enrollment keeps the method Changed apart from that of the apps.
+// enrollment keeps its Changed method apart from the one for apps.
 type enrollment interface {
 	Join(r api.JoinRequest) (api.JoinResponse, error)
 	RenewCertificate(cell string, csr []byte) ([]byte, error)
@@ -204,9 +204,9 @@ func start(t *testing.T, b *fakeBackend, change ...func(*server.Config)) *testSe
 	return br
 }
 
-func (b *testServer) client(t *testing.T, token string, change ...func(*client.Config)) *client.Client {
+func (s *testServer) client(t *testing.T, token string, change ...func(*client.Config)) *client.Client {
 	t.Helper()
-	cfg := client.Config{URL: b.url, Token: token, CA: b.ca}
+	cfg := client.Config{URL: s.url, Token: token, CA: s.ca}
 	for _, f := range change {
 		f(&cfg)
 	}
@@ -219,23 +219,23 @@ func (b *testServer) client(t *testing.T, token string, change ...func(*client.C
 }
 
 // asCell makes a client show the certificate of a cell.
-func (b *testServer) asCell(t *testing.T, cell string) func(*client.Config) {
+func (s *testServer) asCell(t *testing.T, cell string) func(*client.Config) {
 	t.Helper()
-	cert := b.sign.client(t, cell)
+	cert := s.sign.client(t, cell)
 	return func(cfg *client.Config) { cfg.Certificate = func() *tls.Certificate { return &cert } }
 }
 
 // request sends a request without the help of the client: with a token, or as the
 // cell whose ID follows "cell:".
-func (b *testServer) request(t *testing.T, method, path, token string, body io.Reader) (*http.Response, string) {
+func (s *testServer) request(t *testing.T, method, path, token string, body io.Reader) (*http.Response, string) {
 	t.Helper()
-	trust := &tls.Config{RootCAs: b.sign.pool(), ServerName: api.ServerName}
+	trust := &tls.Config{RootCAs: s.sign.pool(), ServerName: api.ServerName}
 	if cell, ok := strings.CutPrefix(token, "cell:"); ok {
-		token, trust.Certificates = "", []tls.Certificate{b.sign.client(t, cell)}
+		token, trust.Certificates = "", []tls.Certificate{s.sign.client(t, cell)}
 	}
 	tr := &http.Transport{TLSClientConfig: trust}
 	defer tr.CloseIdleConnections()
-	req, err := http.NewRequest(method, b.url+path, body)
+	req, err := http.NewRequest(method, s.url+path, body)
 	if err != nil {
 		t.Fatal(err)
 	}

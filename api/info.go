@@ -13,7 +13,7 @@ type Info struct {
 	// ReservedPorts are those that TCP and UDP routes can't have, with what uses them.
 	ReservedPorts map[int]string `json:"reserved_ports,omitempty"`
 
-	// RouterPorts are those of the HTTP router. Several apps can have TCP routes to them.
+	// RouterPorts are the HTTP router's ports. Several apps can have TCP routes to them.
 	RouterPorts []int `json:"router_ports,omitempty"`
 }
 

@@ -38,7 +38,7 @@ type LiveRemoved struct {
 	Cells     []string `json:"cells,omitempty"`     // IDs
 }
 
-func (g LiveRemoved) HasAny() bool { return len(g.Apps)+len(g.Instances)+len(g.Cells) > 0 }
+func (r LiveRemoved) HasAny() bool { return len(r.Apps)+len(r.Instances)+len(r.Cells) > 0 }
 
 // A LiveApp is an app without its instances. Of its environment, it has only
 // the names.

@@ -20,46 +20,46 @@ import (
 // fakeEnrollment notes what it is asked, and has an answer to everything.
 type fakeEnrollment struct{ got []any }
 
-func (tr *fakeEnrollment) record(v ...any) { tr.got = append(tr.got, v...) }
+func (f *fakeEnrollment) record(v ...any) { f.got = append(f.got, v...) }
 
 func membership() api.Membership {
 	return api.Membership{Cluster: "s", Domain: "d", Gossip: []string{"a:1"}, Keyring: api.Keyring{Revision: 3, Keys: [][]byte{{1}, {2}}}}
 }
 
-func (tr *fakeEnrollment) Join(r api.JoinRequest) (api.JoinResponse, error) {
-	tr.record(r)
+func (f *fakeEnrollment) Join(r api.JoinRequest) (api.JoinResponse, error) {
+	f.record(r)
 	return api.JoinResponse{Certificate: "cert", Membership: membership()}, nil
 }
 
-func (tr *fakeEnrollment) RenewCertificate(cell string, csr []byte) ([]byte, error) {
-	tr.record(cell, string(csr))
+func (f *fakeEnrollment) RenewCertificate(cell string, csr []byte) ([]byte, error) {
+	f.record(cell, string(csr))
 	return []byte("fresh"), nil
 }
 
-func (tr *fakeEnrollment) Membership(cell string) (api.Membership, error) {
-	tr.record(cell)
+func (f *fakeEnrollment) Membership(cell string) (api.Membership, error) {
+	f.record(cell)
 	return membership(), nil
 }
 
-func (tr *fakeEnrollment) ConfirmKeyring(cell string, revision uint64) { tr.record(cell, revision) }
+func (f *fakeEnrollment) ConfirmKeyring(cell string, revision uint64) { f.record(cell, revision) }
 
-func (tr *fakeEnrollment) RevokeCell(cell string) (api.CellRevocation, error) {
-	tr.record(cell)
+func (f *fakeEnrollment) RevokeCell(cell string) (api.CellRevocation, error) {
+	f.record(cell)
 	return api.CellRevocation{Cell: cell, Tokens: []string{"t"}}, nil
 }
 
-func (tr *fakeEnrollment) RotateGossipKey(context.Context) (api.GossipKeyRotation, error) {
+func (f *fakeEnrollment) RotateGossipKey(context.Context) (api.GossipKeyRotation, error) {
 	return api.GossipKeyRotation{Cells: []string{"c"}, Missing: []string{}, Took: 7}, nil
 }
 
-func (tr *fakeEnrollment) JoinTokens() []api.JoinTokenStatus { return []api.JoinTokenStatus{{ID: "t"}} }
+func (f *fakeEnrollment) JoinTokens() []api.JoinTokenStatus { return []api.JoinTokenStatus{{ID: "t"}} }
 
-func (tr *fakeEnrollment) CreateJoinToken(r api.JoinTokenRequest) (api.NewJoinToken, error) {
-	tr.record(r)
+func (f *fakeEnrollment) CreateJoinToken(r api.JoinTokenRequest) (api.NewJoinToken, error) {
+	f.record(r)
 	return api.NewJoinToken{JoinTokenStatus: api.JoinTokenStatus{ID: "t"}, Token: "secret"}, nil
 }
 
-func (tr *fakeEnrollment) RevokeJoinToken(id string) error { tr.record(id); return nil }
+func (f *fakeEnrollment) RevokeJoinToken(id string) error { f.record(id); return nil }
 
 func TestEnrollmentCalls(t *testing.T) {
 	tr := &fakeEnrollment{}
@@ -105,7 +105,7 @@ func TestEnrollmentCalls(t *testing.T) {
 	}
 }
 
-// stop is nil if err is the one that shall end a stream.
+// stop is nil if err is the one that should end a stream.
 func stop(enough, err error) error {
 	if errors.Is(err, enough) {
 		return nil
@@ -119,11 +119,11 @@ type revocableAuth struct {
 	in context.Context
 }
 
-func (d revocableAuth) Cell(cert *x509.Certificate) (string, context.Context, error) {
-	if err := context.Cause(d.in); err != nil {
+func (a revocableAuth) Cell(cert *x509.Certificate) (string, context.Context, error) {
+	if err := context.Cause(a.in); err != nil {
 		return "", nil, err
 	}
-	return cert.Subject.CommonName, d.in, nil
+	return cert.Subject.CommonName, a.in, nil
 }
 
 func TestStreamsEndWhenCellRevoked(t *testing.T) {

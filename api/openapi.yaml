@@ -3471,7 +3471,7 @@ components:
       type: object
       properties:
         basic_auth:
-          description: as in RouteOptions; for routes without users of their own.
+          description: as in RouteOptions; for routes without their own users.
           type: array
           items: {type: string}
         redirect_https:
@@ -3582,7 +3582,7 @@ components:
           description: '`host_network` runs instances in the network of their cell, where each of their ports is one of the cell. Apps with names can''t find them, nor they others. Only cells that allow it run such apps.'
           type: boolean
         network_of:
-          description: '`network_of` is another app of the project whose network the instances use: instance N has the address of instance N there, and both reach each other at localhost. They run on the same cell, and start again together. Empty: they have a network of their own.'
+          description: '`network_of` is another app of the project whose network the instances use: instance N has the address of instance N there, and both reach each other at localhost. They run on the same cell, and start again together. Empty: they have their own network.'
           type: string
         extra_hosts:
           description: 'entries of /etc/hosts: from names to IP addresses or `host-gateway`.'
@@ -3617,7 +3617,7 @@ components:
           type: array
           items: {type: string}
         dns:
-          description: '`dns` are the IP addresses of the servers that are asked for names outside of the cluster, the first before the next; empty: those of the cell.'
+          description: '`dns` are the IP addresses of the servers that resolve names outside the cluster, in order of preference. The default is the cell''s `dns` servers.'
           type: array
           items: {type: string}
         group_add:
@@ -3634,7 +3634,7 @@ components:
           description: the container reaches nothing but itself, and nothing reaches it.
           type: boolean
         init:
-          description: '`init` starts a small process before the app that passes signals on and collects orphaned processes. Omitted: unless the image brings one. `stdin_open` and TTY need it: the input of the app never ends, or is a terminal.'
+          description: '`init` starts a small process before the app that passes signals on and collects orphaned processes. Omitted means yes, unless the image has one. `stdin_open` and TTY need it: the input of the app never ends, or is a terminal.'
           type: boolean
         stdin_open:
           description: keep standard input open.
@@ -4043,7 +4043,7 @@ components:
         - `start-timeout`: the health check didn't pass within `App.start_timeout`.
         - `unhealthy`: the health check fails after it had passed.
         - `unready`: it runs, but its readiness check fails, so it gets no requests.
-        - `ready-timeout`: the same, and the check has never passed although there was plenty of time.
+        - `ready-timeout`: the readiness check has never passed, although there was plenty of time.
         - `completed`: the process ended by itself, with exit code 0.
         - `memory`: the instance exceeded its memory limit.
         - `disk`: the instance exceeded its disk limit.
@@ -4256,7 +4256,7 @@ components:
     Check:
       description: A Check is a health check of an instance. Its field in Spec says what it decides.
       type: object
-      properties: {type: {$ref: '#/components/schemas/CheckType'}, port: {description: '0: the primary port.', type: integer}, path: {description: For `http`. The request looks like one that the router has received by HTTPS. starts with /., type: string}, host: {description: 'empty: that of the app''s first route to the port.', type: string}, https: {description: the instance itself speaks TLS; its certificate isn't verified., type: boolean}, statuses: {description: 'accepted codes, such as "200-299,401"; empty: 200-399.', type: string}, command: {description: 'For `command`: one of them. run with /bin/sh -c.', type: string}, exec: {description: 'a program and its arguments, run without a shell.', type: array, items: {type: string}}, timeout: {description: for each attempt., type: string, examples: [1m30s]}, interval: {description: 'between attempts; 0: 5s, or 250ms for `App.startup`.', type: string, examples: [1m30s]}, failures: {description: '`failures` is how many attempts in a row must fail; 0: 3. Not used by `App.startup`, which fails only when StartTimeout expires.', type: integer}}
+      properties: {type: {$ref: '#/components/schemas/CheckType'}, port: {description: '0: the primary port.', type: integer}, path: {description: For `http`. The request looks like one that the router has received by HTTPS. starts with /., type: string}, host: {description: defaults to the host of the app's first route to the port., type: string}, https: {description: the instance itself speaks TLS; its certificate isn't verified., type: boolean}, statuses: {description: 'accepted codes, such as "200-299,401"; empty: 200-399.', type: string}, command: {description: 'For `command`, set either `command` or `exec`. run with /bin/sh -c.', type: string}, exec: {description: 'a program and its arguments, run without a shell.', type: array, items: {type: string}}, timeout: {description: for each attempt., type: string, examples: [1m30s]}, interval: {description: 'between attempts; 0: 5s, or 250ms for `App.startup`.', type: string, examples: [1m30s]}, failures: {description: '`failures` is how many attempts in a row must fail; 0: 3. Not used by `App.startup`, which fails only when StartTimeout expires.', type: integer}}
     CheckType:
       description: |-
         CheckType is the kind of a health check.
@@ -4323,7 +4323,7 @@ components:
           description: text of the file; only in app files.
           type: string
         mode:
-          description: 'of files, such as 0440; empty: that of the source.'
+          description: of files, such as 0440; defaults to the source's mode.
           type: string
         user:
           description: 'owner, in the format of `App.user`; empty: the user that the app runs as.'
@@ -4632,7 +4632,7 @@ components:
           type: object
           additionalProperties: {type: string}
         router_ports:
-          description: '`router_ports` are those of the HTTP router. Several apps can have TCP routes to them.'
+          description: '`router_ports` are the HTTP router''s ports. Several apps can have TCP routes to them.'
           type: array
           items: {type: integer}
     Instance:
@@ -4954,7 +4954,7 @@ components:
           description: '`host_network` runs instances in the network of their cell, where each of their ports is one of the cell. Apps with names can''t find them, nor they others. Only cells that allow it run such apps.'
           type: boolean
         network_of:
-          description: '`network_of` is another app of the project whose network the instances use: instance N has the address of instance N there, and both reach each other at localhost. They run on the same cell, and start again together. Empty: they have a network of their own.'
+          description: '`network_of` is another app of the project whose network the instances use: instance N has the address of instance N there, and both reach each other at localhost. They run on the same cell, and start again together. Empty: they have their own network.'
           type: string
         extra_hosts:
           description: 'entries of /etc/hosts: from names to IP addresses or `host-gateway`.'
@@ -4989,7 +4989,7 @@ components:
           type: array
           items: {type: string}
         dns:
-          description: '`dns` are the IP addresses of the servers that are asked for names outside of the cluster, the first before the next; empty: those of the cell.'
+          description: '`dns` are the IP addresses of the servers that resolve names outside the cluster, in order of preference. The default is the cell''s `dns` servers.'
           type: array
           items: {type: string}
         group_add:
@@ -5006,7 +5006,7 @@ components:
           description: the container reaches nothing but itself, and nothing reaches it.
           type: boolean
         init:
-          description: '`init` starts a small process before the app that passes signals on and collects orphaned processes. Omitted: unless the image brings one. `stdin_open` and TTY need it: the input of the app never ends, or is a terminal.'
+          description: '`init` starts a small process before the app that passes signals on and collects orphaned processes. Omitted means yes, unless the image has one. `stdin_open` and TTY need it: the input of the app never ends, or is a terminal.'
           type: boolean
         stdin_open:
           description: keep standard input open.
@@ -5363,7 +5363,7 @@ components:
         A LogFormat is how a LogReceiver wants to get lines.
 
         - `syslog`: RFC 5424, over TCP with octet counting.
-        - `syslog-newline`: the same, but over TCP each message ends with a newline.
+        - `syslog-newline`: like `syslog`, but over TCP each message ends with a newline.
         - `json`: a LogLine as JSON on each line.
         - `otlp`: OpenTelemetry, protobuf over HTTP.
         - `loki`: Loki's push API.
@@ -5385,7 +5385,7 @@ components:
           description: The instance's index, from 0.
           type: integer
         guid:
-          description: of the container; platform events about a placement use a `guid` of their own that contains a dot.
+          description: of the container; platform events about a placement use a separate `guid` that contains a dot.
           type: string
         seq:
           description: 1, 2, 3… per GUID; a gap means lost lines.
@@ -5599,7 +5599,7 @@ components:
           description: the app hasn't answered yet.
           type: integer
         uploads:
-          description: the same, and the client is still sending.
+          description: like `requests`, but the client is still sending.
           type: integer
         downloads:
           description: the response is still being sent.
@@ -5943,7 +5943,7 @@ components:
           description: a number, or -1.
           type: integer
         default_memory_mb:
-          description: '-1: that of Lattice.'
+          description: -1 means Lattice's default.
           type: integer
     QuotaUsage:
       description: QuotaUsage is what counts against a Quota.
@@ -6038,7 +6038,7 @@ components:
 
         - `""`: creating the new one fails, unless the old one has failed.
         - `finished`: it is deleted first.
-        - `changed`: the same, but if it succeeded and is equal, it is returned in place of the new one.
+        - `changed`: replace a finished task, unless it succeeded and is equal; then return it instead.
       type: string
       enum: ["", finished, changed]
     ReportedVolume:
@@ -6259,7 +6259,7 @@ components:
           type: object
           additionalProperties: {type: string, format: date-time}
         project_hosts:
-          description: the same.
+          description: see AppStatus.
           type: array
           items: {type: string}
     RouteOptions:
@@ -6308,7 +6308,7 @@ components:
           description: 'for all clients together, such as "100/s", "30/m" or "500/h"; empty: no limit.'
           type: string
         rate_burst:
-          description: 'requests allowed at once; 0: those of one second, at least 1.'
+          description: requests allowed at once; defaults to one second's worth, at least 1.
           type: integer
         client_rate_limit:
           description: the same per client address.
@@ -6679,7 +6679,7 @@ components:
           description: name of a service of the app's project.
           type: string
         name:
-          description: 'under which the app finds it; empty: that of the service.'
+          description: under which the app finds it; defaults to the service's name.
           type: string
     ServiceSpec:
       description: A ServiceSpec is the part of a Service that users set. It is stored and sent to cells as a secret.
@@ -7163,7 +7163,7 @@ components:
           description: 'empty: only a token.'
           type: string
     UserRights:
-      description: UserRights replace those of a user.
+      description: UserRights replace a user's rights.
       type: object
       properties:
         role:
@@ -7204,7 +7204,7 @@ components:
       type: object
       properties:
         source:
-          description: '`source` is a name, nfs://HOST[:PORT]/PATH, an absolute path, or `none`. With a name, each instance index gets a directory of its own on its cell''s disk, and the instance stays on that cell. An NFS directory is shared by all instances. A path is on a cell that allows apps to use it.'
+          description: '`source` is a name, nfs://HOST[:PORT]/PATH, an absolute path, or `none`. With a name, each instance index gets its own directory on its cell''s disk, and the instance stays on that cell. An NFS directory is shared by all instances. A path is on a cell that allows apps to use it.'
           type: string
         path:
           description: in the container.
@@ -7227,7 +7227,7 @@ components:
       required: [name, volume, at, cell, bytes, archive_bytes, sha256]
       properties:
         name:
-          description: unique; also that of the archive, without .tar.zst.
+          description: unique; also the archive's name, without .tar.zst.
           type: string
         volume: {$ref: '#/components/schemas/VolumeKey'}
         at:
@@ -7276,7 +7276,7 @@ components:
           description: stop the instances that use the volume instead of pausing them.
           type: boolean
     VolumeKey:
-      description: 'A VolumeKey identifies a named volume: that of one instance index of an app, or of a task, whose `index` is 0; or that of a project.'
+      description: A VolumeKey identifies a named volume. It belongs to one instance index of an app, to a task (with `index` 0), or to a project.
       type: object
       properties:
         app:

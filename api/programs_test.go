@@ -18,12 +18,12 @@ import (
 // fakeDownloads is Programs with one program.
 type fakeDownloads struct{ text string }
 
-func (s fakeDownloads) CLIDownload(goos, goarch string) (server.CLIDownload, error) {
+func (f fakeDownloads) CLIDownload(goos, goarch string) (server.CLIDownload, error) {
 	if goos != "plan9" {
 		return server.CLIDownload{}, fmt.Errorf("program for %s/%s %w", goos, goarch, app.ErrNotFound)
 	}
-	sum := sha256.Sum256([]byte(s.text))
-	return server.CLIDownload{File: file{strings.NewReader(s.text)}, Size: int64(len(s.text)), SHA256: hex.EncodeToString(sum[:])}, nil
+	sum := sha256.Sum256([]byte(f.text))
+	return server.CLIDownload{File: file{strings.NewReader(f.text)}, Size: int64(len(f.text)), SHA256: hex.EncodeToString(sum[:])}, nil
 }
 
 type file struct{ *strings.Reader }

@@ -24,46 +24,46 @@ func newFakeUsers() *fakeUsers {
 	return &fakeUsers{all: map[string]server.Caller{"vic": {Name: "vic", Role: server.RoleViewer, CredentialsSince: time.Unix(1, 0)}}}
 }
 
-func (p *fakeUsers) Users() []api.UserStatus                      { return nil }
-func (p *fakeUsers) AddUser(api.UserRequest) (api.NewUser, error) { return api.NewUser{}, nil }
+func (f *fakeUsers) Users() []api.UserStatus                      { return nil }
+func (f *fakeUsers) AddUser(api.UserRequest) (api.NewUser, error) { return api.NewUser{}, nil }
 
-func (p *fakeUsers) ChangeUser(name string, _ api.UserChange) (api.NewUser, error) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	c := p.all[name]
+func (f *fakeUsers) ChangeUser(name string, _ api.UserChange) (api.NewUser, error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	c := f.all[name]
 	c.CredentialsSince = c.CredentialsSince.Add(time.Hour)
-	p.all[name] = c
+	f.all[name] = c
 	return api.NewUser{UserStatus: api.UserStatus{Name: name}}, nil
 }
 
-func (p *fakeUsers) RemoveUser(name string) error {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	delete(p.all, name)
+func (f *fakeUsers) RemoveUser(name string) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	delete(f.all, name)
 	return nil
 }
 
-func (p *fakeUsers) Login(name, password string) (server.Caller, error) {
-	c, ok := p.UserByName(name)
+func (f *fakeUsers) Login(name, password string) (server.Caller, error) {
+	c, ok := f.UserByName(name)
 	if !ok || password != "the right one" {
 		return c, app.Unauthorized("wrong")
 	}
 	return c, nil
 }
 
-func (p *fakeUsers) UserByToken(token string) (server.Caller, error) {
+func (f *fakeUsers) UserByToken(token string) (server.Caller, error) {
 	name, ok := strings.CutPrefix(token, "token-of-")
-	c, known := p.UserByName(name)
+	c, known := f.UserByName(name)
 	if !ok || !known {
 		return c, app.Unauthorized("not known")
 	}
 	return c, nil
 }
 
-func (p *fakeUsers) UserByName(name string) (server.Caller, bool) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	c, ok := p.all[name]
+func (f *fakeUsers) UserByName(name string) (server.Caller, bool) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	c, ok := f.all[name]
 	return c, ok
 }
 
@@ -87,9 +87,9 @@ func startWithUsers(t *testing.T) (*testServer, *fakeUsers) {
 }
 
 // browserRequest sends a request with headers, given as "Name: value".
-func (b *testServer) browserRequest(t *testing.T, method, path, body string, headers ...string) *http.Response {
+func (s *testServer) browserRequest(t *testing.T, method, path, body string, headers ...string) *http.Response {
 	t.Helper()
-	req, err := http.NewRequest(method, b.url+path, strings.NewReader(body))
+	req, err := http.NewRequest(method, s.url+path, strings.NewReader(body))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -97,7 +97,7 @@ func (b *testServer) browserRequest(t *testing.T, method, path, body string, hea
 		name, value, _ := strings.Cut(h, ": ")
 		req.Header.Set(name, value)
 	}
-	resp, err := b.user.Transport().RoundTrip(req)
+	resp, err := s.user.Transport().RoundTrip(req)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -108,9 +108,9 @@ func (b *testServer) browserRequest(t *testing.T, method, path, body string, hea
 const csrf = "X-Lattice: 1"
 
 // login returns the header with the cookie of a session.
-func (b *testServer) login(t *testing.T, body string) string {
+func (s *testServer) login(t *testing.T, body string) string {
 	t.Helper()
-	resp := b.browserRequest(t, "POST", "/api/v1/session", body, csrf)
+	resp := s.browserRequest(t, "POST", "/api/v1/session", body, csrf)
 	if resp.StatusCode != 200 || len(resp.Cookies()) != 1 {
 		t.Fatalf("login with %s: %s, %v", body, resp.Status, resp.Cookies())
 	}

@@ -114,9 +114,9 @@ func TestStalledClientDoesNotDelayShutdown(t *testing.T) {
 
 // rawStream sends the request for a stream and returns the connection, of which
 // nothing was read.
-func (b *testServer) rawStream(t *testing.T, path string) *tls.Conn {
+func (s *testServer) rawStream(t *testing.T, path string) *tls.Conn {
 	t.Helper()
-	conn, err := tls.Dial("tcp", strings.TrimPrefix(b.url, "https://"), &tls.Config{InsecureSkipVerify: true})
+	conn, err := tls.Dial("tcp", strings.TrimPrefix(s.url, "https://"), &tls.Config{InsecureSkipVerify: true})
 	if err != nil {
 		t.Fatal(err)
 	}

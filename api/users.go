@@ -29,7 +29,7 @@ type UserChange struct {
 	Password string      `json:"password,omitempty"` // the new password
 }
 
-// UserRights replace those of a user.
+// UserRights replace a user's rights.
 type UserRights struct {
 	Role     string   `json:"role"`     // admin, editor or viewer; empty: unchanged
 	Projects []string `json:"projects"` // as in UserStatus; nil: unchanged

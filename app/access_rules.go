@@ -9,7 +9,7 @@ import (
 // AccessRules apply to all HTTP routes of an app, also to those that it gets later. They protect what is in its
 // image, so they are part of its revision. The zero value has none.
 type AccessRules struct {
-	BasicAuth     []string `json:"basic_auth,omitempty" secret:"password"` // as in RouteOptions; for routes without users of their own
+	BasicAuth     []string `json:"basic_auth,omitempty" secret:"password"` // as in RouteOptions; for routes without their own users
 	RedirectHTTPS bool     `json:"redirect_https,omitempty"`               // redirect HTTP requests to HTTPS
 	// value of the header Strict-Transport-Security in responses; empty: the app's
 	HSTS string `json:"hsts,omitempty"`
@@ -66,7 +66,7 @@ func (p *problems) access(a App) {
 	p.optionsOf("the app", a.Access.Apply(&RouteOptions{}))
 	for _, line := range a.Access.BasicAuth {
 		if name, hash, _ := strings.Cut(line, ":"); PasswordCost(hash) > MaxPasswordCost {
-			p.add("the password of %s takes too long to check: use a bcrypt cost of at most %d", quote(name), MaxPasswordCost)
+			p.add("the password for %s takes too long to check: use a bcrypt cost of at most %d", quote(name), MaxPasswordCost)
 		}
 	}
 	if len(a.Access.BasicAuth) > 0 && len(a.PortRoutes) > 0 {

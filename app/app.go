@@ -33,7 +33,7 @@ type App struct {
 
 	Spec    // a change makes a new revision, with new containers
 	Scale   // takes effect at once, without new containers
-	Routing // the same
+	Routing // also takes effect at once
 
 	// ApplySet names the set of apps managed by one `ltc apply`. A later
 	// apply of the same set may delete apps that are missing from its files.
@@ -117,7 +117,7 @@ type Spec struct {
 
 	// NetworkOf is another app of the project whose network the instances use: instance N has the
 	// address of instance N there, and both reach each other at localhost. They run on the same cell,
-	// and start again together. Empty: they have a network of their own.
+	// and start again together. Empty: they have their own network.
 	NetworkOf string `json:"network_of,omitempty"`
 
 	ContainerOptions

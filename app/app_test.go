@@ -12,7 +12,7 @@ import (
 func TestAppHasOnlyParts(t *testing.T) {
 	for f := range reflect.TypeFor[app.App]().Fields() {
 		if !f.Anonymous && f.Name != "Name" && f.Name != "ApplySet" && f.Name != "AppliedFrom" {
-			t.Errorf("App.%s belongs in Spec if it needs new containers, else in Scale, Routing or AppStatus", f.Name)
+			t.Errorf("App.%s belongs in Spec if it needs new containers, otherwise in Scale, Routing or AppStatus", f.Name)
 		}
 	}
 }

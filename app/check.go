@@ -26,11 +26,11 @@ type Check struct {
 
 	// For CheckHTTP. The request looks like one that the router has received by HTTPS.
 	Path        string `json:"path,omitempty"`     // starts with /
-	Host        string `json:"host,omitempty"`     // empty: that of the app's first route to the port
+	Host        string `json:"host,omitempty"`     // defaults to the host of the app's first route to the port
 	HTTPS       bool   `json:"https,omitempty"`    // the instance itself speaks TLS; its certificate isn't verified
 	StatusCodes string `json:"statuses,omitempty"` // accepted codes, such as "200-299,401"; empty: 200-399
 
-	// For CheckCommand: one of them.
+	// For CheckCommand, set either Command or Exec.
 	Command string   `json:"command,omitempty"` // run with /bin/sh -c
 	Exec    []string `json:"exec,omitempty"`    // a program and its arguments, run without a shell
 
@@ -83,7 +83,7 @@ func (c Check) withDefaults() Check {
 	if c.Type == "" {
 		c.Type = CheckPort
 	}
-	if c.Type != CheckImage { // it has those of the image
+	if c.Type != CheckImage { // an image check takes these from the image
 		setDefault(&c.Timeout, DefaultCheckTimeout)
 	}
 	if c.Type == CheckHTTP && c.Path == "" {
@@ -96,7 +96,7 @@ func (c Check) withDefaults() Check {
 // A Healthcheck is a health check as images and Compose files describe it. Zero values are Docker's
 // defaults.
 type Healthcheck struct {
-	Test     []string // NONE; CMD with a program and its arguments; or CMD-SHELL with a text. Empty: that of the image
+	Test     []string // NONE; CMD with a program and its arguments; or CMD-SHELL with a string. Defaults to the image's test
 	Interval time.Duration
 	Timeout  time.Duration
 	Retries  int // failures in a row

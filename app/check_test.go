@@ -8,7 +8,7 @@ import (
 	"lattice/app"
 )
 
-// TestHealthcheck checks what the HEALTHCHECK of an image, or that of a Compose file, becomes.
+// TestHealthcheck checks what the HEALTHCHECK of an image, or a Compose file's healthcheck, becomes.
 func TestHealthcheck(t *testing.T) {
 	const usual = app.Duration(30 * time.Second)
 	for _, tt := range []struct {
@@ -54,10 +54,10 @@ func TestReadinessCheck(t *testing.T) {
 		image, own, wants *app.Check
 	}{
 		{"neither", nil, nil, nil},
-		{"that of the image", image, nil, image},
+		{"the image's check", image, nil, image},
 		{"its own", image, own, own},
 		{"turned off", image, &app.Check{Type: app.CheckNone}, nil},
-		{"that of the image, more often", image, often, &app.Check{Type: app.CheckCommand, Command: "x", Interval: 1, Failures: 2}},
+		{"the image's check, more often", image, often, &app.Check{Type: app.CheckCommand, Command: "x", Interval: 1, Failures: 2}},
 		{"the image has none", nil, often, nil},
 	} {
 		if got := (app.Spec{ImageCheck: tt.image, Readiness: tt.own}).ReadinessCheck(); !reflect.DeepEqual(got, tt.wants) {

@@ -24,7 +24,7 @@ type ConfigFile struct {
 	Source  string `json:"source,omitempty"`
 	Content string `json:"content,omitempty" secret:"value"` // text of the file; only in app files
 
-	Mode string `json:"mode,omitempty"` // of files, such as 0440; empty: that of the source
+	Mode string `json:"mode,omitempty"` // of files, such as 0440; defaults to the source's mode
 	User string `json:"user,omitempty"` // owner, in the format of Spec.User; empty: the user that the app runs as
 
 	// Writable lets a container change its copy, which is deleted with it. Else it is read-only.
@@ -36,7 +36,7 @@ func ParseConfigFile(text string) (ConfigFile, error) {
 	at := strings.LastIndex(text, ":/")
 	if at <= 0 {
 		return ConfigFile{},
-			Invalid("the config file %s has no path in the container: use FILE:/PATH, such as nginx.conf:/etc/nginx/nginx.conf", quote(text))
+			Invalid("config file %s has no path in the container: use FILE:/PATH, such as nginx.conf:/etc/nginx/nginx.conf", quote(text))
 	}
 	to, mode, _ := strings.Cut(text[at+1:], ":")
 	return ConfigFile{Source: text[:at], Path: path.Clean(to), Mode: mode}, nil
@@ -96,7 +96,7 @@ var sha256Digest = lazyRegexp(`^sha256:[0-9a-f]{64}$`)
 
 func (p *problems) configFiles(a App) {
 	if len(a.ConfigFiles) > MaxConfigFiles {
-		p.add("there are %d config files: the limit is %d; a directory counts as one", len(a.ConfigFiles), MaxConfigFiles)
+		p.add("too many config files: %d (maximum %d); a directory counts as one", len(a.ConfigFiles), MaxConfigFiles)
 		return
 	}
 	used := a.mountedPaths()
@@ -110,13 +110,13 @@ func (p *problems) configFiles(a App) {
 		}
 		used[f.Path] = true
 		if f.Source != "" || f.Content != "" || !sha256Digest().MatchString(f.Digest) {
-			p.add("the config file %s has no digest: upload its content first, as 'ltc apply' does", quote(f.Path))
+			p.add("config file %s has no digest: upload its content first, as 'ltc apply' does", quote(f.Path))
 		}
 		if f.Mode != "" && !octalMode().MatchString(f.Mode) {
-			p.add("the config file %s has the mode %s: use an octal number such as 0440", quote(f.Path), quote(f.Mode))
+			p.add("config file %s: invalid mode %s: use an octal number such as 0440", quote(f.Path), quote(f.Mode))
 		}
 		if f.User != "" && !isUserSpec(f.User) {
-			p.add("the owner %s of the config file %s must be NAME, NAME:GROUP, UID or UID:GID", quote(f.User), quote(f.Path))
+			p.add("config file %s: invalid owner %s: use NAME, NAME:GROUP, UID or UID:GID", quote(f.Path), quote(f.User))
 		}
 	}
 }

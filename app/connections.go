@@ -94,7 +94,7 @@ var networkName = lazyRegexp(`^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,127}$`)
 // connections checks who else may connect to an app.
 func (p *problems) connections(r Routing) {
 	if len(r.Aliases)+len(r.Clients)+len(r.Networks) > MaxConnections {
-		p.add("there are %d aliases, %d clients and %d networks: the limit for all of them together is %d",
+		p.add("too many aliases, clients and networks: %d, %d and %d (maximum %d in total)",
 			len(r.Aliases), len(r.Clients), len(r.Networks), MaxConnections)
 		return
 	}
@@ -104,7 +104,7 @@ func (p *problems) connections(r Routing) {
 		}
 	}
 	if len(r.Addresses) > MaxAddresses {
-		p.add("there are %d addresses: the limit is %d", len(r.Addresses), MaxAddresses)
+		p.add("too many addresses: %d (maximum %d)", len(r.Addresses), MaxAddresses)
 	}
 	for _, text := range r.Addresses {
 		if ip, err := netip.ParseAddr(text); err != nil || !ip.Is4() || !ip.IsGlobalUnicast() {
@@ -121,7 +121,7 @@ func (p *problems) connections(r Routing) {
 		case !networkName().MatchString(network):
 			p.add("invalid network %s: use letters, digits, dots, - and _, such as proxy", quote(network))
 		case slices.Contains([]string{"host", "none", "bridge"}, network):
-			p.add("the network %s can't be joined: in Docker it stands for something else; use another name", quote(network))
+			p.add("can't join network %s: the name has a special meaning in Docker; use another name", quote(network))
 		}
 	}
 }

@@ -39,8 +39,8 @@ type ContainerOptions struct {
 	Hostname  string   `json:"hostname,omitempty"`   // inside the container; empty: APP-INDEX
 	DNSSearch []string `json:"dns_search,omitempty"` // domains in which short names are also looked up
 
-	// DNS are the IP addresses of the servers that are asked for names outside of the cluster, the
-	// first before the next; empty: those of the cell.
+	// DNS are the IP addresses of the servers that resolve names outside the cluster, in
+	// order of preference. The default is the cell's DNS servers.
 	DNS       []string `json:"dns,omitempty"`
 	GroupAdd  []string `json:"group_add,omitempty"`  // further groups of the user, by name or number
 	PIDsLimit int      `json:"pids_limit,omitempty"` // processes and threads; 0: MaxPIDs
@@ -49,7 +49,7 @@ type ContainerOptions struct {
 	NoNetwork bool `json:"no_network,omitempty"` // the container reaches nothing but itself, and nothing reaches it
 
 	// Init starts a small process before the app that passes signals on and collects orphaned
-	// processes. Nil: unless the image brings one. StdinOpen and TTY need it: the input of the app
+	// processes. Nil means yes, unless the image has one. StdinOpen and TTY need it: the input of the app
 	// never ends, or is a terminal.
 	Init      *bool `json:"init,omitempty"`
 	StdinOpen bool  `json:"stdin_open,omitempty"` // keep standard input open
@@ -133,7 +133,7 @@ func (p *problems) containerOptions(a App) {
 	for _, name := range slices.Sorted(maps.Keys(o.ExtraHosts)) {
 		ip := o.ExtraHosts[name]
 		if addr, err := netip.ParseAddr(ip); ip != HostGateway && (err != nil || addr.Zone() != "") {
-			p.add("the extra host %s has the address %s: use an IP address or %s", quote(name), quote(ip), HostGateway)
+			p.add("extra host %s: invalid address %s: use an IP address or %s", quote(name), quote(ip), HostGateway)
 		}
 		if !IsHostname(strings.ToLower(name)) {
 			p.add("invalid extra host %s: use a host name", quote(name))
@@ -149,7 +149,7 @@ func (p *problems) containerOptions(a App) {
 		p.add("invalid hostname %s: use a-z, 0-9, - and dots", quote(o.Hostname))
 	}
 	if len(o.DNS) > MaxDNSServers {
-		p.add("there are %d DNS servers: the limit is %d", len(o.DNS), MaxDNSServers)
+		p.add("too many DNS servers: %d (maximum %d)", len(o.DNS), MaxDNSServers)
 	}
 	for _, server := range o.DNS {
 		if addr, err := netip.ParseAddr(server); err != nil || addr.Zone() != "" {
@@ -180,14 +180,14 @@ func (p *problems) containerOptions(a App) {
 	p.ulimits(o.Ulimits)
 	for _, name := range slices.Sorted(maps.Keys(o.Sysctls)) {
 		if !IsContainerSysctl(name) {
-			p.add("the sysctl %s is not one that containers have for themselves: set it on the cells", quote(name))
+			p.add("sysctl %s is not namespaced, so a container can't change it: set it on the cells", quote(name))
 		} else if value := o.Sysctls[name]; len(value) > MaxPathBytes || strings.ContainsFunc(value, isControl) {
-			p.add("the value of the sysctl %s is too long or contains control characters", quote(name))
+			p.add("sysctl %s: the value is too long or contains control characters", quote(name))
 		}
 	}
 	for _, name := range o.CapAdd {
 		if !CanAddCapability(name) {
-			p.add("the capability %s can't be added: use one of %s, or a privileged app",
+			p.add("capability %s can't be added: use one of %s, or a privileged app",
 				quote(name), strings.Join(slices.Concat(harmlessCapabilities, riskyCapabilities), ", "))
 		}
 	}
@@ -212,7 +212,7 @@ func (p *problems) tmpfs(a App) {
 		used[at] = true
 		for o := range strings.SplitSeq(options, ",") {
 			if o != "" && !tmpfsOption().MatchString(o) {
-				p.add("the tmpfs %s has the unknown option %s: use size=64m, mode=755, uid=1000, gid=1000 or exec", quote(at), quote(o))
+				p.add("tmpfs %s: unknown option %s: use size=64m, mode=755, uid=1000, gid=1000 or exec", quote(at), quote(o))
 			}
 		}
 	}
@@ -249,9 +249,9 @@ func (p *problems) ulimits(limits map[string]Ulimit) {
 		case !slices.Contains(ulimitNames, name):
 			p.add("unknown ulimit %s: use one of %s", quote(name), strings.Join(ulimitNames, ", "))
 		case name == "nofile" && (l.Soft < 1 || l.Hard < l.Soft || l.Hard > MaxOpenFiles):
-			p.add("the ulimit nofile is %s: it must be 1 to %d", l, MaxOpenFiles)
+			p.add("invalid ulimit nofile %s: it must be between 1 and %d", l, MaxOpenFiles)
 		case l.Soft < -1 || l.Hard < -1 || l.Hard != -1 && (l.Soft == -1 || l.Soft > l.Hard):
-			p.add("the ulimit %s is %s: the soft limit can't be above the hard one, and -1 means unlimited", name, l)
+			p.add("invalid ulimit %s=%s: the soft limit can't be above the hard one, and -1 means unlimited", name, l)
 		}
 	}
 }

@@ -24,40 +24,40 @@ type filler struct {
 	full bool // no value is zero
 }
 
-func (r filler) fill(v reflect.Value) {
-	if v.SetZero(); !r.full && r.IntN(3) == 0 {
+func (f filler) fill(v reflect.Value) {
+	if v.SetZero(); !f.full && f.IntN(3) == 0 {
 		return
 	}
 	switch v.Kind() {
 	case reflect.String:
-		v.SetString([]string{"a", "b", "a, b", "none", "sha256:0123456789abc", "sha256:0123456789abd"}[r.IntN(6)])
+		v.SetString([]string{"a", "b", "a, b", "none", "sha256:0123456789abc", "sha256:0123456789abd"}[f.IntN(6)])
 	case reflect.Int, reflect.Int64:
-		v.SetInt([]int64{1, MaxPIDs, 2000, 2048, 2049}[r.IntN(5)])
+		v.SetInt([]int64{1, MaxPIDs, 2000, 2048, 2049}[f.IntN(5)])
 	case reflect.Bool:
 		v.SetBool(true)
 	case reflect.Pointer:
 		v.Set(reflect.New(v.Type().Elem()))
-		r.fill(v.Elem())
+		f.fill(v.Elem())
 	case reflect.Slice:
-		v.Set(reflect.MakeSlice(v.Type(), 1+r.IntN(2), 2))
+		v.Set(reflect.MakeSlice(v.Type(), 1+f.IntN(2), 2))
 		for i := range v.Len() {
-			r.fill(v.Index(i))
+			f.fill(v.Index(i))
 		}
 	case reflect.Map:
 		v.Set(reflect.MakeMap(v.Type()))
-		for range 1 + r.IntN(2) {
+		for range 1 + f.IntN(2) {
 			key, value := reflect.New(v.Type().Key()).Elem(), reflect.New(v.Type().Elem()).Elem()
-			r.fill(key)
-			r.fill(value)
+			f.fill(key)
+			f.fill(value)
 			v.SetMapIndex(key, value)
 		}
 	case reflect.Struct:
 		if v.Type() == reflect.TypeFor[netip.Addr]() {
-			v.Set(reflect.ValueOf(netip.AddrFrom4([4]byte{10, 0, 0, byte(r.IntN(2))})))
+			v.Set(reflect.ValueOf(netip.AddrFrom4([4]byte{10, 0, 0, byte(f.IntN(2))})))
 			return
 		}
 		for i := range v.NumField() {
-			r.fill(v.Field(i))
+			f.fill(v.Field(i))
 		}
 	default:
 		panic("teach the test to fill a " + v.Type().String())
@@ -65,18 +65,18 @@ func (r filler) fill(v reflect.Value) {
 }
 
 // change refills v, or one value at any depth inside of it, or reverses a list.
-func (r filler) change(v reflect.Value) {
-	switch deeper := r.IntN(5) > 0; {
+func (f filler) change(v reflect.Value) {
+	switch deeper := f.IntN(5) > 0; {
 	case deeper && v.Kind() == reflect.Pointer && !v.IsNil():
-		r.change(v.Elem())
+		f.change(v.Elem())
 	case deeper && v.Kind() == reflect.Slice && v.Len() > 0:
-		r.change(v.Index(r.IntN(v.Len())))
+		f.change(v.Index(f.IntN(v.Len())))
 	case deeper && v.Kind() == reflect.Struct && v.Type().Field(0).IsExported():
-		r.change(v.Field(r.IntN(v.NumField())))
+		f.change(v.Field(f.IntN(v.NumField())))
 	case v.Kind() == reflect.Slice && v.Len() == 2:
 		reflect.Swapper(v.Interface())(0, 1)
 	default:
-		r.fill(v)
+		f.fill(v)
 	}
 }
 

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// How long an instance that leaves may run on for what it has open, unless Scale.DrainTimeout says
+// How long a draining instance may keep running to finish open requests, unless Scale.DrainTimeout says
 // otherwise.
 const (
 	TransferDrainTimeout = 5 * time.Minute  // while it has requests, uploads or downloads
@@ -18,7 +18,7 @@ const (
 // OpenRequests are the open requests and connections of an instance. Each counts once.
 type OpenRequests struct {
 	Requests     int `json:"requests,omitempty"`      // the app hasn't answered yet
-	Uploads      int `json:"uploads,omitempty"`       // the same, and the client is still sending
+	Uploads      int `json:"uploads,omitempty"`       // like Requests, but the client is still sending
 	Downloads    int `json:"downloads,omitempty"`     // the response is still being sent
 	WebSockets   int `json:"websockets,omitempty"`    // or other tunnels
 	EventStreams int `json:"event_streams,omitempty"` // server-sent events

@@ -149,7 +149,7 @@ var eventNouns = []string{
 func (q EventQuery) Validate() error {
 	for kind := range strings.SplitSeq(q.Kind, ",") {
 		if noun, _, _ := strings.Cut(kind, "."); q.Kind != "" && !slices.Contains(eventNouns, noun) {
-			return Invalid("there are no events of the kind %s: use kinds such as instance.crashed, or one of %s",
+			return Invalid("unknown event kind %s: use kinds such as instance.crashed, or one of %s",
 				quote(kind), strings.Join(eventNouns, ", "))
 		}
 	}

@@ -140,7 +140,7 @@ func (s *Spec) UnmetHostResource(r HostResources) string {
 
 func (p *problems) devices(devices []string) {
 	if len(devices) > MaxContainerOptions {
-		p.add("there are %d devices: the limit is %d", len(devices), MaxContainerOptions)
+		p.add("too many devices: %d (maximum %d)", len(devices), MaxContainerOptions)
 		return
 	}
 	for _, text := range devices {

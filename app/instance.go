@@ -30,7 +30,7 @@ const (
 	CauseStartTimeout Cause = "start-timeout" // the health check didn't pass within App.StartTimeout
 	CauseUnhealthy    Cause = "unhealthy"     // the health check fails after it had passed
 	CauseUnready      Cause = "unready"       // it runs, but its readiness check fails, so it gets no requests
-	CauseReadyTimeout Cause = "ready-timeout" // the same, and the check has never passed although there was plenty of time
+	CauseReadyTimeout Cause = "ready-timeout" // the readiness check has never passed, although there was plenty of time
 	CauseCompleted    Cause = "completed"     // the process ended by itself, with exit code 0
 	CauseMemory       Cause = "memory"        // the instance exceeded its memory limit
 	CauseDisk         Cause = "disk"          // the instance exceeded its disk limit
@@ -206,7 +206,7 @@ type Status struct {
 	PortAddresses []PortAddress `json:"tcp,omitempty"` // public addresses of its PortRoutes
 }
 
-// KnownPorts returns the ports of the app, the primary one first. Those of its image are only known
+// KnownPorts returns the ports of the app, the primary one first. The image's ports are only known
 // while it has an instance on a cell; otherwise the result is empty.
 func (s Status) KnownPorts() []int {
 	ports := s.App.Ports

@@ -58,7 +58,7 @@ func (c ClosedPort) String() string {
 	}
 }
 
-// findClosedPorts returns those of ports on which nobody can connect to an instance with these
+// findClosedPorts returns the subset of ports on which nobody can connect to an instance with these
 // listeners.
 func findClosedPorts(ports []int, listeners []Listener) []ClosedPort {
 	spare := slices.DeleteFunc(slices.Clone(listeners), func(l Listener) bool {
@@ -89,7 +89,7 @@ func findClosedPorts(ports []int, listeners []Listener) []ClosedPort {
 }
 
 // ClosedPorts returns the TCP ports on which an instance with these listeners should listen and
-// doesn't: those that the app declares, and those that its routes lead to. An app that neither has
+// doesn't: those that the app declares, and those that its routes point to. An app that neither has
 // such ports nor listens anywhere needs none. primary is the instance's primary port.
 func (a App) ClosedPorts(primary int, listeners []Listener) []ClosedPort {
 	ports := slices.Clone(a.Ports)

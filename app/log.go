@@ -32,7 +32,7 @@ const (
 	SourceCell   = "CELL"   // actions of the cell, such as starting the container
 	SourceHealth = "HEALTH" // health check results
 	SourceRouter = "RTR"    // access log of the router
-	SourceLog    = "LOG"    // notice of dropped lines; its Seq is that of the last dropped line
+	SourceLog    = "LOG"    // notice of dropped lines; it has the last dropped line's Seq
 )
 
 // DebugLogApp is the App of log lines written by lattice itself; their
@@ -44,7 +44,7 @@ type LogLine struct {
 	ID      uint64    `json:"id,omitempty"` // position in the brain's logs: higher for each line that arrives, of any app; 0 on the way there
 	App     string    `json:"app"`
 	Index   int       `json:"index"`
-	GUID    string    `json:"guid"` // of the container; platform events about a placement use a GUID of their own that contains a dot
+	GUID    string    `json:"guid"` // of the container; platform events about a placement use a separate GUID that contains a dot
 	Seq     uint64    `json:"seq"`  // 1, 2, 3… per GUID; a gap means lost lines
 	At      time.Time `json:"at"`   // when the line was read from the app
 	Stream  Stream    `json:"stream"`

@@ -56,7 +56,7 @@ type LogFormat string
 // Formats of log lines.
 const (
 	LogSyslog        LogFormat = "syslog"         // RFC 5424, over TCP with octet counting
-	LogSyslogNewline LogFormat = "syslog-newline" // the same, but over TCP each message ends with a newline
+	LogSyslogNewline LogFormat = "syslog-newline" // like LogSyslog, but over TCP each message ends with a newline
 	LogJSON          LogFormat = "json"           // a LogLine as JSON on each line
 	LogOTLP          LogFormat = "otlp"           // OpenTelemetry, protobuf over HTTP
 	LogLoki          LogFormat = "loki"           // Loki's push API
@@ -124,7 +124,7 @@ func (d LogDrain) Validate() error {
 		p.add("invalid name %s of a log drain: use a-z, 0-9 and hyphens, and .PROJECT for another project than %s", quote(d.Name), DefaultProject)
 	}
 	if d.AllProjects && len(d.Apps) > 0 {
-		p.add("the log drain %s can't be both for all projects and for some apps", quote(d.Name))
+		p.add("log drain %s can't be both for all projects and for some apps", quote(d.Name))
 	}
 	for _, of := range d.Apps {
 		if ProjectOf(of) != project {
@@ -166,13 +166,13 @@ func (r LogReceiver) validate(p *problems) {
 		p.add("the certificates of the log drain have more than %d KiB", maxLogDrainKeyBytes>>10)
 	}
 	if len(r.Headers) > MaxLogDrainHeaders {
-		p.add("there are %d headers: the limit is %d", len(r.Headers), MaxLogDrainHeaders)
+		p.add("too many headers: %d (maximum %d)", len(r.Headers), MaxLogDrainHeaders)
 	}
 	for name, value := range r.Headers {
 		if name == "" || strings.ContainsFunc(name, func(c rune) bool { return !isAlnum(byte(c|0x20)) && c != '-' && c != '_' || c > '~' }) {
 			p.add("invalid header name %s: use letters, digits and hyphens", quote(name))
 		} else if len(value) > MaxURLBytes || strings.ContainsFunc(value, isControl) {
-			p.add("the value of the header %s has more than %d bytes, or control characters", name, MaxURLBytes)
+			p.add("header %s: the value is longer than %d bytes or contains control characters", name, MaxURLBytes)
 		}
 	}
 }

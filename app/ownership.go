@@ -44,7 +44,7 @@ type Names struct {
 }
 
 // NewNames returns the names of a cluster. domain is the cluster's, and reserved a full host name that no app may
-// have, or "". projects must include those that only have users so far. Those of apps are added.
+// have, or "". projects must include those that only have users so far. The apps' projects are added.
 func NewNames(domain, reserved string, projects []Project, apps iter.Seq[App]) *Names {
 	n := &Names{
 		domain: domain, reserved: reserved, projects: projects,
@@ -131,9 +131,9 @@ func (n *Names) check(who Rights, a *App, c claim) error {
 	project := ProjectOf(a.Name)
 	switch {
 	case c.isHost() && c.name == n.reserved:
-		return Invalid("the host name %s belongs to Lattice itself: use another one", c.name)
+		return Invalid("host name %s belongs to Lattice itself: use another one", c.name)
 	case c.isHost() && n.isTaken(c.name, project):
-		return Invalid("the host name %s belongs to an app in another project: use another one, or remove that route first; "+
+		return Invalid("host name %s belongs to an app in another project: use another one, or remove that route first; "+
 			"'ltc routes' lists the routes", c.name)
 	case len(who.Projects) == 0:
 		return nil
@@ -270,7 +270,7 @@ func (n *Names) hasRival(who Rights, network string) bool {
 }
 
 // LabelOwner returns which of the projects a label directly below the cluster's domain belongs to: the one in
-// NAME-PROJECT or NAME-PROJECT-PORT, else DefaultProject. If several fit, such as c and b-c in a-b-c, the longest does.
+// NAME-PROJECT or NAME-PROJECT-PORT, or else DefaultProject. If several fit, such as c and b-c in a-b-c, the longest does.
 func LabelOwner(label string, projects []string) string {
 	owner := ""
 	base, _ := cutPort(label)
@@ -307,7 +307,7 @@ func (n *Names) withoutPort(host, project string) (string, bool) {
 	return n.qualify(base), true
 }
 
-// label returns the first label of a host directly below the cluster's domain, else "".
+// label returns the first label of a host directly below the cluster's domain, or "".
 func (n *Names) label(host string) string {
 	if label, parent, _ := strings.Cut(host, "."); parent == n.domain {
 		return label

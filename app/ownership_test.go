@@ -96,7 +96,7 @@ func TestWhoMayHaveAName(t *testing.T) {
 				t.Errorf("%s, by an admin: got %v", text, err)
 			}
 			if _, err := names.Claim(editorOf(a), a, a); err != nil {
-				t.Errorf("%s, which the app has already: got %v", text, err)
+				t.Errorf("%s, which the app already has: got %v", text, err)
 			}
 		}
 	}

@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// Rights are those of the user for whom Lattice does something. The zero value has an admin's.
+// Rights are the permissions of the user on whose behalf Lattice acts. The zero value has an admin's.
 type Rights struct {
 	// Restricted is set for everybody but admins: connections that Lattice makes for them follow the
 	// rules of their project, see Perimeter.Check.
@@ -22,8 +22,8 @@ func (r Rights) HasProject(name string) bool {
 	return len(r.Projects) == 0 || slices.Contains(r.Projects, name)
 }
 
-// HasRepo reports whether the user has access to a repository of the cluster's registry. Those
-// of a project begin with its name and a slash. Users who are limited to projects have no others.
+// HasRepo reports whether the user has access to a repository of the cluster's registry. A project's
+// repositories begin with its name and a slash. Users who are limited to projects have no others.
 func (r Rights) HasRepo(name string) bool {
 	project, rest, _ := strings.Cut(name, "/")
 	return len(r.Projects) == 0 || rest != "" && path.Clean(name) == name && r.HasProject(project)
@@ -65,19 +65,19 @@ var (
 // Check returns an ErrForbidden unless a machine of the cluster may connect to an address for a restricted user of a
 // project. protocol is tcp or udp. The error depends on nothing but the arguments, so it doesn't reveal whether
 // anything listens there.
-func (c Perimeter) Check(p Project, protocol string, to netip.AddrPort) error {
+func (pm Perimeter) Check(p Project, protocol string, to netip.AddrPort) error {
 	ip := canonicalAddr(to.Addr())
 	to = netip.AddrPortFrom(ip, to.Port())
 	never := func(what string) error {
 		return Forbidden("%s is %s, to which Lattice only connects for admins", to, what)
 	}
-	isMachine := IsLoopback(ip) || slices.ContainsFunc(c.Machines, func(m netip.Addr) bool { return canonicalAddr(m) == ip })
+	isMachine := IsLoopback(ip) || slices.ContainsFunc(pm.Machines, func(m netip.Addr) bool { return canonicalAddr(m) == ip })
 	switch {
 	case !ip.IsGlobalUnicast() && !IsLoopback(ip), slices.Contains(cloudMetadata, ip):
 		return never("a link-local, multicast or metadata address")
-	case c.Private.Contains(ip):
+	case pm.Private.Contains(ip):
 		return never("in the private network")
-	case isMachine && slices.ContainsFunc(c.Ports, func(r PortRange) bool { return r.First <= to.Port() && to.Port() <= r.Last }):
+	case isMachine && slices.ContainsFunc(pm.Ports, func(r PortRange) bool { return r.First <= to.Port() && to.Port() <= r.Last }):
 		return never("a port of the cluster")
 	case p.Egress != nil && !p.Egress.Allows(protocol, to):
 		return Forbidden("the project %s may not connect to %s: ask an admin to allow it with 'ltc projects egress'", p.Name, to)

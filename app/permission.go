@@ -65,7 +65,7 @@ func (p Project) Validate() error {
 		return Invalid("invalid project %s: use a-z, 0-9 and hyphens", quote(p.Name))
 	}
 	if p.Egress != nil && len(p.Egress.Allow) > MaxEgressRules {
-		return Invalid("there are %d rules for outgoing connections: the limit is %d", len(p.Egress.Allow), MaxEgressRules)
+		return Invalid("too many rules for outgoing connections: %d (maximum %d)", len(p.Egress.Allow), MaxEgressRules)
 	}
 	for _, domain := range p.Domains {
 		if err := ValidateDomain(domain); err != nil {

@@ -15,7 +15,7 @@ func TestCheckPermissions(t *testing.T) {
 		return a
 	}
 	privileged := app.App{Spec: app.Spec{Privileged: true}}
-	folder := func(readOnly bool) app.App {
+	directory := func(readOnly bool) app.App {
 		return app.App{Spec: app.Spec{Volumes: []app.Volume{{Source: "/srv", Path: "/srv", ReadOnly: readOnly}}}}
 	}
 	nfs := func(readOnly bool) app.App {
@@ -48,10 +48,10 @@ func TestCheckPermissions(t *testing.T) {
 		{"an NFS directory that it could only read", nfs(true), nfs(false), nil, false},
 		{"privileged, ports allowed", app.App{}, privileged, []app.Permission{app.PermissionPorts}, false},
 		{"privileged", app.App{}, privileged, []app.Permission{app.PermissionPrivileged}, true},
-		{"a directory of a cell", app.App{}, folder(true), nil, false},
-		{"a directory of a cell, allowed", app.App{}, folder(false), []app.Permission{app.PermissionFolders}, true},
-		{"a directory that it could only read", folder(true), folder(false), nil, false},
-		{"a directory that it could write to", folder(false), folder(true), nil, true},
+		{"a directory of a cell", app.App{}, directory(true), nil, false},
+		{"a directory of a cell, allowed", app.App{}, directory(false), []app.Permission{app.PermissionFolders}, true},
+		{"a directory that it could only read", directory(true), directory(false), nil, false},
+		{"a directory that it could write to", directory(false), directory(true), nil, true},
 		{"no AppArmor profile", app.App{}, app.App{Spec: app.Spec{ContainerOptions: app.ContainerOptions{AppArmor: app.Unconfined}}}, nil, false},
 		{"a GPU", app.App{}, device("gpu"), nil, false},
 		{"a harmless device", app.App{}, device("/dev/net/tun"), nil, true},

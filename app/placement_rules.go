@@ -125,7 +125,7 @@ func sortedUnique(words []string) []string {
 func (p *problems) placementRules(a App) {
 	r := a.PlacementRules
 	if most := max(len(r.Require), len(r.Prefer), len(r.Zones), len(r.Avoid)); most > MaxPlacementRules {
-		p.add("the placement rules have a list of %d entries: the limit is %d labels, zones or apps", most, MaxPlacementRules)
+		p.add("too many labels, zones or apps in a placement rule: %d (maximum %d)", most, MaxPlacementRules)
 	}
 	for _, labels := range []map[string]string{r.Require, r.Prefer} {
 		for _, k := range slices.Sorted(maps.Keys(labels)) {

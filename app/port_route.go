@@ -21,11 +21,11 @@ const (
 	UDP Transport = "udp"
 )
 
-func (p Transport) String() string {
-	if p == TCP {
+func (t Transport) String() string {
+	if t == TCP {
 		return "TCP"
 	}
-	return strings.ToUpper(string(p))
+	return strings.ToUpper(string(t))
 }
 
 // A PortRoute forwards a port of the routers to a port of an app.
@@ -188,13 +188,13 @@ func (r PortRoute) String() string {
 
 func (p *problems) portRoutes(a App) {
 	if len(a.PortRoutes) > MaxRoutes {
-		p.add("there are %d TCP and UDP routes: the limit is %d", len(a.PortRoutes), MaxRoutes)
+		p.add("too many TCP and UDP routes: %d (maximum %d)", len(a.PortRoutes), MaxRoutes)
 		return
 	}
 	for i, r := range a.PortRoutes {
 		what := "the " + r.Protocol.String() + " route " + quote(r.String())
 		if r.ExternalPort < 0 || r.ExternalPort > 65535 {
-			p.add("%s has the invalid port %d: ports are 1 to 65535; use 0 or auto for any free port", what, r.ExternalPort)
+			p.add("%s has an invalid port %d: ports are 1 to 65535; use 0 or auto for any free port", what, r.ExternalPort)
 		}
 		if r.Protocol == TCP {
 			p.targetPort(what, r.Port, a.Ports)

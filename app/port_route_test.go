@@ -79,7 +79,7 @@ func TestPortRoutesInvalid(t *testing.T) {
 		"uses port 81":                           {{ExternalPort: 1, Port: 81}},
 		"uses the same port as another one":      {{ExternalPort: 1}, {ExternalPort: 1, Port: 80}},
 		"must be from 0s to 168":                 {{IdleTimeout: app.Duration(-1)}},
-		"101 TCP and UDP routes":                 make([]app.PortRoute, 101),
+		"too many TCP and UDP routes: 101":       make([]app.PortRoute, 101),
 		"unknown protocol: use tcp or udp":       {{ExternalPort: 1, Protocol: "sctp"}},
 		"no port of the app: add it, as in auto": {{Protocol: app.UDP}},
 		"only work with TCP":                     {{ExternalPort: 1, Protocol: app.UDP, SNI: "a"}},

@@ -63,39 +63,39 @@ func mapSecrets[T any](v T, f secretMapper) T {
 }
 
 // walk returns a copy of v with its secrets replaced. kind is the tag of the field that v is part of.
-func (f secretMapper) walk(v reflect.Value, kind secretKind) reflect.Value {
+func (m secretMapper) walk(v reflect.Value, kind secretKind) reflect.Value {
 	if kind == "" && !mayHoldSecrets(v.Type()) || v.IsZero() {
 		return v
 	}
 	out := reflect.New(v.Type()).Elem()
 	switch v.Kind() {
 	case reflect.String:
-		out.SetString(f.replace(kind, v.String()))
+		out.SetString(m.replace(kind, v.String()))
 	case reflect.Pointer:
 		out.Set(reflect.New(v.Type().Elem()))
-		out.Elem().Set(f.walk(v.Elem(), kind))
+		out.Elem().Set(m.walk(v.Elem(), kind))
 	case reflect.Interface:
-		out.Set(f.walk(v.Elem(), kind))
+		out.Set(m.walk(v.Elem(), kind))
 	case reflect.Slice:
 		out.Set(reflect.MakeSlice(v.Type(), v.Len(), v.Len()))
 		fallthrough
 	case reflect.Array:
 		for i := range v.Len() {
-			out.Index(i).Set(f.walk(v.Index(i), kind))
+			out.Index(i).Set(m.walk(v.Index(i), kind))
 		}
 	case reflect.Map:
 		out.Set(reflect.MakeMapWithSize(v.Type(), v.Len()))
 		for it := v.MapRange(); it.Next(); {
-			value := f.walk(it.Value(), kind)
+			value := m.walk(it.Value(), kind)
 			if value.Kind() == reflect.String && kind == secretValue && value.IsZero() { // an empty variable is a secret, too
-				value = reflect.ValueOf(f(kind, "")).Convert(value.Type())
+				value = reflect.ValueOf(m(kind, "")).Convert(value.Type())
 			}
 			out.SetMapIndex(it.Key(), value)
 		}
 	case reflect.Struct:
 		out.Set(v)
 		for _, field := range secretFields(v.Type()) {
-			out.Field(field.index).Set(f.walk(v.Field(field.index), field.kind))
+			out.Field(field.index).Set(m.walk(v.Field(field.index), field.kind))
 		}
 	default:
 		panic(fmt.Sprintf("a field of type %s can't have the tag secret", v.Type()))
@@ -104,28 +104,28 @@ func (f secretMapper) walk(v reflect.Value, kind secretKind) reflect.Value {
 }
 
 // replace returns text with its secret part replaced.
-func (f secretMapper) replace(kind secretKind, text string) string {
+func (m secretMapper) replace(kind secretKind, text string) string {
 	switch kind {
 	case secretValue, secretDigest:
-		return f(kind, text)
+		return m(kind, text)
 	case secretPassword:
 		if user, hash, ok := strings.Cut(text, ":"); ok {
-			return user + ":" + f(kind, hash)
+			return user + ":" + m(kind, hash)
 		}
-		return f(kind, text)
+		return m(kind, text)
 	case secretURL:
 		u, err := url.Parse(text)
 		switch {
 		case err != nil || u.Host == "":
-			return f(kind, text)
+			return m(kind, text)
 		case strings.Trim(u.Path, "/")+u.RawQuery+u.Fragment == "" && u.User == nil:
 			return u.Scheme + "://" + u.Host
 		}
-		return u.Scheme + "://" + u.Host + "/" + f(kind, text)
+		return u.Scheme + "://" + u.Host + "/" + m(kind, text)
 	case secretOption:
 		key, _, _ := strings.Cut(text, "=")
 		if name, value, ok := strings.Cut(text, ": "); ok && strings.HasSuffix(key, "-header") {
-			return name + ": " + f(kind, value)
+			return name + ": " + m(kind, value)
 		}
 		return text
 	}

@@ -86,7 +86,7 @@ func (r Registry) Validate() error {
 type PullCredentials struct{ Username, Password string }
 
 // String returns the user name only.
-func (l PullCredentials) String() string { return l.Username }
+func (c PullCredentials) String() string { return c.Username }
 
 type pullCredentialsKey struct{}
 

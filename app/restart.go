@@ -52,7 +52,7 @@ func (p *problems) restart(r RestartPolicy) {
 	switch RestartPolicy(policy) {
 	case RestartOnFailure:
 		if limited && (err != nil || most < 1 || most > MaxRestarts) {
-			p.add("the restart policy %s must end with a number of restarts from 1 to %d, such as %s",
+			p.add("restart policy %s must end with a number of restarts from 1 to %d, such as %s",
 				quote(string(r)), MaxRestarts, RestartOnFailure.WithLimit(3))
 		}
 		return

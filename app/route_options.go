@@ -58,7 +58,7 @@ type RouteOptions struct {
 
 	// for all clients together, such as "100/s", "30/m" or "500/h"; empty: no limit
 	RateLimit       string `json:"rate_limit,omitempty"`
-	RateBurst       int    `json:"rate_burst,omitempty"`        // requests allowed at once; 0: those of one second, at least 1
+	RateBurst       int    `json:"rate_burst,omitempty"`        // requests allowed at once; defaults to one second's worth, at least 1
 	ClientRateLimit string `json:"client_rate_limit,omitempty"` // the same per client address
 	ClientRateBurst int    `json:"client_rate_burst,omitempty"` // requests that a client may send at once; see ClientRateLimit
 

@@ -50,33 +50,33 @@ func (o *RouteOptions) KeyValues() []string {
 
 type keyValues []string
 
-func (t *keyValues) addText(key, value string) {
+func (kv *keyValues) addText(key, value string) {
 	if value != "" {
-		*t = append(*t, key+"="+value)
+		*kv = append(*kv, key+"="+value)
 	}
 }
 
-func (t *keyValues) addDuration(key string, d Duration) {
+func (kv *keyValues) addDuration(key string, d Duration) {
 	if d != 0 {
-		t.addText(key, d.String())
+		kv.addText(key, d.String())
 	}
 }
 
-func (t *keyValues) addNumber(key string, n int) {
+func (kv *keyValues) addNumber(key string, n int) {
 	if n != 0 {
-		t.addText(key, strconv.Itoa(n))
+		kv.addText(key, strconv.Itoa(n))
 	}
 }
 
 // addHeaderRules adds the rules of h; shown returns the displayed form of a
 // value.
-func (t *keyValues) addHeaderRules(key string, h *HeaderRules, shown func(string) string) {
+func (kv *keyValues) addHeaderRules(key string, h *HeaderRules, shown func(string) string) {
 	h = cmp.Or(h, &HeaderRules{})
 	for _, name := range slices.Sorted(maps.Keys(h.Set)) {
-		t.addText("set-"+key, name+": "+shown(h.Set[name]))
+		kv.addText("set-"+key, name+": "+shown(h.Set[name]))
 	}
 	for _, name := range slices.Sorted(maps.Keys(h.Add)) {
-		t.addText("add-"+key, name+": "+shown(h.Add[name]))
+		kv.addText("add-"+key, name+": "+shown(h.Add[name]))
 	}
-	t.addText("remove-"+key, strings.Join(h.Remove, ","))
+	kv.addText("remove-"+key, strings.Join(h.Remove, ","))
 }

@@ -45,7 +45,7 @@ type RouteConfig struct {
 	Access AccessRules `json:"access,omitzero"`
 
 	RouterPorts  map[int]time.Time `json:"router_ports,omitempty"`  // see AppStatus
-	ProjectHosts []string          `json:"project_hosts,omitempty"` // the same
+	ProjectHosts []string          `json:"project_hosts,omitempty"` // see AppStatus
 }
 
 // RouteConfig returns the part of s that routers need.

@@ -111,7 +111,7 @@ func ValidateSecretName(full string) error {
 
 func (p *problems) secrets(a App) {
 	if len(a.Secrets) > MaxSecretFiles {
-		p.add("there are %d secrets: the limit is %d", len(a.Secrets), MaxSecretFiles)
+		p.add("too many secrets: %d (maximum %d)", len(a.Secrets), MaxSecretFiles)
 		return
 	}
 	used := a.mountedPaths()
@@ -123,14 +123,14 @@ func (p *problems) secrets(a App) {
 		}
 		p.mountPath("the secret "+f.Secret, f.Path)
 		if used[f.Path] {
-			p.add("the secret %s and something else are mounted at %s: remove one", f.Secret, quote(f.Path))
+			p.add("secret %s and something else are mounted at %s: remove one", f.Secret, quote(f.Path))
 		}
 		used[f.Path] = true
 		if !octalMode().MatchString(f.Mode) {
-			p.add("the secret %s has the mode %s: use an octal number such as 0400", f.Secret, quote(f.Mode))
+			p.add("secret %s: invalid mode %s: use an octal number such as 0400", f.Secret, quote(f.Mode))
 		}
 		if f.User != "" && !isUserSpec(f.User) {
-			p.add("the owner %s of the secret %s must be NAME, NAME:GROUP, UID or UID:GID", quote(f.User), f.Secret)
+			p.add("secret %s: invalid owner %s: use NAME, NAME:GROUP, UID or UID:GID", f.Secret, quote(f.User))
 		}
 	}
 }

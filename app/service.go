@@ -40,7 +40,7 @@ type ServiceSpec struct {
 // A ServiceBinding gives an app the credentials of a service.
 type ServiceBinding struct {
 	Service string `json:"service"`        // name of a service of the app's project
-	Name    string `json:"name,omitempty"` // under which the app finds it; empty: that of the service
+	Name    string `json:"name,omitempty"` // under which the app finds it; defaults to the service's name
 }
 
 func (b ServiceBinding) String() string {
@@ -111,7 +111,7 @@ func (s Service) Validate() error {
 
 func (p *problems) services(all []ServiceBinding) {
 	if len(all) > MaxServiceBindings {
-		p.add("there are %d services: the limit is %d", len(all), MaxServiceBindings)
+		p.add("too many services: %d (maximum %d)", len(all), MaxServiceBindings)
 		return
 	}
 	for i, b := range all {
@@ -174,7 +174,7 @@ func (a *App) VCAPServices(get func(name string) (ServiceSpec, error)) (string, 
 	}
 	data, err := json.Marshal(all)
 	if len(data) > maxVCAPBytes {
-		return "", Invalid("the services of %s have %d bytes together: the limit is %d; use a secret for large files",
+		return "", Invalid("the services of %s are too large: %d bytes in total (maximum %d); use a secret for large files",
 			a.Name, len(data), maxVCAPBytes)
 	}
 	return string(data), err

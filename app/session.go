@@ -133,7 +133,7 @@ const SessionFailedCode = 255
 func ParseSessionRequest(b []byte) (SessionRequest, error) {
 	var r SessionRequest
 	if len(b) > MaxSessionRequestBytes {
-		return r, Invalid("the session request has %d bytes: the limit is %d", len(b), MaxSessionRequestBytes)
+		return r, Invalid("the session request is too large: %d bytes (maximum %d)", len(b), MaxSessionRequestBytes)
 	}
 	if err := json.Unmarshal(b, &r); err != nil {
 		return r, Invalid("the first frame of a session must be a JSON request: %v", err)
@@ -157,10 +157,10 @@ func (r SessionRequest) Validate() error {
 		}
 	}
 	if r.User != "" && !isUserSpec(r.User) {
-		return Invalid("the user %s must be NAME, NAME:GROUP, UID or UID:GID", quote(r.User))
+		return Invalid("user %s must be NAME, NAME:GROUP, UID or UID:GID", quote(r.User))
 	}
 	if r.Dir != "" && (!strings.HasPrefix(r.Dir, "/") || len(r.Dir) > MaxPathBytes) {
-		return Invalid("the working directory %s must be an absolute path such as /app", quote(r.Dir))
+		return Invalid("working directory %s must be an absolute path such as /app", quote(r.Dir))
 	}
 	return r.validateKind()
 }

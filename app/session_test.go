@@ -10,7 +10,7 @@ import (
 )
 
 func TestParseSessionRequest(t *testing.T) {
-	for text, want := range map[string]string{ // of a good one its title, else "!" and part of the error
+	for text, want := range map[string]string{ // the title if it is valid, otherwise "!" and part of the error
 		`{"kind":"exec","command":["ls","secret"]}`:                      "exec ls",
 		`{"kind":"shell"}`:                                               "shell",
 		`{"kind":"shell","line":"PASSWORD=x  psql -c 'select'"}`:         "shell psql",
@@ -33,7 +33,7 @@ func TestParseSessionRequest(t *testing.T) {
 		`{"kind":"shell","env":["1=2"]}`:      "!NAME=value",
 		`{"kind":"shell","line":"a\u0000b"}`:  "!NUL",
 		`{"kind":"shell","size":{"cols":-1}}`: "!terminal",
-		`{"kind":"shell","line":"` + strings.Repeat("x", app.MaxSessionRequestBytes) + `"}`: "!limit is",
+		`{"kind":"shell","line":"` + strings.Repeat("x", app.MaxSessionRequestBytes) + `"}`: "!too large",
 	} {
 		r, err := app.ParseSessionRequest([]byte(text))
 		if says, bad := strings.CutPrefix(want, "!"); bad {

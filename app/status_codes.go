@@ -26,7 +26,7 @@ func ParseStatusCodes(text string) (StatusCodes, error) {
 		return StatusCodes{{200, 399}}, nil
 	}
 	if len(text) > maxStatusCodesBytes {
-		return nil, Invalid("the status codes %s have %d bytes: the limit is %d", quote(text), len(text), maxStatusCodesBytes)
+		return nil, Invalid("status code list %s is too long: %d bytes (maximum %d)", quote(text), len(text), maxStatusCodesBytes)
 	}
 	var all StatusCodes
 	for part := range strings.SplitSeq(text, ",") {

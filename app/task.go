@@ -74,7 +74,7 @@ type ReplacePolicy string
 const (
 	ReplaceNever    ReplacePolicy = ""         // creating the new one fails, unless the old one has failed
 	ReplaceFinished ReplacePolicy = "finished" // it is deleted first
-	ReplaceChanged  ReplacePolicy = "changed"  // the same, but if it succeeded and is equal, it is returned in place of the new one
+	ReplaceChanged  ReplacePolicy = "changed"  // replace a finished task, unless it succeeded and is equal; then return it instead
 )
 
 // An Attempt is one run of a task on a cell.

@@ -25,15 +25,15 @@ func TestTaskValidate(t *testing.T) {
 		{func(x *app.Task) { x.App.Routes = []app.Route{{Host: "x"}} }, "can't have routes"},
 		{func(x *app.Task) { x.App.Check.Type = app.CheckPort }, "can't have health checks"},
 		{func(x *app.Task) { x.App.Readiness = &app.Check{Type: app.CheckPort} }, "can't have health checks"},
-		{func(x *app.Task) { x.Timeout = -1 }, "the timeout is"},
+		{func(x *app.Task) { x.Timeout = -1 }, "invalid timeout"},
 		{func(x *app.Task) { x.Retries = 21 }, "can't retry 21 times"},
-		{func(x *app.Task) { x.TTL = 1 }, "the ttl is 1ns"},
+		{func(x *app.Task) { x.TTL = 1 }, "invalid ttl 1ns"},
 		{func(x *app.Task) { x.ResultFile = "out" }, "absolute path"},
 		{func(x *app.Task) { x.ResultFile = "/" }, "absolute path"},
 		{func(x *app.Task) { x.ResultFile = "/out/" }, "absolute path"},
 		{func(x *app.Task) { x.CallbackURL = "x" }, "use http"},
 		{func(x *app.Task) { x.CallbackURL = "ftp://user:sesame@x" }, "use http"},
-		{func(x *app.Task) { x.CallbackURL = "http://x/" + strings.Repeat("x", app.MaxURLBytes) }, "limit is 2048"},
+		{func(x *app.Task) { x.CallbackURL = "http://x/" + strings.Repeat("x", app.MaxURLBytes) }, "maximum 2048"},
 	} {
 		x := app.Task{Name: "job", App: app.App{Spec: app.Spec{Image: "i"}}}
 		tt.change(&x)

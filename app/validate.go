@@ -69,7 +69,7 @@ func (p *problems) contradictions(a App) {
 		p.add("the app can't use the network of its cell and none: remove host_network or no_network")
 	}
 	if (a.Isolated || a.NoEgress) && (a.HostNetwork || a.NetworkOf != "") {
-		p.add("isolated and no_egress only work for an app with a network of its own: remove them, or host_network or network_of")
+		p.add("isolated and no_egress only work for an app with its own network: remove them, or host_network or network_of")
 	}
 	if a.Privileged && len(a.CapDrop) > 0 {
 		p.add("a privileged app has all capabilities: remove cap_drop or privileged")
@@ -127,18 +127,18 @@ func (p problems) err() error {
 func (p *problems) name(full string) {
 	name, project, ok := strings.Cut(full, ".")
 	if ok && (!isDNSLabel(project) || project == DefaultProject) {
-		p.add("the name %s must be NAME, or NAME.PROJECT for an app that isn't in the project %s: use a-z, 0-9, - and _ in both",
+		p.add("name %s must be NAME, or NAME.PROJECT for an app that isn't in the project %s: use a-z, 0-9, - and _ in both",
 			quote(full), DefaultProject)
 	}
 	switch {
 	case name == "":
 		p.add("the app needs a name: use a-z, 0-9, - and _, at most %d characters", MaxNameBytes)
 	case len(name) > MaxNameBytes:
-		p.add("the name %s has %d characters: the limit is %d, because it becomes part of a host name", quote(name), len(name), MaxNameBytes)
+		p.add("name %s is too long: %d characters (maximum %d); it becomes part of a host name", quote(name), len(name), MaxNameBytes)
 	case name != strings.ToLower(name) && isDNSLabel(strings.ToLower(name)):
-		p.add("the name %s has upper-case letters, but host names ignore case: use %q", quote(name), strings.ToLower(name))
+		p.add("name %s has upper-case letters, but host names ignore case: use %q", quote(name), strings.ToLower(name))
 	case !isDNSLabel(name):
-		p.add("the name %s can't be part of a host name: use a-z, 0-9, - and _, starting and ending with a letter or digit", quote(name))
+		p.add("name %s can't be part of a host name: use a-z, 0-9, - and _, starting and ending with a letter or digit", quote(name))
 	}
 }
 
@@ -152,7 +152,7 @@ func (p *problems) process(a App) {
 		size += len(arg) + 1
 	}
 	if size > MaxCommandBytes {
-		p.add("the command has %d bytes: the limit is %d", size, MaxCommandBytes)
+		p.add("the command is too long: %d bytes (maximum %d)", size, MaxCommandBytes)
 	}
 	if slices.ContainsFunc(slices.Concat(a.Command, a.Args), hasNUL) {
 		p.add("the command contains a NUL byte, which can't be passed to a program: remove it")
@@ -161,10 +161,10 @@ func (p *problems) process(a App) {
 		p.add("the command starts with an empty word: name a program, or omit the command to use the image's")
 	}
 	if a.Dir != "" && (!strings.HasPrefix(a.Dir, "/") || hasNUL(a.Dir) || len(a.Dir) > MaxPathBytes) {
-		p.add("the working directory %s must be an absolute path such as /app", quote(a.Dir))
+		p.add("working directory %s must be an absolute path such as /app", quote(a.Dir))
 	}
 	if a.User != "" && !isUserSpec(a.User) {
-		p.add("the user %s must be NAME, NAME:GROUP, UID or UID:GID", quote(a.User))
+		p.add("user %s must be NAME, NAME:GROUP, UID or UID:GID", quote(a.User))
 	}
 	if a.ApplySet != "" && !isDNSLabel(a.ApplySet) {
 		p.add("invalid set name %s: use a-z, 0-9, - and _, starting and ending with a letter or digit, at most %d characters",
@@ -192,13 +192,13 @@ func (p *problems) resources(a App) {
 		p.add("can't reserve %d thousandths of a core: it must be 0 to %d", a.CPUMilli, MaxCPUMilli)
 	}
 	if a.CPUWeight < 1 || a.CPUWeight > 100 {
-		p.add("the CPU weight is %d: it must be 1 to 100", a.CPUWeight)
+		p.add("invalid CPU weight %d: it must be between 1 and 100", a.CPUWeight)
 	}
 }
 
 func (p *problems) ports(ports []int) {
 	if len(ports) > MaxPorts {
-		p.add("there are %d ports: the limit is %d", len(ports), MaxPorts)
+		p.add("too many ports: %d (maximum %d)", len(ports), MaxPorts)
 		return
 	}
 	for i, port := range ports {
@@ -217,7 +217,7 @@ func (p *problems) targetPort(what string, port int, ports []int) {
 	switch {
 	case port == 0:
 	case port < 0 || port > 65535:
-		p.add("%s has the invalid port %d: ports are 1 to 65535", what, port)
+		p.add("%s has an invalid port %d: ports are 1 to 65535", what, port)
 	case len(ports) > 0 && !slices.Contains(ports, port):
 		p.add("%s uses port %d, but the app's ports are %s: add the port to the app or use one of these", what, port, joinPorts(ports))
 	}
@@ -241,25 +241,25 @@ func (p *problems) env(env map[string]string) {
 		total += size
 		switch {
 		case assigned:
-			p.add("the name of the variable %s contains =: send the name and value separately", quote(shown))
+			p.add("variable name %s contains =: send the name and value separately", quote(shown))
 		case !isEnvName(name):
 			p.add("invalid variable name %s: use letters, digits, _, . and -, and start with a letter or _", quote(shown))
 		case hasNUL(value):
-			p.add("the value of the variable %s contains a NUL byte: encode it, for example as base64", quote(name))
+			p.add("variable %s contains a NUL byte: encode it, for example as base64", quote(name))
 		case size > MaxEnvVarBytes:
-			p.add("the variable %s has %d bytes: the limit is %d; put large values into the image or download them at startup",
+			p.add("variable %s is too large: %d bytes (maximum %d); put large values into the image or download them at startup",
 				quote(name), size, MaxEnvVarBytes)
 		}
 	}
 	if total > MaxEnvBytes {
-		p.add("the environment has %d bytes in total: the limit is %d; put large values into the image or download them at startup",
+		p.add("the environment is too large: %d bytes (maximum %d); put large values into the image or download them at startup",
 			total, MaxEnvBytes)
 	}
 }
 
 func (p *problems) routes(a App) {
 	if len(a.Routes) > MaxRoutes {
-		p.add("there are %d routes: the limit is %d", len(a.Routes), MaxRoutes)
+		p.add("too many routes: %d (maximum %d)", len(a.Routes), MaxRoutes)
 		return
 	}
 	if a.NoRoutes && len(a.Routes) > 0 {
@@ -275,7 +275,7 @@ func (p *problems) routes(a App) {
 		p.routeOptions(r)
 		key := Route{Host: strings.ToLower(r.Host), Path: strings.TrimRight(r.Path, "/")}
 		if seen[key] {
-			p.add("the route %s is listed twice: a host and path can have only one port", quote(r.Host+r.Path))
+			p.add("route %s is listed twice: a host and path can have only one port", quote(r.Host+r.Path))
 		}
 		seen[key] = true
 	}
@@ -287,15 +287,15 @@ func (p *problems) host(host string) {
 	case host == "":
 		p.add("a route needs a host, such as web or www.example.com")
 	case strings.Contains(host, "://"):
-		p.add("the route host %s starts with a scheme: use the host only", quote(host))
+		p.add("route host %s starts with a scheme: use the host only", quote(host))
 	case strings.Contains(host, "/"):
-		p.add("the route host %s contains a path: set the route's path instead", quote(host))
+		p.add("route host %s contains a path: set the route's path instead", quote(host))
 	case strings.Contains(host, ":"):
-		p.add("the route host %s contains a port: use the host only, and set the route's port to the app's port", quote(host))
+		p.add("route host %s contains a port: use the host only, and set the route's port to the app's port", quote(host))
 	case strings.Contains(bare, "*"):
-		p.add("the route host %s has a misplaced *: only the whole first part can be *, as in *.example.com", quote(host))
+		p.add("route host %s has a misplaced *: only the whole first part can be *, as in *.example.com", quote(host))
 	case host != strings.ToLower(host) && IsHostname(strings.ToLower(bare)):
-		p.add("the route host %s has upper-case letters: use %q", quote(host), strings.ToLower(host))
+		p.add("route host %s has upper-case letters: use %q", quote(host), strings.ToLower(host))
 	case !IsHostname(bare) || len(host) > maxHostBytes:
 		p.add("invalid route host %s: use parts of a-z, 0-9, - and _ separated by dots, at most %d characters per part and %d in total",
 			quote(host), MaxNameBytes, maxHostBytes)
@@ -309,7 +309,7 @@ func (p *problems) path(what, path, without string) {
 	case !strings.HasPrefix(path, "/"):
 		p.add("%s is %s: it must start with /", what, quote(path))
 	case len(path) > MaxPathBytes:
-		p.add("%s has %d bytes: the limit is %d", what, len(path), MaxPathBytes)
+		p.add("%s is too long: %d bytes (maximum %d)", what, len(path), MaxPathBytes)
 	case strings.ContainsAny(path, without):
 		p.add("%s is %s: it can't contain any of %q", what, quote(path), without)
 	case strings.ContainsFunc(path, isControl):

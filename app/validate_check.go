@@ -17,7 +17,7 @@ func (p *problems) checks(a App) {
 	if r := a.Readiness; r != nil && r.Type == CheckImage {
 		p.onlyWithType("the readiness check", *r)
 		timing := *r
-		setDefault(&timing.Timeout, DefaultCheckTimeout) // 0 is that of the image
+		setDefault(&timing.Timeout, DefaultCheckTimeout) // 0 means the image's timeout
 		p.checkTiming("the readiness check", timing)
 	} else if r != nil {
 		p.check("the readiness check", *r, a.Ports)
@@ -35,14 +35,14 @@ func (p *problems) check(what string, c Check, ports []int) {
 		}
 		if host, port, _ := strings.Cut(c.Host, ":"); c.Host != "" &&
 			(!IsHostname(strings.ToLower(host)) || strings.ContainsFunc(port, func(r rune) bool { return r < '0' || r > '9' })) {
-			p.add("%s has the invalid host %s: use a name such as www.example.com", what, quote(c.Host))
+			p.add("%s has an invalid host %s: use a name such as www.example.com", what, quote(c.Host))
 		}
 	case CheckCommand:
 		p.checkCommand(what, c)
 	case CheckImage:
-		p.add("%s can't be that of the image, which only decides whether an instance gets requests: use it as the readiness check", what)
+		p.add("%s can't be the image's HEALTHCHECK, which only decides whether an instance gets requests: use it as the readiness check", what)
 	default:
-		p.add("%s has the unknown type %s: use %s, %s, %s or %s", what, quote(string(c.Type)), CheckPort, CheckHTTP, CheckCommand, CheckNone)
+		p.add("%s has an unknown type %s: use %s, %s, %s or %s", what, quote(string(c.Type)), CheckPort, CheckHTTP, CheckCommand, CheckNone)
 		return
 	}
 	p.onlyWithType(what, c)
@@ -90,7 +90,7 @@ func (p *problems) checkCommand(what string, c Check) {
 	case strings.TrimSpace(c.Command) == "" && (len(c.Exec) == 0 || c.Exec[0] == ""):
 		p.add("%s of type %s needs a command, such as: test -f /tmp/ready", what, CheckCommand)
 	case size > MaxCommandBytes:
-		p.add("%s's command has %d bytes: the limit is %d", what, size, MaxCommandBytes)
+		p.add("%s's command is too long: %d bytes (maximum %d)", what, size, MaxCommandBytes)
 	case hasNUL(c.Command) || slices.ContainsFunc(c.Exec, hasNUL):
 		p.add("%s's command contains a NUL byte, which can't be passed to a program: remove it", what)
 	}

@@ -54,7 +54,7 @@ func (p *problems) optionsOf(what string, o *RouteOptions) {
 	p.headerRules(what+": its requests", o.RequestHeaders)
 	p.headerRules(what+": its answers", o.ResponseHeaders)
 	if len(o.BasicAuth) > MaxBasicAuth {
-		p.add("%s has %d users for basic auth: the limit is %d", what, len(o.BasicAuth), MaxBasicAuth)
+		p.add("%s has too many basic auth users: %d (maximum %d)", what, len(o.BasicAuth), MaxBasicAuth)
 	}
 	for _, u := range o.BasicAuth {
 		name, hash, _ := strings.Cut(u, ":")
@@ -64,7 +64,7 @@ func (p *problems) optionsOf(what string, o *RouteOptions) {
 		}
 	}
 	if len(o.ErrorPages) > MaxErrorPages {
-		p.add("%s has %d error pages: the limit is %d", what, len(o.ErrorPages), MaxErrorPages)
+		p.add("%s has too many error pages: %d (maximum %d)", what, len(o.ErrorPages), MaxErrorPages)
 	}
 	for of, page := range o.ErrorPages {
 		if !isErrorPageKey(of) {
@@ -74,7 +74,7 @@ func (p *problems) optionsOf(what string, o *RouteOptions) {
 		}
 	}
 	if len(o.AllowedIPs) > MaxAllowedIPs {
-		p.add("%s allows %d addresses: the limit is %d; use networks such as 10.0.0.0/8 instead", what, len(o.AllowedIPs), MaxAllowedIPs)
+		p.add("%s allows too many addresses: %d (maximum %d); use networks such as 10.0.0.0/8 instead", what, len(o.AllowedIPs), MaxAllowedIPs)
 	}
 	for _, a := range o.AllowedIPs {
 		if _, err := ParsePrefix(a); err != nil {
@@ -92,10 +92,10 @@ func isErrorPageKey(of string) bool {
 
 func (p *problems) loadBalancing(what string, o *RouteOptions) {
 	if !slices.Contains([]Protocol{"", ProtocolAuto, ProtocolHTTP1, ProtocolH2C}, o.Protocol) {
-		p.add("%s has the unknown protocol %s: use auto, http1 or h2c", what, quote(string(o.Protocol)))
+		p.add("%s has an unknown protocol %s: use auto, http1 or h2c", what, quote(string(o.Protocol)))
 	}
 	if !slices.Contains([]LoadBalancing{"", RoundRobin, LeastConnections, HashBalance}, o.LoadBalancing) {
-		p.add("%s has the unknown load balancing %s: use round-robin, least-connections or hash", what, quote(string(o.LoadBalancing)))
+		p.add("%s has an unknown load balancing method %s: use round-robin, least-connections or hash", what, quote(string(o.LoadBalancing)))
 	}
 	kind, name, _ := strings.Cut(o.HashOn, ":")
 	switch {
@@ -104,10 +104,10 @@ func (p *problems) loadBalancing(what string, o *RouteOptions) {
 	case o.LoadBalancing != HashBalance && o.HashOn != "":
 		p.add("%s has hash_on but isn't balanced by hash: set balance to hash or remove hash_on", what)
 	case o.HashOn != "" && o.HashOn != "client-ip" && (kind != "header" && kind != "cookie" || !isHeaderToken(name)):
-		p.add("%s has the invalid hash_on %s: use header:NAME, cookie:NAME or client-ip", what, quote(o.HashOn))
+		p.add("%s has an invalid hash_on %s: use header:NAME, cookie:NAME or client-ip", what, quote(o.HashOn))
 	}
 	if o.StickyCookie != "" && (!isHeaderToken(o.StickyCookie) || len(o.StickyCookie) > 100) {
-		p.add("%s has the invalid name %s for its sticky cookie: use letters, digits and -_.", what, quote(o.StickyCookie))
+		p.add("%s has an invalid name %s for its sticky cookie: use letters, digits and -_.", what, quote(o.StickyCookie))
 	}
 }
 
@@ -158,7 +158,7 @@ func (p *problems) headerRules(what string, h *HeaderRules) {
 		return
 	}
 	if n := len(h.Set) + len(h.Add) + len(h.Remove); n > MaxHeaderRules {
-		p.add("%s have %d header rules: the limit is %d", what, n, MaxHeaderRules)
+		p.add("%s have too many header rules: %d (maximum %d)", what, n, MaxHeaderRules)
 		return
 	}
 	names := slices.Clone(h.Remove)

@@ -29,7 +29,7 @@ func (t Task) Validate() error {
 func (s Schedule) Validate() error {
 	var p problems
 	if name, _ := SplitName(s.Name); len(name) > MaxScheduleNameBytes {
-		p.add("the name %s has %d characters: the limit for schedules is %d, because their tasks are named NAME-1, NAME-2 and so on",
+		p.add("schedule name %s is too long: %d characters (maximum %d), because its tasks are named NAME-1, NAME-2 and so on",
 			quote(name), len(name), MaxScheduleNameBytes)
 	}
 	if !slices.Contains([]ConcurrencyPolicy{AllowConcurrent, ForbidConcurrent, ReplaceConcurrent}, s.Concurrency) {
@@ -59,13 +59,13 @@ func (p *problems) task(t Task) {
 		p.add("a task can't have health checks: remove them")
 	}
 	if t.Timeout < 0 || time.Duration(t.Timeout) > MaxTaskTimeout {
-		p.add("the timeout is %s: it must be at most %s, or 0s for none", t.Timeout, MaxTaskTimeout)
+		p.add("invalid timeout %s: it must be at most %s, or 0s for none", t.Timeout, MaxTaskTimeout)
 	}
 	if t.Retries < 0 || t.Retries > MaxTaskRetries {
 		p.add("can't retry %d times: it must be 0 to %d", t.Retries, MaxTaskRetries)
 	}
 	if ttl := time.Duration(t.TTL); ttl < MinTaskTTL || ttl > MaxTaskTTL {
-		p.add("the ttl is %s: it must be %s to %s", t.TTL, MinTaskTTL, MaxTaskTTL)
+		p.add("invalid ttl %s: it must be between %s and %s", t.TTL, MinTaskTTL, MaxTaskTTL)
 	}
 	if !slices.Contains([]ReplacePolicy{ReplaceNever, ReplaceFinished, ReplaceChanged}, t.Replace) {
 		p.add("unknown value %s of replace: use %s or %s", quote(string(t.Replace)), ReplaceFinished, ReplaceChanged)
@@ -79,7 +79,7 @@ func (p *problems) resultFile(file string) {
 	case file == "":
 	case !strings.HasPrefix(file, "/") || path.Clean(file) == "/" || strings.HasSuffix(file, "/") ||
 		len(file) > MaxPathBytes || strings.ContainsFunc(file, isControl):
-		p.add("the result file %s must be the absolute path of a file, such as /tmp/result", quote(file))
+		p.add("result file %s must be the absolute path of a file, such as /tmp/result", quote(file))
 	}
 }
 
@@ -92,7 +92,7 @@ func (p *problems) callback(text string) {
 	u, err := url.Parse(text)
 	switch {
 	case len(text) > MaxURLBytes:
-		p.add("the callback URL has %d bytes: the limit is %d", len(text), MaxURLBytes)
+		p.add("the callback URL is too long: %d bytes (maximum %d)", len(text), MaxURLBytes)
 	case err != nil || u.Scheme != "https" && u.Scheme != "http" || u.Hostname() == "" || u.Fragment != "":
 		p.add("invalid callback URL: use http://HOST/PATH or https://HOST/PATH")
 	}

@@ -17,7 +17,7 @@ const MaxVolumes = 16
 // A Volume is a directory whose content survives its containers.
 type Volume struct {
 	// Source is a name, nfs://HOST[:PORT]/PATH, an absolute path, or NoVolume. With
-	// a name, each instance index gets a directory of its own on its cell's disk, and
+	// a name, each instance index gets its own directory on its cell's disk, and
 	// the instance stays on that cell. An NFS directory is shared by all instances. A
 	// path is on a cell that allows apps to use it.
 	Source string `json:"source"`
@@ -48,7 +48,7 @@ func ParseVolume(text string) (Volume, error) {
 	at := strings.LastIndex(text, ":/")
 	if at <= 0 || text[:at] == "nfs" && strings.HasPrefix(text, nfsScheme) {
 		return Volume{},
-			Invalid("the volume %s has no path in the container: use NAME:/PATH or nfs://HOST/PATH:/PATH, and append :ro for read-only", quote(text))
+			Invalid("volume %s has no path in the container: use NAME:/PATH or nfs://HOST/PATH:/PATH, and append :ro for read-only", quote(text))
 	}
 	in, options, _ := strings.Cut(text[at+1:], ":")
 	v := Volume{Source: text[:at], Path: path.Clean(in)}
@@ -60,7 +60,7 @@ func ParseVolume(text string) (Volume, error) {
 		case "shared":
 			v.Shared = true
 		default:
-			return Volume{}, Invalid("the volume %s has the unknown option %s: use ro for read-only, or shared for one volume for all instances",
+			return Volume{}, Invalid("volume %s: unknown option %s: use ro for read-only, or shared for one volume for all instances",
 				quote(text), quote(o))
 		}
 	}
@@ -114,8 +114,8 @@ func (v Volume) NFS() (host, port, dir string, err error) {
 	return host, port, dir, err
 }
 
-// A VolumeKey identifies a named volume: that of one instance index of an
-// app, or of a task, whose Index is 0; or that of a project.
+// A VolumeKey identifies a named volume. It belongs to one instance index of an
+// app, to a task (with Index 0), or to a project.
 type VolumeKey struct {
 	App     string `json:"app"`  // empty for a volume of a project
 	Name    string `json:"name"` // the volume's name
@@ -164,7 +164,7 @@ func (k VolumeKey) IsValid() bool {
 	return isAppName(k.App) && isDNSLabel(k.Name) && k.Index >= 0 && k.Index < MaxInstances
 }
 
-// Compare orders volumes by app, name and index, after those of projects.
+// Compare orders volumes by app, name and index, after project volumes.
 func (k VolumeKey) Compare(o VolumeKey) int {
 	return cmp.Or(strings.Compare(k.App, o.App), strings.Compare(k.Project, o.Project),
 		strings.Compare(k.Name, o.Name), cmp.Compare(k.Index, o.Index))
@@ -283,14 +283,14 @@ func normalizeVolumes(volumes []Volume) []Volume {
 
 func (p *problems) volumes(volumes []Volume) {
 	if len(volumes) > MaxVolumes {
-		p.add("there are %d volumes: the limit is %d", len(volumes), MaxVolumes)
+		p.add("too many volumes: %d (maximum %d)", len(volumes), MaxVolumes)
 		return
 	}
 	sources, paths := map[string]Volume{}, map[string]bool{}
 	for _, v := range volumes {
 		p.volume(v)
 		if other, twice := sources[v.Source]; twice && v.IsNamed() && !(v.Shared && other.Shared) {
-			p.add("the volume %s is listed twice: an instance can mount it only once, unless it is shared", quote(v.Source))
+			p.add("volume %s is listed twice: an instance can mount it only once, unless it is shared", quote(v.Source))
 		}
 		if paths[v.Path] {
 			p.add("two volumes are mounted at %s: choose another path for one", quote(v.Path))
@@ -301,7 +301,7 @@ func (p *problems) volumes(volumes []Volume) {
 
 func (p *problems) volume(v Volume) {
 	if v.Folder != "" || v.Files != "" && (!v.IsNamed() || !sha256Digest().MatchString(v.Files)) {
-		p.add("the files of the volume %s have no digest: upload them first, as 'ltc apply' does", quote(v.Source))
+		p.add("the files for volume %s have no digest: upload them first, as 'ltc apply' does", quote(v.Source))
 	}
 	switch _, _, _, err := v.NFS(); {
 	case v == Volume{Source: NoVolume, Path: v.Path}:
@@ -313,7 +313,7 @@ func (p *problems) volume(v Volume) {
 		p.add("all instances share the volume %s anyway: omit the option shared", quote(v.Source))
 	case v.IsHostPath():
 	case strings.HasPrefix(v.Source, ".") || strings.HasPrefix(v.Source, "~"):
-		p.add("the volume %s is a relative path: use an absolute path of the cells, a volume name or nfs://HOST/PATH", quote(v.Source))
+		p.add("volume %s is a relative path: use an absolute path of the cells, a volume name or nfs://HOST/PATH", quote(v.Source))
 	case v.Shared && v.Key("", 0).IsValid():
 	case v.IsNamed() && !isDNSLabel(v.Source):
 		p.add("invalid volume name %s: use a-z, 0-9, - and _, starting and ending with a letter or digit, at most %d characters",

@@ -19,7 +19,7 @@ type VolumeTransfer struct {
 // A VolumeBackup is a copy of a volume outside of the cells: a tar archive compressed with zstd, and
 // this description as JSON beside it.
 type VolumeBackup struct {
-	Name         string    `json:"name"` // unique; also that of the archive, without .tar.zst
+	Name         string    `json:"name"` // unique; also the archive's name, without .tar.zst
 	Volume       VolumeKey `json:"volume"`
 	At           time.Time `json:"at"`            // when it began
 	Cell         string    `json:"cell"`          // where the volume was

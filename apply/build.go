@@ -154,8 +154,8 @@ func untagged(image string) string {
 	return name
 }
 
-// RepoFor returns the repository for an image of a user who is limited to projects. Those of a
-// project begin with its name; without one, the image is in the current project.
+// RepoFor returns the repository for an image of a user who is limited to projects. A project's
+// repositories begin with its name; without such a prefix, the image is in the current project.
 func RepoFor(name string, projects []string, current string) string {
 	if len(projects) == 0 || slices.ContainsFunc(projects, func(p string) bool { return strings.HasPrefix(name, p+"/") }) {
 		return name

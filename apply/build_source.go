@@ -18,14 +18,14 @@ import (
 	"lattice/internal/tarball"
 )
 
-// A buildSource is a folder to build, without the files that are ignored.
+// A buildSource is a directory to build, without the files that are ignored.
 type buildSource struct {
 	dir      string
 	ignore   *patternmatcher.PatternMatcher
 	included []string // files that are included regardless of ignore
 }
 
-// openSource prepares a folder for upload. Dockerfile builds and buildpacks have
+// openSource prepares a directory for upload. Dockerfile builds and buildpacks have
 // different ignore files.
 func openSource(dir string, b app.Build) (*buildSource, error) {
 	info, err := os.Stat(dir)
@@ -80,7 +80,7 @@ func (s *buildSource) readPatterns(read func(io.Reader) ([]string, error), files
 }
 
 // gitPatterns converts a .gitignore file to Docker's patterns, in which a name without a
-// slash needs a prefix to match in every folder.
+// slash needs a prefix to match in every directory.
 func gitPatterns(r io.Reader) (patterns []string, err error) {
 	lines := bufio.NewScanner(r)
 	for lines.Scan() {

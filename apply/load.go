@@ -26,8 +26,8 @@ type Source struct {
 	Paths []string
 	Stdin io.Reader
 
-	// ComposeFiles are the files of that project; later ones override earlier ones. Without any, they are those of the variable
-	// COMPOSE_FILE, or the usual ones in Dir or the nearest directory above it.
+	// ComposeFiles are the files of that project; later ones override earlier ones. If empty, they come from the variable
+	// COMPOSE_FILE, or are the usual ones in Dir or the nearest directory above it.
 	ComposeFiles []string
 	Profiles     []string // replace COMPOSE_PROFILES
 	EnvFile      string   // has variables that Env lacks
@@ -103,7 +103,7 @@ func (d *Files) validate() error {
 
 const stdinName = "standard input"
 
-// add reads path: a file, all files in a folder, or standard input.
+// add reads path: a file, all files in a directory, or standard input.
 func (d *Files) add(ctx context.Context, path string) error {
 	if path == "-" && d.source.Stdin != nil {
 		data, err := io.ReadAll(io.LimitReader(d.source.Stdin, manifest.MaxBytes+1))
@@ -125,10 +125,10 @@ func (d *Files) add(ctx context.Context, path string) error {
 		}
 		return d.parse(ctx, filepath.Dir(path), file)
 	}
-	return d.addFolder(ctx, path)
+	return d.addDir(ctx, path)
 }
 
-func (d *Files) addFolder(ctx context.Context, path string) error {
+func (d *Files) addDir(ctx context.Context, path string) error {
 	full, err := filepath.Abs(path)
 	if err != nil {
 		return fail(BadFile, err)
@@ -138,7 +138,7 @@ func (d *Files) addFolder(ctx context.Context, path string) error {
 	if err != nil {
 		return fail(BadFile, err)
 	}
-	var project []compose.File // Compose files of a folder are merged into one project
+	var project []compose.File // Compose files of a directory are merged into one project
 	found := false
 	for _, e := range entries {
 		if e.IsDir() || !slices.Contains([]string{".yaml", ".yml", ".json"}, filepath.Ext(e.Name())) {
@@ -174,7 +174,7 @@ func isComposeName(name string) bool {
 		filepath.Ext(name) != ".json"
 }
 
-// setDefaultName derives the name of the set from a file or folder, if there is none.
+// setDefaultName derives the name of the set from a file or directory, if there is none.
 func (d *Files) setDefaultName(text string) {
 	clean := strings.Map(func(r rune) rune {
 		switch {
@@ -209,7 +209,7 @@ func (d *Files) parse(ctx context.Context, dir string, file compose.File) error 
 	return d.addSpecs(specs, dir, sourceFiles(file))
 }
 
-// addProject adds the apps of Compose files. They are in Source.Project, else in one
+// addProject adds the apps of Compose files. They are in Source.Project, or else in one
 // that is called like the Compose project.
 func (d *Files) addProject(ctx context.Context, dir string, files []compose.File) error {
 	full, err := filepath.Abs(dir)
@@ -311,7 +311,7 @@ func renameSecrets(secrets []compose.Secret, rename func(string) string) {
 }
 
 // keepVolumes leaves the volumes of apps in a Compose project although the apps themselves are in
-// the default project, where those of other Compose projects may be, too.
+// the default project, which may also contain apps from other Compose projects.
 func keepVolumes(specs []manifest.Spec, project string) {
 	for _, s := range specs {
 		for i, v := range s.App.Volumes {

@@ -298,7 +298,7 @@ func replaceTasks(steps []Step) {
 }
 
 // resolveUnset fills in variables that a file names without a value: from the
-// existing app, else from the caller's environment.
+// existing app, or else from the caller's environment.
 func resolveUnset(want *app.App, unset []string, have app.App, env map[string]string) error {
 	for _, name := range unset {
 		value, ok := have.Env[name]

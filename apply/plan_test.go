@@ -36,7 +36,7 @@ func TestPlanApply(t *testing.T) {
 		{"prunes its own only", "s", []manifest.Spec{spec("a")},
 			[]app.Status{live("b", "s", nil), live("c", "t", nil), live("d", "", nil), leaving}, true, "create a set=s n=1; remove b set= n=0"},
 		{"prunes on request only", "s", []manifest.Spec{spec("a")}, []app.Status{live("b", "s", nil)}, false, "create a set=s n=1"},
-		{"one that is on its way out is made anew", "s", []manifest.Spec{spec("gone")}, []app.Status{leaving}, true, "create gone set=s n=1"},
+		{"one that is on its way out is created again", "s", []manifest.Spec{spec("gone")}, []app.Status{leaving}, true, "create gone set=s n=1"},
 		{"a value stays", "s", []manifest.Spec{spec("a", "X")},
 			[]app.Status{live("a", "s", map[string]string{"X": "1"})}, false, "keep a set=s n=3"},
 		{"a value of the caller", "s", []manifest.Spec{spec("a", "HOME")}, nil, false, "create a set=s n=1"},

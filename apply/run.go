@@ -10,7 +10,7 @@ import (
 	"lattice/app"
 )
 
-// Run carries out the steps of d, and sets their results. A step that fails doesn't stop the others, except those of apps
+// Run carries out the steps of d, and sets their results. A step that fails doesn't stop the others, except steps for apps
 // that depend on it; but then nothing is pruned. ran is false if it gave up before the first step, or ctx has ended.
 func (e *Engine) Run(ctx context.Context, d *Deployment) (ran bool, err error) {
 	if err = e.checkPorts(ctx, d.Steps); err == nil {

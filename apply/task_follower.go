@@ -32,18 +32,18 @@ type taskFollower struct {
 }
 
 // wait returns the finished task after all its output was passed on.
-func (r *taskFollower) wait(ctx context.Context) (app.Task, error) {
-	r.seen, r.lastLineAt = map[string]uint64{}, time.Now()
+func (f *taskFollower) wait(ctx context.Context) (app.Task, error) {
+	f.seen, f.lastLineAt = map[string]uint64{}, time.Now()
 	lines, stopLines := context.WithCancel(ctx)
 	tailed := make(chan struct{})
 	go func() {
 		defer close(tailed)
-		t := client.LogTail{Logs: r.Brain.Logs, App: r.name, Lines: client.AllLines, Emit: r.printLine, Warn: r.Progress.Warn}
+		t := client.LogTail{Logs: f.Brain.Logs, App: f.name, Lines: client.AllLines, Emit: f.printLine, Warn: f.Progress.Warn}
 		_ = t.Follow(lines) // watch reports errors
 	}()
-	t, err := r.watch(ctx)
+	t, err := f.watch(ctx)
 	if err == nil {
-		r.awaitLastLines(ctx, t)
+		f.awaitLastLines(ctx, t)
 	}
 	stopLines()
 	<-tailed
@@ -51,20 +51,20 @@ func (r *taskFollower) wait(ctx context.Context) (app.Task, error) {
 }
 
 // watch returns the finished task, and prints what it is waiting for until then.
-func (r *taskFollower) watch(ctx context.Context) (t app.Task, err error) {
+func (f *taskFollower) watch(ctx context.Context) (t app.Task, err error) {
 	told := ""
 	err = client.RetryStream(ctx, func(ctx context.Context) error {
-		return r.Brain.WatchTask(ctx, r.name, func(now app.Task) error {
+		return f.Brain.WatchTask(ctx, f.name, func(now app.Task) error {
 			if t = now; t.State == app.Completed {
 				return client.ErrDone
 			}
 			if why := pendingReason(t); why != "" && why != told {
 				told = why
-				r.Progress.Info("%s %s", r.name, why)
+				f.Progress.Info("%s %s", f.name, why)
 			}
 			return nil
 		})
-	}, func(err error) { r.Progress.Warn("connection lost, retrying: %v", err) })
+	}, func(err error) { f.Progress.Warn("connection lost, retrying: %v", err) })
 	if errors.Is(err, client.ErrDone) {
 		return t, nil
 	}
@@ -87,22 +87,22 @@ func pendingReason(t app.Task) string {
 }
 
 // printLine prints a log line of the task.
-func (r *taskFollower) printLine(l app.LogLine) error {
-	r.mu.Lock()
-	r.seen[l.GUID], r.lastLineAt = l.Seq, time.Now()
-	r.mu.Unlock()
-	r.newLine.Notify()
+func (f *taskFollower) printLine(l app.LogLine) error {
+	f.mu.Lock()
+	f.seen[l.GUID], f.lastLineAt = l.Seq, time.Now()
+	f.mu.Unlock()
+	f.newLine.Notify()
 	switch l.Source {
 	case app.SourceLog:
-		r.Progress.Warn("%s", l.Text)
+		f.Progress.Warn("%s", l.Text)
 	case app.SourceApp:
-		return r.Progress.TaskOutput(l)
+		return f.Progress.TaskOutput(l)
 	}
 	return nil
 }
 
 // awaitLastLines waits until all output of the task has arrived.
-func (r *taskFollower) awaitLastLines(ctx context.Context, t app.Task) {
+func (f *taskFollower) awaitLastLines(ctx context.Context, t app.Task) {
 	ctx, cancel := context.WithTimeout(ctx, lastLinesTimeout)
 	defer cancel()
 	last := t.LastAttempt()
@@ -110,10 +110,10 @@ func (r *taskFollower) awaitLastLines(ctx context.Context, t app.Task) {
 		return // it never ran
 	}
 	for {
-		news := r.newLine.Changed()
-		r.mu.Lock()
-		seen, quiet := r.seen[last.GUID], time.Since(r.lastLineAt)
-		r.mu.Unlock()
+		news := f.newLine.Changed()
+		f.mu.Lock()
+		seen, quiet := f.seen[last.GUID], time.Since(f.lastLineAt)
+		f.mu.Unlock()
 		known := last.LastLogSeq > 0 || last.ExitCode != nil
 		if known && seen >= last.LastLogSeq || !known && quiet >= logIdleTimeout {
 			return
@@ -122,7 +122,7 @@ func (r *taskFollower) awaitLastLines(ctx context.Context, t app.Task) {
 		case <-news:
 		case <-time.After(logIdleTimeout):
 		case <-ctx.Done():
-			r.Progress.Warn("the last log lines have not arrived yet: '%s logs %s' shows them later", r.program(), r.name)
+			f.Progress.Warn("the last log lines have not arrived yet: '%s logs %s' shows them later", f.program(), f.name)
 			return
 		}
 	}

@@ -23,8 +23,8 @@ const maxUnasked = 100_000_000
 type Uploads struct {
 	Warn func(format string, args ...any) // required; told about files that are skipped, such as sockets
 
-	packed  map[string]upload // by digest
-	folders map[string]string // digests of the folders of volumes, which several apps may have, by path
+	packed map[string]upload // by digest
+	dirs   map[string]string // digests of the directories of volumes, which several apps may have, by path
 }
 
 type upload struct {
@@ -32,7 +32,7 @@ type upload struct {
 	name string // for messages
 }
 
-// Pack replaces the sources of an app's config files, and the folders of its volumes, by the digests
+// Pack replaces the sources of an app's config files, and the directories of its volumes, by the digests
 // of their content. Relative paths start at dir.
 func (u *Uploads) Pack(a *app.App, dir string) error {
 	a.Volumes = slices.Clone(a.Volumes)
@@ -42,7 +42,7 @@ func (u *Uploads) Pack(a *app.App, dir string) error {
 			continue
 		}
 		var err error
-		if v.Files, err = u.packFolder(*v, dir); err != nil {
+		if v.Files, err = u.packDir(*v, dir); err != nil {
 			return fail(BadFile, fmt.Errorf("read the files for the volume %s: %w", v.Source, err))
 		}
 		v.Folder = ""
@@ -66,11 +66,11 @@ func (u *Uploads) Pack(a *app.App, dir string) error {
 	return nil
 }
 
-// packFolder returns the digest of the files for a volume. A folder that doesn't exist counts as
+// packDir returns the digest of the files for a volume. A directory that doesn't exist counts as
 // empty, as in Compose.
-func (u *Uploads) packFolder(v app.Volume, dir string) (string, error) {
+func (u *Uploads) packDir(v app.Volume, dir string) (string, error) {
 	path := absPath(v.Folder, dir)
-	if digest, ok := u.folders[path]; ok {
+	if digest, ok := u.dirs[path]; ok {
 		return digest, nil
 	}
 	packed, err := archive.PackNothing()
@@ -91,10 +91,10 @@ func (u *Uploads) packFolder(v app.Volume, dir string) (string, error) {
 		return "", err
 	}
 	u.add(packed, v.Path)
-	if u.folders == nil {
-		u.folders = map[string]string{}
+	if u.dirs == nil {
+		u.dirs = map[string]string{}
 	}
-	u.folders[path] = packed.Digest
+	u.dirs[path] = packed.Digest
 	return packed.Digest, nil
 }
 
@@ -112,13 +112,13 @@ func (u *Uploads) add(f archive.Files, name string) {
 	u.packed[f.Digest] = upload{f, name}
 }
 
-// read packs a file or folder, except what is called without in it.
-func (u *Uploads) read(path, dir, without string) (archive.Files, error) {
+// read packs a file or directory, leaving out the entry named skip.
+func (u *Uploads) read(path, dir, skip string) (archive.Files, error) {
 	path = absPath(path, dir)
 	if _, err := os.Stat(path); err != nil {
 		return archive.Files{}, err
 	}
-	return archive.PackFiles(path, without, func(name, why string) { u.Warn("skipped %s: %s", name, why) })
+	return archive.PackFiles(path, skip, func(name, why string) { u.Warn("skipped %s: %s", name, why) })
 }
 
 // Upload uploads the files that apps need and the cluster doesn't have. If that is more than 100 MB, it asks first.

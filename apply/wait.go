@@ -214,7 +214,7 @@ func (w *waiter) lastLogLines(ctx context.Context, in app.Instance, only func(ap
 		t.Lines = 10_000 // the newest lines may be of the previous container
 	}
 	if err := t.Last(ctx); err != nil || len(words) == 0 {
-		return nil // not worth an error of its own
+		return nil // not worth a separate error
 	}
 	words = words[max(0, len(words)-shownLogLines):]
 	return append([]string{fmt.Sprintf("last lines of %s/%d:", w.app, in.Index)}, words...)

@@ -28,11 +28,11 @@ type readyCondition struct {
 
 // check reports done when exactly the requested instances run. It returns an error if
 // that won't happen without the user's help.
-func (j *readyCondition) check(s app.Status, now time.Time) (done bool, err error) {
+func (c *readyCondition) check(s app.Status, now time.Time) (done bool, err error) {
 	if err := crashError(s); err != nil {
 		return false, err
 	}
-	if err := j.placementError(s, now); err != nil {
+	if err := c.placementError(s, now); err != nil {
 		return false, err
 	}
 	up, leftOver := map[int]bool{}, false
@@ -41,11 +41,11 @@ func (j *readyCondition) check(s app.Status, now time.Time) (done bool, err erro
 		case in.Stray:
 		case !in.IsDesired(s.App) || !isCurrent(in.Revision, s.App):
 			leftOver = true
-		case in.Succeeded(), in.State == app.Running && !in.Unready && j.stable(in, s.App, now):
+		case in.Succeeded(), in.State == app.Running && !in.Unready && c.stable(in, s.App, now):
 			up[in.Index] = true
 		}
 	}
-	return len(up) == s.App.DesiredInstances() && (j.newApp || !leftOver) && (!j.listeners || knowsListeners(s, now)), nil
+	return len(up) == s.App.DesiredInstances() && (c.newApp || !leftOver) && (!c.listeners || knowsListeners(s, now)), nil
 }
 
 // knowsListeners reports whether all running instances have said where they listen, as far as they
@@ -64,21 +64,21 @@ func isCurrent(revision uint64, a app.App) bool {
 }
 
 // stable reports whether in can be trusted to keep running: at once if it passed a
-// health check, else after a while. The same goes for instances that crashed before; one in a
+// health check, otherwise after a while. The same goes for instances that crashed before; one in a
 // crash loop takes longer, or crashes again.
-func (j *readyCondition) stable(in app.Instance, a app.App, now time.Time) bool {
+func (c *readyCondition) stable(in app.Instance, a app.App, now time.Time) bool {
 	if (a.Check.Type != app.CheckNone || a.ReadinessCheck() != nil) && in.Crashes == 0 {
 		return true
 	}
 	if in.KeepsCrashing(now) {
 		return false
 	}
-	if j.runningSince == nil {
-		j.runningSince = map[string]time.Time{}
+	if c.runningSince == nil {
+		c.runningSince = map[string]time.Time{}
 	}
-	since, ok := j.runningSince[in.GUID]
+	since, ok := c.runningSince[in.GUID]
 	if !ok {
-		j.runningSince[in.GUID] = now
+		c.runningSince[in.GUID] = now
 		return false
 	}
 	return now.Sub(since) >= stableAfter
@@ -113,7 +113,7 @@ func crashError(s app.Status) error {
 }
 
 // placementError returns an error if instances could not be placed for a while.
-func (j *readyCondition) placementError(s app.Status, now time.Time) error {
+func (c *readyCondition) placementError(s app.Status, now time.Time) error {
 	var reasons []string
 	n := 0
 	for _, in := range s.Instances {
@@ -125,13 +125,13 @@ func (j *readyCondition) placementError(s app.Status, now time.Time) error {
 		}
 	}
 	if n == 0 || slices.ContainsFunc(s.Instances, app.Instance.WaitsForRequests) { // they will make room
-		j.refusedSince = time.Time{}
+		c.refusedSince = time.Time{}
 		return nil
 	}
-	if j.refusedSince.IsZero() {
-		j.refusedSince = now
+	if c.refusedSince.IsZero() {
+		c.refusedSince = now
 	}
-	if now.Sub(j.refusedSince) < placementGrace {
+	if now.Sub(c.refusedSince) < placementGrace {
 		return nil
 	}
 	return &Failure{
@@ -158,14 +158,14 @@ func placementHint(reasons []string) string {
 }
 
 // timeoutError returns the error of an app that did not start in time.
-func (j *readyCondition) timeoutError(s app.Status, timeout time.Duration, now time.Time) *Failure {
+func (c *readyCondition) timeoutError(s app.Status, timeout time.Duration, now time.Time) *Failure {
 	text := fmt.Sprintf("%s is not ready after %v: %d of %d instances are running",
 		s.App.Name, timeout, s.RunningCount(), s.App.DesiredInstances())
 	return &Failure{Kind: Failed, Err: errors.New(text), Details: pendingInstances(s, now)}
 }
 
 // crashedInstance returns the first instance that crashed.
-func (j *readyCondition) crashedInstance(s app.Status) (app.Instance, func(app.LogLine) bool, bool) {
+func (c *readyCondition) crashedInstance(s app.Status) (app.Instance, func(app.LogLine) bool, bool) {
 	i := slices.IndexFunc(s.Instances, func(in app.Instance) bool {
 		return (in.Crashes > 0 || in.State == app.Completed && !in.Succeeded()) && in.IsDesired(s.App)
 	})
@@ -175,9 +175,9 @@ func (j *readyCondition) crashedInstance(s app.Status) (app.Instance, func(app.L
 	return s.Instances[i], nil, true
 }
 
-func (j *readyCondition) addAdvice(f *Failure, program, name string) {
+func (c *readyCondition) addAdvice(f *Failure, program, name string) {
 	next := fmt.Sprintf("Lattice keeps trying to start %s.", name)
-	if j.newApp {
+	if c.newApp {
 		next += " You can also correct the command and run it again."
 	}
 	f.Details = append(f.Details, next)
@@ -188,7 +188,7 @@ func (j *readyCondition) addAdvice(f *Failure, program, name string) {
 	}
 }
 
-func (j *readyCondition) interruptedText(program, name string) string {
+func (c *readyCondition) interruptedText(program, name string) string {
 	return fmt.Sprintf("%[2]s keeps starting. '%[1]s status %[2]s' shows the progress, '%[1]s remove %[2]s' deletes it.", program, name)
 }
 

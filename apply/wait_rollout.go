@@ -160,7 +160,7 @@ func (r *restartedCondition) check(s app.Status, now time.Time) (done bool, err 
 // A stoppedCondition is met when all instances of an app are gone.
 type stoppedCondition struct{ readyCondition }
 
-func (h *stoppedCondition) timeoutError(s app.Status, timeout time.Duration, now time.Time) *Failure {
+func (c *stoppedCondition) timeoutError(s app.Status, timeout time.Duration, now time.Time) *Failure {
 	return &Failure{
 		Kind:    Failed,
 		Err:     fmt.Errorf("%s did not stop within %v: %s left", s.App.Name, timeout, app.InstancesText(len(s.Instances))),
@@ -168,11 +168,11 @@ func (h *stoppedCondition) timeoutError(s app.Status, timeout time.Duration, now
 	}
 }
 
-func (h *stoppedCondition) addAdvice(f *Failure, program, name string) {
+func (c *stoppedCondition) addAdvice(f *Failure, program, name string) {
 	f.Details = append(f.Details, "Lattice keeps stopping it.")
 	f.Hint = fmt.Sprintf("'%s status %s' shows the progress", program, name)
 }
 
-func (h *stoppedCondition) interruptedText(program, name string) string {
+func (c *stoppedCondition) interruptedText(program, name string) string {
 	return fmt.Sprintf("%s keeps stopping. '%s start %s' starts it again.", name, program, name)
 }

@@ -23,7 +23,7 @@ func TestRolledOutCondition(t *testing.T) {
 	for _, tt := range []struct {
 		name      string
 		state     app.RolloutState
-		revision  uint64 // that the app shall have; 0: 2
+		revision  uint64 // that the app should have; defaults to 2
 		to        uint64 // of its rollout; 0: 2
 		instances []app.Instance
 		wait      time.Duration // between a first look and the one that counts

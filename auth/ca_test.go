@@ -28,7 +28,7 @@ func TestCAIsCreatedOnce(t *testing.T) {
 	}
 	block, _ := pem.Decode(first.PEM())
 	if got := auth.Hash(sha256.Sum256(block.Bytes)); got != first.Hash() {
-		t.Errorf("got hash %x, want that of the DER, %x", first.Hash(), got)
+		t.Errorf("got hash %x, want the DER's hash, %x", first.Hash(), got)
 	}
 	cert, err := x509.ParseCertificate(block.Bytes)
 	if err != nil {

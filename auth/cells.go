@@ -68,20 +68,20 @@ func (s *Secrets) Cell(cert *x509.Certificate) (id string, in context.Context, e
 }
 
 // Join enrolls a cell, using up one use of its join token, and returns its
-// certificate in PEM, valid for life. It ends an earlier enrollment of the same
+// certificate in PEM, valid for ttl. It ends an earlier enrollment of the same
 // ID.
-func (s *Secrets) Join(ca *CA, token, cell string, csr []byte, life time.Duration) ([]byte, error) {
-	return s.enroll(ca, cell, csr, life, func(st *state, now time.Time) error { return st.useToken(secretOf(token), cell, now) })
+func (s *Secrets) Join(ca *CA, token, cell string, csr []byte, ttl time.Duration) ([]byte, error) {
+	return s.enroll(ca, cell, csr, ttl, func(st *state, now time.Time) error { return st.useToken(secretOf(token), cell, now) })
 }
 
 // JoinLocal is Join without a token, for the cell in the brain's own process.
-func (s *Secrets) JoinLocal(ca *CA, cell string, csr []byte, life time.Duration) ([]byte, error) {
-	return s.enroll(ca, cell, csr, life, func(*state, time.Time) error { return nil })
+func (s *Secrets) JoinLocal(ca *CA, cell string, csr []byte, ttl time.Duration) ([]byte, error) {
+	return s.enroll(ca, cell, csr, ttl, func(*state, time.Time) error { return nil })
 }
 
-func (s *Secrets) enroll(ca *CA, cell string, csr []byte, life time.Duration, may func(*state, time.Time) error) ([]byte, error) {
+func (s *Secrets) enroll(ca *CA, cell string, csr []byte, ttl time.Duration, may func(*state, time.Time) error) ([]byte, error) {
 	now, join := time.Now().UTC(), newSecret()
-	cert, until, err := ca.cell(csr, cell, join, life)
+	cert, until, err := ca.cell(csr, cell, join, ttl)
 	if err != nil {
 		return nil, err
 	}
@@ -96,9 +96,9 @@ func (s *Secrets) enroll(ca *CA, cell string, csr []byte, life time.Duration, ma
 }
 
 // Renew issues a new certificate for an enrolled cell.
-func (s *Secrets) Renew(ca *CA, cell string, csr []byte, life time.Duration) ([]byte, error) {
+func (s *Secrets) Renew(ca *CA, cell string, csr []byte, ttl time.Duration) ([]byte, error) {
 	join := s.state.Load().Cells[cell].Join
-	cert, until, err := ca.cell(csr, cell, join, life)
+	cert, until, err := ca.cell(csr, cell, join, ttl)
 	if err != nil {
 		return nil, err
 	}

@@ -300,7 +300,7 @@ func TestRevokedCellIsRefusedUntilItRejoins(t *testing.T) {
 	}
 	c.mustJoin(other, "c1")
 	if !c.Allowed("c1") {
-		t.Error("not welcome after it joined anew")
+		t.Error("not welcome after it joined again")
 	}
 	_, _, err = c.Cell(cert)
 	refused(t, err, "another machine")

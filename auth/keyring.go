@@ -19,11 +19,11 @@ type Keyring struct {
 }
 
 // Settled reports whether no rotation is in progress.
-func (r Keyring) Settled() bool { return len(r.Keys) == 1 }
+func (kr Keyring) Settled() bool { return len(kr.Keys) == 1 }
 
 // PrimaryFirst returns all keys, beginning with the one that encrypts.
-func (r Keyring) PrimaryFirst() [][]byte {
-	return slices.Concat(r.Keys[r.Primary:r.Primary+1], r.Keys[:r.Primary], r.Keys[r.Primary+1:])
+func (kr Keyring) PrimaryFirst() [][]byte {
+	return slices.Concat(kr.Keys[kr.Primary:kr.Primary+1], kr.Keys[:kr.Primary], kr.Keys[kr.Primary+1:])
 }
 
 // String returns a mask.
@@ -36,20 +36,21 @@ func (Keyring) GoString() string { return masked }
 func (Keyring) LogValue() slog.Value { return slog.StringValue(masked) }
 
 // withNewKey returns the keyring after the first step of a rotation.
-func (r Keyring) withNewKey() Keyring {
-	return Keyring{r.Revision + 1, slices.Concat([][]byte{newKey()}, r.Keys), r.Primary + 1}
+func (kr Keyring) withNewKey() Keyring {
+	return Keyring{kr.Revision + 1, slices.Concat([][]byte{newKey()}, kr.Keys), kr.Primary + 1}
 }
 
 // next returns the keyring after the next step of the rotation.
-func (r Keyring) next() Keyring {
-	if r.Primary > 0 {
-		return Keyring{r.Revision + 1, r.Keys, 0}
+func (kr Keyring) next() Keyring {
+	if kr.Primary > 0 {
+		return Keyring{kr.Revision + 1, kr.Keys, 0}
 	}
-	return Keyring{r.Revision + 1, r.Keys[:1], 0}
+	return Keyring{kr.Revision + 1, kr.Keys[:1], 0}
 }
 
-func (r Keyring) valid() bool {
-	return r.Primary >= 0 && r.Primary < len(r.Keys) && !slices.ContainsFunc(r.Keys, func(k []byte) bool { return len(k) != gossipKeySize })
+func (kr Keyring) valid() bool {
+	return kr.Primary >= 0 && kr.Primary < len(kr.Keys) &&
+		!slices.ContainsFunc(kr.Keys, func(k []byte) bool { return len(k) != gossipKeySize })
 }
 
 func newKeyring() Keyring { return Keyring{Revision: 1, Keys: [][]byte{newKey()}} }

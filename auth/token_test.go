@@ -47,7 +47,7 @@ func TestDamagedSecretsStay(t *testing.T) {
 	}
 }
 
-// A damaged entry takes away the access of one cell or user, not that of all.
+// A damaged entry takes away the access of one cell or user, not everybody's.
 func TestDamagedEntriesAreLeftOut(t *testing.T) {
 	dir := t.TempDir()
 	s := openSecrets(t, dir)

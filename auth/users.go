@@ -281,7 +281,7 @@ func validName(name string) error {
 	case name == "" || len(name) > maxNameBytes || strings.ContainsFunc(name, odd):
 		return app.Invalid("%.100q is not a valid user name: use 1 to %d characters of a-z, 0-9 and ._@+-", name, maxNameBytes)
 	case name == reservedName:
-		return app.Invalid("the name %s is reserved for the admin token: choose another one", name)
+		return app.Invalid("name %s is reserved for the admin token: choose another one", name)
 	}
 	return nil
 }

@@ -14,7 +14,7 @@ import (
 	"lattice/cli/cmdutil"
 )
 
-// newTestTarget makes the commands of this test talk to a brain of its own.
+// newTestTarget makes the commands of this test talk to their own brain.
 func newTestTarget(t *testing.T) *fakeBrain {
 	t.Helper()
 	b, url, ca := startFakeBrain(t, func(f func()) { t.Cleanup(f) })
@@ -37,31 +37,31 @@ type testOutput struct {
 
 func newTestOutput() *testOutput { return &testOutput{more: make(chan struct{}, 1)} }
 
-func (c *testOutput) Write(b []byte) (int, error) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
+func (o *testOutput) Write(b []byte) (int, error) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
 	select {
-	case c.more <- struct{}{}:
+	case o.more <- struct{}{}:
 	default:
 	}
-	return c.text.Write(b)
+	return o.text.Write(b)
 }
 
-func (c *testOutput) String() string {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.text.String()
+func (o *testOutput) String() string {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.text.String()
 }
 
 // await waits until want was printed.
-func (c *testOutput) await(t *testing.T, want string) {
+func (o *testOutput) await(t *testing.T, want string) {
 	t.Helper()
 	late := time.After(20 * time.Second)
-	for !strings.Contains(c.String(), want) {
+	for !strings.Contains(o.String(), want) {
 		select {
-		case <-c.more:
+		case <-o.more:
 		case <-late:
-			t.Fatalf("did not print %q:\n%s", want, c)
+			t.Fatalf("did not print %q:\n%s", want, o)
 		}
 	}
 }

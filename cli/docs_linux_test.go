@@ -32,7 +32,7 @@ func TestReferenceIsUpToDate(t *testing.T) {
 	}
 }
 
-// Whoever adds a command finds out here what its help lacks.
+// Anyone who adds a command finds out here what its help lacks.
 func TestEveryCommandHasHelp(t *testing.T) {
 	root := newRoot(cmdutil.NewStreams("ltc", nil, nil, nil))
 	var walk func(cmd *cobra.Command)

@@ -21,7 +21,7 @@ type fakeImages struct {
 	allowed []string
 }
 
-// Features are those of a brain where nobody disabled one, until SetFeature.
+// Features reports all features as enabled until SetFeature disables one.
 func (b *fakeBrain) Features() []app.Feature {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -8,7 +8,7 @@ import (
 	"lattice/app"
 )
 
-// Projects has those of apps, too, as a real brain does.
+// Projects includes the apps' projects, as a real brain does.
 func (b *fakeBrain) Projects() []app.Project {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -73,7 +73,7 @@ func (b *fakeBrain) revision(now app.App, number uint64) app.App {
 	return app.App{}
 }
 
-// change writes what do makes of an app, and lets happen what that leads to.
+// change applies a function to an app, stores the result and simulates its effects.
 func (b *fakeBrain) change(moment, name string, do func(*app.App) error) (app.App, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -71,13 +71,13 @@ type fakeCell struct {
 	runs  map[string]*app.Instance // by attempt
 }
 
-func (p *fakeCell) run(ctx context.Context) {
-	feed := p.tasks.Subscribe(changes.Key{Kind: changes.DesiredState, Name: "cell-1"})
+func (c *fakeCell) run(ctx context.Context) {
+	feed := c.tasks.Subscribe(changes.Key{Kind: changes.DesiredState, Name: "cell-1"})
 	defer feed.Close()
 	for {
 		changed := feed.Changed()
-		if w, err := p.tasks.DesiredState("cell-1"); err == nil {
-			p.reconcile(w)
+		if w, err := c.tasks.DesiredState("cell-1"); err == nil {
+			c.reconcile(w)
 		}
 		select {
 		case <-changed:
@@ -88,33 +88,33 @@ func (p *fakeCell) run(ctx context.Context) {
 }
 
 // reconcile plays what is new, and stops what is no longer wanted.
-func (p *fakeCell) reconcile(w app.CellDesiredState) {
-	for id := range p.runs {
+func (c *fakeCell) reconcile(w app.CellDesiredState) {
+	for id := range c.runs {
 		if !slices.ContainsFunc(w.Tasks, func(as app.Assignment) bool { return as.ID == id }) {
-			delete(p.runs, id)
+			delete(c.runs, id)
 		}
 	}
 	for _, as := range w.Tasks {
-		if p.runs[as.ID] == nil {
-			p.runs[as.ID] = &app.Instance{ID: as.ID, App: as.App.Name, Cell: "cell-1",
+		if c.runs[as.ID] == nil {
+			c.runs[as.ID] = &app.Instance{ID: as.ID, App: as.App.Name, Cell: "cell-1",
 				GUID: "g-" + as.ID, State: app.Running, Task: &app.AttemptStatus{StartedAt: time.Now().UTC()}}
-			p.report()
-			p.play(as)
+			c.report()
+			c.play(as)
 		}
 	}
-	p.report()
+	c.report()
 }
 
-func (p *fakeCell) report() {
+func (c *fakeCell) report() {
 	r := app.CellReport{Cell: "cell-1"}
-	for _, in := range p.runs {
+	for _, in := range c.runs {
 		r.Instances = append(r.Instances, *in)
 	}
-	_ = p.tasks.Report(r)
+	_ = c.tasks.Report(r)
 }
 
-func (p *fakeCell) play(as app.Assignment) {
-	in := *p.runs[as.ID]
+func (c *fakeCell) play(as app.Assignment) {
+	in := *c.runs[as.ID]
 	run := *in.Task
 	in.Task = &run
 	for i, word := range as.App.Command {
@@ -125,10 +125,10 @@ func (p *fakeCell) play(as app.Assignment) {
 				stream = app.Stderr
 			}
 			run.LastLogSeq++
-			p.brain.mu.Lock()
-			p.brain.addLine(as.App.Name, app.LogLine{GUID: in.GUID, Text: next, Stream: stream})
-			p.brain.notifyChanged()
-			p.brain.mu.Unlock()
+			c.brain.mu.Lock()
+			c.brain.addLine(as.App.Name, app.LogLine{GUID: in.GUID, Text: next, Stream: stream})
+			c.brain.notifyChanged()
+			c.brain.mu.Unlock()
 		case "result":
 			run.Result = next
 		case "exit":
@@ -139,5 +139,5 @@ func (p *fakeCell) play(as app.Assignment) {
 			}
 		}
 	}
-	p.runs[as.ID] = &in
+	c.runs[as.ID] = &in
 }

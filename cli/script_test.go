@@ -22,7 +22,7 @@ func TestMain(m *testing.M) {
 }
 
 // TestScripts runs testdata/script against a real API server with a fake brain
-// behind it. Commands of our own:
+// behind it. Custom commands:
 //
 //	brain FILE            gives the fake brain its apps, cells and steps
 //	exits CODE ARGS...    runs a program that must end with CODE

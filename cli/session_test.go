@@ -20,7 +20,7 @@ import (
 
 // fakeExecs plays sessions in the instances of a fakeBrain. They know these
 // commands: cat, which copies its input; exit CODE; args, which prints what it
-// was called with; break, of which the connection breaks. Files are in a folder.
+// was called with; break, of which the connection breaks. Files are in a directory.
 type fakeExecs struct {
 	*fakeBrain
 	dir  string
@@ -145,10 +145,10 @@ func (f fakeExecs) RemoveSSHKey(name, user string) error { return f.keys.Remove(
 // cellOutput sends what is written to it as standard output of a session.
 type cellOutput struct{ link app.SessionConn }
 
-func (w cellOutput) Write(p []byte) (int, error) {
+func (o cellOutput) Write(p []byte) (int, error) {
 	for rest := p; len(rest) > 0; {
 		n := min(len(rest), app.MaxFrame)
-		if err := w.link.Send(app.ChanStdout, rest[:n]); err != nil {
+		if err := o.link.Send(app.ChanStdout, rest[:n]); err != nil {
 			return 0, err
 		}
 		rest = rest[n:]

@@ -215,7 +215,7 @@ func verifyTarget(ctx context.Context, t *cmdutil.Target) (info api.Info, who ap
 	return info, who, nil
 }
 
-// readToken returns the token from the flags, else from the environment, else old, else
+// readToken returns the token from the flags, the environment or old, in that order. If there is none,
 // it prompts for one.
 func readToken(st *cmdutil.Streams, f targetFlags, old string) (string, error) {
 	token := cmp.Or(os.Getenv("LATTICE_TOKEN"), old)

@@ -13,7 +13,7 @@ import (
 	"lattice/app"
 )
 
-// Defaults of Cloud Foundry, which differ from those of Lattice.
+// Cloud Foundry's defaults, which differ from Lattice's.
 const (
 	defaultMemoryMB = 1024
 	defaultDiskMB   = 1024

@@ -10,7 +10,7 @@ import (
 	"lattice/app"
 )
 
-// A destination is an app that a route leads to.
+// A destination is an app that a route points to.
 type destination struct {
 	app   cfApp
 	port  int // 0: the primary one
@@ -78,7 +78,7 @@ func (a cfApp) ports() []int {
 	return nil
 }
 
-// portsFor returns the app's Spec.Ports with those that routes lead to.
+// portsFor returns the app's Spec.Ports plus the ports that routes point to.
 func (a cfApp) portsFor(routing app.Routing) []int {
 	ports := slices.Clone(a.ports())
 	add := func(port int) {
@@ -164,7 +164,7 @@ func (c *call) showDestinations() (any, error) {
 	return object{"destinations": c.destinationList(r), "links": links}, err
 }
 
-// changeDestinations lets a route lead to more apps, or with PATCH to others.
+// changeDestinations adds apps to a route, or with PATCH replaces them.
 func (c *call) changeDestinations() (any, error) {
 	var in struct {
 		Destinations []struct {

@@ -64,7 +64,7 @@ func (c *call) visibleDomains() ([]domainRecord, error) {
 }
 
 // splitHost returns the longest domain of a host name, and what is in front of it. domains begins with
-// that of names without a dot. Lattice also has routes in domains that nobody has added.
+// the domain for names without a dot. Lattice also has routes in domains that nobody has added.
 func splitHost(host string, domains []domainRecord) (label string, domain domainRecord) {
 	if !strings.Contains(host, ".") {
 		return host, domains[0]
@@ -201,7 +201,7 @@ func (c *call) showReservation() (any, error) {
 	return object{"matching_route": stored || err == nil}, ignoreNotFound(err)
 }
 
-// The only router group: all routers have all TCP routes. Its GUID is that of the Lattice of 2015.
+// The only router group: all routers have all TCP routes. It has the same GUID as in the Lattice of 2015.
 const (
 	routerGroup               = "bad25cff-9332-48a6-8603-b619858e7992"
 	routerGroupName           = "default-tcp"

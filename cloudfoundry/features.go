@@ -86,7 +86,7 @@ func (c *call) setFlag() (any, error) {
 	return c.showFlag()
 }
 
-// features returns those of the app or space in the path, and a function that changes the feature ssh.
+// features returns the features of the app or space in the path, and a function that changes the feature ssh.
 // Others can't be changed.
 func (c *call) features() (all []resource, setSSH func(bool) error, err error) {
 	feature := func(name, about string, enabled bool) resource {

@@ -101,7 +101,7 @@ func (c *call) linesSince(name string, since time.Time, most int) ([]app.LogLine
 			lines = append(lines, l)
 			return nil
 		})
-		// Lines are in the order of their arrival, which is about that of their times.
+		// Lines are in order of arrival, which roughly matches their timestamps.
 		if err != nil || n >= most || len(lines) < n || lines[0].At.Before(since.Add(-shownAfter)) {
 			return lines, err
 		}

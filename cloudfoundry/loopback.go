@@ -34,13 +34,13 @@ type loopback struct {
 	header     http.Header // added to each request
 }
 
-func (t loopback) RoundTrip(r *http.Request) (*http.Response, error) {
+func (l loopback) RoundTrip(r *http.Request) (*http.Response, error) {
 	in := r.Clone(r.Context())
-	in.RequestURI, in.RemoteAddr, in.Host = r.URL.RequestURI(), t.remoteAddr, r.URL.Host
+	in.RequestURI, in.RemoteAddr, in.Host = r.URL.RequestURI(), l.remoteAddr, r.URL.Host
 	if in.Body == nil {
 		in.Body = http.NoBody
 	}
-	for name, values := range t.header {
+	for name, values := range l.header {
 		in.Header[name] = values
 	}
 	body, to := io.Pipe()
@@ -51,7 +51,7 @@ func (t loopback) RoundTrip(r *http.Request) (*http.Response, error) {
 			w.WriteHeader(http.StatusInternalServerError)
 			to.CloseWithError(io.ErrUnexpectedEOF)
 		}()
-		t.handler.ServeHTTP(w, in)
+		l.handler.ServeHTTP(w, in)
 		w.WriteHeader(http.StatusOK)
 		to.Close()
 	}()

@@ -40,7 +40,7 @@ type manifestApp struct {
 
 type manifestProcess struct {
 	Type              string    `json:"type"`
-	Command           yaml.Node `json:"command"` // null: that of the image
+	Command           yaml.Node `json:"command"` // null means the image's command
 	User              string    `json:"user"`
 	LogRate           string    `json:"log-rate-limit-per-second"`
 	Instances         *int      `json:"instances"`
@@ -96,7 +96,7 @@ func parseManifest(data []byte) ([]manifestApp, error) {
 		return nil, app.Invalid("the manifest has no applications")
 	}
 	if len(apps) > maxManifestApps {
-		return nil, app.Invalid("the manifest has %d applications: split it into files of at most %d", len(apps), maxManifestApps)
+		return nil, app.Invalid("too many applications in the manifest (%d): split it into files of at most %d", len(apps), maxManifestApps)
 	}
 	return apps, nil
 }
@@ -191,7 +191,7 @@ func (p manifestProcess) applyTo(ch *appChange, now app.App) error {
 	return nil
 }
 
-// command returns nil if p sets none, and "" for that of the image.
+// command returns nil if p sets none, and "" for the image's command.
 func (p manifestProcess) command() *string {
 	switch command := p.Command.Value; {
 	case yaml.IsNull(&p.Command) || command == "null" || command == "default":

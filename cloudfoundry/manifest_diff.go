@@ -77,7 +77,7 @@ func (c *call) stateOf(a cfApp, bindings []binding) (appState, error) {
 	return s, err
 }
 
-// A manifestDiff is a JSON Patch with the old values in "was". Its paths are those of the manifest.
+// A manifestDiff is a JSON Patch with the old values in "was". Its paths refer to the manifest.
 type manifestDiff []object
 
 // app adds the differences of an app.

@@ -71,7 +71,7 @@ func (c *call) url(path string) string {
 	return scheme + "://" + c.r.Host + path
 }
 
-// derive returns the GUID of something that has none of its own. It is the same for the same parts,
+// derive returns the GUID of something that has no stored GUID. It is the same for the same parts,
 // and another one in each cluster.
 func (s *Server) derive(parts ...string) string {
 	return app.DeriveGUID(append([]string{s.cfg.Cluster}, parts...)...)

@@ -150,8 +150,8 @@ func (c *call) showProcess() (any, error) {
 
 // A processRequest changes a process at its next start.
 type processRequest struct {
-	Command     json.RawMessage `json:"command"` // null: the image's
-	User        json.RawMessage `json:"user"`    // the same
+	Command     json.RawMessage `json:"command"` // null means the image's command
+	User        json.RawMessage `json:"user"`    // null means the image's user
 	Metadata    metadata        `json:"metadata"`
 	HealthCheck *healthCheck    `json:"health_check"`
 	Readiness   *healthCheck    `json:"readiness_health_check"`
@@ -188,18 +188,18 @@ func (c *call) changeProcess() (any, error) {
 	return c.processResource(a).body, nil
 }
 
-func (ch *appChange) setChecks(now app.App, health, readiness *healthCheck) {
+func (c *appChange) setChecks(now app.App, health, readiness *healthCheck) {
 	if health != nil {
-		check := health.applyTo(*cmp.Or(ch.Check, &now.Check))
-		ch.Check = &check
+		check := health.applyTo(*cmp.Or(c.Check, &now.Check))
+		c.Check = &check
 		if s := health.Data.Timeout; s != nil {
 			start := app.Duration(time.Duration(*s) * time.Second)
-			ch.StartTimeout = &start
+			c.StartTimeout = &start
 		}
 	}
 	if readiness != nil {
-		check := readiness.applyTo(*cmp.Or(ch.Readiness, now.Readiness, &app.Check{Type: app.CheckNone}))
-		ch.Readiness = &check
+		check := readiness.applyTo(*cmp.Or(c.Readiness, now.Readiness, &app.Check{Type: app.CheckNone}))
+		c.Readiness = &check
 	}
 }
 
@@ -267,8 +267,8 @@ func override[T any](to **T, from *T) {
 	}
 }
 
-// instances returns an instance for each index: that of the wanted revision, else the one that a rollout
-// hasn't reached yet, else one that is down.
+// instances returns an instance for each index: the one with the wanted revision, or else the one that a rollout
+// hasn't reached yet, or else one that is down.
 func instances(a cfApp) []app.Instance {
 	all := make([]app.Instance, a.next().Instances)
 	for i := range all {

@@ -47,7 +47,7 @@ func (s *Server) giveDomains(spaces []spaceRecord, change ProjectChanger) error 
 	return nil
 }
 
-// domainsOf returns the HTTP domains of a space, sorted: the shared ones and those of its organisation. Spaces that
+// domainsOf returns the HTTP domains of a space, sorted: the shared ones and its organisation's. Spaces that
 // were created with cf also share the cluster's domain, as their users expect.
 func (s *Server) domainsOf(space spaceRecord) []string {
 	var all []string

@@ -148,7 +148,7 @@ func (s *Server) diegoOf(name string, since time.Time, domain string) diegoRecor
 	return diegoRecord{Name: name, Since: since, Domain: domain}
 }
 
-// addDiego stores a record, and deletes those of the user's apps and tasks that are gone.
+// addDiego stores a record, and deletes the records of the user's apps and tasks that are gone.
 func (c *call) addDiego(r diegoRecord) error {
 	now := time.Now()
 	apps, err := c.lattice.Apps(c.r.Context())

@@ -24,7 +24,7 @@ const cfDiegoDomain = "cf-apps"
 type lrp struct {
 	cfApp
 	diego diegoRecord
-	guid  string // its unique name; after cf push, its GUID and that of its version
+	guid  string // its unique name; after cf push, its GUID and its version's GUID
 }
 
 func (c *call) lrpsOf(statuses []app.Status) []lrp {

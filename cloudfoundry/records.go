@@ -303,7 +303,7 @@ type spaceRecord struct {
 // An appRecord belongs to an app that was made, or changed, by a client.
 type appRecord struct {
 	GUID       string
-	Name       string // as typed, unlike that of the Lattice app
+	Name       string // as typed, unlike the Lattice app's name
 	App        string // unique name of the Lattice app
 	Started    bool   // the Lattice app exists, unless somebody has removed it
 	CreatedAt  time.Time
@@ -338,7 +338,7 @@ type appChange struct {
 	Pull         bool               `json:",omitempty"` // ask the registry again what the image's tag refers to
 	Username     string             `json:",omitempty"` // for the image's registry
 	Password     []byte             `json:",omitempty"` // encrypted
-	Command      *string            `json:",omitempty"` // for a shell; empty: that of the image
+	Command      *string            `json:",omitempty"` // for a shell; defaults to the image's command
 	Exec         *[2][]string       `json:",omitempty"` // command and arguments of an earlier revision, unless Command is set
 	Env          map[string]*string `json:",omitempty"` // nil values remove a variable
 	User         *string            `json:",omitempty"` // empty: the image's

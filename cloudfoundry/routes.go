@@ -30,7 +30,7 @@ const (
 	public // needs no login
 )
 
-// routes returns all paths. cloudfoundry.org documents them, apart from those of log cache.
+// routes returns all paths. cloudfoundry.org documents them, apart from the log cache's.
 func routes() []route {
 	return append(unsupportedRoutes(), []route{
 		{"GET /{$}", 200, public, (*call).root},
@@ -309,7 +309,7 @@ func (c *call) showJob() (any, error) {
 	guid := c.r.PathValue("job")
 	operation, done := strings.CutPrefix(guid, doneJob)
 	body := object{"operation": operation, "state": "COMPLETE", "errors": []object{}, "warnings": []object{}}
-	if !done { // the GUID is that of a droplet
+	if !done { // the GUID belongs to a droplet
 		_, b, err := c.pathDroplet(guid)
 		if err != nil {
 			return nil, cmp.Or(ignoreNotFound(err), notFound("Job"))

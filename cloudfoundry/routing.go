@@ -12,8 +12,8 @@ import (
 	"lattice/app"
 )
 
-// A routeRecord is a route, which also exists while it leads to no app. In Lattice it is an HTTP route,
-// a TCP route or an alias of each app that it leads to.
+// A routeRecord is a route, which also exists while it points to no app. In Lattice it is an HTTP route,
+// a TCP route or an alias of each app that it points to.
 type routeRecord struct {
 	Host, Domain, Path string
 	Port               int // of a TCP route
@@ -36,12 +36,12 @@ func (r routeRecord) url() string {
 // routeGUID returns the GUID of a route, which follows from its URL.
 func (s *Server) routeGUID(r routeRecord) string {
 	if r.Port != 0 {
-		r.Domain = "" // all lead to the same routers
+		r.Domain = "" // all resolve to the same routers
 	}
 	return s.derive("route", r.url())
 }
 
-// A cfRoute is a route with the apps that it leads to.
+// A cfRoute is a route with the apps that it points to.
 type cfRoute struct {
 	routeRecord
 	destinations []destination
@@ -227,7 +227,7 @@ func (c *call) createRoute() (any, error) {
 	return c.routeResource(cfRoute{routeRecord: r}).body, c.routes.put(c.routeGUID(r), r)
 }
 
-// claimRoute returns a route that a space has already, or one that it may have. It stores nothing. The
+// claimRoute returns a route that a space already has, or one that it may have. It stores nothing. The
 // error is app.ErrInvalid if the route belongs to somebody else.
 func (c *call) claimRoute(s spaceRecord, d domainRecord, in routeRequest) (r routeRecord, exists bool, err error) {
 	r = routeRecord{Host: strings.ToLower(in.Host), Domain: d.Name, Path: strings.TrimRight(in.Path, "/"),
@@ -321,7 +321,7 @@ func (c *call) removeRoutes(wanted func(cfRoute) bool) error {
 	return nil
 }
 
-// deleteUnmapped deletes the routes of a space that lead to no app.
+// deleteUnmapped deletes the routes of a space that point to no app.
 func (c *call) deleteUnmapped() (any, error) {
 	s, err := c.space(c.r.PathValue("guid"))
 	if err != nil {

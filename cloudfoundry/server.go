@@ -39,7 +39,7 @@ type Config struct {
 	Records Records
 	Key     Key    // encrypts passwords in Records
 	Cluster string // ID of the cluster
-	Dir     string // folder for the source of apps; need not exist
+	Dir     string // directory for the source of apps; need not exist
 
 	Domain   string // of the cluster
 	Builder  string // image with the buildpacks

@@ -122,7 +122,7 @@ func stackImage(stack, usual string) string {
 	return usual
 }
 
-// dockerfile returns one that puts the source into a folder, for the user that apps have in Cloud
+// dockerfile returns one that puts the source into a directory, for the user that apps have in Cloud
 // Foundry. It runs nothing, so that any image will do.
 func dockerfile(base, dir string, b buildRecord) string {
 	command, _ := json.Marshal(append([]string{}, b.Launcher.command(b.Command)...)) // strings can always be encoded

@@ -73,7 +73,7 @@ func FuzzStaticSite(f *testing.F) {
 	})
 }
 
-// keysOf returns the names that the fields of a struct have in a format, with those of embedded ones.
+// keysOf returns the names that the fields of a struct have in a format, including embedded fields.
 func keysOf(typ reflect.Type, format string) (keys []string) {
 	for _, f := range reflect.VisibleFields(typ) {
 		if name, _, _ := strings.Cut(f.Tag.Get(format), ","); !f.Anonymous {

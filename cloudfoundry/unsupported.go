@@ -10,14 +10,14 @@ const (
 		"Push the database as an app and bind to it by its name, or use `cf create-user-provided-service`."
 	noSharing       = "Sharing and moving between spaces or organizations is not supported. Create another one there."
 	noRouteServices = "Route services are not supported. " +
-		"Routes have passwords, rate limits and headers of their own: see `ltc update APP --route`."
+		"Routes have their own passwords, rate limits and headers: see `ltc update APP --route`."
 	noSegments   = "Isolation segments are not supported. Choose the machines of an app with `ltc update APP --require`."
-	noSidecars   = "Sidecars are not supported. Push them as apps of their own: apps of a space reach each other by name."
-	noProcesses  = "Processes besides web are not supported. Push them as apps of their own, with --no-route."
+	noSidecars   = "Sidecars are not supported. Push them as separate apps: apps of a space reach each other by name."
+	noProcesses  = "Processes besides web are not supported. Push them as separate apps, with --no-route."
 	noBuildpacks = "Changing buildpacks and stacks is not supported. " +
 		"Put Cloud Native Buildpacks into a builder, and use it with `cf push -s IMAGE`."
 	noDownload    = "Downloading droplets is not supported: they are images here. Use `ltc export-droplet`."
-	noUsageEvents = "Usage events of services, and purging those of apps, are not supported. Use /v3/audit_events or `ltc events`."
+	noUsageEvents = "Service usage events and purging app usage events are not supported. Use /v3/audit_events or `ltc events`."
 	noPasswords   = "Changing passwords with cf is not supported. An admin can use `ltc user passwd`."
 	noLogRate     = "Log rate limits are not supported, and are ignored."
 )
@@ -26,7 +26,7 @@ const (
 // codes, of which Cloud Foundry uses this one for what it doesn't support.
 func unsupported(text string) func(*call) (any, error) {
 	return func(*call) (any, error) {
-		if text == noSegments { // cf would say that the segment exists already, and succeed
+		if text == noSegments { // cf would say that the segment already exists, and succeed
 			return nil, &apiError{http.StatusBadRequest, 1004, "CF-BadRequest", text}
 		}
 		return nil, unprocessable("%s", text)

@@ -8,7 +8,7 @@
 #
 # What follows the role goes to `lattice install`; --help shows all there is.
 #
-#   LATTICE_BINARY      the program; else ./lattice beside this script, else the
+#   LATTICE_BINARY      the program; by default ./lattice beside this script, or else the
 #                       one that `make build` makes
 #   LATTICE_URL         or where to fetch it,
 #   LATTICE_SHA256      which must come with its checksum
@@ -26,7 +26,7 @@ cleanup() {
 
 # fetch downloads the program to $tmp/lattice.
 fetch() {
-	[ -n "${LATTICE_SHA256:-}" ] || fail "give LATTICE_SHA256 together with LATTICE_URL, so that nobody can slip in another program"
+	[ -n "${LATTICE_SHA256:-}" ] || fail "set LATTICE_SHA256 together with LATTICE_URL, so that the download can be verified"
 	tmp=$(mktemp -d)
 	say "fetching $LATTICE_URL"
 	if command -v curl >/dev/null; then
@@ -45,7 +45,7 @@ fetch() {
 	binary=$tmp/lattice
 }
 
-# find_binary sets $binary to the program that shall be installed.
+# find_binary sets $binary to the program to install.
 find_binary() {
 	here=$(cd "$(dirname "$0")" && pwd)
 	if [ -n "${LATTICE_URL:-}" ]; then
@@ -74,7 +74,7 @@ need_nft() {
 	fi
 }
 
-[ $# -gt 0 ] || fail "say what this machine shall be: brain, cell or up"
+[ $# -gt 0 ] || fail "specify this machine's role: brain, cell or up"
 [ "$(id -u)" -eq 0 ] || fail "installing a service needs root: use sudo"
 tmp=
 trap cleanup EXIT

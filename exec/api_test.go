@@ -431,7 +431,7 @@ func TestInvalidRequests(t *testing.T) {
 		"no request first": {websocket.MessageBinary, "\x00ls\n", "first frame"},
 		"no JSON":          {websocket.MessageBinary, "\x03{", "JSON"},
 		"unknown kind":     {websocket.MessageBinary, "\x03" + `{"kind":"dance"}`, "dance"},
-		"too long":         {websocket.MessageBinary, "\x03" + strings.Repeat(" ", app.MaxSessionRequestBytes+1), "the limit is"},
+		"too long":         {websocket.MessageBinary, "\x03" + strings.Repeat(" ", app.MaxSessionRequestBytes+1), "too large"},
 		"text":             {websocket.MessageText, "hello", "binary"},
 		"nothing":          {websocket.MessageBinary, "", "empty message"},
 		"much too long":    {websocket.MessageBinary, strings.Repeat("x", app.MaxReceivedFrame+2), ""},

@@ -1,6 +1,6 @@
 #!/bin/sh
 # Makes a small Debian box for vagrant-libvirt out of Debian's packages, for
-# `make vagrant-test`: box.sh FOLDER. Its kernel is Debian's for clouds, which
+# `make vagrant-test`: box.sh DIRECTORY. Its kernel is Debian's for clouds, which
 # qemu starts directly; without KVM, as not every machine has it.
 set -eu
 out=$1
@@ -17,7 +17,7 @@ echo 'vagrant ALL=(ALL) NOPASSWD: ALL' >"$tree/etc/sudoers.d/vagrant"
 echo box >"$tree/etc/hostname"
 echo '/dev/vda / ext4 defaults 0 1' >"$tree/etc/fstab"
 printf 'UseDNS no\n' >>"$tree/etc/ssh/sshd_config"
-# Each machine makes a key of its own: one that an emulated processor makes fast.
+# Each machine makes its own key: one that an emulated processor makes fast.
 rm -f "$tree"/etc/ssh/ssh_host_*
 cat >"$tree/etc/systemd/system/ssh-keys.service" <<'UNIT'
 [Unit]

@@ -1,7 +1,7 @@
 #!/bin/bash
 # What `make vagrant-test` does: `vagrant up` for a brain and a cell on real
 # virtual machines without KVM, the sample app, an upgrade, `vagrant destroy`.
-# test.sh FOLDER keeps the box there and all else for the time of the test.
+# test.sh DIRECTORY keeps the box there and all else for the time of the test.
 # It starts a libvirtd where none runs, and leaves nothing behind but the box.
 set -euo pipefail
 cd "$(dirname "$0")"

@@ -42,7 +42,7 @@ func (c *Client) WatchApps(ctx context.Context, fn func([]app.Status) error) err
 
 // WatchApp calls fn with the app's current state and again after changes.
 // Changes that happen while fn runs are combined into one call. It always
-// returns an error: that of ctx or fn, ErrNotFound after the app was
+// returns an error: the one from ctx or fn, ErrNotFound after the app was
 // removed, or ErrUnavailable.
 func (c *Client) WatchApp(ctx context.Context, name string, fn func(app.Status) error) error {
 	return c.stream(ctx, appPath(name)+"?watch=true", decodeLine(fn))

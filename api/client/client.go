@@ -58,7 +58,7 @@ type Config struct {
 // Client is a client of the brain's API. All methods can be called
 // concurrently.
 //
-// Errors match those of package app, including errors reported by the brain.
+// Errors match the errors in package app, including errors reported by the brain.
 // ErrUnavailable means that the brain didn't respond or the response was cut
 // off, so it is unknown whether the request took effect. Streams don't
 // reconnect automatically.

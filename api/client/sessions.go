@@ -78,10 +78,10 @@ type upgradeTransport struct {
 }
 
 // RoundTrip implements http.RoundTripper.
-func (a upgradeTransport) RoundTrip(r *http.Request) (*http.Response, error) {
-	resp, err := a.RoundTripper.RoundTrip(r)
+func (t upgradeTransport) RoundTrip(r *http.Request) (*http.Response, error) {
+	resp, err := t.RoundTripper.RoundTrip(r)
 	if err == nil && resp.StatusCode != http.StatusSwitchingProtocols {
-		a.onRefused(resp)
+		t.onRefused(resp)
 		return nil, fmt.Errorf("unexpected status %s", resp.Status)
 	}
 	return resp, err

@@ -40,7 +40,7 @@ func (c *Client) streamFrom(ctx context.Context, method, path string, body []byt
 	return c.streamWithHeader(ctx, method, path, body, func(http.Header) error { return nil }, fn)
 }
 
-// streamWithHeader is streamFrom, and first calls header with that of the response.
+// streamWithHeader is streamFrom, and first calls header with the response's header.
 func (c *Client) streamWithHeader(
 	ctx context.Context, method, path string, body []byte, header func(http.Header) error, fn func([]byte) error,
 ) error {
@@ -128,8 +128,8 @@ func (c *Client) limitIdle(r io.Reader, cancel context.CancelCauseFunc) *idleTim
 	return &idleTimeoutReader{r, timer, c.streamIdleTimeout}
 }
 
-func (g *idleTimeoutReader) Read(p []byte) (int, error) {
-	g.timer.Reset(g.timeout)
-	defer g.timer.Stop()
-	return g.r.Read(p)
+func (r *idleTimeoutReader) Read(p []byte) (int, error) {
+	r.timer.Reset(r.timeout)
+	defer r.timer.Stop()
+	return r.r.Read(p)
 }

@@ -44,13 +44,13 @@ func New(dir string) *Clients {
 var platformWord = regexp.MustCompile(`^[a-z0-9]{1,20}$`)
 
 // CLIDownload implements server.CLIDownloads.
-func (p *Clients) CLIDownload(goos, goarch string) (server.CLIDownload, error) {
+func (c *Clients) CLIDownload(goos, goarch string) (server.CLIDownload, error) {
 	if !platformWord.MatchString(goos) || !platformWord.MatchString(goarch) {
 		return server.CLIDownload{}, app.Invalid("%.40q is not a platform: use one like linux/amd64", goos+"/"+goarch)
 	}
 	path := "/proc/self/exe" // the running binary, even if its file was replaced
 	if goos != runtime.GOOS || goarch != runtime.GOARCH {
-		path = filepath.Join(p.dir, "lattice-"+goos+"-"+goarch)
+		path = filepath.Join(c.dir, "lattice-"+goos+"-"+goarch)
 		if goos == "windows" {
 			path += ".exe"
 		}
@@ -58,7 +58,7 @@ func (p *Clients) CLIDownload(goos, goarch string) (server.CLIDownload, error) {
 	f, err := os.Open(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return server.CLIDownload{}, fmt.Errorf("client for %s/%s %w: available are %s; to add it, put it into %s on the brain as %s",
-			goos, goarch, app.ErrNotFound, strings.Join(p.available(), ", "), p.dir, filepath.Base(path))
+			goos, goarch, app.ErrNotFound, strings.Join(c.available(), ", "), c.dir, filepath.Base(path))
 	}
 	if err != nil {
 		return server.CLIDownload{}, fmt.Errorf("open the client: %w", err)
@@ -66,7 +66,7 @@ func (p *Clients) CLIDownload(goos, goarch string) (server.CLIDownload, error) {
 	info, err := f.Stat()
 	if err == nil {
 		var sum string
-		if sum, err = p.sum(path, f, info); err == nil {
+		if sum, err = c.sum(path, f, info); err == nil {
 			return server.CLIDownload{File: f, Size: info.Size(), SHA256: sum}, nil
 		}
 	}
@@ -74,10 +74,10 @@ func (p *Clients) CLIDownload(goos, goarch string) (server.CLIDownload, error) {
 }
 
 // sum returns the SHA-256 of f and rewinds it.
-func (p *Clients) sum(path string, f *os.File, info fs.FileInfo) (string, error) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if s, ok := p.sums[path]; ok && s.modTime.Equal(info.ModTime()) && s.size == info.Size() {
+func (c *Clients) sum(path string, f *os.File, info fs.FileInfo) (string, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if s, ok := c.sums[path]; ok && s.modTime.Equal(info.ModTime()) && s.size == info.Size() {
 		return s.hex, nil
 	}
 	h := sha256.New()
@@ -88,14 +88,14 @@ func (p *Clients) sum(path string, f *os.File, info fs.FileInfo) (string, error)
 		return "", err
 	}
 	s := fileSum{info.ModTime(), info.Size(), hex.EncodeToString(h.Sum(nil))}
-	p.sums[path] = s
+	c.sums[path] = s
 	return s.hex, nil
 }
 
 // available returns the platforms that have a client.
-func (p *Clients) available() []string {
+func (c *Clients) available() []string {
 	all := []string{runtime.GOOS + "/" + runtime.GOARCH}
-	files, err := os.ReadDir(p.dir)
+	files, err := os.ReadDir(c.dir)
 	if err != nil {
 		return all // the directory is optional
 	}

@@ -10,7 +10,7 @@ import (
 )
 
 // audit emits an event for every successful change by a user. Changes that
-// emit an event of their own get the user's name through the request
+// emit their own event get the user's name through the request
 // context. All others are recorded here, including those on paths added
 // later.
 func (s *server) audit(c *gin.Context) {

@@ -27,9 +27,9 @@ func validateImage(ref string) error {
 	case lowerName(name) != name && isImageRef(lowerName(name)):
 		return app.Invalid("the image %.200q has upper-case letters in its name: use %.200q", ref, lowerName(name)+strings.TrimPrefix(ref, name))
 	case pinned && isImageRef(name):
-		return app.Invalid("the image %.200q has the invalid digest %.80q: use sha256: followed by 64 hex digits", ref, digest)
+		return app.Invalid("image %.200q has an invalid digest %.80q: use sha256: followed by 64 hex digits", ref, digest)
 	case len(ref) > reference.RepositoryNameTotalLengthMax:
-		return app.Invalid("the image name %.200q is too long: the limit is %d characters", ref, reference.RepositoryNameTotalLengthMax)
+		return app.Invalid("image name %.200q is too long (maximum %d characters)", ref, reference.RepositoryNameTotalLengthMax)
 	}
 	return app.Invalid(
 		"invalid image name %.200q: use NAME, NAME:TAG or HOST[:PORT]/NAME[:TAG], such as nginx:1.27 or registry.example.com:5000/team/app", ref)

@@ -104,7 +104,7 @@ func readTurnOf(c *gin.Context) *readTurn {
 	return t
 }
 
-// take waits for a turn. The error is that of ctx.
+// take waits for a turn. It only fails if ctx ends.
 func (t *readTurn) take(ctx context.Context) (err error) {
 	if t != nil && t.release == nil {
 		t.release, err = t.slots.Acquire(ctx, t.user)
@@ -120,7 +120,7 @@ func (t *readTurn) end() {
 	}
 }
 
-// waitForSlot takes one of a user's slots as soon as one is free. The error is that of ctx.
+// waitForSlot takes one of a user's slots as soon as one is free. It only fails if ctx ends.
 func waitForSlot(ctx context.Context, slots *ratelimit.Slots[string], who Caller) (release func(), err error) {
 	if !who.isLimited() {
 		return func() {}, nil

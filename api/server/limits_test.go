@@ -55,7 +55,7 @@ func TestExpensiveRequestsWaitForTheirUser(t *testing.T) {
 					go tt.request(s, c, work)
 				}
 				if synctest.Wait(); begun.Load() != want {
-					t.Errorf("%s: after those of %s, %d have begun, want %d", name, who.Name, begun.Load(), want)
+					t.Errorf("%s: after the requests of %s, %d have begun, want %d", name, who.Name, begun.Load(), want)
 				}
 			}
 			send(Caller{Name: "ann", Role: RoleEditor}, tt.limit)

@@ -36,13 +36,13 @@ type backend interface {
 // cells is Cells with a name that its method doesn't have.
 type cells interface{ Cells }
 
-func (a schedulerBackend) Subscribe(keys ...changes.Key) *changes.Feed { return a.s.Subscribe(keys...) }
-func (a schedulerBackend) StatusesOf(names []string) ([]app.Status, []string) {
-	return a.s.StatusesOf(names)
+func (b schedulerBackend) Subscribe(keys ...changes.Key) *changes.Feed { return b.s.Subscribe(keys...) }
+func (b schedulerBackend) StatusesOf(names []string) ([]app.Status, []string) {
+	return b.s.StatusesOf(names)
 }
-func (a schedulerBackend) Statuses() []app.Status                       { return a.s.Statuses() }
-func (a schedulerBackend) Cells() []app.Cell                            { return a.s.Cells() }
-func (a schedulerBackend) InstanceCounts() map[string]app.InstanceCount { return a.s.InstanceCounts() }
+func (b schedulerBackend) Statuses() []app.Status                       { return b.s.Statuses() }
+func (b schedulerBackend) Cells() []app.Cell                            { return b.s.Cells() }
+func (b schedulerBackend) InstanceCounts() map[string]app.InstanceCount { return b.s.InstanceCounts() }
 
 // largeCluster returns a scheduler with running instances of many apps, and the last report
 // of each cell.

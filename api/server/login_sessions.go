@@ -53,8 +53,8 @@ func newLoginSessions() *loginSessions {
 }
 
 // create starts a session and returns the value of its cookie. The session
-// ends with the context in.
-func (ss *loginSessions) create(who Caller, in context.Context) (secret string, ends time.Time) {
+// ends when parent does.
+func (ss *loginSessions) create(who Caller, parent context.Context) (secret string, ends time.Time) {
 	ss.mu.Lock()
 	defer ss.mu.Unlock()
 	now := ss.now()
@@ -62,7 +62,7 @@ func (ss *loginSessions) create(who Caller, in context.Context) (secret string, 
 	secret = rand.Text() + rand.Text()
 	key := sha256.Sum256([]byte(secret))
 	s := &loginSession{caller: who, lastUsed: now, expiresAt: now.Add(sessionTTL)}
-	s.ctx, s.cancel = context.WithCancelCause(in)
+	s.ctx, s.cancel = context.WithCancelCause(parent)
 	s.timer = time.AfterFunc(sessionTTL, func() { ss.close(key, errSessionExpired) })
 	ss.open[key] = s
 	return secret, s.expiresAt

@@ -22,7 +22,7 @@ import (
 // path that is added without a thought of who may use it can't slip through.
 func TestEveryPathChecksRole(t *testing.T) {
 	const user, join = "token of a user", "token to join"
-	s := New(Config{ // without backends: whoever gets past the check panics
+	s := New(Config{ // without backends: a request that gets past the check panics
 		Auth: tokens{user: RoleAdmin, join: RoleJoin}, Users: viewers{},
 		Log: slog.New(slog.DiscardHandler), Done: context.Background(),
 	}).(*server)
@@ -81,9 +81,9 @@ func TestEveryPathChecksRole(t *testing.T) {
 
 const viewerToken = "token of a viewer"
 
-// viewers are Users of whom each with the right token is a viewer.
 type noUsers = Users
 
+// viewers implements Users. Everybody with the right token is a viewer.
 type viewers struct{ noUsers }
 
 func (viewers) UserByToken(token string) (Caller, error) {
@@ -181,12 +181,12 @@ func TestValidImage(t *testing.T) {
 		"http://reg:5000/x":       `starts with http://: use "reg:5000/x"`,
 		"docker://nginx":          `use "nginx"`,
 		"ng inx":                  "contains a space",
-		"nginx@sha256:12":         `has the invalid digest "sha256:12"`,
+		"nginx@sha256:12":         `has an invalid digest "sha256:12"`,
 		"nginx:":                  "invalid image name",
 		"nginx:a:b":               "invalid image name",
 		"/nginx":                  "invalid image name",
 		digest[8:]:                "invalid image name",
-		strings.Repeat("a", 300):  "limit is 255 characters",
+		strings.Repeat("a", 300):  "maximum 255 characters",
 	} {
 		got := ""
 		if err := validateImage(ref); err != nil {

@@ -50,7 +50,7 @@ func (s *server) setSecret(c *gin.Context) {
 	case r.Content == nil:
 		err = app.Invalid(`missing field "content": send it in base64`)
 	case len(r.Content) > app.MaxSecretBytes:
-		err = app.Invalid("the secret %s has %d bytes: the limit is %d", c.Param("name"), len(r.Content), app.MaxSecretBytes)
+		err = app.Invalid("secret %s is too large: %d bytes (maximum %d)", c.Param("name"), len(r.Content), app.MaxSecretBytes)
 	}
 	dryRun, flagErr := boolQuery(c, "dry_run")
 	var change api.SecretChange

@@ -66,7 +66,7 @@ type Config struct {
 	Registry http.Handler
 
 	// Done ends all streams, which otherwise last until their clients
-	// disconnect. http.Server.Shutdown waits for those of users, so cancel Done in
+	// disconnect. http.Server.Shutdown waits for users' streams, so cancel Done in
 	// a function registered with RegisterOnShutdown.
 	Done context.Context
 

@@ -20,14 +20,14 @@ import (
 // port forwarding. All methods can be called concurrently.
 type ExecSessions interface {
 	// FindInstance returns the container of an instance, or of any running
-	// instance for app.NoIndex; FindTask returns that of a task. They return
+	// instance for app.NoIndex; FindTask returns a task's container. They return
 	// ErrConflict if it isn't running.
 	FindInstance(app string, index int) (app.Instance, error)
 	FindTask(name string) (app.Instance, error)
 
 	// Open opens a session and returns the connection to its cell. The
-	// session ends with the context in, and Receive then returns its cause.
-	Open(ctx, in context.Context, o app.SessionSpec) (app.SessionConn, error)
+	// session ends when parent does, and Receive then returns its cause.
+	Open(ctx, parent context.Context, o app.SessionSpec) (app.SessionConn, error)
 
 	// Pending returns the sessions that wait for the cell to connect.
 	// PendingChanged returns a channel that is closed at the next change, or
@@ -37,9 +37,9 @@ type ExecSessions interface {
 
 	// CheckPending returns ErrNotFound unless the session waits for the
 	// cell. Connect hands the cell's connection to the session and returns
-	// when the session or the context in ends.
+	// when the session or parent ends.
 	CheckPending(cell, id string) error
-	Connect(in context.Context, cell, id string, l app.SessionConn) error
+	Connect(parent context.Context, cell, id string, l app.SessionConn) error
 }
 
 // sessionRequestTimeout is how long a client may take to send its

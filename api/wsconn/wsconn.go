@@ -48,16 +48,16 @@ func New(conn *websocket.Conn, silence time.Duration) *Conn {
 
 // heartbeat keeps the connection alive. If sending fails, the connection is
 // closed, so that a side that only waits notices that its peer is gone.
-func (l *Conn) heartbeat() {
-	if l.Send(app.ChanControl, nil) == nil && !l.closed.Load() {
-		l.heartbeatTimer.Reset(heartbeatInterval)
+func (c *Conn) heartbeat() {
+	if c.Send(app.ChanControl, nil) == nil && !c.closed.Load() {
+		c.heartbeatTimer.Reset(heartbeatInterval)
 	}
 }
 
 // Receive implements app.SessionConn.
-func (l *Conn) Receive() (app.Channel, []byte, error) {
+func (c *Conn) Receive() (app.Channel, []byte, error) {
 	for {
-		b, err := l.readMessage()
+		b, err := c.readMessage()
 		if err != nil {
 			return 0, nil, err
 		}
@@ -68,12 +68,12 @@ func (l *Conn) Receive() (app.Channel, []byte, error) {
 }
 
 // readMessage reads the next message into buf, which grows as needed.
-func (l *Conn) readMessage() ([]byte, error) {
-	if l.idleTimeout > 0 {
-		l.idleTimer.Reset(l.idleTimeout)
-		defer l.idleTimer.Stop()
+func (c *Conn) readMessage() ([]byte, error) {
+	if c.idleTimeout > 0 {
+		c.idleTimer.Reset(c.idleTimeout)
+		defer c.idleTimer.Stop()
 	}
-	kind, r, err := l.conn.Reader(context.Background())
+	kind, r, err := c.conn.Reader(context.Background())
 	if err != nil {
 		return nil, err
 	}
@@ -82,48 +82,48 @@ func (l *Conn) readMessage() ([]byte, error) {
 	}
 	n := 0
 	for {
-		m, err := r.Read(l.buf[n:])
+		m, err := r.Read(c.buf[n:])
 		n += m
 		switch {
 		case err == io.EOF && n == 0:
 			return nil, errors.New("empty message: frames start with a channel")
 		case err == io.EOF:
-			return l.buf[:n], nil
+			return c.buf[:n], nil
 		case err != nil:
 			return nil, err
-		case n == len(l.buf):
-			l.buf = append(l.buf, make([]byte, len(l.buf))...) // limited by the connection's read limit
+		case n == len(c.buf):
+			c.buf = append(c.buf, make([]byte, len(c.buf))...) // limited by the connection's read limit
 		}
 	}
 }
 
 // Send implements app.SessionConn.
-func (l *Conn) Send(ch app.Channel, data []byte) error {
-	l.sendMu.Lock()
-	defer l.sendMu.Unlock()
-	l.out = append(append(l.out[:0], byte(ch)), data...)
-	return l.conn.Write(context.Background(), websocket.MessageBinary, l.out)
+func (c *Conn) Send(ch app.Channel, data []byte) error {
+	c.sendMu.Lock()
+	defer c.sendMu.Unlock()
+	c.out = append(append(c.out[:0], byte(ch)), data...)
+	return c.conn.Write(context.Background(), websocket.MessageBinary, c.out)
 }
 
 // Close implements app.SessionConn.
-func (l *Conn) Close() error {
-	l.stopTimers()
-	if err := l.conn.Close(websocket.StatusNormalClosure, ""); err != nil {
+func (c *Conn) Close() error {
+	c.stopTimers()
+	if err := c.conn.Close(websocket.StatusNormalClosure, ""); err != nil {
 		return fmt.Errorf("close session connection: %w", err)
 	}
 	return nil
 }
 
 // Abort implements app.SessionConn.
-func (l *Conn) Abort() {
-	l.stopTimers()
-	go func() { _ = l.conn.CloseNow() }() // may wait for a pending write
+func (c *Conn) Abort() {
+	c.stopTimers()
+	go func() { _ = c.conn.CloseNow() }() // may wait for a pending write
 }
 
-func (l *Conn) stopTimers() {
-	l.closed.Store(true)
-	l.heartbeatTimer.Stop()
-	l.idleTimer.Stop()
+func (c *Conn) stopTimers() {
+	c.closed.Store(true)
+	c.heartbeatTimer.Stop()
+	c.idleTimer.Stop()
 }
 
 // Accept upgrades a request to a WebSocket. If it fails, it has

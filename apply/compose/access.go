@@ -48,7 +48,7 @@ func networkOptionAdvice(name, value string) string {
 	on, _ := strconv.ParseBool(value)
 	switch {
 	case name == "enable_icc" && !on:
-		return "services in a network reach each other: give each a network of its own"
+		return "services in a network reach each other: give each its own network"
 	case name == "enable_ip_masquerade" && !on:
 		return "use internal: true"
 	case name == "host_binding_ipv4" && value != "0.0.0.0":

@@ -35,14 +35,14 @@ type File struct {
 
 // A Project is the result of converting Compose files.
 type Project struct {
-	Name  string          // set in the file, else the folder's; valid as a set of apps
+	Name  string          // set in the file, or else the directory's name; valid as a set of apps
 	Specs []manifest.Spec // in order of their dependencies
 
 	Secrets []Secret // that services use, except external ones
 
 	LogDrains []app.LogDrain // with names in the project
 
-	// LocalFiles are the files that were read, or will be, besides those of Spec.LocalFiles.
+	// LocalFiles are the files that were read, or will be, in addition to Spec.LocalFiles.
 	LocalFiles []manifest.LocalFile
 
 	// Unsupported lists what apps can't do and need, Notes what Lattice does differently;
@@ -53,7 +53,7 @@ type Project struct {
 	Warnings []string // about variables without a value
 
 	// ExternalVolumes are the shared volumes of Specs that may belong to another project, with their
-	// names in Docker: there, those of a project are called PROJECT_NAME.
+	// names in Docker: there, a project's volumes are called PROJECT_NAME.
 	ExternalVolumes map[string]string
 
 	notes, unsupported []message
@@ -161,7 +161,7 @@ type projectLoader struct {
 	loaded      loadedFiles
 }
 
-func (r *projectLoader) load(ctx context.Context, details types.ConfigDetails, name string) (*types.Project, error) {
+func (l *projectLoader) load(ctx context.Context, details types.ConfigDetails, name string) (*types.Project, error) {
 	log := logrus.StandardLogger() // the loader also logs the errors it returns
 	before := log.Out
 	log.SetOutput(io.Discard)
@@ -169,24 +169,24 @@ func (r *projectLoader) load(ctx context.Context, details types.ConfigDetails, n
 	return loader.LoadWithContext(ctx, details, func(o *loader.Options) {
 		o.SetProjectName(name, false)
 		o.Interpolate = &interpolation.Options{
-			Substitute: r.substitute, LookupValue: details.LookupEnv,
-			TypeCastMapping: r.loaded.watch(r.withShortSyntax(o.Interpolate.TypeCastMapping)),
+			Substitute: l.substitute, LookupValue: details.LookupEnv,
+			TypeCastMapping: l.loaded.watch(l.withShortSyntax(o.Interpolate.TypeCastMapping)),
 		}
 		o.SkipResolveEnvironment = true // see resolveEnvironment
 		if profiles := details.Environment["COMPOSE_PROFILES"]; profiles != "" {
 			o.Profiles = strings.Split(profiles, ",")
 		}
-	}, loader.WithSupportedAttributes(supported(), func(list []loader.UnsupportedAttribute) { r.unsupported = list }))
+	}, loader.WithSupportedAttributes(supported(), func(list []loader.UnsupportedAttribute) { l.unsupported = list }))
 }
 
 var variableName = regexp.MustCompile(`[A-Za-z_][A-Za-z0-9_]*`)
 
 // substitute expands variables and records unset ones.
-func (r *projectLoader) substitute(text string, lookup template.Mapping) (string, error) {
+func (l *projectLoader) substitute(text string, lookup template.Mapping) (string, error) {
 	note := func(part string, lookup template.Mapping, c *template.Config) (string, error) {
 		value, applied, err := template.DefaultReplacementAppliedFunc(part, lookup, c)
 		if !applied && err == nil {
-			r.unsetVars[variableName.FindString(part)] = true
+			l.unsetVars[variableName.FindString(part)] = true
 		}
 		return value, err
 	}
@@ -194,8 +194,8 @@ func (r *projectLoader) substitute(text string, lookup template.Mapping) (string
 }
 
 // addNotes reports unsupported attributes, unset variables and unused services.
-func (r *projectLoader) addNotes(out *Project, p *types.Project) {
-	for _, f := range r.unsupported {
+func (l *projectLoader) addNotes(out *Project, p *types.Project) {
+	for _, f := range l.unsupported {
 		service := serviceOf(f)
 		if _, used := p.Services[service]; service != "" && !used {
 			continue // reported below as an unused service
@@ -207,7 +207,7 @@ func (r *projectLoader) addNotes(out *Project, p *types.Project) {
 			out.notes = append(out.notes, message{service, nameOf(f) + ": " + note})
 		}
 	}
-	for _, name := range slices.Sorted(maps.Keys(r.unsetVars)) {
+	for _, name := range slices.Sorted(maps.Keys(l.unsetVars)) {
 		out.Warnings = append(out.Warnings, fmt.Sprintf("The %q variable is not set. Defaulting to a blank string.", name))
 	}
 	for _, name := range slices.Sorted(maps.Keys(p.DisabledServices)) {

@@ -18,7 +18,7 @@ import (
 )
 
 // ReadEnvFile reads a file of environment variables as Compose does for env_file. Values may be
-// quoted, and contain variables: these have the value that the lines above give them, else that of
+// quoted, and contain variables: these take their values from earlier lines, or else from
 // lookup. A name without a value gets it from lookup, or is left out. Errors never contain values.
 func ReadEnvFile(path string, lookup func(string) (string, bool)) (map[string]string, error) {
 	return readEnvFile(path, "", lookup)
@@ -83,8 +83,8 @@ func parseRawEnvFile(r io.Reader, path string, vars map[string]string, lookup fu
 	return lines.Err()
 }
 
-// resolveEnvironment adds the variables of env_file to those of environment, which win, and looks
-// up those without a value in vars.
+// resolveEnvironment merges env_file into environment, which takes precedence, and looks
+// up variables without a value in vars.
 func resolveEnvironment(s *types.ServiceConfig, vars types.Mapping) error {
 	s.Environment = s.Environment.Resolve(vars.Resolve)
 	all := types.Mapping{}

@@ -48,7 +48,7 @@ func ownerAndMode(ref types.FileReferenceConfig) (user, mode string) {
 	return user, fmt.Sprintf("%04o", int64(*ref.Mode)&0o777)
 }
 
-// bind adds a file or folder of this machine to the app.
+// bind adds a local file or directory to the app.
 func (c converter) bind(a *app.App, v types.ServiceVolumeConfig) {
 	info, err := os.Stat(v.Source)
 	f := app.ConfigFile{Path: path.Clean(v.Target), Source: v.Source, Writable: !v.ReadOnly}
@@ -58,7 +58,7 @@ func (c converter) bind(a *app.App, v types.ServiceVolumeConfig) {
 		return
 	case strings.HasPrefix(v.Source, "/dev/") && strings.HasPrefix(v.Target, "/dev/"):
 		if v.Source == "/dev/shm" {
-			c.addNote("volumes %s: left out, because each instance has shared memory of its own", v.Source)
+			c.addNote("volumes %s: left out, because each instance has its own shared memory", v.Source)
 			return
 		}
 		access := ""
@@ -84,7 +84,7 @@ func (c converter) bind(a *app.App, v types.ServiceVolumeConfig) {
 			c.addNote("volumes %s: there is no such file, so the service gets an empty directory, as with Docker", v.Source)
 		}
 		a.Volumes = append(a.Volumes, app.Volume{
-			Source: c.folderVolume(v.Source), Path: path.Clean(v.Target), ReadOnly: v.ReadOnly, Shared: true, Folder: v.Source,
+			Source: c.dirVolume(v.Source), Path: path.Clean(v.Target), ReadOnly: v.ReadOnly, Shared: true, Folder: v.Source,
 		})
 		return
 	}
@@ -96,7 +96,7 @@ func (c converter) bind(a *app.App, v types.ServiceVolumeConfig) {
 	a.ConfigFiles = append(a.ConfigFiles, f)
 }
 
-// isWritten reports whether a service can write to a folder of this machine.
+// isWritten reports whether a service can write to a local directory.
 func (c converter) isWritten(source string) bool {
 	for _, s := range c.project.Services {
 		if slices.ContainsFunc(s.Volumes, func(v types.ServiceVolumeConfig) bool { return v.Source == source && !v.ReadOnly }) {
@@ -106,10 +106,10 @@ func (c converter) isWritten(source string) bool {
 	return false
 }
 
-// folderVolume returns the name of the volume for a folder of this machine: that of the folder, or
+// dirVolume returns the name of the volume for a local directory: the directory's name, or
 // db_data for ./db/data. If another volume of the project has that name, a part of a digest follows.
-func (c converter) folderVolume(source string) string {
-	name := FolderVolumeName(c.project.WorkingDir, source)
+func (c converter) dirVolume(source string) string {
+	name := DirVolumeName(c.project.WorkingDir, source)
 	taken := name == ""
 	for declared := range c.project.Volumes {
 		taken = taken || volumeName(declared) == name
@@ -121,23 +121,23 @@ func (c converter) folderVolume(source string) string {
 	return name
 }
 
-// FolderVolumeName returns the name of the volume for a folder: db_data for DIR/db/data, and the last
-// part of the path for folders outside of dir. It is "" if no character of it is valid in a name.
-func FolderVolumeName(dir, folder string) string {
-	if rel, err := filepath.Rel(dir, folder); err == nil && filepath.IsLocal(rel) && rel != "." {
+// DirVolumeName returns the name of the volume for a directory: db_data for DIR/db/data, and the last
+// part of the path for directories outside of dir. It is "" if no character of it is valid in a name.
+func DirVolumeName(dir, source string) string {
+	if rel, err := filepath.Rel(dir, source); err == nil && filepath.IsLocal(rel) && rel != "." {
 		return volumeName(strings.ReplaceAll(rel, string(filepath.Separator), "_"))
 	}
-	return volumeName(filepath.Base(folder))
+	return volumeName(filepath.Base(source))
 }
 
-// isTimeZone reports whether a path is that of the machine's time zone, or of all time zones.
+// isTimeZone reports whether a path is the machine's time zone file or its time zone database.
 func isTimeZone(source string) bool {
 	return source == "/etc/localtime" || source == "/etc/timezone" ||
 		source == "/usr/share/zoneinfo" || strings.HasPrefix(source, "/usr/share/zoneinfo/")
 }
 
 // isHostPath reports whether the source of a volume means a place on the machine where the container
-// runs. All others are relative to the project or the user's home folder, or in the project.
+// runs. All others are relative to the project or the user's home directory, or in the project.
 func (c converter) isHostPath(source string) bool {
 	rel, err := filepath.Rel(c.project.WorkingDir, source)
 	inside := err == nil && rel != ".." && !strings.HasPrefix(rel, ".."+string(filepath.Separator))
@@ -146,8 +146,8 @@ func (c converter) isHostPath(source string) bool {
 
 // recordSource remembers the sources of volumes that are written as absolute paths: the loader makes
 // all of them absolute.
-func (r *projectLoader) recordSource(volume string) {
+func (l *projectLoader) recordSource(volume string) {
 	if source, _, _ := strings.Cut(volume, ":"); strings.HasPrefix(source, "/") {
-		r.absolute[path.Clean(source)] = true
+		l.absolute[path.Clean(source)] = true
 	}
 }

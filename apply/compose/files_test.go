@@ -98,8 +98,8 @@ func TestFilesOfThisMachine(t *testing.T) {
 	}
 }
 
-// A folder that one service writes to is a volume for all.
-func TestSharedFolder(t *testing.T) {
+// A directory that one service writes to is a volume for all.
+func TestSharedDirectory(t *testing.T) {
 	p, err := load(t, "services:\n  php: {image: x, volumes: ['./src:/var/www']}\n  nginx: {image: x, volumes: ['./src:/var/www:ro']}", nil)
 	if err != nil {
 		t.Fatal(err)

@@ -90,7 +90,7 @@ func appendNew(list []string, more ...string) []string {
 	return list
 }
 
-// uses records a file that is needed besides those of Spec.LocalFiles.
+// uses records a file that is needed in addition to Spec.LocalFiles.
 func (p *Project) uses(path, use string) {
 	if path != "" {
 		p.LocalFiles = append(p.LocalFiles, manifest.LocalFile{Path: path, Use: use})

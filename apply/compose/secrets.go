@@ -34,7 +34,7 @@ func (s Secret) Read() ([]byte, error) {
 		}
 		return os.ReadFile(s.file)
 	case s.value == nil:
-		return nil, app.Invalid("the variable %s is not set", s.variable)
+		return nil, app.Invalid("variable %s is not set", s.variable)
 	}
 	return []byte(*s.value), nil
 }

@@ -250,8 +250,8 @@ func (c converter) build(s *manifest.Spec, a *app.App) {
 	}}
 }
 
-// builder returns the service that builds the image of this one, or "". Several can use the same image, whose
-// name is then that of the first that builds it.
+// builder returns the service that builds the image of this one, or "". Several can use the same image, which
+// is then named after the first service that builds it.
 func (c converter) builder() string {
 	for _, name := range slices.Sorted(maps.Keys(c.project.Services)) {
 		if s := c.project.Services[name]; s.Build != nil && s.Image != "" && s.Image == c.service.Image {
@@ -327,7 +327,7 @@ func appendUnique(ports []int, port int) []int {
 	return append(ports, port)
 }
 
-// healthCheck sets the app's checks. The one of the file, else of the image, decides whether an
+// healthCheck sets the app's checks. The file's check, or else the image's, decides whether an
 // instance gets requests. What restarts an instance is that its first port doesn't accept
 // connections, or that its process ends.
 func (c converter) healthCheck(a *app.App) {

@@ -13,16 +13,16 @@ import (
 
 // withShortSyntax returns casts with more of them, which rewrite what the loader would otherwise
 // take for something else, without an error.
-func (r *projectLoader) withShortSyntax(casts map[tree.Path]interpolation.Cast) map[tree.Path]interpolation.Cast {
+func (l *projectLoader) withShortSyntax(casts map[tree.Path]interpolation.Cast) map[tree.Path]interpolation.Cast {
 	casts = maps.Clone(casts)
 	casts["services.*.command"] = shellCommand
 	casts["services.*.entrypoint"] = shellCommand
 	casts["services.*.volumes.[]"] = func(text string) (any, error) {
-		r.recordSource(text)
+		l.recordSource(text)
 		return shortVolume(text)
 	}
 	casts["services.*.volumes.[].source"] = func(text string) (any, error) {
-		r.recordSource(text)
+		l.recordSource(text)
 		return text, nil
 	}
 	return casts

@@ -34,7 +34,7 @@ func (c converter) volumes(a *app.App) {
 			addTmpfs(a, v.Target, options)
 		case v.Type != types.VolumeTypeVolume:
 			c.addUnsupported("volumes %s: volumes of type %s are not supported", v.Target, v.Type)
-		case v.Source == "": // often to keep a folder of the image that a volume around it would hide
+		case v.Source == "": // often to keep a directory of the image that a volume around it would hide
 			at := path.Clean(v.Target)
 			a.Volumes = append(a.Volumes, app.Volume{Source: app.PathVolume(at), Path: at, ReadOnly: v.ReadOnly})
 		default:
@@ -82,7 +82,7 @@ func (c converter) serviceCalled(name string) (types.ServiceConfig, bool) {
 	return types.ServiceConfig{}, false
 }
 
-// localBind returns a named volume that stands for a folder of the machine as that folder.
+// localBind returns a named volume that stands for a host directory as that directory.
 func (c converter) localBind(v types.ServiceVolumeConfig) types.ServiceVolumeConfig {
 	o := c.project.Volumes[v.Source].DriverOpts
 	if v.Type != types.VolumeTypeVolume || !slices.Contains(strings.Split(o["o"], ","), "bind") || !path.IsAbs(o["device"]) {

@@ -36,7 +36,7 @@ func (s Spec) LocalFiles() (all []LocalFile) {
 	return all
 }
 
-// Outside returns those of the files that exist and are outside of dir, either by their path or because of
+// Outside returns the files that exist and are outside of dir, either by their path or because of
 // symbolic links. Each is returned once for each use, with an absolute path.
 //
 // It doesn't look into directories: the links in those are uploaded as links, without what they point to.

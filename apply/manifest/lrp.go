@@ -108,7 +108,7 @@ func ParseLRP(data []byte) (Spec, []string, error) {
 	return Spec{App: a.WithDefaults(), HasInstances: true}, unused, err
 }
 
-// applyRoutes sets the routes of a and returns the fields without a meaning.
+// applyRoutes sets the routes of a and returns the unsupported fields.
 func (l lrp) applyRoutes(a *app.App) (unused []string, err error) {
 	if len(l.Setup) > 0 && string(l.Setup) != "null" {
 		unused = append(unused, "setup: the image must contain everything it needs")

@@ -23,7 +23,7 @@ type Spec struct {
 	// the environment of the user who applies the file.
 	UnsetEnv []string
 
-	HasInstances bool   // the file sets the number of instances; else it must not change
+	HasInstances bool   // the file sets the number of instances; otherwise it must not change
 	Build        *Build // how to build the image; nil: it exists
 	DependsOn    []Dependency
 
@@ -34,10 +34,10 @@ type Spec struct {
 // A Dependency is an app of the same files that comes first.
 type Dependency struct {
 	App     string
-	Started bool // it's enough that it has started; else it must be healthy
+	Started bool // it's enough that it has started; otherwise it must be healthy
 }
 
-// A Build describes how to build the image App.Image from the folder Dir.
+// A Build describes how to build the image App.Image from the directory Dir.
 type Build struct {
 	Dir string
 	app.Build

@@ -27,7 +27,7 @@ type receptorTask struct {
 	Egress     egressRules                `json:"egress_rules"`
 }
 
-// ignoredFields are the fields of a TaskCreateRequest without a meaning here.
+// ignoredFields are the unsupported fields of a TaskCreateRequest.
 var ignoredFields = []string{"annotation", "domain", "log_guid", "log_source", "metrics_guid"}
 
 // ParseReceptorTask converts a TaskCreateRequest to a task. It returns the fields that have no

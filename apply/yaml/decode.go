@@ -85,7 +85,7 @@ type size struct {
 func expandedSize(n *Node, anchors map[*Node]size) size {
 	if n.Kind == yaml.AliasNode {
 		s, known := anchors[n.Alias]
-		if !known { // it's inside of its own anchor, and so infinite
+		if !known { // it's inside its own anchor, and so infinite
 			s.nodes = maxNodes + 1
 		}
 		return size{s.nodes, s.bytes, s.bytes}

@@ -16,20 +16,20 @@ import (
 
 // RegistryCaller returns who has sent a request to the registry. Cells authenticate with their
 // certificate, users and builds with their token as the password and any user name. task finds a build by its name.
-func (u Directory) RegistryCaller(r *http.Request, task func(name string) (app.Task, error)) (registry.Caller, error) {
+func (d Directory) RegistryCaller(r *http.Request, task func(name string) (app.Task, error)) (registry.Caller, error) {
 	_, token, ok := r.BasicAuth()
 	if !ok {
 		token = strings.TrimPrefix(r.Header.Get("Authorization"), "Bearer ")
 	}
 	switch {
 	case r.Header.Get(app.BuildHeader) != "": // first, because it comes with the certificate of the build's cell
-		t, err := u.buildByToken(token, task)
+		t, err := d.buildByToken(token, task)
 		if err != nil {
 			return registry.Caller{}, err
 		}
 		return registry.Caller{Name: t.Name, Rights: app.Rights{Restricted: t.Restricted, Projects: t.Build.Projects}, Build: t.Build}, nil
 	case r.TLS != nil && len(r.TLS.VerifiedChains) > 0:
-		id, in, err := u.secrets.Cell(r.TLS.VerifiedChains[0][0])
+		id, in, err := d.secrets.Cell(r.TLS.VerifiedChains[0][0])
 		if err == nil {
 			err = context.Cause(in)
 		}
@@ -37,10 +37,10 @@ func (u Directory) RegistryCaller(r *http.Request, task func(name string) (app.T
 	case token == "":
 		return registry.Caller{}, app.Unauthorized("log in with any user name and your token as the password")
 	}
-	role, err := u.Role(token)
+	role, err := d.Role(token)
 	who := server.Caller{Name: AdminName, Role: role}
 	if err != nil {
-		who, err = u.UserByToken(token)
+		who, err = d.UserByToken(token)
 	}
 	if err == nil && who.Role == server.RoleJoin {
 		err = app.Unauthorized("this token has no access to the registry")
@@ -50,21 +50,21 @@ func (u Directory) RegistryCaller(r *http.Request, task func(name string) (app.T
 
 // BuildToken returns a token with which one attempt of a build can use the
 // registry. It is valid until the build ends.
-func (u Directory) BuildToken(t app.Task) string {
+func (d Directory) BuildToken(t app.Task) string {
 	attempt := ""
 	if last := t.CurrentAttempt(); last != nil {
 		attempt = last.ID
 	}
-	mac := hmac.New(sha256.New, []byte("lattice build "+string(u.secrets.Admin())))
+	mac := hmac.New(sha256.New, []byte("lattice build "+string(d.secrets.Admin())))
 	fmt.Fprintf(mac, "%s %s", t.Name, attempt)
 	return t.Name + "." + base64.RawURLEncoding.EncodeToString(mac.Sum(nil))
 }
 
 // buildByToken returns the running build that a token belongs to.
-func (u Directory) buildByToken(token string, task func(name string) (app.Task, error)) (app.Task, error) {
+func (d Directory) buildByToken(token string, task func(name string) (app.Task, error)) (app.Task, error) {
 	name := token[:max(0, strings.LastIndexByte(token, '.'))]
 	t, err := task(name)
-	if err != nil || t.Build == nil || t.State == app.Completed || !hmac.Equal([]byte(token), []byte(u.BuildToken(t))) {
+	if err != nil || t.Build == nil || t.State == app.Completed || !hmac.Equal([]byte(token), []byte(d.BuildToken(t))) {
 		return t, app.Unauthorized("this is not the token of a running build")
 	}
 	return t, nil

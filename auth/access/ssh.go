@@ -8,34 +8,34 @@ import (
 )
 
 // SSHUserByToken authenticates a user by token. Viewers are refused.
-func (u Directory) SSHUserByToken(token string) (sshd.User, error) {
-	if role, err := u.secrets.Role(token); err == nil && role == auth.RoleAdmin {
-		return u.SSHUserByName(AdminName)
+func (d Directory) SSHUserByToken(token string) (sshd.User, error) {
+	if role, err := d.secrets.Role(token); err == nil && role == auth.RoleAdmin {
+		return d.SSHUserByName(AdminName)
 	}
-	user, err := u.users.ByToken(token)
+	user, err := d.users.ByToken(token)
 	if err != nil {
 		return sshd.User{}, err
 	}
-	g, err := u.SSHUserByName(user.Name)
-	g.CheckAccess = func() error { return u.checkSSHAccess(user.Name, user) }
+	g, err := d.SSHUserByName(user.Name)
+	g.CheckAccess = func() error { return d.checkSSHAccess(user.Name, user) }
 	return g, err
 }
 
 // SSHUserByName returns the owner of an SSH key. Viewers are refused. Keys
 // added with the admin token belong to AdminName.
-func (u Directory) SSHUserByName(name string) (sshd.User, error) {
+func (d Directory) SSHUserByName(name string) (sshd.User, error) {
 	if name == AdminName {
 		return sshd.User{Name: name, CheckAccess: func() error { return nil }}, nil
 	}
-	user, _ := u.users.Find(name)
-	g := sshd.User{Name: name, CheckAccess: func() error { return u.checkSSHAccess(name, user) }}
+	user, _ := d.users.Find(name)
+	g := sshd.User{Name: name, CheckAccess: func() error { return d.checkSSHAccess(name, user) }}
 	return g, g.CheckAccess()
 }
 
 // checkSSHAccess returns an error if the user, who logged in as seen, is a
 // viewer, was removed since, or got other rights or credentials.
-func (u Directory) checkSSHAccess(name string, seen auth.User) error {
-	user, ok := u.users.Find(name)
+func (d Directory) checkSSHAccess(name string, seen auth.User) error {
+	user, ok := d.users.Find(name)
 	switch {
 	case !ok:
 		return app.Unauthorized("the user %s was removed", name)

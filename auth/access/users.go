@@ -28,17 +28,17 @@ func New(secrets *auth.Secrets, users *auth.Users, ca *auth.CA) Directory {
 }
 
 // Caller returns the user with a name, which may be AdminName.
-func (u Directory) Caller(name string) (server.Caller, bool) {
+func (d Directory) Caller(name string) (server.Caller, bool) {
 	if name == AdminName {
 		return server.Caller{Name: AdminName, Role: server.RoleAdmin}, true
 	}
-	return u.UserByName(name)
+	return d.UserByName(name)
 }
 
 // EditedProjects returns the projects to which editors are limited.
-func (u Directory) EditedProjects() []string {
+func (d Directory) EditedProjects() []string {
 	var all []string
-	for _, user := range u.users.List() {
+	for _, user := range d.users.List() {
 		if user.Role == auth.RoleEditor {
 			all = append(all, user.Projects...)
 		}
@@ -46,8 +46,8 @@ func (u Directory) EditedProjects() []string {
 	return all
 }
 
-func (u Directory) Role(token string) (server.Role, error) {
-	switch role, err := u.secrets.Role(token); {
+func (d Directory) Role(token string) (server.Role, error) {
+	switch role, err := d.secrets.Role(token); {
 	case err != nil:
 		return "", err
 	case role == auth.RoleAdmin:
@@ -56,13 +56,13 @@ func (u Directory) Role(token string) (server.Role, error) {
 	return server.RoleJoin, nil
 }
 
-func (u Directory) Cell(cert *x509.Certificate) (string, context.Context, error) {
-	return u.secrets.Cell(cert)
+func (d Directory) Cell(cert *x509.Certificate) (string, context.Context, error) {
+	return d.secrets.Cell(cert)
 }
 
-func (u Directory) Users() []api.UserStatus {
+func (d Directory) Users() []api.UserStatus {
 	var all []api.UserStatus
-	for _, user := range u.users.List() {
+	for _, user := range d.users.List() {
 		all = append(all, userStatus(user))
 	}
 	return all
@@ -74,54 +74,54 @@ func userStatus(u auth.User) api.UserStatus {
 	}
 }
 
-func (u Directory) AddUser(r api.UserRequest) (api.NewUser, error) {
-	user, secret, err := u.users.Add(r.Name, auth.Role(r.Role), r.Projects, auth.Secret(r.Password))
+func (d Directory) AddUser(r api.UserRequest) (api.NewUser, error) {
+	user, secret, err := d.users.Add(r.Name, auth.Role(r.Role), r.Projects, auth.Secret(r.Password))
 	if err != nil {
 		return api.NewUser{}, err
 	}
-	return api.NewUser{UserStatus: userStatus(user), Token: u.fullToken(secret)}, nil
+	return api.NewUser{UserStatus: userStatus(user), Token: d.fullToken(secret)}, nil
 }
 
 // fullToken returns the text of a token with this secret.
-func (u Directory) fullToken(secret auth.Secret) string {
-	return auth.Token{CA: u.ca.Hash(), Secret: secret}.Reveal()
+func (d Directory) fullToken(secret auth.Secret) string {
+	return auth.Token{CA: d.ca.Hash(), Secret: secret}.Reveal()
 }
 
-func (u Directory) ChangeUser(name string, r api.UserChange) (api.NewUser, error) {
+func (d Directory) ChangeUser(name string, r api.UserChange) (api.NewUser, error) {
 	if r.Rights != nil {
-		now, _ := u.users.Find(name) // SetRights reports that there is none
+		now, _ := d.users.Find(name) // SetRights reports that there is none
 		role, projects := cmp.Or(auth.Role(r.Rights.Role), now.Role, auth.RoleViewer), r.Rights.Projects
 		if projects == nil && role != auth.RoleAdmin {
 			projects = now.Projects
 		}
-		user, err := u.users.SetRights(name, role, projects)
+		user, err := d.users.SetRights(name, role, projects)
 		return api.NewUser{UserStatus: userStatus(user)}, err
 	}
 	if r.Password != "" {
-		user, err := u.users.SetPassword(name, auth.Secret(r.Password))
+		user, err := d.users.SetPassword(name, auth.Secret(r.Password))
 		return api.NewUser{UserStatus: userStatus(user)}, err
 	}
-	user, secret, err := u.users.NewToken(name)
+	user, secret, err := d.users.NewToken(name)
 	if err != nil {
 		return api.NewUser{}, err
 	}
-	return api.NewUser{UserStatus: userStatus(user), Token: u.fullToken(secret)}, nil
+	return api.NewUser{UserStatus: userStatus(user), Token: d.fullToken(secret)}, nil
 }
 
-func (u Directory) RemoveUser(name string) error { return u.users.Remove(name) }
+func (d Directory) RemoveUser(name string) error { return d.users.Remove(name) }
 
-func (u Directory) Login(name, password string) (server.Caller, error) {
-	user, err := u.users.Login(name, password)
+func (d Directory) Login(name, password string) (server.Caller, error) {
+	user, err := d.users.Login(name, password)
 	return toCaller(user), err
 }
 
-func (u Directory) UserByToken(token string) (server.Caller, error) {
-	user, err := u.users.ByToken(token)
+func (d Directory) UserByToken(token string) (server.Caller, error) {
+	user, err := d.users.ByToken(token)
 	return toCaller(user), err
 }
 
-func (u Directory) UserByName(name string) (server.Caller, bool) {
-	user, ok := u.users.Find(name)
+func (d Directory) UserByName(name string) (server.Caller, bool) {
+	user, ok := d.users.Find(name)
 	return toCaller(user), ok
 }
 

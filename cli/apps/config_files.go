@@ -58,7 +58,7 @@ func configFilesTable(files []app.ConfigFile) *cmdutil.Table {
 }
 
 // printConfigFile prints the file at a path in the containers of an app, or the names of those in a
-// folder.
+// directory.
 func printConfigFile(ctx context.Context, st *cmdutil.Streams, b *client.Client, a app.App, wanted string) error {
 	for _, f := range a.ConfigFiles {
 		rest, in := strings.CutPrefix(wanted+"/", strings.TrimSuffix(f.Path, "/")+"/")
@@ -79,7 +79,7 @@ func printConfigFile(ctx context.Context, st *cmdutil.Streams, b *client.Client,
 }
 
 // printEntries prints the content of the file called name in a tar stream, or the names of the files
-// in the folder called so.
+// in the directory with that name.
 func printEntries(w io.Writer, stream io.Reader, name string) (found bool, err error) {
 	for r := tar.NewReader(stream); ; {
 		h, err := r.Next()

@@ -81,7 +81,7 @@ func skipWarner(st *cmdutil.Streams) func(name, why string) {
 	return func(name, why string) { st.Warn("skipped %s: %s", name, why) }
 }
 
-// copyTo copies a local file or folder to an instance.
+// copyTo copies a local file or directory to an instance.
 func copyTo(ctx context.Context, st *cmdutil.Streams, in execTarget, from, to string, archive bool) error {
 	if from != "-" {
 		if _, err := os.Lstat(from); err != nil {
@@ -140,7 +140,7 @@ func (w linkWriter) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// copyFrom copies a file or folder from an instance.
+// copyFrom copies a file or directory from an instance.
 func copyFrom(ctx context.Context, st *cmdutil.Streams, in execTarget, from, to string, archive bool) error {
 	l, err := in.open(ctx, app.SessionRequest{Kind: app.SessionRead, Path: from})
 	if err != nil {

@@ -223,7 +223,7 @@ func printCreated(st *cmdutil.Streams, s app.Status) {
 	var t cmdutil.Table
 	t.Row("", st.Program+" logs "+s.App.Name, "stream its logs")
 	t.Row("", st.Program+" status "+s.App.Name, "show its instances")
-	if !s.App.Global && len(ownVolumes(s.App)) == 0 { // else each instance would have data of its own
+	if !s.App.Global && len(ownVolumes(s.App)) == 0 { // otherwise each instance would have its own data
 		t.Row("", fmt.Sprintf("%s scale %s %d", st.Program, s.App.Name, s.App.Instances+2), "run more instances")
 	}
 	t.Write(st.InfoOutput())

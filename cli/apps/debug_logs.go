@@ -68,7 +68,7 @@ Ctrl-C. Each node's --log-level decides how much it logs.`,
 	return cmd
 }
 
-// checkNode returns an error if there is no cell with an ID, which isn't that of a brain either. An
+// checkNode returns an error if an ID belongs to neither a cell nor a brain. An
 // empty ID stands for all.
 func checkNode(ctx context.Context, c *client.Client, id string) error {
 	if id == "" || id == "brain" {
@@ -88,7 +88,7 @@ func checkNode(ctx context.Context, c *client.Client, id string) error {
 	return nil
 }
 
-// debugLine prints a line as time, node, level, message.
+// printDebugLine prints a line as time, node, level, message.
 func printDebugLine(st *cmdutil.Streams, l app.LogLine, raw bool) error {
 	text := st.Out.Sanitize(l.Text)
 	if raw {

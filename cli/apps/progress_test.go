@@ -10,7 +10,7 @@ import (
 	"lattice/cli/cmdutil"
 )
 
-// Whoever waits for an instance to leave sees what for, and how long it may take.
+// A user who waits for a draining instance sees what it is waiting for, and how long it may take.
 func TestProgressOfOpenRequests(t *testing.T) {
 	now := time.Now()
 	leaving := app.Instance{App: "web", State: app.Running, Cell: "c1", Draining: true,

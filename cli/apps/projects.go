@@ -23,7 +23,7 @@ type project struct {
 	AppliedFrom string `json:"applied_from,omitempty"` // see app.App
 
 	Allowed []app.Permission `json:"allowed,omitempty"` // see app.Project
-	Domains []string         `json:"domains,omitempty"` // the same
+	Domains []string         `json:"domains,omitempty"` // see app.Project
 }
 
 func newProjects(st *cmdutil.Streams) *cobra.Command {

@@ -20,7 +20,7 @@ func newScale(st *cmdutil.Streams) *cobra.Command {
 		Example: st.Program + " scale hello 3\n" + st.Program + " scale hello 30 --dry-run",
 		Args:    cmdutil.RangeArgs(2, 2, "APP and N"),
 	}
-	w.RegisterFor(cmd, cmdutil.DefaultRolloutTimeout) // instances that leave may take minutes
+	w.RegisterFor(cmd, cmdutil.DefaultRolloutTimeout) // draining instances may take minutes
 	dry, out := dryRunFlag(cmd), cmdutil.FormatFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		n, err := strconv.Atoi(args[1])

@@ -138,7 +138,7 @@ the same wherever that app runs.`,
 			return err
 		}
 		if _, err = c.Service(cmd.Context(), s.Name); err == nil {
-			return &cmdutil.Failure{Code: cmdutil.ExitCommand, Err: fmt.Errorf("the service %s exists already", s.Name), Hint: "'" +
+			return &cmdutil.Failure{Code: cmdutil.ExitCommand, Err: fmt.Errorf("service %s already exists", s.Name), Hint: "'" +
 				st.Program + " service update' changes it"}
 		}
 		if errors.Is(err, app.ErrNotFound) {

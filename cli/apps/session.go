@@ -41,11 +41,11 @@ type execTarget struct {
 }
 
 // String returns APP/INDEX or the name of the task.
-func (in execTarget) String() string {
-	if in.task {
-		return in.name
+func (t execTarget) String() string {
+	if t.task {
+		return t.name
 	}
-	return in.name + "/" + strconv.Itoa(in.index)
+	return t.name + "/" + strconv.Itoa(t.index)
 }
 
 // indexFlag adds the flag --index to cmd.
@@ -99,11 +99,11 @@ func firstRunning(st app.Status) int {
 }
 
 // open starts a session.
-func (in execTarget) open(ctx context.Context, r app.SessionRequest) (app.SessionConn, error) {
-	if in.task {
-		return in.brain.ExecTask(ctx, in.name, r)
+func (t execTarget) open(ctx context.Context, r app.SessionRequest) (app.SessionConn, error) {
+	if t.task {
+		return t.brain.ExecTask(ctx, t.name, r)
 	}
-	return in.brain.Exec(ctx, in.name, in.index, r)
+	return t.brain.Exec(ctx, t.name, t.index, r)
 }
 
 // exitError returns the result of a session as an error.

@@ -33,7 +33,7 @@ func newStop(st *cmdutil.Streams) *cobra.Command {
 func newSetStopped(st *cmdutil.Streams, stop bool, cmd *cobra.Command) *cobra.Command {
 	var w cmdutil.WaitFlags
 	cmd.Args = cmdutil.RangeArgs(1, -1, "the name of at least one APP")
-	w.RegisterFor(cmd, cmdutil.DefaultRolloutTimeout) // instances that leave may take minutes
+	w.RegisterFor(cmd, cmdutil.DefaultRolloutTimeout) // draining instances may take minutes
 	out := cmdutil.FormatFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		s := stopStartCmd{st: st, wait: w, printResult: resultPrinter(st, *out)}

@@ -79,7 +79,7 @@ func updateArgs(cmd *cobra.Command, got []string) error {
 		return cmdutil.UsageError(cmd, "%s takes only APP, but also got %q: use --image to change the image, or put '--' before a start command",
 			cmd.Name(), got[1])
 	case dashed && len(got) == 1:
-		return cmdutil.UsageError(cmd, "there is no command after '--': use --image-command to return to that of the image")
+		return cmdutil.UsageError(cmd, "there is no command after '--': use --image-command to restore the image's command")
 	case dashed && cmd.Flags().Changed("image-command"):
 		return cmdutil.UsageError(cmd, "--image-command can't be used with a command after '--'")
 	}
@@ -149,7 +149,7 @@ func (u *updateCmd) run(cmd *cobra.Command, name string, command []string) error
 	return u.awaitRollout(ctx, a)
 }
 
-// dryRun prints what would change and where instances would run.
+// printDryRun prints what would change and where instances would run.
 func (u *updateCmd) printDryRun(ctx context.Context, before app.Status, after app.App, list []app.Change) error {
 	r, err := u.brain.DryRunUpdate(ctx, after, u.options())
 	if err != nil {

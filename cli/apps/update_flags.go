@@ -158,7 +158,7 @@ func otherSetters(a *app.App, asked app.App) map[string]func() {
 	}
 }
 
-// replacePortRoutes replaces the routes of a protocol by those of asked.
+// replacePortRoutes replaces a protocol's routes with the requested ones.
 func replacePortRoutes(a *app.App, protocol app.Transport, asked app.App) {
 	if routes := asked.WithDefaults().PortRoutesOf(protocol); !slices.Equal(routes, a.PortRoutesOf(protocol)) { // else their order stays
 		a.PortRoutes = append(slices.DeleteFunc(a.PortRoutes, func(r app.PortRoute) bool { return r.Protocol == protocol }), routes...)
@@ -172,7 +172,7 @@ func (f *updateFlags) changeEnv(a *app.App, set map[string]string) error {
 	maps.Copy(a.Env, set)
 	for _, name := range f.unsetEnv {
 		if _, both := set[name]; both {
-			return fmt.Errorf("the variable %s is both set and unset", name)
+			return fmt.Errorf("variable %s is both set and unset", name)
 		}
 		if _, ok := a.Env[name]; !ok {
 			return fmt.Errorf("--unset-env %s: %s has no such variable; it has %s", name, a.Name,

@@ -19,7 +19,7 @@ func noteImageVolumes(st *cmdutil.Streams, a app.App) {
 // noteOwnVolumes says that the instances of an app don't share their volumes.
 func noteOwnVolumes(st *cmdutil.Streams, a app.App) {
 	if own := ownVolumes(a); a.Instances > 1 && len(own) > 0 {
-		st.Info("note: each of the %d instances has a volume of its own at %s", a.Instances, strings.Join(pathsOf(own), ", "))
+		st.Info("note: each of the %d instances has its own volume at %s", a.Instances, strings.Join(pathsOf(own), ", "))
 	}
 }
 

@@ -20,7 +20,7 @@ func (h *hostFlags) register(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&h.file, "config", "", "with --host: Lattice's configuration `FILE`")
 }
 
-// config returns the ports and folders that Lattice uses. A host with only a cell's
+// config returns the ports and directories that Lattice uses. A host with only a cell's
 // data is checked as a cell, any other as brain and cell.
 func (h *hostFlags) config() (doctor.HostConfig, error) {
 	flags := pflag.NewFlagSet("doctor", pflag.ContinueOnError)

@@ -31,7 +31,7 @@ To let such users add routes in the domain, use 'projects add-domain'.`,
 				if err := c.AddDomain(ctx, args[0]); err != nil {
 					return fmt.Errorf("add the domain: %w", err)
 				}
-				st.Info("Inside containers, names of apps in %s lead to the routers.", args[0])
+				st.Info("Inside containers, names of apps in %s resolve to the routers.", args[0])
 				return nil
 			}),
 		},

@@ -64,14 +64,14 @@ func (d *drainWaiter) run(ctx context.Context) error {
 	}
 }
 
-// watch sends the status of all apps to to whenever it changes.
-func (d *drainWaiter) watch(ctx context.Context, to chan<- []app.Status) error {
+// watch sends the status of all apps to out whenever it changes.
+func (d *drainWaiter) watch(ctx context.Context, out chan<- []app.Status) error {
 	return client.RetryStream(ctx, func(ctx context.Context) error {
-		return d.brain.WatchApps(ctx, func(list []app.Status) error { return client.SendTo(ctx, to, list) })
+		return d.brain.WatchApps(ctx, func(list []app.Status) error { return client.SendTo(ctx, out, list) })
 	}, func(error) {})
 }
 
-// onCell returns the instances left on a cell, and those of the same apps that wait
+// onCell returns the instances left on a cell, and instances of the same apps that wait
 // for room elsewhere: an app that is being changed may be waiting for them.
 func onCell(apps []app.Status, cell string) (left, waits []app.Instance) {
 	for _, s := range apps {

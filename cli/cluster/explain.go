@@ -57,30 +57,30 @@ type explainer struct {
 	facts explain.Input
 }
 
-// explain explains whatever has the name: an app, else a cell, else a task.
-func (t *explainer) explain(ctx context.Context, name string) (explain.Explanation, error) {
+// explain explains whatever has the name: an app, a cell or a task, in that order.
+func (ex *explainer) explain(ctx context.Context, name string) (explain.Explanation, error) {
 	name, index, err := splitIndex(name)
 	if err != nil {
 		return explain.Explanation{}, err
 	}
-	cells, err := t.brain.Cells(ctx)
+	cells, err := ex.brain.Cells(ctx)
 	if err != nil {
 		return explain.Explanation{}, err
 	}
 	for _, c := range cells {
-		t.facts.Cells = append(t.facts.Cells, c.Cell)
+		ex.facts.Cells = append(ex.facts.Cells, c.Cell)
 	}
-	st, err := t.brain.App(ctx, t.st.FullName(name))
+	st, err := ex.brain.App(ctx, ex.st.FullName(name))
 	if err == nil {
-		return t.app(ctx, st, index)
+		return ex.app(ctx, st, index)
 	}
 	if !errors.Is(err, app.ErrNotFound) {
 		return explain.Explanation{}, err
 	}
-	if s, err := t.cell(ctx, name); !errors.Is(err, app.ErrNotFound) {
+	if s, err := ex.cell(ctx, name); !errors.Is(err, app.ErrNotFound) {
 		return s, err
 	}
-	task, err := t.brain.Task(ctx, t.st.FullName(name))
+	task, err := ex.brain.Task(ctx, ex.st.FullName(name))
 	if errors.Is(err, app.ErrNotFound) {
 		return explain.Explanation{}, &cmdutil.Failure{
 			Code: cmdutil.ExitCommand, Err: fmt.Errorf("no app, task or cell has that name"), Hint: "'list', 'tasks' and 'cells' list the names",
@@ -89,7 +89,7 @@ func (t *explainer) explain(ctx context.Context, name string) (explain.Explanati
 	if err != nil {
 		return explain.Explanation{}, err
 	}
-	return t.task(ctx, task)
+	return ex.task(ctx, task)
 }
 
 // splitIndex splits NAME/INDEX.
@@ -104,51 +104,51 @@ func splitIndex(text string) (name string, index int, err error) {
 	return name, index, nil
 }
 
-func (t *explainer) app(ctx context.Context, st app.Status, index int) (explain.Explanation, error) {
+func (ex *explainer) app(ctx context.Context, st app.Status, index int) (explain.Explanation, error) {
 	if index != explain.AnyInstance && !slices.ContainsFunc(st.Instances, func(in app.Instance) bool { return in.Index == index }) {
 		return explain.Explanation{}, cmdutil.Fail(cmdutil.ExitCommand, fmt.Errorf("%s has no instance %d", st.App.Name, index))
 	}
-	if err := t.fetch(ctx, st.App.Name, app.EventQuery{App: st.App.Name}, app.EventQuery{Kind: "cell"}); err != nil {
+	if err := ex.fetch(ctx, st.App.Name, app.EventQuery{App: st.App.Name}, app.EventQuery{Kind: "cell"}); err != nil {
 		return explain.Explanation{}, err
 	}
-	return explain.App(t.facts, st, index), nil
+	return explain.App(ex.facts, st, index), nil
 }
 
-func (t *explainer) task(ctx context.Context, task app.Task) (explain.Explanation, error) {
-	if err := t.fetch(ctx, task.Name, app.EventQuery{Task: task.Name}); err != nil {
+func (ex *explainer) task(ctx context.Context, task app.Task) (explain.Explanation, error) {
+	if err := ex.fetch(ctx, task.Name, app.EventQuery{Task: task.Name}); err != nil {
 		return explain.Explanation{}, err
 	}
-	return explain.Task(t.facts, task), nil
+	return explain.Task(ex.facts, task), nil
 }
 
 // cell returns app.ErrNotFound if there has never been a cell of that name.
-func (t *explainer) cell(ctx context.Context, name string) (explain.Explanation, error) {
-	if err := t.fetch(ctx, "", app.EventQuery{Cell: name}); err != nil {
+func (ex *explainer) cell(ctx context.Context, name string) (explain.Explanation, error) {
+	if err := ex.fetch(ctx, "", app.EventQuery{Cell: name}); err != nil {
 		return explain.Explanation{}, err
 	}
-	i := slices.IndexFunc(t.facts.Cells, func(c app.Cell) bool { return c.ID == name })
-	if i < 0 && len(t.facts.Events) == 0 {
+	i := slices.IndexFunc(ex.facts.Cells, func(c app.Cell) bool { return c.ID == name })
+	if i < 0 && len(ex.facts.Events) == 0 {
 		return explain.Explanation{}, app.ErrNotFound
 	}
 	c := app.Cell{ID: name}
 	if i >= 0 {
-		c = t.facts.Cells[i]
+		c = ex.facts.Cells[i]
 	}
-	apps, err := t.brain.Apps(ctx)
+	apps, err := ex.brain.Apps(ctx)
 	if err != nil {
 		return explain.Explanation{}, err
 	}
-	return explain.Cell(t.facts, c, apps), nil
+	return explain.Cell(ex.facts, c, apps), nil
 }
 
 // fetch gets events, and the log of an app or task if there is one.
-func (t *explainer) fetch(ctx context.Context, logOf string, queries ...app.EventQuery) error {
-	t.facts.Events, t.facts.Logs = nil, nil
+func (ex *explainer) fetch(ctx context.Context, logOf string, queries ...app.EventQuery) error {
+	ex.facts.Events, ex.facts.Logs = nil, nil
 	for _, q := range queries {
 		q.Limit = client.AllLines
-		err := t.brain.Events(ctx, q, false, func(e app.Event) error {
+		err := ex.brain.Events(ctx, q, false, func(e app.Event) error {
 			if e.Kind != app.EventsLost {
-				t.facts.Events = append(t.facts.Events, e)
+				ex.facts.Events = append(ex.facts.Events, e)
 			}
 			return nil
 		})
@@ -156,12 +156,12 @@ func (t *explainer) fetch(ctx context.Context, logOf string, queries ...app.Even
 			return err
 		}
 	}
-	slices.SortFunc(t.facts.Events, func(a, b app.Event) int { return cmp.Compare(a.Seq, b.Seq) })
+	slices.SortFunc(ex.facts.Events, func(a, b app.Event) int { return cmp.Compare(a.Seq, b.Seq) })
 	if logOf == "" {
 		return nil
 	}
-	err := t.brain.Logs(ctx, logOf, api.LogOptions{Lines: explainLogLines}, func(l app.LogLine) error {
-		t.facts.Logs = append(t.facts.Logs, l)
+	err := ex.brain.Logs(ctx, logOf, api.LogOptions{Lines: explainLogLines}, func(l app.LogLine) error {
+		ex.facts.Logs = append(ex.facts.Logs, l)
 		return nil
 	})
 	if errors.Is(err, app.ErrNotFound) {

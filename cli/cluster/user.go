@@ -53,7 +53,7 @@ With --password-stdin the user can also log in to the dashboard with name and pa
 			"pass show lattice | " + st.Program + " user add bob --role admin --password-stdin",
 		Args: cmdutil.RangeArgs(1, 1, "NAME"),
 	}
-	f.register(cmd, "[viewer, or editor with --project]")
+	f.register(cmd, "(default: viewer, or editor with --project)")
 	cmd.Flags().BoolVar(&stdin, "password-stdin", false, "also set a password for the dashboard, read from standard input")
 	out := cmdutil.FormatFlag(cmd)
 	cmd.RunE = cmdutil.WithClient(func(ctx context.Context, c *client.Client, args []string) error {
@@ -119,7 +119,7 @@ func newUserUpdate(st *cmdutil.Streams) *cobra.Command {
 			" user update ann --project shop --project blog\n" + st.Program + " user update ann --project '*'",
 		Args: cmdutil.RangeArgs(1, 1, "NAME"),
 	}
-	f.register(cmd, "[unchanged]")
+	f.register(cmd, "(default: unchanged)")
 	cmd.RunE = cmdutil.WithClient(func(ctx context.Context, c *client.Client, args []string) error {
 		r := f.rights()
 		if r.Role == "" && r.Projects == nil {

@@ -163,7 +163,7 @@ func confirmRestore(st *cmdutil.Streams, cmd *cobra.Command, c *client.Client, b
 		return &cmdutil.Failure{Code: cmdutil.ExitSyntax, Err: fmt.Errorf("this would replace the volume %s", volume),
 			Hint: "confirm it with --force, or restore it as another one with --as"}
 	}
-	if !st.Confirm(fmt.Sprintf("Replace the volume %s by the backup of %s?", volume, backups[i].At.Local().Format(time.DateTime))) {
+	if !st.Confirm(fmt.Sprintf("Replace volume %s with the backup from %s?", volume, backups[i].At.Local().Format(time.DateTime))) {
 		return cmdutil.Fail(cmdutil.ExitCommand, errors.New("nothing was changed"))
 	}
 	return nil

@@ -52,7 +52,7 @@ func (f *AppFlags) Register(cmd *cobra.Command) {
 	fl.Lookup("run-as-root").Hidden = true
 }
 
-// RegisterFields adds the flags for the environment, and those of app.Fields with the given names, or all without names.
+// RegisterFields adds the flags for the environment, and for the app.Fields with the given names, or all without names.
 func (f *AppFlags) RegisterFields(fl *pflag.FlagSet, only ...string) {
 	fl.StringArrayVarP(&f.env, "env", "e", nil, "set the variable `NAME=VALUE`; NAME alone copies it from your environment; may be repeated")
 	fl.StringVar(&f.envFile, "env-file", "", "read variables from `FILE`, as env_file in Compose does")
@@ -155,8 +155,8 @@ func (f *AppFlags) Spec(name, image string, command []string) (app.App, error) {
 	return a, err
 }
 
-// variables returns the environment variables of --env-file and --env. Those of
-// --env take precedence.
+// variables returns the environment variables of --env-file and --env.
+// --env takes precedence.
 func (f *AppFlags) variables() (map[string]string, error) {
 	env := map[string]string{}
 	if f.envFile != "" {

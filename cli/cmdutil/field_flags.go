@@ -131,6 +131,6 @@ func parseVolume(text string) (app.Volume, error) {
 		return v, app.Invalid("there is no directory %s for the volume at %s: create it, or use NAME:/PATH for an empty volume", v.Source, v.Path)
 	}
 	v.Folder, err = filepath.Abs(v.Source)
-	v.Source = compose.FolderVolumeName(filepath.Dir(v.Folder), v.Folder)
+	v.Source = compose.DirVolumeName(filepath.Dir(v.Folder), v.Folder)
 	return v, err
 }

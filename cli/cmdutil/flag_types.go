@@ -107,16 +107,16 @@ func ParseRoute(s string) (app.Route, error) {
 	r := app.Route{}
 	var err error
 	if host, r.Port, err = cutPort(host, r.Port); err != nil {
-		return r, fmt.Errorf("the route %q: %w", s, err)
+		return r, fmt.Errorf("route %q: %w", s, err)
 	}
 	if hasPath {
 		if path, r.Port, err = cutPort(path, r.Port); err != nil {
-			return r, fmt.Errorf("the route %q: %w", s, err)
+			return r, fmt.Errorf("route %q: %w", s, err)
 		}
 		r.Path = "/" + path
 	}
 	if host == "" {
-		return r, fmt.Errorf("the route %q has no host: write HOST[/PATH][:PORT]", s)
+		return r, fmt.Errorf("route %q has no host: write HOST[/PATH][:PORT]", s)
 	}
 	r.Host = strings.ToLower(host)
 	return r, nil

@@ -17,7 +17,7 @@ func ProgramName(path string) string {
 }
 
 // TypedAs returns what the user has to type to run name, which is ltc or lattice: only
-// the name if it is on the PATH, else a path such as bin/ltc. started is how the user
+// the name if it is on the PATH, otherwise a path such as bin/ltc. started is how the user
 // typed this command.
 func TypedAs(started, name string) string {
 	isPath := filepath.Base(started) != started

@@ -15,8 +15,8 @@ import (
 	"lattice/app"
 )
 
-// CurrentProject returns the project of names without one: that of --project, else of
-// LATTICE_PROJECT, else the target's. It is "" if none was chosen; such names are then in
+// CurrentProject returns the project for names without one. It comes from --project,
+// LATTICE_PROJECT or the target, in that order. It is "" if none was chosen; such names are then in
 // app.DefaultProject. It may be a pattern.
 func (st *Streams) CurrentProject() string {
 	if p := cmp.Or(st.Project, os.Getenv("LATTICE_PROJECT")); p != "" {
@@ -94,7 +94,7 @@ func ResolveNames(st *Streams, cmd *cobra.Command) {
 	}
 }
 
-// similarApps suggests apps that have the name of full in other projects, else one with nearly that
+// similarApps suggests apps that have the name of full in other projects, or else one with nearly that
 // name in the same project. It is "" if there are none.
 func similarApps(ctx context.Context, full string) string {
 	c, err := Client()
@@ -156,7 +156,7 @@ func ArgKinds(cmd *cobra.Command, i int) []string {
 	if strings.Contains(cmd.Name(), "schedule") && slices.Equal(kinds, []string{"NAME"}) {
 		return []string{"SCHEDULE"}
 	}
-	if cmd.HasParent() && cmd.Parent().Name() == "compose" { // its services are those of a Compose file
+	if cmd.HasParent() && cmd.Parent().Name() == "compose" { // its services come from a Compose file
 		return slices.DeleteFunc(kinds, func(k string) bool { return k == "SERVICE" })
 	}
 	return kinds
@@ -181,7 +181,7 @@ func InCurrentProject[T any](st *Streams, items []T, name func(T) string) []T {
 }
 
 // ListFilter returns a function that reports whether lists contain the app, task or schedule with a
-// unique name. They have those of the current project, or all if none was chosen.
+// unique name. Lists show the current project, or all projects if none was chosen.
 func (st *Streams) ListFilter() func(name string) bool {
 	current := cmp.Or(st.CurrentProject(), "*")
 	return func(name string) bool {

@@ -104,13 +104,13 @@ type RouteSet struct {
 }
 
 // Same reports whether a and b have the same host and path.
-func (t RouteSet) Same(a, b app.Route) bool {
-	return t.host(a) == t.host(b) && strings.TrimRight(a.Path, "/") == strings.TrimRight(b.Path, "/")
+func (s RouteSet) Same(a, b app.Route) bool {
+	return s.host(a) == s.host(b) && strings.TrimRight(a.Path, "/") == strings.TrimRight(b.Path, "/")
 }
 
-func (t RouteSet) host(r app.Route) string {
+func (s RouteSet) host(r app.Route) string {
 	if strings.Contains(r.Host, ".") {
 		return r.Host
 	}
-	return r.Host + "." + t.Domain
+	return r.Host + "." + s.Domain
 }

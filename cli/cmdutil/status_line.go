@@ -17,27 +17,27 @@ type StatusLine struct {
 }
 
 // Println prints text in place of the status line.
-func (b *StatusLine) Println(text string) {
-	b.Clear()
-	io.WriteString(b.Screen, text+"\n")
+func (l *StatusLine) Println(text string) {
+	l.Clear()
+	io.WriteString(l.Screen, text+"\n")
 }
 
 // Draw shows text with a spinner. Without a terminal it does nothing.
-func (b *StatusLine) Draw(text string) {
-	if !b.Screen.TTY {
+func (l *StatusLine) Draw(text string) {
+	if !l.Screen.TTY {
 		return
 	}
 	spinner := []rune("⠋⠙⠹⠸⠼⠴⠦⠧⠇⠏")
-	text = string(spinner[b.Frame%len(spinner)]) + " " + text
-	width, _ := b.Screen.Size()
-	io.WriteString(b.Screen, "\r"+b.Screen.Paint(Cyan, truncate(text, width-1))+"\x1b[K")
-	b.visible = true
+	text = string(spinner[l.Frame%len(spinner)]) + " " + text
+	width, _ := l.Screen.Size()
+	io.WriteString(l.Screen, "\r"+l.Screen.Paint(Cyan, truncate(text, width-1))+"\x1b[K")
+	l.visible = true
 }
 
 // Clear removes the status line.
-func (b *StatusLine) Clear() {
-	if b.visible {
-		io.WriteString(b.Screen, "\r\x1b[K")
-		b.visible = false
+func (l *StatusLine) Clear() {
+	if l.visible {
+		io.WriteString(l.Screen, "\r\x1b[K")
+		l.visible = false
 	}
 }

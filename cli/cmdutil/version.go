@@ -7,7 +7,7 @@ import (
 // version is set by -ldflags "-X lattice/cli/cmdutil.version=…".
 var version string
 
-// CurrentVersion returns the version of this program: the one set by the linker, else what
+// CurrentVersion returns the version of this program: the one set by the linker, or else what
 // the Go tool recorded.
 func CurrentVersion() string {
 	if version != "" {

@@ -137,7 +137,7 @@ A build is a task that runs unprivileged in its own container: 'tasks --builds' 
 	return cmd
 }
 
-// BuildForApp builds the image of an app from a folder, with the defaults of the
+// BuildForApp builds the image of an app from a directory, with the defaults of the
 // build command, and returns its name.
 func BuildForApp(st *cmdutil.Streams, cmd *cobra.Command, name, dir, builder string) (string, error) {
 	var f buildFlags

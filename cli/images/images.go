@@ -55,7 +55,7 @@ func imagesTable(all []app.StoredImage) *cmdutil.Table {
 	return &t
 }
 
-// imageName returns the name of an image with its tag, else its digest.
+// imageName returns the name of an image with its tag, or else its digest.
 func imageName(i app.StoredImage) string {
 	if len(i.Tags) == 0 {
 		return i.Name + "@" + i.Digest
@@ -198,7 +198,7 @@ archive. Only missing layers are uploaded. Apps refer to the image as cluster/NA
 var errUnnamed = errors.New("doesn't contain an image name: add NAME")
 
 // PushImage pushes an image file and returns the image's name in the cluster: want,
-// else the name in the file, else fallback.
+// or else the name in the file, or else fallback.
 func PushImage(ctx context.Context, st *cmdutil.Streams, file, want, other string) (string, error) {
 	t, err := cmdutil.CurrentTarget()
 	if err != nil {

@@ -96,7 +96,7 @@ passphrase separately: you can't restore the backup without it. The file is in a
 			return cmdutil.Fail(cmdutil.ExitFile, fmt.Errorf("no brain found to back up: %w", err))
 		}
 		if _, err := os.Stat(args[0]); err == nil {
-			return &cmdutil.Failure{Code: cmdutil.ExitFile, Err: fmt.Errorf("%s exists already", args[0]), Hint: "choose a new file name"}
+			return &cmdutil.Failure{Code: cmdutil.ExitFile, Err: fmt.Errorf("%s already exists", args[0]), Hint: "choose a new file name"}
 		}
 		passphrase, err := readPassphrase(st, passphraseFile, func() (string, error) { return st.PromptNewPassword("passphrase") })
 		if err != nil {

@@ -67,7 +67,7 @@ func detach(ctx context.Context, st *cmdutil.Streams, c config.Common, drop ...s
 	return awaitChild(ctx, st, cmd, r, path, start)
 }
 
-// awaitReady waits until the child is ready and prints its output, or returns why
+// awaitChild waits until the child is ready and prints its output, or returns why
 // it exited.
 func awaitChild(ctx context.Context, st *cmdutil.Streams, cmd *exec.Cmd, r io.Reader, path string, start int64) error {
 	said := make(chan string, 1)

@@ -82,38 +82,38 @@ type taskFollower struct {
 }
 
 // run follows the task to its end and returns its result as an error.
-func (r *taskFollower) run(ctx context.Context) error {
-	e := r.st.Engine(r.brain)
-	e.Progress = cmdutil.Progress{Streams: r.st, TaskStdout: r.out == cmdutil.AsTable}
-	t, err := e.FollowTask(ctx, r.name)
+func (f *taskFollower) run(ctx context.Context) error {
+	e := f.st.Engine(f.brain)
+	e.Progress = cmdutil.Progress{Streams: f.st, TaskStdout: f.out == cmdutil.AsTable}
+	t, err := e.FollowTask(ctx, f.name)
 	if ctx.Err() != nil {
-		r.interrupted(context.WithoutCancel(ctx))
+		f.interrupted(context.WithoutCancel(ctx))
 		return ctx.Err()
 	}
 	if err != nil {
-		return fmt.Errorf("run %s: %w", r.name, err)
+		return fmt.Errorf("run %s: %w", f.name, err)
 	}
-	return r.finished(ctx, t)
+	return f.finished(ctx, t)
 }
 
 // interrupted handles Ctrl-C: the task keeps running, or is deleted with --rm.
-func (r *taskFollower) interrupted(ctx context.Context) {
-	if !r.remove {
-		r.st.Info("\n%[2]s keeps running. '%[1]s logs %[2]s' shows its output, '%[1]s cancel-task %[2]s' cancels it.", r.st.Program, r.name)
+func (f *taskFollower) interrupted(ctx context.Context) {
+	if !f.remove {
+		f.st.Info("\n%[2]s keeps running. '%[1]s logs %[2]s' shows its output, '%[1]s cancel-task %[2]s' cancels it.", f.st.Program, f.name)
 		return
 	}
-	r.delete(ctx)
+	f.delete(ctx)
 }
 
 // finished returns the task's result as an error with its exit code.
-func (r *taskFollower) finished(ctx context.Context, t app.Task) error {
-	if r.out != cmdutil.AsTable {
-		if err := r.out.Encode(r.st.Out, t); err != nil {
+func (f *taskFollower) finished(ctx context.Context, t app.Task) error {
+	if f.out != cmdutil.AsTable {
+		if err := f.out.Encode(f.st.Out, t); err != nil {
 			return err
 		}
 	}
-	if r.remove {
-		r.delete(ctx)
+	if f.remove {
+		f.delete(ctx)
 	}
 	if !t.Failed {
 		return nil
@@ -122,20 +122,20 @@ func (r *taskFollower) finished(ctx context.Context, t app.Task) error {
 	if t.ExitCode != nil && *t.ExitCode != 0 {
 		code = *t.ExitCode
 	}
-	return &cmdutil.Failure{Code: code, Err: fmt.Errorf("%s failed: %s", t.Name, t.Reason), Hint: r.hint()}
+	return &cmdutil.Failure{Code: code, Err: fmt.Errorf("%s failed: %s", t.Name, t.Reason), Hint: f.hint()}
 }
 
-func (r *taskFollower) hint() string {
-	if r.remove {
+func (f *taskFollower) hint() string {
+	if f.remove {
 		return ""
 	}
-	return "'" + r.st.Program + " explain " + r.name + "' shows details"
+	return "'" + f.st.Program + " explain " + f.name + "' shows details"
 }
 
-func (r *taskFollower) delete(ctx context.Context) {
+func (f *taskFollower) delete(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, cleanupTimeout)
 	defer cancel()
-	if err := r.brain.DeleteTask(ctx, r.name); err != nil && !errors.Is(err, app.ErrNotFound) {
-		r.st.Warn("could not delete %s: %v", r.name, err)
+	if err := f.brain.DeleteTask(ctx, f.name); err != nil && !errors.Is(err, app.ErrNotFound) {
+		f.st.Warn("could not delete %s: %v", f.name, err)
 	}
 }

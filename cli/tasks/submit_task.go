@@ -42,7 +42,7 @@ Task files for Diego's Receptor also work if they run a single command in a Dock
 			return cmdutil.Fail(cmdutil.ExitSyntax, fmt.Errorf("%s: %w", args[0], err))
 		}
 		if len(ignored) > 0 {
-			st.Warn("ignored fields without a meaning here: %s", strings.Join(ignored, ", "))
+			st.Warn("ignoring unsupported fields: %s", strings.Join(ignored, ", "))
 		}
 		t.Name = st.FullName(cmp.Or(t.Name, t.App.Name, app.TaskName(t.App.Image)))
 		b, err := cmdutil.Client()
@@ -65,7 +65,7 @@ func readFileOr(st *cmdutil.Streams, path string) (string, error) {
 	return cmdutil.ReadSmallFile(path)
 }
 
-// parseTask parses a task in our format or in that of Diego's Receptor. ignored lists
+// parseTask parses a task in our format or in Diego's Receptor format. ignored lists
 // fields of the latter that have no meaning here.
 func parseTask(text []byte) (t app.Task, ignored []string, err error) {
 	var fields map[string]json.RawMessage

@@ -54,22 +54,22 @@ func newModel(apps []app.Status, cells []api.CellStatus, filter string) model {
 	return w
 }
 
-func (w *model) add(byID map[string]int, in app.Instance, shown bool) {
+func (m *model) add(byID map[string]int, in app.Instance, shown bool) {
 	if in.Cell == "" {
 		if shown {
-			w.waiting = append(w.waiting, in)
+			m.waiting = append(m.waiting, in)
 		}
 		return
 	}
 	i, known := byID[in.Cell]
 	if !known {
-		i = len(w.cells)
+		i = len(m.cells)
 		byID[in.Cell] = i
 		c := cell{missing: true}
 		c.ID, c.State = in.Cell, app.CellDead
-		w.cells = append(w.cells, c)
+		m.cells = append(m.cells, c)
 	}
-	c := &w.cells[i]
+	c := &m.cells[i]
 	c.memory += in.MemoryBytes
 	c.cpu += in.CPUPercent
 	if shown {

@@ -3,7 +3,7 @@
 #
 #   ltc token create --ttl 30m --uses 1
 #
-# Whoever can read the user data can read it, so let it live no longer than the
+# Anyone who can read the user data can read it, so let it live no longer than the
 # machine needs to start; it is good for one machine, and deleted there.
 write_files:
   - path: /run/lattice-token

@@ -20,7 +20,7 @@ variable "cells" {
 }
 
 variable "domain" {
-  description = "apps are at NAME.domain; *.domain must lead to the brain"
+  description = "apps are at NAME.domain; *.domain must resolve to the brain"
   type        = string
 }
 

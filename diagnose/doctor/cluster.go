@@ -33,19 +33,19 @@ func Cluster(f ClusterInput) []app.Finding {
 	return fs
 }
 
-func (f ClusterInput) checkVersions() app.Finding {
+func (in ClusterInput) checkVersions() app.Finding {
 	const check = "versions"
 	by := map[string][]string{}
 	add := func(version, who string) { by[version] = append(by[version], who) }
-	add(f.Brain, "the brain")
-	add(f.Client, "this "+f.Program)
-	for _, c := range f.Cells {
+	add(in.Brain, "the brain")
+	add(in.Client, "this "+in.Program)
+	for _, c := range in.Cells {
 		if c.State != app.CellDead {
 			add(c.Version, c.ID)
 		}
 	}
 	if len(by) == 1 {
-		return ok(check, "everything runs %s", f.Brain)
+		return ok(check, "everything runs %s", in.Brain)
 	}
 	var parts []string
 	for version, who := range by {
@@ -53,7 +53,7 @@ func (f ClusterInput) checkVersions() app.Finding {
 	}
 	slices.Sort(parts)
 	return warning(check,
-		"install the same version everywhere, the brain first; '"+f.Program+" version' shows that of this program and of the brain",
+		"install the same version everywhere, the brain first; '"+in.Program+" version' shows this program's version and the brain's",
 		"versions differ: %s", strings.Join(parts, "; "))
 }
 
@@ -66,8 +66,8 @@ func joinSome(names []string) string {
 	return strings.Join(names, ", ")
 }
 
-func (f ClusterInput) checkCells() []app.Finding {
-	if len(f.Cells) == 0 {
+func (in ClusterInput) checkCells() []app.Finding {
+	if len(in.Cells) == 0 {
 		return []app.Finding{
 			broken("cells", "lattice token > join-token; then on another machine: lattice cell --join ADDRESS --token-file join-token",
 				"no cell has joined, so nothing can run"),
@@ -75,37 +75,38 @@ func (f ClusterInput) checkCells() []app.Finding {
 	}
 	var fs []app.Finding
 	alive, free := 0, 0
-	for _, c := range f.Cells {
+	for _, c := range in.Cells {
 		check := "cell " + c.ID
 		switch {
 		case c.State == app.CellDead:
-			fs = append(fs, broken(check, f.Program+" explain "+c.ID, "is dead, and not all of its instances have been replaced"))
+			fs = append(fs, broken(check, in.Program+" explain "+c.ID, "is dead, and not all of its instances have been replaced"))
 		case c.State != app.CellAlive:
-			fs = append(fs, warning(check, f.Program+" explain "+c.ID, "is not responding"))
+			fs = append(fs, warning(check, in.Program+" explain "+c.ID, "is not responding"))
 		case c.Draining:
-			fs = append(fs, warning(check, f.Program+" cell undrain "+c.ID+" allows instances on it again", "is draining: it gets no new instances"))
+			fs = append(fs, warning(check, in.Program+" cell undrain "+c.ID+" allows instances on it again",
+				"is draining: it gets no new instances"))
 		default:
 			alive++
 			free = max(free, c.Capacity.MemoryMB-c.Used.MemoryMB)
 		}
 	}
 	if alive > 0 {
-		fs = append(fs, ok("cells", "%d of %d are available", alive, len(f.Cells)))
+		fs = append(fs, ok("cells", "%d of %d are available", alive, len(in.Cells)))
 		if free < app.DefaultMemoryMB {
 			fs = append(fs, warning("room", "add a cell, or ask for fewer or smaller instances",
 				"no cell has more than %d MiB of memory left for instances", free))
 		}
 	} else {
-		fs = append(fs, broken("cells", "see the cells above", "none of %d accepts instances", len(f.Cells)))
+		fs = append(fs, broken("cells", "see the cells above", "none of %d accepts instances", len(in.Cells)))
 	}
 	return fs
 }
 
 // checkTunnels reports which machines aren't connected by the private network.
-func (f ClusterInput) checkTunnels() app.Finding {
+func (in ClusterInput) checkTunnels() app.Finding {
 	const check = "private network"
 	var pairs []string
-	for _, c := range f.Cells {
+	for _, c := range in.Cells {
 		for _, other := range c.Unreachable {
 			pairs = append(pairs, min(c.ID, other)+" and "+max(c.ID, other))
 		}
@@ -120,10 +121,10 @@ func (f ClusterInput) checkTunnels() app.Finding {
 
 // checkCellHosts reports each problem of the machines that cells run on, and how many
 // machines have none.
-func (f ClusterInput) checkCellHosts() []app.Finding {
+func (in ClusterInput) checkCellHosts() []app.Finding {
 	var fs []app.Finding
 	well := 0
-	for _, c := range f.Cells {
+	for _, c := range in.Cells {
 		v := c.HostStatus
 		if c.State != app.CellAlive {
 			continue
@@ -135,7 +136,7 @@ func (f ClusterInput) checkCellHosts() []app.Finding {
 		found := []app.Finding{
 			Clock("clock of "+c.ID, "the cell's clock", time.Duration(v.ClockSkew)),
 			Disk("disk of "+c.ID, "the disk with its data directory", v.DiskFreeMB, v.DiskTotalMB, v.InodesFree),
-			f.checkCertificate(c),
+			in.checkCertificate(c),
 		}
 		for _, w := range v.Warnings {
 			found = append(found, warning("host of "+c.ID, "run lattice doctor --host on its machine for details", "%s", w))
@@ -154,35 +155,35 @@ func (f ClusterInput) checkCellHosts() []app.Finding {
 
 // checkCertificate reports only expired certificates, not those that expire soon:
 // cells renew theirs when a third of its lifetime is left, however long that is.
-func (f ClusterInput) checkCertificate(c app.Cell) app.Finding {
+func (in ClusterInput) checkCertificate(c app.Cell) app.Finding {
 	check, ends := "certificate of "+c.ID, c.HostStatus.CertificateExpiresAt
 	switch {
 	case ends.IsZero():
 		return unknown(check, "its expiry date is unknown")
-	case ends.Before(f.Now):
+	case ends.Before(in.Now):
 		return broken(check, "run lattice cell --join again on its machine, with a new token", "it expired on %s", ends.Format(time.DateTime))
 	}
 	return ok(check, "it is valid until %s", ends.Format(time.DateTime))
 }
 
 // checkApps reports each app that has a problem, and how many have none.
-func (f ClusterInput) checkApps() []app.Finding {
+func (in ClusterInput) checkApps() []app.Finding {
 	var fs []app.Finding
 	well := 0
-	for _, st := range f.Apps {
-		what, up := appProblem(st, f.Now)
+	for _, st := range in.Apps {
+		what, up := appProblem(st, in.Now)
 		if what == "" {
 			well++
 			continue
 		}
-		explain := f.Program + " explain " + st.App.Name
+		explain := in.Program + " explain " + st.App.Name
 		if up == 0 {
 			fs = append(fs, broken("app "+st.App.Name, explain, "none of %d instances is running: %s", st.App.DesiredInstances(), what))
 		} else {
 			fs = append(fs, warning("app "+st.App.Name, explain, "%d of %d instances are running: %s", up, st.App.DesiredInstances(), what))
 		}
 	}
-	return append(fs, ok("apps", "%d of %d are healthy", well, len(f.Apps)))
+	return append(fs, ok("apps", "%d of %d are healthy", well, len(in.Apps)))
 }
 
 // appProblem returns what is wrong with an app, "" if nothing is, and how many of its
@@ -218,17 +219,17 @@ func appProblem(st app.Status, now time.Time) (what string, up int) {
 	return what, len(running)
 }
 
-func (f ClusterInput) checkStrays() app.Finding {
-	if f.Strays == 0 {
+func (in ClusterInput) checkStrays() app.Finding {
+	if in.Strays == 0 {
 		return ok("strays", "none")
 	}
-	return warning("strays", f.Program+" adopt --help", "%d instances are running that this brain does not know", f.Strays)
+	return warning("strays", in.Program+" adopt --help", "%d instances are running that this brain does not know", in.Strays)
 }
 
 // checkLostEvents reports events of the last day that could not be written to disk.
-func (f ClusterInput) checkLostEvents() app.Finding {
-	for _, e := range slices.Backward(f.Events) {
-		if e.Kind == app.EventsLost && e.At.After(f.Now.Add(-24*time.Hour)) {
+func (in ClusterInput) checkLostEvents() app.Finding {
+	for _, e := range slices.Backward(in.Events) {
+		if e.Kind == app.EventsLost && e.At.After(in.Now.Add(-24*time.Hour)) {
 			return warning("events", "check the brain's disk and its log", "at %s: %s", e.At.Format(time.DateTime), e.Message)
 		}
 	}

@@ -3,7 +3,7 @@
 // that says what is wrong and how to fix it, or that it couldn't be checked.
 //
 // Checks change nothing. What can only be tried out, such as an overlay mount, is
-// tried in a mount namespace of its own.
+// tried in a separate mount namespace.
 package doctor
 
 import (

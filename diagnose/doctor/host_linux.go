@@ -142,7 +142,6 @@ func checkSeccomp() app.Finding {
 	return ok("seccomp", "system calls can be filtered")
 }
 
-// readNumber reads a file that contains a single number.
 func checkAppArmor() app.Finding {
 	if on, _ := os.ReadFile("/sys/module/apparmor/parameters/enabled"); !strings.HasPrefix(string(on), "Y") {
 		return ok("apparmor", "is not enabled on this host, so containers get no profile")
@@ -155,6 +154,7 @@ func checkAppArmor() app.Finding {
 	return ok("apparmor", "is enabled, and apparmor_parser is installed")
 }
 
+// readNumber reads a file that contains a single number.
 func readNumber(path string) (int64, error) {
 	data, err := os.ReadFile(path)
 	if err != nil {

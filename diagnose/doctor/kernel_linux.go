@@ -17,7 +17,7 @@ import (
 	"lattice/app"
 )
 
-// checkOverlay mounts an overlay in a mount namespace of its own.
+// checkOverlay mounts an overlay in a separate mount namespace.
 func checkOverlay(dataDir string) app.Finding {
 	const fix = "load the module (modprobe overlay), and put the data directory on ext4, xfs or btrfs"
 	if os.Geteuid() != 0 {
@@ -35,7 +35,7 @@ func checkOverlay(dataDir string) app.Finding {
 	return ok("overlayfs", "works on %s", base)
 }
 
-// existingParent returns dir or, if it doesn't exist, the closest folder above it that
+// existingParent returns dir or, if it doesn't exist, the closest directory above it that
 // does.
 func existingParent(dir string) string {
 	for dir != filepath.Dir(dir) {
@@ -62,7 +62,7 @@ func mountOverlay(dir string) error {
 	return errors.Join(err, unix.Unmount(at("merged"), unix.MNT_DETACH))
 }
 
-// inMountNamespace runs f on a thread with a mount namespace of its own, so that its
+// inMountNamespace runs f on a thread with its own mount namespace, so that its
 // mounts are invisible to other processes and vanish with the thread.
 func inMountNamespace(f func() error) error {
 	done := make(chan error, 1)

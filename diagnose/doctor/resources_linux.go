@@ -112,7 +112,7 @@ func checkLeftovers(cfg HostConfig) app.Finding {
 	return ok("leftovers", "none")
 }
 
-// countMounts counts the mounts below some folders.
+// countMounts counts the mounts below some directories.
 func countMounts(dirs ...string) (n int, err error) {
 	f, err := os.Open("/proc/self/mountinfo")
 	if err != nil {
@@ -132,7 +132,7 @@ func countMounts(dirs ...string) (n int, err error) {
 	return n, lines.Err()
 }
 
-// countContainers counts the containers that runc keeps in a state folder.
+// countContainers counts the containers that runc keeps in a state directory.
 func countContainers(stateDir string) int {
 	if stateDir == "" {
 		return 0

@@ -66,19 +66,19 @@ func severity(in app.Instance, now time.Time) int {
 }
 
 // history lists what happened to the app, to the instance and to its cells.
-func (t appContext) history() []Step {
-	a := t.status.App
-	steps := []Step{{Time: a.CreatedAt, Text: t.desiredState()}}
+func (ac appContext) history() []Step {
+	a := ac.status.App
+	steps := []Step{{Time: a.CreatedAt, Text: ac.desiredState()}}
 	if a.CreatedAt.IsZero() {
 		steps = nil
 	}
 	cells := map[string]bool{} // where the instance has been placed
 	lastCrash := -1
-	for _, e := range t.Events {
+	for _, e := range ac.Events {
 		if e.At.Before(a.CreatedAt.Add(-clockSlack)) || e.App != a.Name && !cells[e.Cell] || e.App != "" && e.App != a.Name {
 			continue
 		}
-		step, ok := t.stepOf(e)
+		step, ok := ac.stepOf(e)
 		if !ok {
 			continue
 		}
@@ -87,7 +87,7 @@ func (t appContext) history() []Step {
 		}
 		if e.Kind == app.EventInstanceCrashed {
 			lastCrash = len(steps)
-			step.Output = t.lastOutput(e.Index, e.GUID, e.At)
+			step.Output = ac.lastOutput(e.Index, e.GUID, e.At)
 		}
 		steps = append(steps, step)
 	}
@@ -96,9 +96,10 @@ func (t appContext) history() []Step {
 			steps[i].Output = nil // show only the output before the last crash
 		}
 	}
-	if lastCrash < 0 && t.instance.Crashes > 0 {
-		steps = append(steps, Step{Time: t.instance.Since, Outcome: Bad,
-			Text: fmt.Sprintf("crashed %s: %s", times(t.instance.Crashes), t.instance.Reason), Output: t.lastOutput(t.instance.Index, "", t.Now)})
+	if lastCrash < 0 && ac.instance.Crashes > 0 {
+		steps = append(steps, Step{Time: ac.instance.Since, Outcome: Bad,
+			Text:   fmt.Sprintf("crashed %s: %s", times(ac.instance.Crashes), ac.instance.Reason),
+			Output: ac.lastOutput(ac.instance.Index, "", ac.Now)})
 	}
 	return steps
 }
@@ -107,9 +108,9 @@ func times(n int) string { return plural(n, "time", "times") }
 
 // desiredState describes what was requested, and by whom if that event is still in
 // the journal.
-func (t appContext) desiredState() string {
-	a, actor := t.status.App, ""
-	for _, e := range t.Events {
+func (ac appContext) desiredState() string {
+	a, actor := ac.status.App, ""
+	for _, e := range ac.Events {
 		if e.Kind == app.EventAppCreated && e.App == a.Name && !e.At.Before(a.CreatedAt.Add(-clockSlack)) {
 			actor = e.Actor
 		}
@@ -122,9 +123,9 @@ func (t appContext) desiredState() string {
 }
 
 // stepOf turns an event into a step; ok is false if it is about something else.
-func (t appContext) stepOf(e app.Event) (Step, bool) {
+func (ac appContext) stepOf(e app.Event) (Step, bool) {
 	s := Step{Time: e.At, Outcome: outcomeOf(e.Kind)}
-	mine := e.Index == t.instance.Index && e.Index >= 0
+	mine := e.Index == ac.instance.Index && e.Index >= 0
 	name := fmt.Sprintf("instance %d", e.Index)
 	switch e.Kind {
 	case app.EventAppCreated:
@@ -187,12 +188,12 @@ func outcomeOf(kind string) Outcome {
 }
 
 // currentStatus describes the rollout, the app and the instance as they are now.
-func (t appContext) currentStatus() []string {
-	a := t.status.App
+func (ac appContext) currentStatus() []string {
+	a := ac.status.App
 	lines := []string{}
 	if r := a.Rollout; r != nil && (r.State == app.RolloutRunning || r.State == app.RolloutPaused) {
 		changed := 0
-		for _, in := range t.status.Instances {
+		for _, in := range ac.status.Instances {
 			if in.Revision == r.To && in.State == app.Running {
 				changed++
 			}
@@ -200,20 +201,20 @@ func (t appContext) currentStatus() []string {
 		lines = append(lines, fmt.Sprintf("rolling out revision %[2]d in place of %[1]d (%[3]s): %[4]d of %[5]d instances updated",
 			r.From, r.To, cmp.Or(r.Strategy, app.Rolling), changed, a.DesiredInstances()))
 	}
-	lines = append(lines, fmt.Sprintf("%d of %d instances are running", running(t.status), a.DesiredInstances()))
-	if t.instance.Index >= 0 {
-		lines = append(lines, t.instanceStatus())
+	lines = append(lines, fmt.Sprintf("%d of %d instances are running", running(ac.status), a.DesiredInstances()))
+	if ac.instance.Index >= 0 {
+		lines = append(lines, ac.instanceStatus())
 	}
-	if t.instance.Listeners != nil {
-		lines = append(lines, listenersText(t.instance))
+	if ac.instance.Listeners != nil {
+		lines = append(lines, listenersText(ac.instance))
 	}
-	for _, in := range t.status.Instances {
+	for _, in := range ac.status.Instances {
 		if in.Draining && !in.Stopping && in.OpenRequests.Total() > 0 {
 			lines = append(lines, fmt.Sprintf("instance %d on %s gets no new requests, and stops when %s ended, in %s at the latest",
-				in.Index, in.Cell, haveText(in.OpenRequests), timeUntil(in.DrainUntil, t.Now)))
+				in.Index, in.Cell, haveText(in.OpenRequests), timeUntil(in.DrainUntil, ac.Now)))
 		}
 	}
-	if others := t.countSimilar(); others > 0 {
+	if others := ac.countSimilar(); others > 0 {
 		lines = append(lines, fmt.Sprintf("%s in the same state", plural(others, "more instance is", "more instances are")))
 	}
 	return lines
@@ -226,8 +227,8 @@ func haveText(open app.OpenRequests) string {
 	return open.String() + " have"
 }
 
-func (t appContext) instanceStatus() string {
-	in := t.instance
+func (ac appContext) instanceStatus() string {
+	in := ac.instance
 	text := fmt.Sprintf("instance %d is %s", in.Index, in.State)
 	if in.State == app.Running && in.Unready {
 		text += " but not ready"
@@ -236,13 +237,13 @@ func (t appContext) instanceStatus() string {
 		text += " on " + in.Cell
 	}
 	if !in.Since.IsZero() {
-		text += " for " + formatAge(t.Now.Sub(in.Since))
+		text += " for " + formatAge(ac.Now.Sub(in.Since))
 	}
 	if in.Crashes > 0 {
 		text += ", after " + plural(in.Crashes, "crash", "crashes")
 	}
-	if in.State == app.Crashed && in.RetryAt.After(t.Now) {
-		text += "; it restarts in " + timeUntil(in.RetryAt, t.Now)
+	if in.State == app.Crashed && in.RetryAt.After(ac.Now) {
+		text += "; it restarts in " + timeUntil(in.RetryAt, ac.Now)
 	}
 	return text
 }
@@ -259,12 +260,12 @@ func running(st app.Status) int {
 }
 
 // countSimilar counts the other instances with the same trouble.
-func (t appContext) countSimilar() int {
-	if severity(t.instance, t.Now) < 2 {
+func (ac appContext) countSimilar() int {
+	if severity(ac.instance, ac.Now) < 2 {
 		return 0
 	}
-	same := slices.DeleteFunc(slices.Clone(t.status.Instances), func(in app.Instance) bool {
-		return in.Index == t.instance.Index || in.State != t.instance.State || in.Unready != t.instance.Unready || in.Stopping || in.Stray
+	same := slices.DeleteFunc(slices.Clone(ac.status.Instances), func(in app.Instance) bool {
+		return in.Index == ac.instance.Index || in.State != ac.instance.State || in.Unready != ac.instance.Unready || in.Stopping || in.Stray
 	})
 	return len(same)
 }

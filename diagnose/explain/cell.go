@@ -23,7 +23,7 @@ func Cell(f Input, c app.Cell, apps []app.Status) Explanation {
 	return s
 }
 
-// cellHistory lists the events of the cell itself, not those of its instances.
+// cellHistory lists the cell's own events, without its instances' events.
 func (f Input) cellHistory(id string) []Step {
 	steps := []Step{}
 	for _, e := range f.Events {

@@ -10,68 +10,69 @@ import (
 )
 
 // diagnose returns a one-sentence diagnosis of the app and what to do about it.
-func (t appContext) diagnose() (well bool, verdict string, next []Suggestion) {
-	a, in := t.status.App, t.instance
+func (ac appContext) diagnose() (well bool, verdict string, next []Suggestion) {
+	a, in := ac.status.App, ac.instance
 	switch r := a.Rollout; {
 	case a.Image == "":
 		return true, a.Name + " was removed; its last instances are stopping", nil
 	case a.Stopped:
-		return true, a.Name + " is stopped", []Suggestion{{t.command("start %s", a.Name), "starts it again"}}
+		return true, a.Name + " is stopped", []Suggestion{{ac.command("start %s", a.Name), "starts it again"}}
 	case a.DisabledBy != "":
 		return false, fmt.Sprintf("%s is stopped because its image is from another registry and the feature %s is disabled",
-			a.Name, a.DisabledBy), []Suggestion{{t.command("feature enable %s", a.DisabledBy), "starts it again"}}
+			a.Name, a.DisabledBy), []Suggestion{{ac.command("feature enable %s", a.DisabledBy), "starts it again"}}
 	case a.Instances == 0:
-		return true, a.Name + " is scaled to 0 instances", []Suggestion{{t.command("scale %s 1", a.Name), "starts one"}}
+		return true, a.Name + " is scaled to 0 instances", []Suggestion{{ac.command("scale %s 1", a.Name), "starts one"}}
 	case in.Index < 0:
 		return false, "its instances have not been placed yet; this takes less than a second unless the brain has a problem",
-			[]Suggestion{{t.command("doctor"), "checks the cluster"}}
+			[]Suggestion{{ac.command("doctor"), "checks the cluster"}}
 	case in.Succeeded():
 		return true, fmt.Sprintf("%s/%d has completed, and isn't started again: the restart policy is %s",
-			a.Name, in.Index, a.Restart), []Suggestion{{t.command("restart %s", a.Name), "runs it again"}}
-	case severity(in, t.Now) >= 2:
-		verdict, next = t.diagnoseInstance()
+			a.Name, in.Index, a.Restart), []Suggestion{{ac.command("restart %s", a.Name), "runs it again"}}
+	case severity(in, ac.Now) >= 2:
+		verdict, next = ac.diagnoseInstance()
 		return false, verdict, next
 	case in.Cause == app.CauseTurn:
 		return false, fmt.Sprintf("all instances are running, and the replacement of instance %d %s", in.Index, in.Reason),
-			[]Suggestion{{t.command("status %s", a.Name), "shows the progress"}}
+			[]Suggestion{{ac.command("status %s", a.Name), "shows the progress"}}
 	case in.Reason != "" && in.Crashes == 0:
-		return false, fmt.Sprintf("all instances are running, but instance %d can't move: %s", in.Index, in.Reason), t.suggestRoom()
+		return false, fmt.Sprintf("all instances are running, but instance %d can't move: %s", in.Index, in.Reason), ac.suggestRoom()
 	case r != nil && r.State == app.RolloutPaused:
 		return true, "a canary is running and waits to be promoted or rolled back", []Suggestion{
-			{t.command("update %s --promote", a.Name), "updates the other instances too"}, {t.command("rollback %s", a.Name), "removes the canary"},
+			{ac.command("update %s --promote", a.Name), "updates the other instances too"},
+			{ac.command("rollback %s", a.Name), "removes the canary"},
 		}
 	case r != nil && r.State == app.RolloutFailed:
 		return false, fmt.Sprintf("all instances are running revision %d; the update to revision %d failed: %s",
 				a.Revision, r.To, r.Reason), []Suggestion{
-				{t.command("revisions %s", a.Name), "shows what changed"},
-				{t.command("logs %s -n 200 --no-follow", a.Name), "shows the output of the new instances"},
-				{t.command("update %s …", a.Name), "tries again, with the problem fixed"},
+				{ac.command("revisions %s", a.Name), "shows what changed"},
+				{ac.command("logs %s -n 200 --no-follow", a.Name), "shows the output of the new instances"},
+				{ac.command("update %s …", a.Name), "tries again, with the problem fixed"},
 			}
 	case in.Crashes > 0:
 		return true, fmt.Sprintf("instance %d is running, but crashed %s before; last time: %s", in.Index, times(in.Crashes), in.Reason),
-			[]Suggestion{{t.command("logs %s -i %d -n 200 --no-follow", a.Name, in.Index), "shows its output"}}
+			[]Suggestion{{ac.command("logs %s -i %d -n 200 --no-follow", a.Name, in.Index), "shows its output"}}
 	}
-	if up := running(t.status); up < a.DesiredInstances() { // this instance is fine, another one is not
+	if up := running(ac.status); up < a.DesiredInstances() { // this instance is fine, another one is not
 		return true, fmt.Sprintf("%s/%d is running, but only %d of %d instances are", a.Name, in.Index, up, a.DesiredInstances()), []Suggestion{
-			{t.command("explain %s", a.Name), "explains the instance with the most trouble"},
+			{ac.command("explain %s", a.Name), "explains the instance with the most trouble"},
 		}
 	}
 	verdict = fmt.Sprintf("healthy: %d of %d instances are running", a.DesiredInstances(), a.DesiredInstances())
-	if e, ok := t.lastEvent(app.EventInstanceCut); ok && t.Now.Sub(e.At) < time.Hour {
-		return true, fmt.Sprintf("%s; but %s ago, instance %d was %s", verdict, formatAge(t.Now.Sub(e.At)), e.Index, e.Message),
-			[]Suggestion{{t.command("update %s --drain-timeout TIME", a.Name), "lets open requests take longer when an instance leaves"}}
+	if e, ok := ac.lastEvent(app.EventInstanceCut); ok && ac.Now.Sub(e.At) < time.Hour {
+		return true, fmt.Sprintf("%s; but %s ago, instance %d was %s", verdict, formatAge(ac.Now.Sub(e.At)), e.Index, e.Message),
+			[]Suggestion{{ac.command("update %s --drain-timeout TIME", a.Name), "lets open requests take longer when an instance leaves"}}
 	}
-	if e, ok := t.lastEvent(app.EventInstanceKilled); ok {
+	if e, ok := ac.lastEvent(app.EventInstanceKilled); ok {
 		return true, fmt.Sprintf("%s; when instance %d was stopped, it had to be killed: %s", verdict, e.Index, e.Message), []Suggestion{
-			{t.command("update %s --stop-grace %s", a.Name, max(30*time.Second, 2*time.Duration(a.StopGrace))), "gives it more time to end"}}
+			{ac.command("update %s --stop-grace %s", a.Name, max(30*time.Second, 2*time.Duration(a.StopGrace))), "gives it more time to end"}}
 	}
 	return true, verdict, nil
 }
 
 // lastEvent returns the latest event of the app with this kind.
-func (t appContext) lastEvent(kind string) (app.Event, bool) {
-	for _, e := range slices.Backward(t.Events) {
-		if e.Kind == kind && e.App == t.status.App.Name && e.At.After(t.status.App.CreatedAt) {
+func (ac appContext) lastEvent(kind string) (app.Event, bool) {
+	for _, e := range slices.Backward(ac.Events) {
+		if e.Kind == kind && e.App == ac.status.App.Name && e.At.After(ac.status.App.CreatedAt) {
 			return e, true
 		}
 	}
@@ -79,47 +80,47 @@ func (t appContext) lastEvent(kind string) (app.Event, bool) {
 }
 
 // diagnoseInstance says what keeps the instance from serving requests.
-func (t appContext) diagnoseInstance() (string, []Suggestion) {
-	in, name := t.instance, fmt.Sprintf("%s/%d", t.status.App.Name, t.instance.Index)
-	if c, known := t.cell(in.Cell); known && c.State != app.CellAlive {
+func (ac appContext) diagnoseInstance() (string, []Suggestion) {
+	in, name := ac.instance, fmt.Sprintf("%s/%d", ac.status.App.Name, ac.instance.Index)
+	if c, known := ac.cell(in.Cell); known && c.State != app.CellAlive {
 		return fmt.Sprintf("the cell of %s, %s, is not responding; if it stays away, another cell takes over", name, c.ID),
-			[]Suggestion{{t.command("explain %s", c.ID), "explains what happened to the cell"}}
+			[]Suggestion{{ac.command("explain %s", c.ID), "explains what happened to the cell"}}
 	}
-	logs := Suggestion{t.command("logs %s -i %d -n 200 --no-follow", t.status.App.Name, in.Index), "shows its output"}
+	logs := Suggestion{ac.command("logs %s -i %d -n 200 --no-follow", ac.status.App.Name, in.Index), "shows its output"}
 	switch {
 	case in.State == app.Completed:
 		return fmt.Sprintf("%s failed, and isn't started again because its restart policy is %s: %s",
-			name, t.status.App.Restart, in.Reason), []Suggestion{logs, {t.command("restart %s", t.status.App.Name), "runs it again"}}
+			name, ac.status.App.Restart, in.Reason), []Suggestion{logs, {ac.command("restart %s", ac.status.App.Name), "runs it again"}}
 	case in.State == app.Unclaimed && in.Reason == "":
 		return name + " is waiting to be placed; this takes less than a second unless the brain has a problem", []Suggestion{
-			{t.command("doctor"), "checks the cluster"},
+			{ac.command("doctor"), "checks the cluster"},
 		}
 	case in.State == app.Unclaimed && (in.Cause == app.CauseTurn || in.Cause == app.CauseNetwork):
 		return fmt.Sprintf("%s can't start yet: %s", name, in.Reason), nil
 	case in.State == app.Unclaimed && in.Cause == app.CauseVolume:
 		return fmt.Sprintf("%s can only run on the cell that has its volume: %s", name, in.Reason), []Suggestion{
-			{t.command("volumes"), "shows where the volumes are"}, {t.command("volumes move VOLUME --to CELL"), "moves one to another cell"}}
+			{ac.command("volumes"), "shows where the volumes are"}, {ac.command("volumes move VOLUME --to CELL"), "moves one to another cell"}}
 	case in.State == app.Unclaimed:
-		return fmt.Sprintf("no cell can run %s: %s", name, in.Reason), t.suggestRoom()
+		return fmt.Sprintf("no cell can run %s: %s", name, in.Reason), ac.suggestRoom()
 	case in.Cause == app.CauseClosedPort:
-		return fmt.Sprintf("%s is running, with a closed port: %s", name, in.Reason), append(ClosedPorts(t.Program, t.status.App, in), logs)
+		return fmt.Sprintf("%s is running, with a closed port: %s", name, in.Reason), append(ClosedPorts(ac.Program, ac.status.App, in), logs)
 	case in.Unready:
 		return fmt.Sprintf("%s is running but gets no requests: %s",
-			name, cmp.Or(in.Reason, "it isn't ready yet")), append([]Suggestion{logs}, t.suggestReadiness()...)
+			name, cmp.Or(in.Reason, "it isn't ready yet")), append([]Suggestion{logs}, ac.suggestReadiness()...)
 	case in.Pull != nil:
 		return "its image is being pulled: " + pullProgress(*in.Pull), []Suggestion{
-			{t.command("status %s --rate 1s", t.status.App.Name), "shows the progress"},
+			{ac.command("status %s --rate 1s", ac.status.App.Name), "shows the progress"},
 		}
 	case in.State == app.Claimed && (in.Cause == app.CauseVolume || in.Cause == app.CauseNetwork):
 		return fmt.Sprintf("%s can't start yet: %s", name, in.Reason), []Suggestion{
-			{t.command("events %s -f", t.status.App.Name), "shows what happens next"},
+			{ac.command("events %s -f", ac.status.App.Name), "shows what happens next"},
 		}
 	case in.State == app.Claimed && in.GUID == "" && in.Crashes == 0:
-		return in.Cell + " is about to start " + name, []Suggestion{{t.command("events %s -f", t.status.App.Name), "shows what happens next"}}
+		return in.Cell + " is about to start " + name, []Suggestion{{ac.command("events %s -f", ac.status.App.Name), "shows what happens next"}}
 	case in.State == app.Claimed && (in.Crashes == 0 || in.Cause == app.CauseStarting):
-		return fmt.Sprintf("%s is starting: %s", name, cmp.Or(in.Reason, "its health check hasn't passed yet")), t.suggestCheck(logs)
+		return fmt.Sprintf("%s is starting: %s", name, cmp.Or(in.Reason, "its health check hasn't passed yet")), ac.suggestCheck(logs)
 	}
-	return t.diagnoseCrash(name, logs)
+	return ac.diagnoseCrash(name, logs)
 }
 
 func pullProgress(p app.PullProgress) string {
@@ -131,51 +132,51 @@ func pullProgress(p app.PullProgress) string {
 }
 
 // diagnoseCrash says why the instance crashed last.
-func (t appContext) diagnoseCrash(name string, logs Suggestion) (string, []Suggestion) {
-	in, a := t.instance, t.status.App
+func (ac appContext) diagnoseCrash(name string, logs Suggestion) (string, []Suggestion) {
+	in, a := ac.instance, ac.status.App
 	verdict := fmt.Sprintf("%s crashed %s: %s", name, times(in.Crashes), in.Reason)
-	update := func(flag, why string) Suggestion { return Suggestion{t.command("update %s %s", a.Name, flag), why} }
+	update := func(flag, why string) Suggestion { return Suggestion{ac.command("update %s %s", a.Name, flag), why} }
 	switch in.Cause {
 	case app.CauseImage:
 		return fmt.Sprintf("%s can't start: %s", name, in.Reason), []Suggestion{
-			update("--image IMAGE", "uses another image"), {t.command("logs %s -i %d -n 20 --no-follow", a.Name, in.Index), "shows each attempt"}}
+			update("--image IMAGE", "uses another image"), {ac.command("logs %s -i %d -n 20 --no-follow", a.Name, in.Index), "shows each attempt"}}
 	case app.CauseCommand:
 		return fmt.Sprintf("%s can't start: %s", name, in.Reason), []Suggestion{
 			update("-- COMMAND ARGS…", "uses another command"), update("--image-command", "uses the command of the image")}
 	case app.CauseCellDisk:
-		return verdict, []Suggestion{{"free up disk space on " + in.Cell, "it then restarts by itself"}, {t.command("cell drain %s", in.Cell),
+		return verdict, []Suggestion{{"free up disk space on " + in.Cell, "it then restarts by itself"}, {ac.command("cell drain %s", in.Cell),
 			"moves its instances to other cells in the meantime"}}
 	case app.CauseMemory:
 		return verdict, []Suggestion{update(fmt.Sprintf("-m %dM", max(2*a.MemoryMB, app.DefaultMemoryMB)), "raises its memory limit"), logs}
 	case app.CauseDisk:
 		return verdict, []Suggestion{update(fmt.Sprintf("-d %dM", 2*a.DiskMB), "raises its disk limit"), logs}
 	case app.CauseStartTimeout:
-		return verdict, append(t.suggestCheck(logs), update("--start-timeout 5m", "gives it more time to start"))
+		return verdict, append(ac.suggestCheck(logs), update("--start-timeout 5m", "gives it more time to start"))
 	case app.CauseUnhealthy:
-		return verdict, t.suggestCheck(logs)
+		return verdict, ac.suggestCheck(logs)
 	case app.CauseCompleted:
 		return verdict + "; with its restart policy, an app has to keep running", []Suggestion{
-			logs, update("--restart on-failure", "lets it end"), {t.command("run %s", a.Image), "runs it once, as a task"},
+			logs, update("--restart on-failure", "lets it end"), {ac.command("run %s", a.Image), "runs it once, as a task"},
 		}
 	}
 	next := []Suggestion{logs}
 	if a.Revision > 1 {
-		next = append(next, Suggestion{t.command("rollback %s", a.Name), "returns to the previous revision"})
+		next = append(next, Suggestion{ac.command("rollback %s", a.Name), "returns to the previous revision"})
 	}
 	return verdict, next
 }
 
 // suggestCheck suggests what to do about a health check that fails, besides looking at the logs.
-func (t appContext) suggestCheck(logs Suggestion) []Suggestion {
-	a := t.status.App
-	if next := ClosedPorts(t.Program, a, t.instance); len(next) > 0 {
+func (ac appContext) suggestCheck(logs Suggestion) []Suggestion {
+	a := ac.status.App
+	if next := ClosedPorts(ac.Program, a, ac.instance); len(next) > 0 {
 		return append(next, logs)
 	}
 	c := a.Check
-	if a.Startup != nil && t.instance.State != app.Running {
+	if a.Startup != nil && ac.instance.State != app.Running {
 		c = *a.Startup
 	}
-	update := func(flag, why string) Suggestion { return Suggestion{t.command("update %s %s", a.Name, flag), why} }
+	update := func(flag, why string) Suggestion { return Suggestion{ac.command("update %s %s", a.Name, flag), why} }
 	none := update("--no-check", "treats it as healthy while its process is running")
 	switch c.Type {
 	case app.CheckPort:
@@ -189,46 +190,46 @@ func (t appContext) suggestCheck(logs Suggestion) []Suggestion {
 		return []Suggestion{
 			logs,
 			update("-p PORT",
-				fmt.Sprintf("if the app listens on a port other than %s; it must listen on all addresses, not only on 127.0.0.1", t.checkPort(c))),
+				fmt.Sprintf("if the app listens on a port other than %s; it must listen on all addresses, not only on 127.0.0.1", ac.checkPort(c))),
 			none,
 		}
 	case app.CheckHTTP:
-		return []Suggestion{logs, update(fmt.Sprintf("-U %s:/PATH", t.checkPort(c)), "if its health endpoint is not "+c.Path), none}
+		return []Suggestion{logs, update(fmt.Sprintf("-U %s:/PATH", ac.checkPort(c)), "if its health endpoint is not "+c.Path), none}
 	}
 	return []Suggestion{logs, none}
 }
 
 // suggestReadiness suggests what to do about an instance that isn't ready.
-func (t appContext) suggestReadiness() []Suggestion {
-	a := t.status.App
-	off := Suggestion{t.command("update %s --no-readiness", a.Name), "sends it requests without a readiness check"}
+func (ac appContext) suggestReadiness() []Suggestion {
+	a := ac.status.App
+	off := Suggestion{ac.command("update %s --no-readiness", a.Name), "sends it requests without a readiness check"}
 	if a.ImageCheck == nil || a.Readiness != nil && a.Readiness.Type != app.CheckImage {
 		return []Suggestion{off}
 	}
 	off.Effect = "ignores the HEALTHCHECK of the image, which is this check"
-	return []Suggestion{off, {t.command("update %s --readiness-url PORT:/PATH", a.Name), "uses a check of your own"}}
+	return []Suggestion{off, {ac.command("update %s --readiness-url PORT:/PATH", a.Name), "uses your own check"}}
 }
 
 // checkPort returns the port that a check connects to, as far as it is known.
-func (t appContext) checkPort(c app.Check) string {
+func (ac appContext) checkPort(c app.Check) string {
 	switch {
 	case c.Port != 0:
 		return fmt.Sprint(c.Port)
-	case len(t.instance.Ports) > 0:
-		return fmt.Sprint(t.instance.Ports[0].Container)
-	case len(t.status.App.Ports) > 0:
-		return fmt.Sprint(t.status.App.Ports[0])
+	case len(ac.instance.Ports) > 0:
+		return fmt.Sprint(ac.instance.Ports[0].Container)
+	case len(ac.status.App.Ports) > 0:
+		return fmt.Sprint(ac.status.App.Ports[0])
 	}
 	return fmt.Sprint(app.DefaultPort)
 }
 
 // suggestRoom suggests how to make room for an instance.
-func (t appContext) suggestRoom() []Suggestion {
-	next := t.suggestCells()
-	if t.instance.Cause == app.CauseVolume {
+func (ac appContext) suggestRoom() []Suggestion {
+	next := ac.suggestCells()
+	if ac.instance.Cause == app.CauseVolume {
 		return next // it can run only where its volume is
 	}
-	return append(append(next, t.suggestSmaller()...), addCell)
+	return append(append(next, ac.suggestSmaller()...), addCell)
 }
 
 var addCell = Suggestion{
@@ -254,10 +255,10 @@ func (f Input) suggestCells() []Suggestion {
 }
 
 // suggestSmaller suggests how to make the app fit on the existing cells.
-func (t appContext) suggestSmaller() []Suggestion {
-	a := t.status.App
+func (ac appContext) suggestSmaller() []Suggestion {
+	a := ac.status.App
 	alive, free := 0, 0
-	for _, c := range t.Cells {
+	for _, c := range ac.Cells {
 		if c.State == app.CellAlive && !c.Draining {
 			alive++
 			free = max(free, c.Capacity.MemoryMB-c.Used.MemoryMB)
@@ -268,14 +269,14 @@ func (t appContext) suggestSmaller() []Suggestion {
 	}
 	var next []Suggestion
 	if free >= app.MinMemoryMB && free < a.MemoryMB {
-		next = append(next, Suggestion{t.command("update %s -m %dM", a.Name, free), "fits the memory that the emptiest cell has left"})
+		next = append(next, Suggestion{ac.command("update %s -m %dM", a.Name, free), "fits the memory that the emptiest cell has left"})
 	}
-	if n := running(t.status); n > 0 && n < a.DesiredInstances() {
-		next = append(next, Suggestion{t.command("scale %s %d", a.Name, n), "keeps only the instances that fit"})
+	if n := running(ac.status); n > 0 && n < a.DesiredInstances() {
+		next = append(next, Suggestion{ac.command("scale %s %d", a.Name, n), "keeps only the instances that fit"})
 	}
 	if a.PlacementRules.HasAny() {
 		next = append(next, Suggestion{
-			t.command("update %s --help", a.Name), "describes the flags that restrict where it may run: --require, --zone, --avoid, --one-per-cell",
+			ac.command("update %s --help", a.Name), "describes the flags that restrict where it may run: --require, --zone, --avoid, --one-per-cell",
 		})
 	}
 	return next

@@ -53,7 +53,7 @@ type Suggestion struct {
 type Input struct {
 	Program string // name of the command line program, for suggestions
 	Now     time.Time
-	Events  []app.Event   // oldest first; those of other apps are ignored
+	Events  []app.Event   // oldest first; other apps' events are ignored
 	Logs    []app.LogLine // of the app or task, oldest first
 	Cells   []app.Cell
 }

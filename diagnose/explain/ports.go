@@ -83,7 +83,7 @@ func openPort(program string, a app.App, in app.Instance, c app.ClosedPort) []Su
 		i := slices.IndexFunc(hostVariables, func(v hostVariable) bool { return strings.HasPrefix(l.Process, v.process) })
 		flags = append(flags, "-e "+hostVariables[i].setting)
 		effects = append(effects,
-			"has it listen on all addresses if it reads this variable; else look for an option such as --host or --bind, and set that to 0.0.0.0")
+			"makes it listen on all addresses if it reads this variable; otherwise set an option such as --host or --bind to 0.0.0.0")
 	}
 	return []Suggestion{{program + " update " + a.Name + " " + strings.Join(flags, " "), strings.Join(effects, ", and ")}}
 }

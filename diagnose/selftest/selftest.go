@@ -1,5 +1,5 @@
 // Package selftest tests a running cluster end to end, as 'ltc test' does: it creates
-// an app of its own from the bundled image, takes it through its life by API and
+// its own app from the bundled image, takes it through its life by API and
 // router, and removes it again, also when a step fails.
 //
 // The list of steps is at the top of this file.

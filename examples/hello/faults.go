@@ -22,10 +22,10 @@ type faults struct {
 	eaten [][]byte
 }
 
-func (t *faults) register(mux *http.ServeMux) {
-	mux.HandleFunc("/healthz", toggle(&t.unhealthy))
-	mux.HandleFunc("/ready", toggle(&t.unready))
-	mux.HandleFunc("/eat", withMB(t.eat))
+func (f *faults) register(mux *http.ServeMux) {
+	mux.HandleFunc("/healthz", toggle(&f.unhealthy))
+	mux.HandleFunc("/ready", toggle(&f.unready))
+	mux.HandleFunc("/eat", withMB(f.eat))
 	mux.HandleFunc("/fill", withMB(fill))
 	mux.HandleFunc("/fork", forkHandler)
 }
@@ -68,15 +68,15 @@ func withMB(do func(mb int) error) http.HandlerFunc {
 }
 
 // eat allocates memory and keeps it.
-func (t *faults) eat(mb int) error {
+func (f *faults) eat(mb int) error {
 	for range mb {
 		b := make([]byte, 1<<20)
 		for i := 0; i < len(b); i += os.Getpagesize() {
 			b[i] = 1
 		}
-		t.mu.Lock()
-		t.eaten = append(t.eaten, b)
-		t.mu.Unlock()
+		f.mu.Lock()
+		f.eaten = append(f.eaten, b)
+		f.mu.Unlock()
 	}
 	return nil
 }

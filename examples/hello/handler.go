@@ -20,25 +20,25 @@ type instance struct {
 	faults *faults
 }
 
-func (h instance) handler() http.Handler {
+func (in instance) handler() http.Handler {
 	mux := http.NewServeMux()
-	mux.HandleFunc("/{$}", h.greet)
-	mux.HandleFunc("/index", textHandler(h.index))
-	mux.HandleFunc("/port", textHandler(h.port))
+	mux.HandleFunc("/{$}", in.greet)
+	mux.HandleFunc("/index", textHandler(in.index))
+	mux.HandleFunc("/port", textHandler(in.port))
 	mux.HandleFunc("/env", envHandler)
-	mux.HandleFunc("/exit", h.exitHandler)
-	h.faults.register(mux)
+	mux.HandleFunc("/exit", in.exitHandler)
+	in.faults.register(mux)
 	return printRequests(mux)
 }
 
-func (h instance) greet(w http.ResponseWriter, r *http.Request) {
+func (in instance) greet(w http.ResponseWriter, r *http.Request) {
 	fmt.Fprintf(w, "Hello from %s!\n\nThis is instance %s (%s).\nIt has been up for %v.\n",
-		h.name, h.index, h.guid, time.Since(h.start).Round(time.Second))
+		in.name, in.index, in.guid, time.Since(in.start).Round(time.Second))
 }
 
 // exitHandler responds before the process exits: the main loop receives the code and lets
 // this request finish.
-func (h instance) exitHandler(w http.ResponseWriter, r *http.Request) {
+func (in instance) exitHandler(w http.ResponseWriter, r *http.Request) {
 	code := 1
 	if s := r.FormValue("code"); s != "" {
 		n, err := strconv.Atoi(s)
@@ -49,9 +49,9 @@ func (h instance) exitHandler(w http.ResponseWriter, r *http.Request) {
 		code = n
 	}
 	w.Header().Set("Connection", "close")
-	fmt.Fprintf(w, "Goodbye from %s, instance %s, with exit code %d.\n", h.name, h.index, code)
+	fmt.Fprintf(w, "Goodbye from %s, instance %s, with exit code %d.\n", in.name, in.index, code)
 	select {
-	case h.exit <- code:
+	case in.exit <- code:
 	default: // already exiting
 	}
 }

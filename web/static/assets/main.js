@@ -143,7 +143,7 @@ addEventListener('click', (e) => {
 });
 
 function Root() {
-  // null: not known yet; true: logged in; else the login page's message, which may be empty.
+  // null: not known yet; true: logged in; otherwise the login page's message, which may be empty.
   const [known, set] = useState(null);
   useEffect(() => {
     whenLoggedOut(() => {
