@@ -3677,6 +3677,10 @@ components:
           type: string
           examples: [1m30s]
         restart: {$ref: '#/components/schemas/RestartPolicy'}
+        stop_before:
+          description: '`stop_before` are other apps of the project that this one needs until it has ended. When a machine shuts down, their instances there are stopped after its own. They need not exist.'
+          type: array
+          items: {type: string}
         routes:
           description: 'empty: NAME.domain for the primary port and NAME-PORT.domain for every port.'
           type: array
@@ -5049,6 +5053,10 @@ components:
           type: string
           examples: [1m30s]
         restart: {$ref: '#/components/schemas/RestartPolicy'}
+        stop_before:
+          description: '`stop_before` are other apps of the project that this one needs until it has ended. When a machine shuts down, their instances there are stopped after its own. They need not exist.'
+          type: array
+          items: {type: string}
         routes:
           description: 'empty: NAME.domain for the primary port and NAME-PORT.domain for every port.'
           type: array

@@ -148,6 +148,10 @@ type Scale struct {
 	DrainTimeout Duration `json:"drain_timeout,omitzero"`
 
 	Restart RestartPolicy `json:"restart,omitempty"`
+
+	// StopBefore are other apps of the project that this one needs until it has ended. When a machine shuts down, their
+	// instances there are stopped after its own. They need not exist.
+	StopBefore []string `json:"stop_before,omitempty"`
 }
 
 // Routing is how clients reach an app.

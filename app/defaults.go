@@ -20,6 +20,7 @@ func (a App) WithDefaults() App {
 	a.Args = slices.Clone(a.Args)
 	a.Env = maps.Clone(a.Env)
 	a.Ports = slices.Clone(a.Ports)
+	a.StopBefore = sortedUnique(a.StopBefore)
 	a.Routes = slices.Clone(a.Routes)
 	a.Access.BasicAuth = slices.Clone(a.Access.BasicAuth)
 	a.PortRoutes = slices.Clone(a.PortRoutes)

@@ -139,6 +139,8 @@ func Fields() []Field {
 			Help: "restart `POLICY` for instances that exit: always, on-failure, on-failure:N (at most N times in a row), or no"},
 		{Name: "StartTimeout", Label: "Start timeout", Flag: "start-timeout", Help: "give an instance `DURATION` to become healthy"},
 		{Name: "StopGrace", Label: "Stop grace", Flag: "stop-grace", Help: "kill an instance `DURATION` after the stop signal"},
+		{Name: "StopBefore", Unit: CommaList, Label: "Stop before", Flag: "stop-before",
+			Help: "when the machine shuts down, stop this app before `APP`, such as its database" + many},
 		{Name: "DrainTimeout", Label: "Drain timeout", Zero: "by what is open", Flag: "drain-timeout",
 			Help: "let a draining instance finish its open requests for up to `DURATION` (default: 5m; 30s if only WebSockets, " +
 				"event streams and TCP connections are open; 10s if its replacement needs its volume)"},

@@ -47,6 +47,17 @@ func (a *App) NetworkOwner() string {
 	return JoinName(a.NetworkOf, ProjectOf(a.Name))
 }
 
+// Dependencies returns the unique names of the apps of its project that a needs until it has ended.
+func (a *App) Dependencies() (names []string) {
+	for _, name := range a.StopBefore {
+		names = append(names, JoinName(name, ProjectOf(a.Name)))
+	}
+	if a.NetworkOf != "" {
+		names = append(names, a.NetworkOwner())
+	}
+	return names
+}
+
 // isAppName reports whether s is the unique name of an app: NAME, or
 // NAME.PROJECT for another project than the default.
 func isAppName(s string) bool {

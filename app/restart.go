@@ -64,3 +64,18 @@ func (p *problems) restart(r RestartPolicy) {
 	p.add("unknown restart policy %s: use %s, %s, %s or %s",
 		quote(string(r)), RestartAlways, RestartOnFailure, RestartOnFailure.WithLimit(3), RestartNever)
 }
+
+// maxStopBefore limits the length of Scale.StopBefore.
+const maxStopBefore = 100
+
+func (p *problems) stopBefore(names []string) {
+	if len(names) > maxStopBefore {
+		p.add("stop_before names %d apps: the limit is %d", len(names), maxStopBefore)
+		return
+	}
+	for _, name := range names {
+		if !isDNSLabel(name) {
+			p.add("invalid app %s in stop_before: use the name of another app in the same project, without the project", quote(name))
+		}
+	}
+}

@@ -54,6 +54,7 @@ func (a App) Validate() error {
 	p.configFiles(a)
 	p.containerOptions(a)
 	p.restart(a.Restart)
+	p.stopBefore(a.StopBefore)
 	p.contradictions(a)
 	p.duration("the start timeout", a.StartTimeout, MaxStartTimeout)
 	p.duration("the stop grace", a.StopGrace, MaxStopGrace)

@@ -101,6 +101,7 @@ func TestValidateInvalid(t *testing.T) {
 		{func(a *app.App) { a.NetworkOf, a.Global = "vpn", true }, "runs on each cell"},
 		{func(a *app.App) { a.NetworkOf, a.DNS = "vpn", []string{"1.1.1.1"} }, "set them there"},
 		{func(a *app.App) { a.Addresses = []string{"172.20.0.3", "fd00::1"} }, "invalid address \"fd00::1\""},
+		{func(a *app.App) { a.StopBefore = []string{"db.shop"} }, "without the project"},
 		{func(a *app.App) { a.Restart = "always:3" }, "unknown restart policy"},
 		{func(a *app.App) { a.Restart = "on-failure:0" }, "from 1 to 1000"},
 		{func(a *app.App) {

@@ -93,7 +93,7 @@ volumes:
 			Env:          map[string]string{"OVER": "caller", "DOLLAR": "a$b", "DEFAULT": "fallback", "GONE": "", "FROM_CALLER": "yes"},
 			Readiness:    &app.Check{Type: app.CheckCommand, Command: "curl -f localhost", Interval: 30 * second, Timeout: 30 * second},
 			StartTimeout: 600 * second,
-		}, Scale: app.Scale{Instances: 3, StopGrace: 30 * second, Restart: app.RestartOnFailure},
+		}, Scale: app.Scale{Instances: 3, StopGrace: 30 * second, Restart: app.RestartOnFailure, StopBefore: []string{"db"}},
 		Routing: app.Routing{PortRoutes: []app.PortRoute{{ExternalPort: 8080, Port: 80}}},
 	}.WithDefaults()
 	if !reflect.DeepEqual(web.App, want) || !web.HasInstances || !slices.Equal(web.DependsOn, []manifest.Dependency{{App: "db"}}) {
@@ -306,6 +306,9 @@ services:
 	task := app.Task{Name: "migrate", App: p.Specs[1].App, TaskOptions: *p.Specs[1].Task}.WithDefaults()
 	if err := task.Validate(); err != nil || task.Retries != 3 {
 		t.Errorf("got %+v, %v", task, err)
+	}
+	if got := p.Specs[3].App.StopBefore; !slices.Equal(got, []string{"db"}) {
+		t.Errorf("web stops before %q, want what its task depends on", got)
 	}
 	if d := p.Specs[2].DependsOn; !slices.Equal(d, []manifest.Dependency{{App: "db", Started: true}}) {
 		t.Errorf("got %+v", d)

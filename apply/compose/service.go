@@ -43,6 +43,7 @@ func (c converter) spec() manifest.Spec {
 			Privileged: s.Privileged, MemoryMB: c.memory(), CPUWeight: cpuWeight(s.CPUShares), Env: environment(s.Environment)},
 		Scale: app.Scale{Instances: 1}, Routing: app.Routing{Aliases: c.aliases(), Networks: c.networks(), Addresses: c.addresses()},
 	}
+	a.StopBefore = stopBefore(s, c.project.Services)
 	if s.StopGracePeriod != nil {
 		a.StopGrace = app.Duration(*s.StopGracePeriod)
 	}
@@ -190,6 +191,23 @@ func (c converter) dependsOn() []manifest.Dependency {
 		all = append(all, manifest.Dependency{App: AppName(name), Started: c.service.DependsOn[name].Condition == types.ServiceConditionStarted})
 	}
 	return all
+}
+
+// stopBefore returns the apps that a service depends on. A task among them has ended long before, so what that depends on
+// takes its place.
+func stopBefore(s types.ServiceConfig, services types.Services) (apps []string) {
+	seen := map[string]bool{}
+	for queue := slices.Sorted(maps.Keys(s.DependsOn)); len(queue) > 0; queue = queue[1:] {
+		switch name := queue[0]; {
+		case seen[name]:
+		case isTask(name, services):
+			queue = slices.AppendSeq(queue, maps.Keys(services[name].DependsOn))
+		default:
+			apps = append(apps, AppName(name))
+		}
+		seen[queue[0]] = true
+	}
+	return apps
 }
 
 // isTask reports whether another service waits until this one has completed.

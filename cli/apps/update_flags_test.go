@@ -37,7 +37,8 @@ func fullApp() app.App {
 				PIDsLimit: 500, CPULimit: 750, NoNetwork: true, Init: new(true), StdinOpen: true, TTY: true,
 			},
 		},
-		Scale: app.Scale{Instances: 3, StopGrace: app.Duration(time.Second), DrainTimeout: app.Duration(time.Hour), Restart: app.RestartNever},
+		Scale: app.Scale{Instances: 3, StopGrace: app.Duration(time.Second), DrainTimeout: app.Duration(time.Hour), Restart: app.RestartNever,
+			StopBefore: []string{"cache"}},
 		Routing: app.Routing{Routes: []app.Route{{Host: "a"}, {Host: "b", Path: "/x", Port: 81}}, PortRoutes: []app.PortRoute{
 			{ExternalPort: 5432},
 		}, Aliases: []string{"site"}, Clients: []string{"blog"}, Networks: []string{"proxy"}, Addresses: []string{"172.20.0.3"}},
@@ -80,7 +81,8 @@ func TestEveryFlagOfCreateChangesAnApp(t *testing.T) {
 		"readiness-command": {"true", "Readiness check"}, "no-readiness": {"true", "Readiness check"},
 		"readiness-timeout":  {"7s", "Readiness check"},
 		"readiness-interval": {"7s", "Readiness check"}, "readiness-failures": {"7", "Readiness check"},
-		"start-timeout": {"7s", "Start timeout"}, "stop-grace": {"7s", "Stop grace"}, "drain-timeout": {"7s", "Drain timeout"},
+		"start-timeout": {"7s", "Start timeout"}, "stop-grace": {"7s", "Stop grace"},
+		"stop-before": {"db", "Stop before"}, "drain-timeout": {"7s", "Drain timeout"},
 		"http-route": {"c", "Routes"}, "route-option": {"sticky=at", "Routes"}, "tcp-route": {"5433", "TCP routes"},
 		"udp-route": {"54", "UDP routes"}, "no-routes": {"true", "Routes"}, "network": {"", "Networks"}, "ip": {"172.20.0.4", "Addresses"},
 		"env-file": {"", ""}, // as env

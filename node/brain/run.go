@@ -138,6 +138,7 @@ func RunWithCell(ctx context.Context, cfg config.UpConfig, host cell.OpenHost, v
 		<-ctx.Done()
 		return nil
 	})
+	defer c.StopAppsAtShutdown(ctx)
 	return g.Run(c.EvacuateOnStop(ctx), run.StopTimeout)
 }
 

@@ -1,7 +1,6 @@
 package cell
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,7 +12,6 @@ import (
 	"syscall"
 	"time"
 
-	"lattice/app"
 	"lattice/cells"
 	"lattice/cells/agent"
 	"lattice/cells/containerd"
@@ -112,30 +110,25 @@ func removeContainers(ctx context.Context, cfg config.Common, log *slog.Logger, 
 	if err != nil {
 		return err
 	}
-	err = errors.Join(stopAndRemoveAll(ctx, rt, agent.StopOrders(filepath.Join(dir, "instances")), say), rt.Close())
+	err = errors.Join(stopAndRemoveAll(ctx, rt, filepath.Join(dir, "instances"), say), rt.Close())
 	return errors.Join(err, net.Destroy(ctx))
 }
 
-// stopAndRemoveAll stops and removes all containers in parallel.
-func stopAndRemoveAll(ctx context.Context, rt cells.Runtime, orders map[string]agent.StopOrder, say func(string, ...any)) error {
+// stopAndRemoveAll stops and removes all containers. records is the agent's directory.
+func stopAndRemoveAll(ctx context.Context, rt cells.Runtime, records string, say func(string, ...any)) error {
 	all, err := rt.List(ctx)
 	if err != nil || len(all) == 0 {
 		return err
 	}
 	say("stopping %d container(s)", len(all))
+	err = agent.StopAll(ctx, rt, records, func(c cells.Container, grace time.Duration) {
+		say("%s/%d was still running after %s, so it was killed", c.App, c.Index, grace)
+	})
 	errs := make([]error, len(all))
 	var wg sync.WaitGroup
 	for i, c := range all {
-		wg.Go(func() {
-			how := orders[c.GUID]
-			grace := cmp.Or(how.Grace, app.DefaultStopGrace)
-			killed, err := rt.Stop(ctx, c.GUID, how.Signal, grace)
-			if killed {
-				say("%s/%d was still running after %s, so it was killed", c.App, c.Index, grace)
-			}
-			errs[i] = errors.Join(err, rt.Remove(ctx, c.GUID))
-		})
+		wg.Go(func() { errs[i] = rt.Remove(ctx, c.GUID) })
 	}
 	wg.Wait()
-	return errors.Join(errs...)
+	return errors.Join(err, errors.Join(errs...))
 }

@@ -81,6 +81,7 @@ func Run(ctx context.Context, cfg config.CellConfig, host OpenHost, version stri
 		<-ctx.Done()
 		return nil
 	})
+	defer c.StopAppsAtShutdown(ctx)
 	return g.Run(c.EvacuateOnStop(ctx), run.StopTimeout)
 }
 
