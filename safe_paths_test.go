@@ -62,7 +62,7 @@ func trustedPaths() map[string]string {
 			cells/volumes/nfs.go:kernelHasNFS cells/volumes/nfs.go:isMount`,
 
 		"keeps files under names of its own, in directories that no container has": `
-			internal/atomicfile internal/keyfile internal/salvage auth store/volumebackup node/brain node/cell
+			internal/atomicfile internal/boltcheck internal/keyfile internal/salvage auth store/volumebackup node/brain node/cell
 			node/backup node/routesync api/downloads logs/drain/set.go
 			store cluster events logs registry exec/sshd/keys.go cloudfoundry/packages.go:receiveBits
 			cells/logship cells/shim cells/volume_files.go cells/agent/record_store.go cells/agent/secrets.go
@@ -71,7 +71,8 @@ func trustedPaths() map[string]string {
 			cells/containerd/exec_fifo.go cells/containerd/exec_process.go cells/containerd/exec_sync.go
 			cells/containerd/exit_status.go cells/containerd/list.go cells/containerd/task_cleanup.go
 			cells/containerd/task.go:awaitNamespaces cells/containerd/exec.go:killLeftoverExecs
-			cells/containerd/keep_volume.go:stageImageVolume`,
+			cells/containerd/keep_volume.go:stageImageVolume cells/containerd/recovery.go
+			cells/volumes/volumes.go:Open cells/volumes/volumes.go:sync`,
 
 		"creates and removes mount points in the state directory": `
 			cells/containerd/layers.go:mapLayers cells/containerd/host_mounts.go:removeHostMounts cells/containerd/host_mounts.go:detachCopy

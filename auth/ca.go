@@ -30,6 +30,7 @@ import (
 	"time"
 
 	"lattice/internal/atomicfile"
+	"lattice/internal/salvage"
 )
 
 // ServerName is a DNS name in the certificate of every brain, so that clients
@@ -119,23 +120,22 @@ func loadCA(dir, base string) (*CA, error) {
 	if err != nil {
 		return nil, err
 	}
+	advice := "restore a backup with `lattice restore --force FILE`, or run " + salvage.MoveCommand(filepath.Join(dir, base+".crt")) +
+		" to get a new CA, which everything that trusts the old one has to be given"
 	keyPEM, err := os.ReadFile(filepath.Join(dir, base+".key"))
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil,
-			fmt.Errorf("%[1]s has a %[2]s.crt but no %[2]s.key; "+
-				"restore the key, or delete %[2]s.crt to create a new CA, which all clients then have to trust",
-				dir, base)
+		return nil, fmt.Errorf("%[1]s has a %[2]s.crt but no %[2]s.key: %[3]s", dir, base, advice)
 	}
 	if err != nil {
 		return nil, err
 	}
 	pair, err := tls.X509KeyPair(certPEM, keyPEM)
 	if err != nil {
-		return nil, fmt.Errorf("%[1]s: %[2]s.crt and %[2]s.key: %[3]w", dir, base, err)
+		return nil, fmt.Errorf("%[2]s.crt or %[2]s.key in %[1]s is damaged (%[3]w): %[4]s", dir, base, err, advice)
 	}
 	key, ok := pair.PrivateKey.(*ecdsa.PrivateKey)
 	if !ok || !pair.Leaf.IsCA {
-		return nil, fmt.Errorf("%s: %s.crt is not a certificate authority created by lattice", dir, base)
+		return nil, fmt.Errorf("%s: %s.crt is not a certificate authority created by lattice: %s", dir, base, advice)
 	}
 	return &CA{cert: pair.Leaf, key: key, hash: sha256.Sum256(pair.Leaf.Raw)}, nil
 }

@@ -48,8 +48,8 @@ func TestCAIsNeverReplaced(t *testing.T) {
 	}{
 		{"first start cut short after the key", func(d string) error { return os.Remove(filepath.Join(d, "ca.crt")) }, ""},
 		{"key lost", func(d string) error { return os.Remove(filepath.Join(d, "ca.key")) }, "has a ca.crt but no ca.key"},
-		{"key garbled", func(d string) error { return os.WriteFile(filepath.Join(d, "ca.key"), []byte("x"), 0o600) }, "ca.crt and ca.key"},
-		{"certificate garbled", func(d string) error { return os.WriteFile(filepath.Join(d, "ca.crt"), nil, 0o600) }, "ca.crt and ca.key"},
+		{"key garbled", func(d string) error { return os.WriteFile(filepath.Join(d, "ca.key"), []byte("x"), 0o600) }, "ca.crt or ca.key"},
+		{"certificate garbled", func(d string) error { return os.WriteFile(filepath.Join(d, "ca.crt"), nil, 0o600) }, "ca.crt or ca.key"},
 		{"a file in the way", func(d string) error { os.RemoveAll(d); return os.WriteFile(d, nil, 0o600) }, "not a directory"},
 	} {
 		dir := filepath.Join(t.TempDir(), "pki")

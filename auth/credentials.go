@@ -9,6 +9,7 @@ import (
 
 	"lattice/api"
 	"lattice/internal/atomicfile"
+	"lattice/internal/salvage"
 )
 
 // A CredentialsFile has everything a cell needs to restart without its brain:
@@ -41,7 +42,8 @@ func OpenCredentials(path string) (*Credentials, error) {
 		err = c.load(c.file)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("read the cell's credentials in %s: %w; delete the file and join again", path, err)
+		return nil, fmt.Errorf("read the cell's credentials in %s: %w; run %s and join again with a new token",
+			path, err, salvage.MoveCommand(path))
 	}
 	return c, nil
 }

@@ -109,8 +109,8 @@ func parseState(path string, b []byte) (st state, damaged, err error) {
 		damaged = errors.Join(damaged, fmt.Errorf("%s: the entry of cell %s can't be read: it has to join again with a new token", path, cell))
 	}
 	if err != nil || !validSecret(st.Admin) || !st.Gossip.valid() {
-		return state{}, nil,
-			app.Invalid("%s is damaged; restore it from a backup, or delete it and create new tokens for all cells and clients", path)
+		return state{}, nil, app.Invalid("%s is damaged: restore a backup with `lattice restore --force FILE`, "+
+			"or run %s and create new tokens for all cells and clients", path, salvage.MoveCommand(path))
 	}
 	if st.Cells == nil {
 		st.Cells = map[string]enrollment{}

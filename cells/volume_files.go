@@ -22,9 +22,12 @@ type VolumeFiles struct {
 const maxConflicts = 100
 
 // ReadVolumeFiles returns the record of a volume, given its directory. It is zero if
-// there is none.
+// there is none, or if it is damaged: then every file that differs from the user's is kept, and reported as a conflict.
 func ReadVolumeFiles(dir string) (v VolumeFiles, err error) {
-	if err := atomicfile.ReadJSON(volumeRecord(dir), &v); err != nil {
+	switch err := atomicfile.ReadJSON(volumeRecord(dir), &v); {
+	case errors.Is(err, atomicfile.ErrDamaged):
+		return VolumeFiles{}, nil
+	case err != nil:
 		return v, fmt.Errorf("read what was copied to the volume: %w", err)
 	}
 	return v, nil

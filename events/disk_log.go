@@ -37,7 +37,7 @@ type diskLog struct {
 }
 
 func openDiskLog(dir string, limit int64) (*diskLog, error) {
-	if err := os.MkdirAll(dir, 0o700); err != nil {
+	if err := atomicfile.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
 	}
 	d := &diskLog{dir: dir, limit: limit}
@@ -158,7 +158,10 @@ func (d *diskLog) open(next uint64) (err error) {
 		d.names = []string{segmentName(next)}
 	}
 	d.file, err = os.OpenFile(filepath.Join(d.dir, d.names[len(d.names)-1]), os.O_RDWR|os.O_CREATE, 0o600)
-	return err
+	if err != nil {
+		return err
+	}
+	return atomicfile.SyncDir(d.dir)
 }
 
 func segmentName(seq uint64) string { return fmt.Sprintf("%020d%s", seq, suffix) }

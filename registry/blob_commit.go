@@ -119,11 +119,7 @@ func (r *Registry) commitBlob(ctx context.Context, repo string, from *os.File, w
 	}
 	r.gcLock.RLock()
 	defer r.gcLock.RUnlock()
-	to := filepath.Join(r.cfg.Dir, blobFile(want))
-	if err := os.MkdirAll(filepath.Dir(to), 0o777); err != nil {
-		return err
-	}
-	if err := os.Rename(from.Name(), to); err != nil {
+	if err := r.driver.moveBlob(from.Name(), blobPath(want)); err != nil {
 		return err
 	}
 	link := path.Join(distributionRoot, "repositories", repo, "_layers", want.Algorithm().String(), want.Encoded(), "link")

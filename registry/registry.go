@@ -9,7 +9,6 @@ import (
 	"net/http"
 	"net/netip"
 	"os"
-	"path/filepath"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -18,13 +17,12 @@ import (
 	"github.com/distribution/distribution/v3/configuration"
 	"github.com/distribution/distribution/v3/registry/handlers"
 	"github.com/distribution/distribution/v3/registry/storage"
-	"github.com/distribution/distribution/v3/registry/storage/driver"
-	"github.com/distribution/distribution/v3/registry/storage/driver/filesystem"
 	"github.com/distribution/reference"
 	"github.com/opencontainers/go-digest"
 	"github.com/sirupsen/logrus"
 
 	"lattice/app"
+	"lattice/internal/atomicfile"
 	"lattice/internal/ratelimit"
 )
 
@@ -71,7 +69,7 @@ func ImageKey(image, digest string) string {
 type Registry struct {
 	cfg     Config
 	store   distribution.Namespace
-	driver  driver.StorageDriver
+	driver  *disk
 	handler *handlers.App
 
 	grants  *grantTable
@@ -104,11 +102,11 @@ type Registry struct {
 func Open(cfg Config) (*Registry, error) {
 	quiet := logrus.StandardLogger() // the distribution library logs to nothing else
 	quiet.SetOutput(io.Discard)
-	root := filepath.Join(cfg.Dir, storageRoot)
+	disk := newDisk(cfg.Dir, cfg.Log)
 	c := &configuration.Configuration{Storage: configuration.Storage{
-		"filesystem": {"rootdirectory": root},
-		"delete":     {"enabled": true},
-		"redirect":   {"disable": true},
+		diskDriver: {"disk": disk},
+		"delete":   {"enabled": true},
+		"redirect": {"disable": true},
 		"maintenance": {"uploadpurging": map[any]any{
 			"enabled": true, "age": "24h", "interval": "6h", "dryrun": false,
 		}},
@@ -116,10 +114,9 @@ func Open(cfg Config) (*Registry, error) {
 	c.Log.AccessLog.Disabled = true
 	c.Validation.Manifests.Indexes.Platforms = "none" // for an image of many platforms only ours is downloaded
 	c.Catalog.MaxEntries = 1000
-	disk := filesystem.New(filesystem.DriverParameters{RootDirectory: root, MaxThreads: 100})
 	ns, err := storage.NewRegistry(context.Background(), disk, storage.EnableDelete)
 	if err != nil {
-		return nil, fmt.Errorf("open the registry in %s: %w", root, err)
+		return nil, fmt.Errorf("open the registry in %s: %w", cfg.Dir, err)
 	}
 	r := &Registry{
 		cfg: cfg, store: ns, driver: disk, handler: handlers.NewApp(context.Background(), c),
@@ -131,7 +128,7 @@ func Open(cfg Config) (*Registry, error) {
 	r.baseCtx, r.stop = context.WithCancel(context.Background())
 	err = os.RemoveAll(r.incomingDir()) // incomplete downloads of a process that was killed
 	if err == nil {
-		err = os.MkdirAll(r.incomingDir(), 0o700)
+		err = atomicfile.MkdirAll(r.incomingDir(), 0o700)
 	}
 	damaged, grantsErr := r.grants.load()
 	if damaged {

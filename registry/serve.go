@@ -43,6 +43,9 @@ func (r *Registry) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 		}
 		defer release()
 	}
+	if who.Cell == "" || req.Method != http.MethodHead { // a cell only asks so about what it has already
+		req = req.WithContext(withBlobChecks(req.Context()))
+	}
 	switch {
 	case q.isPull() && q.what == manifestResource:
 		r.serveManifest(w, req, who, q)
@@ -93,6 +96,10 @@ func (r *Registry) serveManifest(w http.ResponseWriter, req *http.Request, who C
 	}
 	if err != nil {
 		writePullError(w, err)
+		return
+	}
+	if req.Method == http.MethodHead && who.Cell == "" && !isCache(q.repo) && r.hasLostParts(req.Context(), q.repo, q.target) {
+		w.WriteHeader(http.StatusNotFound) // clients don't push the layers of a manifest that is there
 		return
 	}
 	if q.byDigest() {
@@ -194,4 +201,33 @@ func (r *Registry) blobSize(ctx context.Context, name, dgst string) (size int64,
 		}
 	}
 	return r.statBlob(ctx, name, dgst)
+}
+
+// hasLostParts reports whether a part of an image was stored, but is damaged or gone. target is a tag or a digest.
+func (r *Registry) hasLostParts(ctx context.Context, repo, target string) bool {
+	top := digest.Digest(target)
+	if top.Validate() != nil {
+		top = digest.Digest(r.localDigest(ctx, ref{repo: repo, tag: target}))
+	}
+	seen := map[digest.Digest]bool{}
+	for queue := []digest.Digest{top}; len(queue) > 0; queue = queue[1:] {
+		m, err := r.storedManifest(ctx, repo, queue[0].String())
+		if err != nil {
+			continue
+		}
+		for _, part := range m.References() {
+			if seen[part.Digest] || part.Digest.Validate() != nil {
+				continue
+			}
+			seen[part.Digest] = true
+			isManifest := r.driver.hasLink(repo, "_manifests/revisions", part.Digest)
+			if (isManifest || r.driver.hasLink(repo, "_layers", part.Digest)) && r.driver.lacks(ctx, part.Digest) {
+				return true
+			}
+			if isManifest {
+				queue = append(queue, part.Digest)
+			}
+		}
+	}
+	return false
 }

@@ -2,11 +2,36 @@ package store
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
 	"slices"
 
 	"lattice/app"
+	"lattice/internal/boltcheck"
+	"lattice/internal/salvage"
 )
+
+// recoveryAdvice says what to do if the store at path can't be used.
+func recoveryAdvice(path string) string {
+	return "restore a backup with `lattice restore --force FILE`. If you have none, run " + salvage.MoveCommand(path) +
+		", start the brain, and take over the cells' apps with `ltc adopt`; secrets, services and the settings of projects " +
+		"then have to be set again"
+}
+
+// discardUnfinished deletes a store that a power cut has interrupted while it was being created: it has no key yet, and
+// no more than the four pages that bbolt begins with.
+func discardUnfinished(path string) error {
+	info, err := os.Stat(path)
+	_, keyErr := os.Stat(filepath.Join(filepath.Dir(path), KeyFile))
+	if err == nil && info.Size() <= int64(4*os.Getpagesize()) && errors.Is(keyErr, fs.ErrNotExist) &&
+		errors.Is(boltcheck.File(path, lockWait), boltcheck.ErrDamaged) {
+		return os.Remove(path)
+	}
+	return nil
+}
 
 // salvageRecord adds to st what can be known of a damaged record, and returns what that means for
 // the user.

@@ -34,9 +34,8 @@ func openKey(path, check string) (*keyfile.Key, error) {
 	if errors.Is(err, fs.ErrPermission) {
 		return nil, err
 	}
-	return nil, fmt.Errorf("its key %s is missing, damaged or another store's: put the right file there, or restore a backup with "+
-		"'lattice restore --force FILE'. If you have neither, move the store and its key away, start the brain, and take over "+
-		"the running apps with 'ltc adopt'; secrets, services and the settings of projects then have to be set again", file)
+	return nil, fmt.Errorf("its key %s is missing, damaged or another store's: put the right file there, or %s",
+		file, recoveryAdvice(path))
 }
 
 // markEncrypted records the schema, and which key the store has.

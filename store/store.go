@@ -14,7 +14,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 	"syscall"
@@ -24,6 +23,8 @@ import (
 	bbolterrors "go.etcd.io/bbolt/errors"
 
 	"lattice/app"
+	"lattice/internal/atomicfile"
+	"lattice/internal/boltcheck"
 	"lattice/internal/keyfile"
 )
 
@@ -62,18 +63,21 @@ type Store struct {
 }
 
 // Open opens the file at path, and creates it and its key if necessary. It encrypts a store of
-// version 0.1.0. It fails if another process has the file open, if a newer or even older version wrote it, or if
-// its key is missing.
+// version 0.1.0. It fails if another process has the file open, if a newer or even older version wrote it, if
+// it is damaged, or if its key is missing.
 func Open(path string) (*Store, error) {
-	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+	if err := atomicfile.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return nil, fmt.Errorf("create the store's directory: %w", err)
+	}
+	if err := discardUnfinished(path); err != nil {
+		return nil, fmt.Errorf("open store %s: %w", path, err)
 	}
 	db, err := openFile(path, false)
 	if err != nil {
 		return nil, err
 	}
 	s := &Store{db: db}
-	if err := s.prepare(); err != nil {
+	if err := errors.Join(s.prepare(), atomicfile.SyncDir(filepath.Dir(path))); err != nil {
 		s.db.Close()
 		return nil, fmt.Errorf("open store %s: %w", path, err)
 	}
@@ -81,7 +85,14 @@ func Open(path string) (*Store, error) {
 }
 
 func openFile(path string, readOnly bool) (*bbolt.DB, error) {
-	db, err := bbolt.Open(path, 0o600, &bbolt.Options{Timeout: lockWait, FreelistType: bbolt.FreelistMapType, ReadOnly: readOnly})
+	var db *bbolt.DB
+	err := boltcheck.File(path, lockWait)
+	if errors.Is(err, boltcheck.ErrDamaged) {
+		return nil, fmt.Errorf("the store %w: %s", err, recoveryAdvice(path))
+	}
+	if err == nil {
+		db, err = bbolt.Open(path, 0o600, &bbolt.Options{Timeout: lockWait, FreelistType: bbolt.FreelistMapType, ReadOnly: readOnly})
+	}
 	if errors.Is(err, bbolterrors.ErrTimeout) {
 		return nil, fmt.Errorf("open store %s: another process has it open: is a brain already running?", path)
 	}
@@ -174,7 +185,7 @@ func loadNetwork(tx *bbolt.Tx, to *app.ClusterNetwork) error {
 		return nil
 	}
 	if err := json.Unmarshal(data, to); err != nil {
-		return fmt.Errorf("the private network: %w", err)
+		return fmt.Errorf("the record of the private network is damaged: %s", recoveryAdvice(tx.DB().Path()))
 	}
 	return nil
 }

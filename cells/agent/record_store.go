@@ -14,6 +14,7 @@ import (
 	"lattice/cells"
 	"lattice/internal/atomicfile"
 	"lattice/internal/keyfile"
+	"lattice/internal/salvage"
 )
 
 // A record is the checkpoint of an instance: what the agent saves to disk so
@@ -48,9 +49,8 @@ type recordStore struct {
 
 func (r recordStore) path(id string) string { return filepath.Join(r.dir, id+".json") }
 
-// save writes the record. Records of tasks and of instances that have ended are synced to disk,
-// because they must never be started twice. Records of app instances may be lost in a crash of the machine, but then the
-// container is gone as well.
+// save writes the record, and returns when it is on the disk: after a power cut, the cell starts its instances again
+// without the brain, and never starts a task twice.
 func (r recordStore) save(rec record) error {
 	data, err := json.Marshal(rec)
 	if err == nil && len(app.SecretsIn(rec)) > 0 {
@@ -61,11 +61,7 @@ func (r recordStore) save(rec record) error {
 	if err != nil {
 		return err
 	}
-	write := atomicfile.WriteFileNoSync
-	if rec.Assignment.Task != nil || rec.Ended != nil {
-		write = atomicfile.WriteFile
-	}
-	if err := write(r.path(rec.Assignment.ID), data); err != nil {
+	if err := atomicfile.WriteFile(r.path(rec.Assignment.ID), data); err != nil {
 		return fmt.Errorf("save instance: %w", err)
 	}
 	return nil
@@ -78,7 +74,10 @@ func DeleteAppRecords(dir string) error {
 		return nil
 	}
 	r := recordStore{dir: dir}
-	recs, err := r.load() // unreadable records may belong to tasks
+	recs, err := r.load()
+	if _, ok := errors.AsType[damagedRecord](err); ok { // they stay, because they may belong to tasks
+		err = nil
+	}
 	errs := []error{err}
 	for _, rec := range recs {
 		if rec.Assignment.Task == nil {
@@ -88,25 +87,12 @@ func DeleteAppRecords(dir string) error {
 	return errors.Join(errs...)
 }
 
-// A StopOrder says how a container is stopped.
-type StopOrder struct {
-	Signal string
-	Grace  time.Duration
-}
-
-// StopOrders returns how the containers of the instances with a record in dir are stopped, by GUID.
-// Damaged records are left out.
-func StopOrders(dir string) map[string]StopOrder {
-	recs, _ := recordStore{dir: dir}.load()
-	all := map[string]StopOrder{}
-	for _, rec := range recs {
-		all[rec.GUID] = StopOrder{rec.StopSignal, time.Duration(rec.Assignment.App.StopGrace)}
-	}
-	return all
-}
-
 func (r recordStore) remove(id string) error {
-	if err := os.Remove(r.path(id)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	err := os.Remove(r.path(id))
+	if err == nil {
+		err = atomicfile.SyncDir(r.dir)
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("delete instance record: %w", err)
 	}
 	return nil
@@ -121,7 +107,7 @@ type damagedRecord struct {
 // load returns all records. Unreadable files are reported in the error and stay
 // where they are.
 func (r recordStore) load() ([]record, error) {
-	if err := os.MkdirAll(r.dir, 0o700); err != nil {
+	if err := atomicfile.MkdirAll(r.dir, 0o700); err != nil {
 		return nil, fmt.Errorf("create the agent's directory: %w", err)
 	}
 	files, err := os.ReadDir(r.dir)
@@ -136,8 +122,9 @@ func (r recordStore) load() ([]record, error) {
 		}
 		rec, err := r.read(f.Name())
 		if err != nil {
-			errs = append(errs, damagedRecord{strings.TrimSuffix(f.Name(), ".json"), fmt.Errorf("the record of an instance, %s, can't be read: %w",
-				r.path(strings.TrimSuffix(f.Name(), ".json")), err)})
+			id := strings.TrimSuffix(f.Name(), ".json")
+			errs = append(errs, damagedRecord{id, fmt.Errorf("the record of an instance, %s, can't be read: %w; "+
+				"if no app is missing, run %s and restart Lattice", r.path(id), err, salvage.MoveCommand(r.path(id)))})
 			continue
 		}
 		recs = append(recs, rec)

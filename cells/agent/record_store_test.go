@@ -36,8 +36,11 @@ func TestDeleteAppRecordsKeepsTasks(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, "damaged.json"), []byte("{"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if err := DeleteAppRecords(dir); err == nil {
-		t.Error("no error for an unreadable record, though it may belong to a task")
+	if err := DeleteAppRecords(dir); err != nil {
+		t.Errorf("with an unreadable record: %v", err)
+	}
+	if _, err := os.Stat(r.path("damaged")); err != nil {
+		t.Errorf("an unreadable record must stay, because it may belong to a task: %v", err)
 	}
 	if err := DeleteAppRecords(filepath.Join(dir, "nothing")); err != nil {
 		t.Errorf("without a directory: %v", err)
@@ -64,8 +67,8 @@ func TestRecordsHaveNoSecretsInClear(t *testing.T) {
 			t.Errorf("the file has %s, %v", data, err)
 		}
 	}
-	if got := StopOrders(r.dir)["g"].Signal; got != "SIGINT" {
-		t.Errorf("without the key, the stop signal is %q", got)
+	if got, err := (recordStore{dir: r.dir}).load(); err != nil || got[0].StopSignal != "SIGINT" {
+		t.Errorf("without the key: got %+v, %v; want the stop signal", got, err)
 	}
 	if r.key, err = keyfile.Open(filepath.Join(t.TempDir(), "key")); err != nil {
 		t.Fatal(err)

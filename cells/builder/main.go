@@ -53,6 +53,14 @@ func run(ctx context.Context) (app.BuildResult, error) {
 		return app.BuildResult{}, err
 	}
 	defer unlock()
+	if err := checkCache(ctx, cacheDir); err != nil {
+		return app.BuildResult{}, err
+	}
+	defer func() {
+		if err := syncCache(context.Background(), cacheDir); err != nil { // also after a build that was canceled
+			fmt.Println("the next build will start with an empty cache:", err)
+		}
+	}()
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	go watchDisk(ctx, cacheDir, int64(order.DiskMB)<<20, cancel)

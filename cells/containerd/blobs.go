@@ -9,6 +9,7 @@ import (
 	"github.com/containerd/containerd/v2/core/content"
 	"github.com/containerd/containerd/v2/plugins"
 	"github.com/containerd/containerd/v2/plugins/content/local"
+	"github.com/containerd/errdefs"
 	"github.com/containerd/plugin"
 	"github.com/containerd/plugin/registry"
 	"github.com/opencontainers/go-digest"
@@ -22,6 +23,10 @@ func init() {
 		InitFn: func(ic *plugin.InitContext) (any, error) {
 			root := ic.Properties[plugins.PropertyRootDir]
 			ic.Meta.Exports["root"] = root
+			// Unfinished downloads aren't synced, so after a power cut they can't be resumed.
+			if err := os.RemoveAll(filepath.Join(root, "ingest")); err != nil {
+				return nil, err
+			}
 			store, err := local.NewStore(root)
 			return blobStore{store, root}, err
 		},
@@ -72,6 +77,15 @@ func (w *blobWriter) Write(p []byte) (int, error) {
 		_ = unix.SyncFileRange(int(w.data.Fd()), 0, 0, unix.SYNC_FILE_RANGE_WRITE)
 	}
 	return n, err
+}
+
+// Commit discards a download that has the wrong content. The store would resume it, and fail in the same way forever.
+func (w *blobWriter) Commit(ctx context.Context, size int64, expected digest.Digest, opts ...content.Opt) error {
+	err := w.Writer.Commit(ctx, size, expected, opts...)
+	if errdefs.IsFailedPrecondition(err) {
+		return errors.Join(err, w.data.Truncate(0))
+	}
+	return err
 }
 
 func (w *blobWriter) Close() error {

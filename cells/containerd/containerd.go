@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/containerd/containerd/v2/client"
 	"github.com/containerd/containerd/v2/core/mount"
@@ -71,6 +72,11 @@ type Runtime struct {
 	unpacking    sync.Mutex   // held while lattice-builder is unpacked
 	pinnedRoots  sync.Map     // by GUID: *os.File, see pinRootfs
 	unsavedExits sync.Map     // by GUID: cells.Exit, see saveExit
+	checking     sync.Mutex   // held while an unpacked layer is checked
+	scanning     sync.Mutex   // held while all blobs are checked; guards blobsDropped
+	blobsDropped time.Time    // when damaged ones were last deleted
+	intactLayers sync.Map     // by chain ID, see dropDamagedLayers
+	intactBlobs  sync.Map     // by digest.Digest, see checkBlob
 	volumeLocks  sync.Map     // by directory: *sync.Mutex, held while a volume is prepared
 }
 
@@ -95,6 +101,9 @@ func Open(ctx context.Context, cfg Config) (_ *Runtime, err error) {
 		}
 	}
 	ctx = r.context(ctx)
+	if err := r.resetIfDamaged(ctx); err != nil {
+		return nil, err
+	}
 	exits, err := r.missedExits(ctx)
 	if err != nil {
 		return nil, err
@@ -115,6 +124,9 @@ func Open(ctx context.Context, cfg Config) (_ *Runtime, err error) {
 	}
 	if err := r.prepareDirs(); err != nil {
 		return nil, err
+	}
+	if err := r.releaseUnfinished(ctx); err != nil { // as on a full disk
+		cfg.Log.Warn("can't delete what an earlier process has left unfinished", "err", err)
 	}
 	if err := r.killLeftoverExecs(ctx); err != nil {
 		return nil, err
@@ -157,7 +169,7 @@ func (r *Runtime) connect(ctx context.Context) (err error) {
 	if r.server, err = startServer(ctx, r.cfg.Root, r.cfg.State, r.cfg.Log); err != nil {
 		return err
 	}
-	if r.client, err = r.server.client(opts...); err == nil {
+	if r.client, err = r.server.client(&r.intactLayers, opts...); err == nil {
 		r.shims, err = openShimPool(r.server, filepath.Join(r.cfg.Bin, shimName), filepath.Join(r.cfg.State, "shims"))
 	}
 	if err != nil {

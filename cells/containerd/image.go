@@ -14,8 +14,10 @@ import (
 
 	"github.com/containerd/containerd/v2/client"
 	"github.com/containerd/containerd/v2/core/content"
+	"github.com/containerd/containerd/v2/core/diff"
 	imagestore "github.com/containerd/containerd/v2/core/images"
 	"github.com/containerd/platforms"
+	"github.com/opencontainers/go-digest"
 	"github.com/opencontainers/image-spec/identity"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
@@ -43,9 +45,10 @@ type failedPull struct {
 // An image is ready for starting containers. It is immutable.
 type image struct {
 	cells.Image
-	checkedAt time.Time // when it was last pulled or verified
-	parent    string    // snapshot that contains all layers
-	has32Bit  bool      // contains programs for the 32-bit variant of this machine's architecture
+	checkedAt time.Time       // when it was last pulled or verified
+	parent    string          // snapshot that contains all layers
+	layers    []digest.Digest // the snapshots up to parent
+	has32Bit  bool            // contains programs for the 32-bit variant of this machine's architecture
 	files     *accountFiles
 }
 
@@ -84,6 +87,13 @@ func (c *imageCache) evict(name string) {
 	delete(c.byName, name)
 }
 
+// evictOn removes the images whose top layer is the snapshot parent.
+func (s *imageCache) evictOn(parent string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	maps.DeleteFunc(s.byName, func(_ string, i *image) bool { return i.parent == parent })
+}
+
 // put adds an image to the cache.
 func (c *imageCache) put(i *image) *image {
 	c.mu.Lock()
@@ -111,13 +121,12 @@ func (r *Runtime) loadImage(ctx context.Context, name string) (*image, error) {
 // unpackAndInspect unpacks the image if necessary and reads its configuration.
 func (r *Runtime) unpackAndInspect(ctx context.Context, img client.Image) (*image, error) {
 	if isFilesImage(img.Name()) {
+		if err := r.checkBlobsOf(ctx, img); err != nil {
+			return nil, newPullError(img.Name(), err)
+		}
 		return r.images.put(&image{Image: cells.Image{Name: img.Name()}, checkedAt: time.Now()}), nil
 	}
-	unpacked, err := img.IsUnpacked(ctx, r.snapshotter)
-	if err == nil && !unpacked {
-		err = img.Unpack(ctx, r.snapshotter)
-	}
-	if err != nil {
+	if err := r.unpack(ctx, img); err != nil {
 		return nil, newPullError(img.Name(), fmt.Errorf("unpack: %w", err))
 	}
 	cs := r.client.ContentStore()
@@ -159,9 +168,30 @@ func (r *Runtime) unpackAndInspect(ctx context.Context, img client.Image) (*imag
 		},
 		checkedAt: time.Now(),
 		parent:    identity.ChainID(oci.RootFS.DiffIDs).String(),
+		layers:    identity.ChainIDs(slices.Clone(oci.RootFS.DiffIDs)),
 		has32Bit:  oci.Architecture == "386" || oci.Architecture == "arm" && runtime.GOARCH == "arm64",
 		files:     &accountFiles{},
 	}), nil
+}
+
+// unpack unpacks the layers of an image that are missing or damaged.
+func (r *Runtime) unpack(ctx context.Context, img client.Image) error {
+	diffIDs, err := img.RootFS(ctx)
+	if err != nil {
+		return err
+	}
+	if err := r.dropDamagedLayers(ctx, img.Name(), diffIDs); err != nil {
+		return err
+	}
+	if unpacked, err := img.IsUnpacked(ctx, r.snapshotter); err != nil || unpacked {
+		return err
+	}
+	return img.Unpack(ctx, r.snapshotter, r.syncOption())
+}
+
+// syncOption has an external containerd sync the layers that it unpacks. Our own has a syncingSnapshotter.
+func (r *Runtime) syncOption() client.UnpackOpt {
+	return client.WithUnpackApplyOpts(diff.WithSyncFs(r.server == nil))
 }
 
 // tcpPorts returns the TCP ports that the image exposes, ascending. Invalid

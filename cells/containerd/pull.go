@@ -54,11 +54,19 @@ func (r *Runtime) Pull(ctx context.Context, ref string, progress func(app.PullPr
 		return cells.Image{}, fmt.Errorf("protect image %s from garbage collection: %w", ref, err)
 	}
 	defer done(context.WithoutCancel(ctx))
-	var i *image
-	if bundled {
-		i, err = r.importBundled(ctx, name, open)
-	} else {
-		i, err = r.pull(ctx, name, newProgress(progress))
+	get := func() (*image, error) {
+		if bundled {
+			return r.importBundled(ctx, name, open)
+		}
+		return r.pull(ctx, name, newProgress(progress))
+	}
+	i, err := get()
+	if mayBeDamage(err) {
+		if dropped, checkErr := r.dropDamagedBlobs(ctx, begun); checkErr != nil {
+			r.cfg.Log.Warn("can't check the stored images", "err", checkErr)
+		} else if dropped {
+			i, err = get()
+		}
 	}
 	if err != nil {
 		if ctx.Err() == nil { // a canceled pull says nothing about the image
@@ -105,6 +113,7 @@ func (r *Runtime) pull(ctx context.Context, name string, p *progress) (*image, e
 		opts = append(opts, client.WithPullLabel(labelUnverified, "true"), client.WithPullUnpack, client.WithPullSnapshotter(r.snapshotter),
 			client.WithUnpackOpts([]client.UnpackOpt{
 				client.WithUnpackLimiter(semaphore.NewWeighted(int64(runtime.NumCPU()))), client.WithUnpackFetchAllContent(),
+				r.syncOption(),
 			}))
 	}
 	img, err := r.client.Pull(ctx, name, opts...)

@@ -14,6 +14,7 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/distribution/reference"
 
+	"lattice/app"
 	"lattice/cells"
 )
 
@@ -51,6 +52,8 @@ func pullErrorMessage(ref string, err error) string {
 		return fmt.Sprintf("it has no variant for %s/%s", runtime.GOOS, runtime.GOARCH)
 	case errors.As(err, &refused):
 		return string(refused)
+	case errdefs.IsNotFound(err) && strings.HasPrefix(ref, app.ClusterRegistryHost+"/"):
+		return "the cluster's registry doesn't have it, or a part of it was damaged: push, build or upload it again"
 	case errdefs.IsNotFound(err):
 		return fmt.Sprintf("%s has no such image or tag; check the name", host)
 	case errors.Is(err, syscall.ECONNREFUSED), errors.Is(err, syscall.EHOSTUNREACH):

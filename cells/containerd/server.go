@@ -12,7 +12,6 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/containerd/containerd/v2/client"
 	"github.com/containerd/containerd/v2/core/content"
@@ -32,6 +31,8 @@ import (
 	"github.com/containerd/plugin/registry"
 	"github.com/containerd/ttrpc"
 
+	"lattice/internal/atomicfile"
+
 	containersapi "github.com/containerd/containerd/api/services/containers/v1"
 	diffapi "github.com/containerd/containerd/api/services/diff/v1"
 	imagesapi "github.com/containerd/containerd/api/services/images/v1"
@@ -50,6 +51,7 @@ const sharedState = "/run/lattice"
 // plugins itself, because containerd's own server would listen on gRPC,
 // register global metrics and continue when a plugin fails.
 type server struct {
+	root        string
 	address     string // the names of the shims' sockets are derived from it; nothing listens there
 	events      string // the socket that receives events from the shims
 	shimSockets string
@@ -62,7 +64,7 @@ type server struct {
 // startServer initializes the plugins, connects to the running shims and
 // listens for their events.
 func startServer(ctx context.Context, root, state string, log *slog.Logger) (_ *server, err error) {
-	if err := os.MkdirAll(root, 0o700); err != nil {
+	if err := atomicfile.MkdirAll(root, 0o700); err != nil {
 		return nil, fmt.Errorf("create containerd's directory: %w", err)
 	}
 	if err := openToUsers(state, sharedState); err != nil {
@@ -70,6 +72,7 @@ func startServer(ctx context.Context, root, state string, log *slog.Logger) (_ *
 	}
 	ctx, stop := context.WithCancel(context.WithoutCancel(ctx))
 	s := &server{
+		root:        root,
 		address:     filepath.Join(state, "grpc.sock"),
 		events:      filepath.Join(state, "ttrpc.sock"),
 		shimSockets: filepath.Join(state, "s"),
@@ -87,7 +90,7 @@ func startServer(ctx context.Context, root, state string, log *slog.Logger) (_ *
 	}
 	// Without a timeout, a second process with the same directories would wait
 	// forever.
-	timeout.Set("io.containerd.timeout.bolt.open", 2*time.Second)
+	timeout.Set("io.containerd.timeout.bolt.open", lockWait)
 
 	shims := &v2.ShimConfig{SocketDir: s.shimSockets}
 	for _, reg := range registry.Graph(func(*plugin.Registration) bool { return false }) {
@@ -237,8 +240,9 @@ func (s *server) close(log *slog.Logger) error {
 	return errors.Join(errs...)
 }
 
-// client returns a client that calls the plugins directly, without gRPC.
-func (s *server) client(opts ...client.Opt) (*client.Client, error) {
+// client returns a client that calls the plugins directly, without gRPC. It adds the layers that it
+// unpacks to intact.
+func (s *server) client(intact *sync.Map, opts ...client.Opt) (*client.Client, error) {
 	get := func(t plugin.Type, id string) any {
 		if p := s.plugins.Get(t, id); p != nil {
 			if i, err := p.Instance(); err == nil {
@@ -261,12 +265,16 @@ func (s *server) client(opts ...client.Opt) (*client.Client, error) {
 	if !(ok1 && ok2 && ok3 && ok4 && ok5 && ok6 && ok7 && ok8 && ok9 && ok10) {
 		return nil, fmt.Errorf("start containerd: a service is missing: %w", errdefs.ErrUnavailable)
 	}
+	syncing := map[string]snapshots.Snapshotter{}
+	for name, inner := range snaps {
+		syncing[name] = syncingSnapshotter{inner, s.root, intact}
+	}
 	return client.New("", append(opts, client.WithServices(
 		client.WithEventService(events),
 		client.WithLeasesService(lease),
 		client.WithContentStore(blobs),
 		client.WithImageClient(images),
-		client.WithSnapshotters(snaps),
+		client.WithSnapshotters(syncing),
 		client.WithContainerClient(ctrs),
 		client.WithTaskClient(tasks),
 		client.WithDiffClient(diff),

@@ -64,6 +64,7 @@ func (r *Runtime) Start(ctx context.Context, s cells.Spec) (err error) {
 			ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 			defer cancel()
 			err = errors.Join(err, r.Remove(ctx, s.GUID))
+			r.forgetChecks(img) // it may have been damaged since
 		}
 	}()
 	if r.shims != nil {

@@ -39,7 +39,12 @@ func (r *Runtime) cleanUpTask(ctx context.Context, guid string) error {
 		case <-tick.C:
 		}
 	}
-	runc := filepath.Join(r.cfg.Bin, runcName)
+	return r.deleteWithRunc(ctx, guid)
+}
+
+// deleteWithRunc kills and deletes a task without containerd.
+func (r *Runtime) deleteWithRunc(ctx context.Context, guid string) error {
+	runc, bundle, state := filepath.Join(r.cfg.Bin, runcName), filepath.Join(r.bundleDir(), guid), r.runcDir()
 	out, err := exec.CommandContext(ctx, runc, "--root", state, "delete", "--force", guid).CombinedOutput()
 	if err != nil {
 		return fmt.Errorf("clean up after container %s: %w: %s", guid, err, shortenRuncError(string(out)))

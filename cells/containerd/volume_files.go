@@ -10,6 +10,7 @@ import (
 	"io/fs"
 	"path"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"syscall"
 
@@ -94,14 +95,48 @@ func mergeFiles(
 		return ctx.Err()
 	})
 	if err != nil || len(toCopy) == 0 {
-		return after, err
+		return after, errors.Join(err, volume.RemoveAll(stagingDir))
 	}
-	return after, eachFile(open, func(name string, h *tar.Header, content io.Reader) error {
-		if !toCopy[name] {
+	return after, errors.Join(writeFiles(open, volume, toCopy), volume.RemoveAll(stagingDir))
+}
+
+// stagingDir is the directory in a volume where new files wait until they are on the disk.
+const stagingDir = ".lattice-new"
+
+// writeFiles copies the wanted files of a stream to a volume. Each appears in one step, because other containers may be
+// using the volume, and only when it is on the disk: one that a power cut has left empty would pass for the app's own.
+func writeFiles(open func() (io.ReadCloser, error), volume *safefs.Dir, wanted map[string]bool) error {
+	if err := errors.Join(volume.RemoveAll(stagingDir), volume.Mkdir(stagingDir, 0o700)); err != nil {
+		return err
+	}
+	var staged []string
+	temp := func(i int) string { return path.Join(stagingDir, strconv.Itoa(i)) }
+	err := eachFile(open, func(name string, h *tar.Header, content io.Reader) error {
+		if !wanted[name] {
 			return nil
 		}
-		return writeToVolume(volume, name, h, content)
+		next := temp(len(staged))
+		if err := stageFile(volume, next, name, h, content); err != nil {
+			return err
+		}
+		if h.FileInfo().IsDir() { // it has no content to wait for, and its files get its owner
+			return volume.Rename(next, name)
+		}
+		staged = append(staged, name)
+		return nil
 	})
+	if err == nil {
+		err = cells.SyncVolume(volume.Path("."))
+	}
+	if err != nil {
+		return err
+	}
+	for i, name := range staged {
+		if err := volume.Rename(temp(i), name); err != nil {
+			return fmt.Errorf("%s: %w", name, err)
+		}
+	}
+	return nil
 }
 
 // eachFile calls do for all files, links and directories below the top directory of a
@@ -184,10 +219,9 @@ func stateInVolume(ctx context.Context, volume *safefs.Dir, name string) string 
 	return state
 }
 
-// writeToVolume writes a file in one step, because other containers may be
-// using the volume. Its owner is the owner of the replaced file, or else of the
-// directory.
-func writeToVolume(volume *safefs.Dir, name string, h *tar.Header, content io.Reader) error {
+// stageFile writes the new content of name to temp. It gets the owner of the file that it will replace, or else that of
+// the directory.
+func stageFile(volume *safefs.Dir, temp, name string, h *tar.Header, content io.Reader) error {
 	mode := h.FileInfo().Mode()
 	dir := path.Dir(name)
 	if err := makeDirs(volume, dir); err != nil {
@@ -198,10 +232,6 @@ func writeToVolume(volume *safefs.Dir, name string, h *tar.Header, content io.Re
 		like, err = volume.Stat(dir)
 	}
 	if err != nil {
-		return err
-	}
-	temp := path.Join(dir, ".lattice-new")
-	if err := volume.RemoveAll(temp); err != nil { // left over from a killed process
 		return err
 	}
 	switch {
@@ -219,9 +249,6 @@ func writeToVolume(volume *safefs.Dir, name string, h *tar.Header, content io.Re
 	err = volume.Lchown(temp, int(owner.Uid), int(owner.Gid))
 	if err == nil && mode&fs.ModeSymlink == 0 {
 		err = volume.Chmod(temp, mode.Perm())
-	}
-	if err == nil {
-		err = volume.Rename(temp, name)
 	}
 	return err
 }

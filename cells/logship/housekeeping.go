@@ -51,6 +51,10 @@ func (s *shipperState) checkDir(name string) {
 	}
 	watchErr := s.watcher.add(name) // before reading it, so that no change is missed
 	r, err := OpenReader(dir, 0)
+	if errors.Is(err, app.ErrInvalid) && removeIfUnwritten(dir) {
+		s.Log.Warn("deleted a log that a power cut has left unreadable", "guid", name)
+		return
+	}
 	if err != nil {
 		if !s.unknownDirs[name] && !errors.Is(err, fs.ErrNotExist) {
 			s.Log.Warn("directory is not a log", "err", err)

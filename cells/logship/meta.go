@@ -55,6 +55,18 @@ func readMeta(dir string) (meta, error) {
 	return meta{ID{l.App, l.Index, l.GUID}, limit}, nil
 }
 
+// removeIfUnwritten deletes the log in dir if its meta file never reached the disk, and no process writes to it. Nothing else says
+// whose lines it has. It reports whether the log is gone.
+func removeIfUnwritten(dir string) bool {
+	owner, err := lockDir(dir)
+	if err != nil {
+		return false
+	}
+	defer owner.Close()
+	data, err := os.ReadFile(filepath.Join(dir, metaName))
+	return err == nil && strings.Trim(string(data), "\x00") == "" && os.RemoveAll(dir) == nil
+}
+
 // write replaces the meta file atomically.
 func (m meta) write(dir string) error {
 	data := app.AppendLogLine(nil, app.LogLine{App: m.App, Index: m.Index, GUID: m.GUID, At: time.Now(),

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -390,5 +391,24 @@ func TestFloodDoesNotDelayOthers(t *testing.T) {
 	ship(t, root, b)
 	if i := slices.IndexFunc(await(t, b, "quiet", 1), func(l app.LogLine) bool { return l.GUID == "quiet" }); i > 500 {
 		t.Errorf("the line arrived after %d others", i)
+	}
+}
+
+func TestLogWithoutItsMetaFileIsDeleted(t *testing.T) {
+	root, b := t.TempDir(), newBrain(t)
+	lost := filepath.Join(root, "a")
+	w, err := logship.Open(filepath.Join(root, "b"), logship.ID{App: "web", GUID: "b"}, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer w.Close()
+	if err := errors.Join(os.Mkdir(lost, 0o700), os.WriteFile(filepath.Join(lost, "meta"), nil, 0o600),
+		w.Append(time.Now(), app.Platform, app.SourceCell, "line")); err != nil {
+		t.Fatal(err)
+	}
+	defer ship(t, root, b)()
+	await(t, b, "b", 1)
+	if _, err := os.Stat(lost); err == nil {
+		t.Error("it is still there")
 	}
 }

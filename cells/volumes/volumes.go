@@ -17,6 +17,7 @@ import (
 
 	"lattice/app"
 	"lattice/cells"
+	"lattice/internal/atomicfile"
 	"lattice/internal/du"
 	"lattice/internal/ratelimit"
 	"lattice/internal/safefs"
@@ -40,9 +41,12 @@ type Volumes struct {
 // Open returns the volumes in dir, which must survive a reboot. NFS volumes are
 // mounted below the state directory, which doesn't have to.
 func Open(dir, state string) (*Volumes, error) {
-	root, err := safefs.Make(dir, 0o700)
-	if err != nil {
+	if err := atomicfile.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("create the directory for volumes: %w", err)
+	}
+	root, err := safefs.Open(dir)
+	if err != nil {
+		return nil, fmt.Errorf("open the directory for volumes: %w", err)
 	}
 	defer root.Close()
 	entries, err := root.ReadDir(0)
@@ -92,15 +96,18 @@ func (v *Volumes) Open(id string, k app.VolumeKey, must bool) (string, error) {
 		if err := root.Rename(app.VolumeDir(id, all[i].VolumeKey), name); err != nil {
 			return "", fmt.Errorf("rename volume %s: %w", all[i].VolumeKey, err)
 		}
-		return dir, nil
+		return dir, v.sync()
 	case must:
 		return "", fmt.Errorf("the directory of volume %s is %w", k, app.ErrNotFound)
 	}
 	if err := root.Mkdir(name, 0o755); err != nil {
 		return "", fmt.Errorf("create volume %s: %w", k, err)
 	}
-	return dir, nil
+	return dir, v.sync()
 }
+
+// sync writes the list of volumes to the disk, before the brain is told about a change.
+func (v *Volumes) sync() error { return atomicfile.SyncDir(v.dir) }
 
 // List returns the named volumes sorted by app, name and index. Other files in
 // the directory are ignored.
@@ -150,7 +157,8 @@ func (v *Volumes) Remove(id string) error {
 		if r.ID == id { // renaming it first makes the deletion atomic
 			name := app.VolumeDir(id, r.VolumeKey)
 			dir := root.Path(name)
-			if err := errors.Join(root.Rename(name, gone), safefs.RemoveAll(cells.VolumeContent(dir)), cells.RemoveVolumeFiles(dir)); err != nil {
+			if err := errors.Join(root.Rename(name, gone), v.sync(),
+				safefs.RemoveAll(cells.VolumeContent(dir)), cells.RemoveVolumeFiles(dir)); err != nil {
 				return fmt.Errorf("delete volume %s: %w", r.VolumeKey, err)
 			}
 		}

@@ -12,6 +12,7 @@ import (
 
 	"lattice/app"
 	"lattice/cli/cmdutil"
+	"lattice/internal/atomicfile"
 	"lattice/node/backup"
 	"lattice/node/config"
 	"lattice/node/install"
@@ -111,7 +112,7 @@ passphrase separately: you can't restore the backup without it. The file is in a
 			_, err = backup.Write(cmd.Context(), cfg.Brain, cmdutil.CurrentVersion(), !noImages, encrypted)
 			err = errors.Join(err, encrypted.Close())
 		}
-		if err = errors.Join(err, out.Sync(), out.Close()); err != nil {
+		if err = errors.Join(err, out.Sync(), out.Close(), atomicfile.SyncDir(filepath.Dir(args[0]))); err != nil {
 			return errors.Join(fmt.Errorf("back up: %w", err), os.Remove(args[0]))
 		}
 		st.Success(args[0], "Backup saved to %s. Keep the passphrase somewhere else: you can't restore the backup without it.", args[0])

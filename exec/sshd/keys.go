@@ -18,6 +18,7 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"lattice/app"
+	"lattice/internal/salvage"
 )
 
 const (
@@ -47,7 +48,8 @@ func OpenHostKey(path string, save SaveFunc) (HostKey, error) {
 	signer, err := ssh.ParsePrivateKey(b)
 	if err != nil { // its text might quote the file
 		return HostKey{},
-			app.Invalid("%s is damaged: restore it from a backup, or delete it, after which all clients have to trust a new host key", path)
+			app.Invalid("%s is damaged: restore it from a backup, or run %s and restart the brain, "+
+				"after which all clients have to trust a new host key", path, salvage.MoveCommand(path))
 	}
 	return HostKey{signer}, nil
 }

@@ -51,6 +51,9 @@ func hasContent(path string, data []byte) bool {
 // Write replaces the file at path durably with what content writes. If content returns an
 // error, the old file stays.
 func Write(path string, mode fs.FileMode, content func(io.Writer) error) error {
+	if err := MkdirAll(filepath.Dir(path), 0o700); err != nil {
+		return err
+	}
 	dir, err := replace(path, mode, func(f *os.File) error { return errors.Join(content(f), f.Sync()) })
 	if err != nil {
 		return err
@@ -87,6 +90,21 @@ func SHA256(path string) (string, error) {
 	h := sha256.New()
 	_, err = io.Copy(h, f)
 	return hex.EncodeToString(h.Sum(nil)), err
+}
+
+// MkdirAll is os.MkdirAll, and returns when the directories that it has created are on the disk.
+func MkdirAll(dir string, perm fs.FileMode) error {
+	parent := filepath.Dir(dir)
+	if _, err := os.Stat(dir); !errors.Is(err, fs.ErrNotExist) || parent == dir {
+		return os.MkdirAll(dir, perm)
+	}
+	if err := MkdirAll(parent, perm); err != nil {
+		return err
+	}
+	if err := os.MkdirAll(dir, perm); err != nil { // somebody else may have been faster
+		return err
+	}
+	return SyncDir(parent)
 }
 
 // SyncDir makes earlier renames in dir durable, where the system can do that.

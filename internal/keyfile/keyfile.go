@@ -16,6 +16,7 @@ import (
 	"os"
 
 	"lattice/internal/atomicfile"
+	"lattice/internal/salvage"
 )
 
 const keyBytes = 32
@@ -38,13 +39,14 @@ func Open(path string) (*Key, error) {
 	return Read(path)
 }
 
-// Read is Open for a key that must exist. If it doesn't, the error is fs.ErrNotExist.
+// Read is Open for a key that must exist. If it doesn't, the error is fs.ErrNotExist; if it is damaged,
+// atomicfile.ErrDamaged.
 func Read(path string) (*Key, error) {
 	key, err := os.ReadFile(path)
 	if err == nil && len(key) != keyBytes {
-		err = fmt.Errorf("key %s is damaged: it has %d bytes instead of %d; "+
-			"restore it from a backup, or delete it and set everything again that it encrypts",
-			path, len(key), keyBytes)
+		err = fmt.Errorf("key %s is %w: it has %d bytes instead of %d; "+
+			"restore it from a backup, or run %s and set everything that it encrypts again",
+			path, atomicfile.ErrDamaged, len(key), keyBytes, salvage.MoveCommand(path))
 	}
 	if err != nil {
 		return nil, err

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"strings"
 )
 
 // A List is a JSON array. Entries that can't be decoded are left out.
@@ -68,4 +69,23 @@ func Keep(path string) error {
 		return fmt.Errorf("keep the damaged file: %w", err)
 	}
 	return nil
+}
+
+// MoveCommand returns a shell command, in backquotes, that moves a damaged file out of the way. It keeps earlier copies.
+func MoveCommand(path string) string {
+	to := path + Suffix
+	for n := 2; ; n++ {
+		if _, err := os.Lstat(to); err != nil {
+			return fmt.Sprintf("`sudo mv %s %s`", quote(path), quote(to))
+		}
+		to = fmt.Sprint(path, Suffix, "-", n)
+	}
+}
+
+// quote makes one word of the shell of s.
+func quote(s string) string {
+	if !strings.ContainsAny(s, " \t\n\"'`$&|;<>()[]{}*?!#~\\") {
+		return s
+	}
+	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
 }

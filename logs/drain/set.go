@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -61,7 +62,11 @@ type runningDrain struct {
 func OpenSet(path string, store Store, lines *logs.Store, key *keyfile.Key, dialer DialerFunc, log *slog.Logger) (*Set, error) {
 	d := &Set{store: store, lines: lines, key: key, log: log, path: path, dialer: dialer}
 	d.running, d.states = map[string]*runningDrain{}, map[string]State{}
-	if err := atomicfile.ReadJSON(d.path, &d.states); err != nil {
+	switch err := atomicfile.ReadJSON(d.path, &d.states); {
+	case errors.Is(err, atomicfile.ErrDamaged) || d.states == nil:
+		log.Warn("the positions of the log drains are lost, so they continue like new ones", "file", d.path)
+		d.states = map[string]State{}
+	case err != nil:
 		return nil, fmt.Errorf("read the positions of the log drains in %s: %w", d.path, err)
 	}
 	return d, nil

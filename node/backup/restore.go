@@ -12,6 +12,8 @@ import (
 	"path/filepath"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"lattice/app"
 	"lattice/auth"
 	"lattice/internal/atomicfile"
@@ -45,8 +47,7 @@ func Restore(cfg config.Common, r io.Reader, replace bool) (RestoreResult, error
 	defer release()
 	dir := filepath.Join(cfg.DataDir, "brain")
 	_, err = os.Stat(filepath.Join(dir, storeFile))
-	exists := err == nil
-	if exists && !replace {
+	if err == nil && !replace {
 		return RestoreResult{}, fmt.Errorf("a brain with data in %s %w", dir, app.ErrExists)
 	}
 	fresh, err := os.MkdirTemp(cfg.DataDir, ".restore-") // 0700
@@ -61,15 +62,30 @@ func Restore(cfg config.Common, r io.Reader, replace bool) (RestoreResult, error
 	if done.Apps, err = verifyBackup(fresh); err != nil {
 		return RestoreResult{}, fmt.Errorf("the backup is invalid: %w", err)
 	}
-	if exists {
+	if entries, _ := os.ReadDir(dir); len(entries) > 0 { // also without a store, which may have been moved away
 		done.PreviousDir = dir + ".before-" + time.Now().UTC().Format("20060102T150405")
-		if err := os.Rename(dir, done.PreviousDir); err != nil {
-			return RestoreResult{}, err
-		}
-	} else if err := os.RemoveAll(dir); err != nil {
-		return RestoreResult{}, err
+		err = replaceDir(dir, fresh, done.PreviousDir)
+	} else if err = os.RemoveAll(dir); err == nil {
+		err = os.Rename(fresh, dir)
 	}
-	return done, errors.Join(os.Rename(fresh, dir), atomicfile.SyncDir(cfg.DataDir))
+	return done, errors.Join(err, atomicfile.SyncDir(cfg.DataDir))
+}
+
+// replaceDir moves dir to previous, and fresh to dir. Where the file system can, there is no moment without dir: after a
+// power cut in it, the brain would start as a new one.
+func replaceDir(dir, fresh, previous string) error {
+	if err := os.Rename(fresh, previous); err != nil {
+		return err
+	}
+	if unix.Renameat2(unix.AT_FDCWD, previous, unix.AT_FDCWD, dir, unix.RENAME_EXCHANGE) == nil {
+		return nil
+	}
+	for _, move := range [][2]string{{previous, fresh}, {dir, previous}, {fresh, dir}} {
+		if err := os.Rename(move[0], move[1]); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // extract writes the files of a backup to dir.
@@ -125,7 +141,7 @@ func readBackupInfo(t *tar.Reader) (l Info, err error) {
 }
 
 func extractFile(from io.Reader, path string) error {
-	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+	if err := atomicfile.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return err
 	}
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
@@ -136,7 +152,7 @@ func extractFile(from io.Reader, path string) error {
 		return err
 	}
 	_, err = io.Copy(f, from)
-	return errors.Join(err, f.Sync(), f.Close())
+	return errors.Join(err, f.Sync(), f.Close(), atomicfile.SyncDir(filepath.Dir(path)))
 }
 
 // verifyBackup checks that a brain can start with the extracted files, and

@@ -2,8 +2,10 @@ package cell
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"net"
+	"os"
 	"path/filepath"
 	"time"
 
@@ -17,6 +19,7 @@ import (
 	"lattice/cells/volumes"
 	"lattice/cluster"
 	"lattice/diagnose/doctor"
+	"lattice/internal/atomicfile"
 	"lattice/internal/keyfile"
 	"lattice/node/config"
 	"lattice/node/routesync"
@@ -120,7 +123,7 @@ func (c *Cell) Connect(s *auth.Credentials, members *cluster.Cluster) (err error
 		}
 	}
 	c.routes.Connect(c.client, members, c.events.Event)
-	key, err := keyfile.Open(c.dir("secrets.key"))
+	key, err := c.openSecretKey()
 	if err != nil {
 		return err
 	}
@@ -132,6 +135,20 @@ func (c *Cell) Connect(s *auth.Credentials, members *cluster.Cluster) (err error
 		OnChange: c.routes.InstancesChanged.Notify, PrivateNetwork: c.routes.Network, Log: c.log.With("part", "agent"),
 	})
 	return nil
+}
+
+// openSecretKey replaces a damaged key: it only encrypts copies of what the brain has.
+func (c *Cell) openSecretKey() (*keyfile.Key, error) {
+	path := c.dir("secrets.key")
+	key, err := keyfile.Open(path)
+	if !errors.Is(err, atomicfile.ErrDamaged) {
+		return key, err
+	}
+	c.log.Warn("the cell's key is damaged, creating a new one and getting secrets from the brain again", "file", path)
+	if err := os.Remove(path); err != nil {
+		return nil, err
+	}
+	return keyfile.Open(path)
 }
 
 // openRoutes loads the cached routes, and opens the ports of the cell's router if it has one.

@@ -27,7 +27,7 @@ func (f File) writeIfChanged() (changed bool, err error) {
 			return false, nil
 		}
 	}
-	if err := os.MkdirAll(filepath.Dir(f.Path), 0o755); err != nil {
+	if err := atomicfile.MkdirAll(filepath.Dir(f.Path), 0o755); err != nil {
 		return false, err
 	}
 	return true, replaceFile(f.Path, f.Mode, bytes.NewReader([]byte(f.Text)))
@@ -47,7 +47,7 @@ func installBinary(from string) (changed bool, err error) {
 		return false, err
 	}
 	defer src.Close()
-	if err := os.MkdirAll(filepath.Dir(Binary), 0o755); err != nil {
+	if err := atomicfile.MkdirAll(filepath.Dir(Binary), 0o755); err != nil {
 		return false, err
 	}
 	return true, replaceFile(Binary, 0o755, src)

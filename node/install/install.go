@@ -17,6 +17,7 @@ import (
 	"strings"
 
 	"lattice/app"
+	"lattice/internal/atomicfile"
 )
 
 // The roles a machine can have.
@@ -120,7 +121,7 @@ func (p Plan) Apply(ctx context.Context, say func(format string, args ...any)) (
 		}
 	}
 	for _, dir := range p.dataDirs() {
-		if err := os.MkdirAll(dir, 0o700); err != nil {
+		if err := atomicfile.MkdirAll(dir, 0o700); err != nil {
 			return false, fmt.Errorf("create the data directory: %w", err)
 		}
 	}

@@ -8,12 +8,14 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
+
+	"lattice/internal/atomicfile"
 )
 
 // LockDir makes this process the only one that uses the data directory dir. The
 // kernel releases the lock when the process ends, even after a crash.
 func LockDir(dir string) (release func(), err error) {
-	if err := os.MkdirAll(dir, 0o700); err != nil {
+	if err := atomicfile.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("create the data directory: %w", err)
 	}
 	f, err := os.OpenFile(lockPath(dir), os.O_RDWR|os.O_CREATE, 0o600)

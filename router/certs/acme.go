@@ -40,6 +40,7 @@ type acmeIssuer struct {
 }
 
 func newACMEIssuer(cfg ACME, log *slog.Logger) *acmeIssuer {
+	moveDamaged(cfg.Dir, log)
 	i := &acmeIssuer{hasRoute: cfg.HasRoute, log: log, pending: map[string]chan struct{}{}, failedAt: map[string]time.Time{}}
 	quiet := zap.NewNop() // logEvent logs what matters
 	i.cache = certmagic.NewCache(certmagic.CacheOptions{

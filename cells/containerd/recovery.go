@@ -1,0 +1,136 @@
+package containerd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/containerd/containerd/v2/core/snapshots"
+	"github.com/containerd/containerd/v2/plugins"
+	"github.com/containerd/errdefs"
+
+	"lattice/app"
+	"lattice/internal/atomicfile"
+	"lattice/internal/backoff"
+	"lattice/internal/boltcheck"
+)
+
+// lockWait is how long we wait for another process that has containerd's databases open.
+const lockWait = 2 * time.Second
+
+// metadataFile is containerd's main database, relative to Config.Root.
+const metadataFile = "io.containerd.metadata.v1.bolt/meta.db"
+
+// resetIfDamaged deletes all images and containers if one of containerd's databases is damaged. They can all be
+// downloaded or created again; volumes are elsewhere. It must be called before containerd starts.
+func (r *Runtime) resetIfDamaged(ctx context.Context) error {
+	if r.cfg.Address != "" {
+		return nil
+	}
+	damage := r.findDamage()
+	if damage == nil {
+		return nil
+	}
+	r.cfg.Log.Error("containerd's records are damaged: all instances on this cell start again, and their images are downloaded again",
+		"err", damage)
+	main := filepath.Join(r.cfg.Root, metadataFile)
+	err := atomicfile.WriteFile(main, nil) // if we are interrupted, the next start finds it damaged and goes on
+	if err == nil {
+		err = r.removeUnrecordedTasks(ctx)
+	}
+	dirs, _ := filepath.Glob(filepath.Join(r.cfg.Root, "io.containerd.*"))
+	for _, dir := range dirs {
+		if err == nil && dir != filepath.Dir(main) {
+			err = os.RemoveAll(dir)
+		}
+	}
+	if err == nil {
+		err = errors.Join(atomicfile.SyncDir(r.cfg.Root), os.Remove(main))
+	}
+	if err != nil {
+		return fmt.Errorf("%w, and can't be replaced: %w", damage, err)
+	}
+	return nil
+}
+
+// findDamage returns why containerd's databases can't be used, or nil. It leaves other errors to containerd.
+func (r *Runtime) findDamage() error {
+	files := []string{filepath.Join(r.cfg.Root, metadataFile)}
+	var needed []string // by the snapshots that exist
+	for _, name := range []string{overlayfs, native} {
+		dir := filepath.Join(r.cfg.Root, "io.containerd.snapshotter.v1."+name)
+		files = append(files, filepath.Join(dir, "metadata.db"))
+		if found, _ := filepath.Glob(filepath.Join(dir, "snapshots", "[0-9]*")); len(found) > 0 {
+			needed = append(needed, files[0], files[len(files)-1])
+		}
+	}
+	for _, file := range files {
+		if _, err := os.Stat(file); errors.Is(err, os.ErrNotExist) && slices.Contains(needed, file) {
+			return fmt.Errorf("%s is missing", file)
+		}
+		if err := boltcheck.File(file, lockWait); errors.Is(err, boltcheck.ErrDamaged) {
+			return err
+		} else if err != nil {
+			return nil
+		}
+	}
+	return nil
+}
+
+// removeUnrecordedTasks stops the containers that still run, without containerd. killOrphanShims ends their shims later.
+func (r *Runtime) removeUnrecordedTasks(ctx context.Context) error {
+	runc := func(args ...string) string { // what fails here is left to deleteWithRunc
+		out, _ := exec.CommandContext(ctx, filepath.Join(r.cfg.Bin, runcName), append([]string{"--root", r.runcDir()}, args...)...).Output()
+		return string(out)
+	}
+	bundles, _ := os.ReadDir(r.bundleDir()) // there are none after a reboot
+	for _, b := range bundles {
+		runc("kill", b.Name(), "TERM")
+	}
+	grace, cancel := context.WithTimeout(ctx, app.DefaultStopGrace)
+	defer cancel()
+	for len(bundles) > 0 && strings.Contains(runc("list", "--format", "json"), `"status":"running"`) &&
+		backoff.Sleep(grace, 100*time.Millisecond) {
+	}
+	for _, b := range bundles {
+		if err := r.deleteWithRunc(ctx, b.Name()); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// releaseUnfinished frees what an earlier process was pulling or reading when it ended. Its leases would keep
+// half-unpacked layers for a day, and a directory that didn't get its record would fail the next snapshot.
+func (r *Runtime) releaseUnfinished(ctx context.Context) error {
+	all, err := r.client.LeasesService().List(ctx)
+	if err != nil {
+		return err
+	}
+	for _, l := range all {
+		if err := r.client.LeasesService().Delete(ctx, l); err != nil {
+			return err
+		}
+	}
+	if len(all) > 0 {
+		if err := r.collectGarbage(ctx); err != nil {
+			return err
+		}
+	}
+	if r.server == nil {
+		return nil
+	}
+	store, _ := r.server.plugins.Get(plugins.SnapshotPlugin, r.snapshotter).Instance()
+	if c, ok := store.(snapshots.Cleaner); ok {
+		if err := c.Cleanup(ctx); !errdefs.IsNotFound(err) { // it has no snapshots yet
+			return err
+		}
+	}
+	return nil
+}
