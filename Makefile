@@ -285,6 +285,12 @@ chaos: test-deps build ## random faults on 1 brain and 3 cells for MINUTES (defa
 	CHAOS_MINUTES=$(MINUTES) CHAOS_SEED=$(SEED) CHAOS_OUT=$(CURDIR)/build/chaos.txt \
 	  $(GO) test -count=1 -timeout 0 -run '^TestChaos$$' -v ./test/e2e; code=$$?; cat build/chaos.txt; exit $$code
 
+CUTS ?= 200
+
+.PHONY: power-test
+power-test: test-deps build ## cut the power CUTS times (default 200) during deploys, pushes, builds and restores; SEED chooses the moments
+	POWER_CUTS=$(CUTS) POWER_SEED=$(SEED) $(GO) test -count=1 -timeout 0 -run '^TestPowerCuts$$' -v ./test/e2e
+
 .PHONY: fuzz
 fuzz: ## fuzz every parser of outside input for FUZZTIME (default 30s) each
 	@for pkg in $$($(GO) list ./...); do \

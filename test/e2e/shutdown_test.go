@@ -1,0 +1,82 @@
+package e2e
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// shutdownProject has a database that must outlive the app. On its signal, the app takes longer than the service's own
+// timeout, and then stores its last words in the database, which it finds by name.
+const shutdownProject = `name: shop
+services:
+  db:
+    image: cluster/box:1
+    user: root
+    stop_signal: SIGUSR1
+    volumes: [data:/data]
+    command:
+      - sh
+      - -c
+      - trap 'echo db stopped >>/data/log; exit 0' USR1; nc -ll -p 5000 -e sh -c 'head -n 1 >>/data/log' & while :; do sleep 0.1; done
+  web:
+    image: cluster/box:1
+    depends_on: [db]
+    stop_signal: SIGINT
+    stop_grace_period: 1m
+    command:
+      - sh
+      - -c
+      - trap 'sleep 6; echo web stopped | nc db 5000; exit 0' INT; while :; do sleep 0.1; done
+  deaf:
+    image: cluster/box:1
+    depends_on: [db]
+    stop_grace_period: 1s
+    command: [sh, -c, "trap '' TERM; while :; do sleep 0.1; done"]
+volumes:
+  data:
+`
+
+// TestShutdownStopsApps: when the machine shuts down, apps are stopped in order and while they still have their network.
+// When only Lattice restarts, they aren't.
+func TestShutdownStopsApps(t *testing.T) {
+	t.Parallel()
+	m := newLab(t, "m1").host("m1").boot()
+	saveImage(t, filepath.Join(m.root, "root/box.tar"), "box:1", boxImage(t))
+	m.write("/root/compose.yaml", shutdownProject)
+	m.sh("cd /root; ./lattice install up; ltc push box.tar; ltc compose up -d")
+	const containers = "for app in db web deaf; do ltc status $app.shop -o json | grep '\"guid\"'; done"
+	before := m.sh(containers)
+	m.sh("systemctl restart lattice")
+	if after := m.sh(containers); after != before {
+		t.Errorf("containers before the restart:\n%s\nafter it:\n%s", before, after)
+	}
+
+	m.sh(`cd /run/systemd/system; mkdir lattice.service.d; printf '[Service]\nTimeoutStopSec=5\n' >lattice.service.d/fast.conf
+		systemctl daemon-reload`)
+	m.try("systemctl", "poweroff") // it may be killed before it returns
+	eventually(t, 3*long, "the machine is off", func() string { return either((&proc{cmd: m.nspawn}).hasEnded(), "it still runs") })
+	m.nspawn.Wait()
+	m.nspawn, m.init = nil, 0
+	logs, _ := filepath.Glob(filepath.Join(m.base, "mem/lib/lattice/cell/volumes/*/log"))
+	if len(logs) != 1 {
+		t.Fatalf("the database has written %q", logs)
+	}
+	if got, err := os.ReadFile(logs[0]); string(got) != "web stopped\ndb stopped\n" {
+		t.Errorf("got %q, %v; want that web stopped, and then db", got, err)
+	}
+
+	for _, g := range m.groups {
+		eventually(t, long, g+" is gone", func() string { return removeGroup(g) })
+	}
+	m.groups = nil
+	m.makeGroups()
+	m.start()
+	eventually(t, long, "the apps run again", func() string {
+		out, err := m.try("sh", "-c", containers)
+		return either(err == nil && strings.Count(out, "guid") == 3 && out != before, fmt.Sprint(out, err))
+	})
+	m.sh("lattice uninstall --delete-data")
+}
