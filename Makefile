@@ -91,7 +91,7 @@ docs: ## write the reference of the commands to docs/reference, and api/openapi.
 
 # What the tests need from Debian: musl to look up names, a registry, nft to look at rules, a browser,
 # OpenSSH, an image with a shell, and real clients and servers to talk to.
-TEST_PACKAGES := apparmor musl-tools docker-registry nftables iproute2 curl openssl chromium nghttp2-client openssh-client \
+TEST_PACKAGES := apparmor musl-tools docker-registry nftables iptables iproute2 curl openssl chromium nghttp2-client openssh-client \
   busybox-static redis-server redis-tools skopeo rsyslog rsyslog-openssl shellcheck $(if $(shell command -v npm),,npm)
 
 # The long tests also need Vagrant, and machines with systemd as init.
@@ -105,6 +105,7 @@ LIFECYCLE := $(CACHE)/lifecycle-0.20.3
 AXE       := $(CACHE)/axe-4.14.1
 PRETTIER  := $(CACHE)/prettier-3.10.3
 MACHINE   := $(CACHE)/machine-bookworm-1
+FIREWALLS := $(CACHE)/firewalls-bookworm-1
 COLLECTOR := $(CACHE)/collector-0.146.0
 OLDER     := $(CACHE)/base/fea1320/bin/lattice
 
@@ -135,6 +136,16 @@ $(MACHINE):
 	  bookworm $@.new/tree >$@.new/log || { tail $@.new/log; exit 1; }
 	@mv $@.new $@
 
+# The same Debian with other firewalls, which only the tests turn on.
+$(FIREWALLS): | $(MACHINE)
+	@echo "installing Docker, ufw and firewalld in a copy of that Debian"
+	@rm -rf $@.new && cp -a $(MACHINE) $@.new
+	@unshare --mount --pid --fork chroot $@.new/tree sh -ec 'mount -t proc proc /proc; export DEBIAN_FRONTEND=noninteractive; \
+	  printf "#!/bin/sh\nexit 101\n" >/usr/sbin/policy-rc.d; chmod +x /usr/sbin/policy-rc.d; apt-get update; \
+	  apt-get install -y --no-install-recommends docker.io ufw firewalld; apt-get clean; \
+	  systemctl disable docker.service docker.socket containerd firewalld' >$@.new/log 2>&1 || { tail $@.new/log; exit 1; }
+	@mv $@.new $@
+
 need-revision = git cat-file -e '$(1)^{commit}' 2>/dev/null || { \
 	echo "This needs commit $(1) from Git's history, to build an older lattice, and the history isn't here."; \
 	echo "In a shallow clone, run: git fetch --unshallow. In place of an archive, use a clone."; exit 1; }
@@ -147,7 +158,7 @@ $(CACHE)/base/%/bin/lattice:
 	@PATH="$$($(GO) env GOROOT)/bin:$$PATH" $(MAKE) -C $(CACHE)/base/$* build GO=go VERSION=$*
 
 TEST_TOOLS      := $(PRETTIER) $(LIFECYCLE) $(COLLECTOR)
-LONG_TEST_TOOLS := $(AXE) $(MACHINE) $(OLDER)
+LONG_TEST_TOOLS := $(AXE) $(MACHINE) $(FIREWALLS) $(OLDER)
 
 # $(call announce,PACKAGES,TOOLS) says what is about to be installed, and checks that we may.
 announce = packages=$(call missing,$(BUILD_PACKAGES) $(if $(shell command -v go),,golang-go ca-certificates) $(1)); \
@@ -168,7 +179,7 @@ test-deps: build-deps
 test-long-deps: test-deps
 	@$(call apt,$(LONG_TEST_PACKAGES))
 	@$(MAKE) --silent $(LONG_TEST_TOOLS)
-	@ln -sfn $(AXE) build/axe && ln -sfn $(MACHINE) build/machine && ln -sfn $(CACHE)/base build/base
+	@ln -sfn $(AXE) build/axe && ln -sfn $(MACHINE) build/machine && ln -sfn $(FIREWALLS) build/firewalls && ln -sfn $(CACHE)/base build/base
 
 # The end-to-end tests that test/e2e/long.txt matches run in test-long, and all others in test.
 LONG_TESTS = ^($(shell sed 's/\#.*//' test/e2e/long.txt | xargs | tr ' ' '|'))$$

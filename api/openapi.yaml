@@ -4282,6 +4282,20 @@ components:
         instead:
           description: 'the one that is probably meant for it; zero: the instance listens nowhere else.'
           $ref: '#/components/schemas/Listener'
+    ClosedPorts:
+      description: ClosedPorts are ports that a firewall closes to clients outside of the cluster.
+      type: object
+      properties:
+        for:
+          description: their purpose, such as "apps".
+          type: string
+        ports:
+          description: such as 80/tcp.
+          type: [array, "null"]
+          items: {type: string}
+        command:
+          description: opens them, if root runs it on that machine.
+          type: string
     ComparedRevision:
       description: A ComparedRevision is a revision with its changes from the one before it.
       type: object
@@ -4513,6 +4527,21 @@ components:
         - `broken`
       type: string
       enum: [ok, unknown, warning, broken]
+    Firewall:
+      description: Firewall is the state of the firewalls on a machine that aren't Lattice's own.
+      type: object
+      properties:
+        names:
+          description: of those that drop packets by default, such as ufw.
+          type: array
+          items: {type: string}
+        problem:
+          description: 'why Lattice can''t add its rules; empty: it has.'
+          type: string
+        closed:
+          description: ports that only the user opens.
+          type: array
+          items: {$ref: '#/components/schemas/ClosedPorts'}
     GossipKeyRotation:
       description: A GossipKeyRotation is the result of replacing the gossip key.
       type: object
@@ -4587,6 +4616,9 @@ components:
           description: problems on the host, such as a firewall that blocks traffic.
           type: array
           items: {type: string}
+        firewall:
+          description: other firewalls on the host.
+          $ref: '#/components/schemas/Firewall'
         layers_port:
           description: 'port that serves image layers to other cells; 0: none.'
           type: integer
@@ -6766,8 +6798,9 @@ components:
         - `accept`: accept connection `conn`, which a `listen` session announced.
         - `send-volume`: send `volume` on channel 1, packed.
         - `receive-volume`: make `volume` from channel 0.
+        - `check-connections`: `check-connections` is opened once other cells can connect to the cell's stand-ins for containers. It then reads their subnets by ID from channel 0, and sends a ConnectionCheck on channel 1, both as JSON.
       type: string
-      enum: [exec, shell, sftp, read, write, dial, listen, accept, send-volume, receive-volume, ""]
+      enum: [exec, shell, sftp, read, write, dial, listen, accept, send-volume, receive-volume, check-connections, ""]
     SessionOpened:
       description: SessionOpened reports that a session is open.
       type: object

@@ -25,6 +25,10 @@ const (
 
 	SessionSendVolume    SessionKind = "send-volume"    // send Volume on ChanStdout, packed
 	SessionReceiveVolume SessionKind = "receive-volume" // make Volume from ChanStdin
+
+	// SessionCheckConnections is opened once other cells can connect to the cell's stand-ins for containers. It then reads
+	// their subnets by ID from ChanStdin, and sends a ConnectionCheck on ChanStdout, both as JSON.
+	SessionCheckConnections SessionKind = "check-connections"
 )
 
 // Limits of a SessionRequest.

@@ -145,6 +145,8 @@ func (s *Server) handle(ctx context.Context, link app.SessionConn, w app.Pending
 		err = s.sendVolume(ctx, link, *r.Volume)
 	case app.SessionReceiveVolume:
 		err = s.cfg.Volumes.ReceiveVolume(*r.Volume, app.ReadStream(link, app.ChanStdin))
+	case app.SessionCheckConnections:
+		err = s.checkConnections(ctx, link)
 	default:
 		return s.runCommand(ctx, link, w)
 	}

@@ -89,18 +89,23 @@ func (n *Network) connect(l cells.Lease, pid int) error {
 	if info, err := ns.Stat(); err != nil || os.SameFile(info, n.hostNetNS) {
 		return errors.Join(err, fmt.Errorf("process %d is not in a separate network namespace", pid))
 	}
+	return n.addLink(n.linkName(l.IP), l.IP, ns)
+}
+
+// addLink connects a network namespace to the host. name is that of the host's end.
+func (n *Network) addLink(name string, ip netip.Addr, ns *os.File) error {
 	in, err := netlinkIn(ns)
 	if err != nil {
 		return err
 	}
 	defer in.Close()
-	veth, err := n.addVeth(l.IP, ns)
+	veth, err := n.addVeth(name, ip, ns)
 	if err != nil {
 		return err
 	}
-	err = n.setUpHostEnd(veth, l.IP)
+	err = n.setUpHostEnd(veth, ip)
 	if err == nil {
-		err = n.configureInterfaces(in, l.IP)
+		err = n.configureInterfaces(in, ip)
 	}
 	if err == nil {
 		err = n.waitUntilUp(veth)
@@ -113,12 +118,12 @@ func (n *Network) connect(l cells.Lease, pid int) error {
 
 // addVeth creates a veth pair. The container's end, eth0, is created directly
 // in its namespace, because moving it there takes longer.
-func (n *Network) addVeth(ip netip.Addr, ns *os.File) (netlink.Link, error) {
+func (n *Network) addVeth(name string, ip netip.Addr, ns *os.File) (netlink.Link, error) {
 	n.mu.Lock()
 	mtu := cmp.Or(n.mtu, n.hostMTU)
 	n.mu.Unlock()
 	attrs := netlink.NewLinkAttrs()
-	attrs.Name, attrs.MTU, attrs.HardwareAddr = n.linkName(ip), mtu, macFor(gateway)
+	attrs.Name, attrs.MTU, attrs.HardwareAddr = name, mtu, macFor(gateway)
 	attrs.NumTxQueues, attrs.NumRxQueues = 1, 1 // otherwise the kernel creates one per CPU and removes them again, which takes 0.5 ms
 	veth := &netlink.Veth{
 		LinkAttrs:        attrs,

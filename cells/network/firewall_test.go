@@ -3,95 +3,39 @@
 package network
 
 import (
+	"context"
+	"net/netip"
+	"reflect"
 	"strings"
 	"testing"
+	"time"
+
+	"lattice/app"
 )
 
-func TestBesideAnotherFirewall(t *testing.T) {
-	for _, fw := range []struct{ name, make, list string }{
-		{"Nft", `nft 'add table inet guard; add chain inet guard through { type filter hook forward priority 10; ` +
-			`policy drop; }; add rule inet guard through ct mark 7 accept'`,
-			"nft list table inet guard"},
-		{"NftLastRule", `nft 'add table ip guard; add chain ip guard through { type filter hook forward priority 0; ` +
-			`}; add rule ip guard through iifname "docker0" accept; add rule ip guard through counter reject'`,
-			"nft -s list table ip guard"},
-		{"Docker",
-			"iptables -P FORWARD DROP && iptables -N DOCKER-USER && iptables -A FORWARD -j DOCKER-USER && iptables -A FORWARD -o docker0 -m " +
-				"conntrack --ctstate RELATED,ESTABLISHED -j ACCEPT && iptables -t nat -A POSTROUTING -s 172.17.0.0/16 ! -o docker0 -j MASQUERADE",
-			"iptables-save"},
-		{"Legacy",
-			"iptables-legacy -P FORWARD DROP && iptables-legacy -A FORWARD -o docker0 -m conntrack --ctstate RELATED,ESTABLISHED -j ACCEPT",
-			"iptables-legacy-save"},
-		{"LegacyLastRule", "iptables-legacy -A FORWARD -s 10.0.0.1 -j ACCEPT && iptables-legacy -A FORWARD -j REJECT", "iptables-legacy-save"},
-	} {
-		t.Run(fw.name, func(t *testing.T) {
-			onHost(t, func(t *testing.T) { besideFirewall(t, fw.make, fw.list) })
-		})
-	}
-}
+func TestProxiesServeHostPortsWhileForwardingIsBlocked(t *testing.T) {
+	onHost(t, func(t *testing.T) {
+		outside := newOutside(t)
+		n := newNetwork(t, Config{})
+		a := newContainer(t, n, "a", 0)
+		gw := cellIP(n.subnet).String()
 
-func besideFirewall(t *testing.T, makeFirewall, list string) {
-	outside := newOutside(t)
-	dir := t.TempDir()
-	first := newNetwork(t, Config{Dir: dir})
-	a := newContainer(t, first, "a", 0)
-	outside.reaches(a.at(hostIP), "a", outsideIP)
-	gw := cellIP(first.subnet).String()
-
-	// The firewall is set up later, and detected by the next Attach.
-	run(t, makeFirewall)
-	rules := func() string { return dropComments(run(t, list)) }
-	theirs := rules()
-	b := newContainer(t, first, "b", 0)
-	for _, c := range []testContainer{a, b} {
-		outside.reaches(c.at(hostIP), c.name, gw)
-		if strings.Contains(run(t, "nft list ruleset"), c.element()) {
-			t.Errorf("%s is still in the map", c.name)
+		run(t, "iptables -P FORWARD DROP")
+		check(t, n.SetForwardBlocked(true))
+		b := newContainer(t, n, "b", 0)
+		for _, c := range []testContainer{a, b} {
+			outside.reaches(c.at(hostIP), c.name, gw)
 		}
-	}
-	if !first.ForwardBlocked() || proxied(first) != 0 {
-		t.Errorf("blocked %v, %d connections in proxies; want true, 0", first.ForwardBlocked(), proxied(first))
-	}
-	a.reaches(b.at(hostIP), "b", gw)
-	hostReaches(t, a.direct(), "a", gw)
-	a.cannotReach(outsideIP + ":80")
-	check(t, first.Close())
-
-	n := newNetwork(t, Config{Dir: dir}, a.lease, b.lease)
-	outside.reaches(a.at(hostIP), "a", gw)
-	check(t, n.Release(t.Context(), "b"))
-	outside.cannotReach(b.at(hostIP))
-	if got := rules(); got != theirs {
-		t.Errorf("their rules changed from\n%s\nto\n%s", theirs, got)
-	}
-
-	// The command in the warning resolves the conflict, and this is detected.
-	_, command, _ := strings.Cut(n.Warning(), "run: ")
-	t.Log(n.Warning())
-	run(t, command)
-	theirs = rules()
-	check(t, n.Repair(t.Context()))
-	if n.ForwardBlocked() {
-		t.Errorf("still blocked after %s", command)
-	}
-	outside.reaches(a.at(hostIP), "a", outsideIP)
-	a.reaches(outsideIP+":80", "outside", hostIP)
-	check(t, n.Destroy(t.Context()))
-	if got := rules(); got != theirs {
-		t.Errorf("their rules changed from\n%s\nto\n%s", theirs, got)
-	}
-}
-
-// dropComments removes the parts of iptables-save's output that always differ:
-// times and counters.
-func dropComments(s string) string {
-	var keep []string
-	for line := range strings.Lines(s) {
-		if !strings.HasPrefix(line, "#") && !strings.HasPrefix(line, ":") {
-			keep = append(keep, line)
+		if proxied(n) != 0 {
+			t.Errorf("%d connections are left in proxies", proxied(n))
 		}
-	}
-	return strings.Join(keep, "")
+		check(t, n.Release(t.Context(), "b"))
+		outside.cannotReach(b.at(hostIP))
+
+		run(t, "iptables -P FORWARD ACCEPT")
+		check(t, n.SetForwardBlocked(false))
+		outside.reaches(a.at(hostIP), "a", outsideIP)
+	})
 }
 
 // proxied returns the number of connections through the proxies.
@@ -105,4 +49,82 @@ func proxied(n *Network) int {
 		}
 	}
 	return sum
+}
+
+func TestTableComesBackAfterAFlush(t *testing.T) {
+	onHost(t, func(t *testing.T) {
+		n := newNetwork(t, Config{})
+		p := privateNetwork()
+		check(t, n.SetPrivateNetwork(t.Context(), p))
+		web, db, other := newAppContainer(t, n, "web", "web"), newAppContainer(t, n, "db", "db"), newAppContainer(t, n, "other", "web.shop")
+		p.Services = append(p.Services, service("db", 1, db))
+		check(t, n.SetPrivateNetwork(t.Context(), p))
+		rules := func() int { return strings.Count(run(t, "nft -a list ruleset"), "# handle") }
+		want := rules()
+		restored := func(damage string) {
+			t.Helper()
+			for end := time.Now().Add(time.Minute); rules() != want; time.Sleep(10 * time.Millisecond) {
+				if time.Now().After(end) {
+					t.Fatalf("the table is not back after %s", damage)
+				}
+			}
+			web.reaches(at(p.Services[0]), "db", web.lease.IP.String())
+			other.refused(db.direct())
+		}
+
+		// Another project gets in while the table is gone, and another firewall keeps track of the connection.
+		run(t, "nft flush ruleset; nft 'add table ip t; add chain ip t c { type filter hook forward priority 0; }; add rule ip t c ct state new'")
+		intruder := "tcp " + db.lease.IP.String() + ":7"
+		for _, op := range []string{"hold", "use"} {
+			_, err := other.ask(op, intruder)
+			check(t, err)
+		}
+		want += 3
+		ctx, stop := context.WithCancel(t.Context())
+		done := make(chan error)
+		go func() { done <- n.KeepTable(ctx) }()
+		restored("a flush before the start")
+		check(t, n.Repair(ctx)) // waits for the repair that is under way
+		if answer, err := other.ask("use", intruder); err == nil {
+			t.Errorf("a connection from another project still works: %q", answer)
+		}
+
+		want -= 3
+		for _, damage := range []string{"flush ruleset", "flush table ip " + n.table.Name, "flush chain ip " + n.table.Name + " boundaries"} {
+			run(t, "nft "+damage)
+			restored(damage)
+		}
+		stop()
+		check(t, <-done)
+	})
+}
+
+func TestCheckConnections(t *testing.T) {
+	onHost(t, func(t *testing.T) {
+		n := newNetwork(t, Config{})
+		check(t, n.SetPrivateNetwork(t.Context(), privateNetwork()))
+		a := newAppContainer(t, n, "a", "a")
+		check(t, echo("names", "169.254.1.1:53"))
+		links := run(t, "ip -o link | wc -l")
+		expect := func(want app.ConnectionCheck, others map[string]netip.Prefix) {
+			t.Helper()
+			check(t, n.CheckConnections(t.Context(), func(try func(map[string]netip.Prefix) app.ConnectionCheck) error {
+				check(t, n.Repair(t.Context()))
+				a.refused("10.128.1.255:8080")
+				if got := try(others); !reflect.DeepEqual(got, want) {
+					t.Errorf("got %+v, want %+v", got, want)
+				}
+				return nil
+			}))
+		}
+		expect(app.ConnectionCheck{}, nil)
+		expect(app.ConnectionCheck{Unreached: []string{"far"}}, map[string]netip.Prefix{"far": prefixOf("10.128.2.0/24")})
+		run(t, "iptables -A FORWARD -p tcp -j REJECT --reject-with tcp-reset")
+		expect(app.ConnectionCheck{LocalFails: true}, nil)
+		run(t, "iptables -F && iptables -A INPUT -p udp -j REJECT && iptables -A OUTPUT -o lat-+ -p tcp --syn -j REJECT --reject-with tcp-reset")
+		expect(app.ConnectionCheck{NamesFail: true, FromHostFails: true}, nil)
+		if now := run(t, "ip -o link | wc -l"); now != links {
+			t.Errorf("%s interfaces before, %s after", links, now)
+		}
+	})
 }

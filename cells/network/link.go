@@ -338,6 +338,7 @@ func (n *Network) deleteStrayLinks(ctx context.Context, links map[string]netlink
 		delete(links, n.linkName(h.lease.IP))
 	}
 	n.mu.Unlock()
+	maps.DeleteFunc(links, func(name string, _ netlink.Link) bool { return strings.HasPrefix(name, n.prefix+checkLinks) })
 	for name := range links {
 		n.log.Info("deleting an interface without a container", "addr", name)
 	}

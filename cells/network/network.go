@@ -54,27 +54,28 @@ type Network struct {
 	refusedMu sync.Mutex               // guards refused
 	refused   map[refusedKey]time.Time // refused connections that were returned within refusedTimeout
 
+	checkMu sync.Mutex // held during CheckConnections
+
 	setupMu     sync.Mutex // held during SetPrivateNetwork and Repair; guards the next two
 	privateDone bool       // the last call succeeded
 	unsaved     bool       // the private network on disk is out of date
 
-	mu             sync.Mutex // guards the fields below; never held during slow calls
-	subnet         netip.Prefix
-	mtu            int // of new links; 0: hostMTU
-	hostMTU        int // of the default route
-	ips            *numberPool
-	ports          *numberPool
-	allocations    map[string]*allocation // by GUID
-	conflicts      []firewallConflict     // that block forwarding
-	inputConflicts []firewallConflict     // that block packets from containers to the host
-	private        cells.PrivateNetwork   // zero: none
-	services       elements               // of the private network
-	sizes          []int                  // numbers of instances for which the table has a map
-	groups         groups                 // of containers
-	limited        []string               // projects with an Egress, in order, and then noEgress if it is used
-	sources        map[string]string      // elements of sourcesMap
-	full           map[string]bool        // projects that may open no more connections, see LimitConnections
-	groupNumbers   map[string]uint32      // that stand for groups in the table
+	mu           sync.Mutex // guards the fields below; never held during slow calls
+	subnet       netip.Prefix
+	mtu          int // of new links; 0: hostMTU
+	hostMTU      int // of the default route
+	ips          *numberPool
+	ports        *numberPool
+	allocations  map[string]*allocation // by GUID
+	blocked      bool                   // see SetForwardBlocked
+	private      cells.PrivateNetwork   // zero: none
+	services     elements               // of the private network
+	sizes        []int                  // numbers of instances for which the table has a map
+	groups       groups                 // of containers
+	limited      []string               // projects with an Egress, in order, and then noEgress if it is used
+	sources      map[string]string      // elements of sourcesMap
+	full         map[string]bool        // projects that may open no more connections, see LimitConnections
+	groupNumbers map[string]uint32      // that stand for groups in the table
 
 	chosen map[string]map[netip.Addr]netip.Addr // by project and Service.Addresses: where connections go
 }

@@ -52,9 +52,6 @@ func TestConnectivity(t *testing.T) {
 		if as, _ := a.ask("addresses", ""); strings.Contains(as, "fe80") {
 			t.Errorf("container has an automatic IPv6 address: %s", as)
 		}
-		if n.ForwardBlocked() || n.Warning() != "" {
-			t.Errorf("forwarding is reported as blocked: %s", n.Warning())
-		}
 	})
 }
 

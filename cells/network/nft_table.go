@@ -52,15 +52,8 @@ func (n *Network) nftBatch(do func(*nftables.Conn) error) error {
 // publishPorts forwards the host ports to the container, through the map unless
 // forwarding is blocked. If the table was changed by others, it is rewritten.
 func (n *Network) publishPorts(h *allocation) error {
-	changed, err := n.checkFirewalls()
-	if err != nil {
-		return err
-	}
-	err = n.setElements(h, true)
-	if err != nil {
+	if err := n.setElements(h, true); err != nil {
 		n.log.Warn("nftables table was changed, rewriting it", "addr", n.table.Name, "reason", err)
-	}
-	if err != nil || changed {
 		return n.rewriteTable()
 	}
 	return nil
@@ -231,7 +224,7 @@ func (n *Network) addContainer(es elements, l cells.Lease) {
 			es.add(limitedSet(i), ip, nil)
 		}
 	}
-	if len(n.conflicts) > 0 || !n.hasHostPorts(l) {
+	if n.blocked || !n.hasHostPorts(l) {
 		return
 	}
 	for _, p := range l.Ports {

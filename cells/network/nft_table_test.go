@@ -156,6 +156,7 @@ func TestPrivateTableIsAsDocumented(t *testing.T) {
 		ct state established,related accept
 		oifname "lo" goto refuse
 		iifname != "lat-0123abcd*" accept
+		ip saddr 10.128.1.0 accept
 		ip saddr @full goto refuse
 		ip daddr 169.254.169.254 goto refuse
 		ip daddr @machines jump control

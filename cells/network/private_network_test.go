@@ -396,14 +396,14 @@ func TestPrivateNetworkBesideAnotherFirewall(t *testing.T) {
 		newOutside(t)
 		run(t, "iptables -P FORWARD DROP")
 		n := newNetwork(t, Config{})
+		check(t, n.SetForwardBlocked(true))
 		check(t, n.SetPrivateNetwork(t.Context(), privateNetwork()))
 		a, b, other := newAppContainer(t, n, "a", "a"), newAppContainer(t, n, "b", "b"), newAppContainer(t, n, "other", "b.shop")
 		hostReaches(t, b.at(hostIP), "b", "10.128.1.1") // through the proxy, which would hide who a container is
 		a.refused(b.at(hostIP))
 		a.refused(other.at(hostIP))
-		_, command, _ := strings.Cut(n.Warning(), "run: ")
-		run(t, command)
-		check(t, n.Repair(t.Context()))
+		run(t, "iptables -A FORWARD -i lat-+ -j ACCEPT")
+		check(t, n.SetForwardBlocked(false))
 		a.reaches(b.direct(), "b", a.lease.IP.String())
 		a.refused(other.direct())
 	})
@@ -440,38 +440,4 @@ func TestAppsOnAnotherCell(t *testing.T) {
 			t.Errorf("MTU is not as set: %s", link)
 		}
 	})
-}
-
-func TestNamesBlockedByAnotherFirewall(t *testing.T) {
-	for _, fw := range []struct{ name, make string }{
-		{"Iptables", "iptables -P INPUT DROP && iptables -N ufw-input && iptables -A INPUT -j ufw-input && iptables -A ufw-input -m conntrack " +
-			"--ctstate RELATED,ESTABLISHED -j ACCEPT && iptables -A ufw-input -i lo -j ACCEPT && iptables -A FORWARD -i lat-+ -j ACCEPT"},
-		{"Nft", `nft 'add table inet guard; add chain inet guard in { type filter hook input priority 10; ` +
-			`}; add rule inet guard in ct state established accept; add rule inet guard in reject'`},
-	} {
-		t.Run(fw.name, func(t *testing.T) {
-			onHost(t, func(t *testing.T) {
-				n := newNetwork(t, Config{})
-				check(t, n.SetPrivateNetwork(t.Context(), privateNetwork()))
-				a := newAppContainer(t, n, "a", "a")
-				hostListens(t, "169.254.1.1:53")
-				a.reaches("169.254.1.1:53", "host", a.lease.IP.String())
-				if n.NamesBlocked() || n.Warning() != "" {
-					t.Errorf("without a firewall: %v, %s", n.NamesBlocked(), n.Warning())
-				}
-				run(t, fw.make)
-				check(t, n.Repair(t.Context()))
-				if out, _ := a.ask("try", "169.254.1.1:53"); out != "" || !n.NamesBlocked() || n.ForwardBlocked() {
-					t.Errorf("with a firewall: got %q, names blocked %v, forwarding blocked %v", out, n.NamesBlocked(), n.ForwardBlocked())
-				}
-				_, command, _ := strings.Cut(n.Warning(), "ran: ")
-				run(t, command)
-				check(t, n.Repair(t.Context()))
-				a.reaches("169.254.1.1:53", "host", a.lease.IP.String())
-				if n.NamesBlocked() || n.Warning() != "" {
-					t.Errorf("after %s: %v, %s", command, n.NamesBlocked(), n.Warning())
-				}
-			})
-		})
-	}
 }

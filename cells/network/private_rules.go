@@ -59,6 +59,7 @@ const (
 //		ct state established,related accept
 //		oifname "lo" goto refuse
 //		iifname != LINKS accept
+//		ip saddr STANDIN accept # see CheckConnections
 //		ip saddr @full goto refuse
 //		ip daddr 169.254.169.254 goto refuse
 //		ip daddr @machines jump control
@@ -91,7 +92,7 @@ const (
 // the group's number from one lookup to the next.
 func (n *Network) privateChains(private netip.Prefix) []ruleChain {
 	n.mu.Lock()
-	sizes := n.sizes
+	sizes, standIn := n.sizes, n.subnet.Masked().Addr()
 	n.mu.Unlock()
 	var (
 		refuse       = verdict(expr.VerdictGoto, refuseChain)
@@ -153,6 +154,7 @@ func (n *Network) privateChains(private netip.Prefix) []ruleChain {
 			concatExprs(known, accept),
 			concatExprs(toLo, refuse),
 			concatExprs(ifname(expr.MetaKeyIIFNAME, expr.CmpOpNeq, n.prefix), accept),
+			concatExprs(inPrefix(sourceOffset, expr.CmpOpEq, netip.PrefixFrom(standIn, 32)), accept),
 			concatExprs(isFull, refuse),
 			concatExprs(metadata, refuse),
 			concatExprs(inSet(destinationOffset, machinesSet), toControl),

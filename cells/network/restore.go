@@ -56,9 +56,6 @@ func (n *Network) Restore(ctx context.Context, leases []cells.Lease) error {
 	for _, l := range lost {
 		n.log.Warn("container lost its network interface and must be replaced", "instance", l.GUID, "addr", l.IP)
 	}
-	if _, err := n.checkFirewalls(); err != nil {
-		return err
-	}
 	return errors.Join(n.rewriteTable(), conflicts)
 }
 
@@ -104,7 +101,7 @@ func (n *Network) reserveNumbers(l cells.Lease) error {
 	return nil
 }
 
-// Repair checks interfaces, routes, firewalls and the nftables table, and fixes
+// Repair checks interfaces, routes and the nftables table, and fixes
 // what others changed, for example by flushing the nftables ruleset. It is
 // cheap enough to run every minute. The error lists the containers that lost
 // their interface and must be replaced.
@@ -121,20 +118,12 @@ func (n *Network) Repair(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	changed, err := n.checkFirewalls()
-	if err != nil {
+	repair := n.repairTable
+	if n.findSources(n.private.Machines) {
+		repair = n.rewriteTable
+	}
+	if err := repair(); err != nil {
 		return err
-	}
-	if changed = n.findSources(n.private.Machines) || changed; !changed {
-		if err := n.checkTable(); err != nil {
-			n.log.Warn("nftables table was changed, rewriting it", "addr", n.table.Name, "reason", err)
-			changed = true
-		}
-	}
-	if changed {
-		if err := n.rewriteTable(); err != nil {
-			return err
-		}
 	}
 	var errs []error
 	for _, l := range lost {

@@ -9,6 +9,7 @@ import (
 
 	"lattice/diagnose/doctor"
 	"lattice/node/config"
+	"lattice/node/firewall"
 	"lattice/node/run"
 )
 
@@ -36,6 +37,9 @@ func (h *hostFlags) config() (doctor.HostConfig, error) {
 	}
 	b := cfg.Brain
 	host := doctor.HostConfig{DataDir: b.DataDir, StateDir: b.StateDir, PID: run.LockOwner(b.DataDir)}
+	if host.PID != 0 {
+		host.Firewall = firewall.ReadStatus(b.StateDir)
+	}
 	for _, network := range []string{"tcp", "udp"} {
 		host.Listen = append(host.Listen, doctor.ListenAddr{Purpose: "gossip", Network: network, Addr: b.Gossip})
 	}

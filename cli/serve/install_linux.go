@@ -21,6 +21,7 @@ import (
 	"lattice/node/brain"
 	"lattice/node/cell"
 	"lattice/node/config"
+	"lattice/node/firewall"
 	"lattice/node/install"
 	"lattice/node/run"
 )
@@ -302,5 +303,6 @@ func (i *installCmd) printSummary(ctx context.Context) error {
 	if !i.st.Quiet {
 		t.Write(i.st.Out)
 	}
+	printFirewall(i.st, firewall.ReadStatus(i.common.StateDir))
 	return nil
 }

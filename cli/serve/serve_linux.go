@@ -24,7 +24,7 @@ import (
 // Commands returns the commands that run and maintain nodes on this machine.
 func Commands(st *cmdutil.Streams) []*cobra.Command {
 	return []*cobra.Command{newUp(st), newBrain(st), newCell(st), newDown(st), newConfig(st),
-		newInstall(st), newUninstall(st), newBackup(st), newRestore(st), newTunnel(st)}
+		newInstall(st), newUninstall(st), newBackup(st), newRestore(st), newTunnel(st), newFirewallRules(st)}
 }
 
 // serveFlags are shared by the commands that run a node.
@@ -65,7 +65,8 @@ Containers keep running when the process stops, and it picks them up again when 
 			}
 			return apps.RunSample(cmd.Context(), st)
 		}
-		return brain.RunWithCell(cmd.Context(), cfg, cell.Containerd, cmdutil.CurrentVersion(), logger(cfg.Brain.Common), printReady(st))
+		return brain.RunWithCell(cmd.Context(), cfg, cell.Containerd, cell.NewFirewall,
+			cmdutil.CurrentVersion(), logger(cfg.Brain.Common), printReady(st))
 	}
 	return cmd
 }
@@ -92,7 +93,7 @@ func newBrain(st *cmdutil.Streams) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		return brain.Run(cmd.Context(), cfg, netd, cmdutil.CurrentVersion(), logger(cfg.Common), printReady(st))
+		return brain.Run(cmd.Context(), cfg, netd, cell.NewFirewall, cmdutil.CurrentVersion(), logger(cfg.Common), printReady(st))
 	}
 	return cmd
 }
@@ -120,7 +121,8 @@ there. It exchanges the token for a certificate, so later starts need neither.`,
 		if f.detach {
 			return detach(cmd.Context(), st, cfg.Common, "--detach", "-d")
 		}
-		return joinError(cell.Run(cmd.Context(), cfg, cell.Containerd, cmdutil.CurrentVersion(), logger(cfg.Common), printCellReady(st)))
+		return joinError(cell.Run(cmd.Context(), cfg, cell.Containerd, cell.NewFirewall,
+			cmdutil.CurrentVersion(), logger(cfg.Common), printCellReady(st)))
 	}
 	return cmd
 }
@@ -180,6 +182,7 @@ func printReady(st *cmdutil.Streams) func(brain.Ready) {
 		if r.Note != "" {
 			st.Info("%s", r.Note)
 		}
+		printFirewall(st, r.Firewall)
 		st.Info("\nNext: %s create hello lattice/hello", cmdutil.ClientProgram())
 		notifyParent()
 	}
@@ -203,6 +206,7 @@ func printCellReady(st *cmdutil.Streams) func(cell.Ready) {
 			st.Info("%s", r.Note)
 		}
 		if !r.Service {
+			printFirewall(st, r.Firewall)
 			notifyParent()
 		}
 	}

@@ -27,7 +27,7 @@ func Cluster(f ClusterInput) []app.Finding {
 	fs := []app.Finding{f.checkVersions()}
 	fs = append(fs, f.checkCells()...)
 	fs = append(fs, f.checkCellHosts()...)
-	fs = append(fs, f.checkTunnels())
+	fs = append(fs, f.checkTunnels()...)
 	fs = append(fs, f.checkApps()...)
 	fs = append(fs, f.checkStrays(), f.checkLostEvents())
 	return fs
@@ -103,8 +103,8 @@ func (in ClusterInput) checkCells() []app.Finding {
 }
 
 // checkTunnels reports which machines aren't connected by the private network.
-func (in ClusterInput) checkTunnels() app.Finding {
-	const check = "private network"
+func (in ClusterInput) checkTunnels() []app.Finding {
+	const check = "tunnels"
 	var pairs []string
 	for _, c := range in.Cells {
 		for _, other := range c.Unreachable {
@@ -113,10 +113,10 @@ func (in ClusterInput) checkTunnels() app.Finding {
 	}
 	slices.Sort(pairs)
 	if pairs = slices.Compact(pairs); len(pairs) == 0 {
-		return ok(check, "connects all cells")
+		return nil // see Connections.Findings
 	}
-	return warning(check, fmt.Sprintf("open UDP port %d between these machines in all firewalls", app.TunnelPort),
-		"no connection between %s: apps there don't reach each other, and routers need ports of the cells", joinSome(pairs))
+	return []app.Finding{warning(check, fmt.Sprintf("open UDP port %d between these machines in all firewalls", app.TunnelPort),
+		"no connection between %s: apps there don't reach each other, and routers need ports of the cells", joinSome(pairs))}
 }
 
 // checkCellHosts reports each problem of the machines that cells run on, and how many
@@ -145,7 +145,7 @@ func (in ClusterInput) checkCellHosts() []app.Finding {
 		if len(bad) == 0 {
 			well++
 		}
-		fs = append(fs, bad...)
+		fs = slices.Concat(fs, bad, Firewall("firewall of "+c.ID, v.Firewall))
 	}
 	if well > 0 {
 		fs = append(fs, ok("hosts of cells", "clock, disk and certificate are fine on %d", well))

@@ -60,7 +60,10 @@ func TestCluster(t *testing.T) {
 			func(f *doctor.ClusterInput) { f.Cells[0].HostStatus.Warnings = []string{"ufw"} }, "host of c1", app.FindingWarning, "ufw",
 		},
 		"tunnel": {func(f *doctor.ClusterInput) { f.Cells[0].Unreachable = []string{"b1"} },
-			"private network", app.FindingWarning, "no connection between b1 and c1"},
+			"tunnels", app.FindingWarning, "no connection between b1 and c1"},
+		"closed ports": {func(f *doctor.ClusterInput) {
+			f.Cells[0].HostStatus.Firewall.Closed = []app.ClosedPorts{{For: "apps", Ports: []string{"80/tcp"}}}
+		}, "firewall of c1", app.FindingWarning, "ports for apps are closed to other machines: 80/tcp"},
 		"no room": {func(f *doctor.ClusterInput) {
 			f.Apps = web(up, app.Instance{Index: 1, State: app.Unclaimed, Reason: "needs"})
 		}, "app web", app.FindingWarning, "1 of 2 instances are running: instance 1 can't be placed: needs"},

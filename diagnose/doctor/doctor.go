@@ -19,6 +19,7 @@ type HostConfig struct {
 	StateDir string
 	Domain   string       // of the apps; empty if this host has no router
 	Listen   []ListenAddr // what the brain or cell listens on
+	Firewall app.Firewall // as the running process last found it
 	PID      int          // of the lattice process that uses DataDir; 0 if none is running
 }
 

@@ -21,6 +21,7 @@ func Host(ctx context.Context, cfg HostConfig) []app.Finding {
 	fs = append(fs, checkCgroups()...)
 	fs = append(fs, checkOverlay(cfg.DataDir), checkUserNamespaces(ctx),
 		checkSeccomp(), checkAppArmor(), checkNftables(), checkForwarding(cfg))
+	fs = append(fs, OwnFirewall("firewall", cfg.Firewall)...)
 	for _, l := range cfg.Listen {
 		fs = append(fs, checkPort(l, cfg.PID))
 	}

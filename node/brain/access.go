@@ -1,6 +1,7 @@
 package brain
 
 import (
+	"context"
 	"errors"
 	"io/fs"
 	"net"
@@ -53,13 +54,13 @@ func localAddress(addr net.Addr) string {
 	return net.JoinHostPort(host, port)
 }
 
-func (b *brain) readyInfo() Ready {
+func (b *brain) readyInfo(ctx context.Context) Ready {
 	return Ready{
 		Roles: "brain", API: "https://" + b.apiAddress(), CA: string(b.ca.PEM()),
 		Token:  string(b.secrets.Admin()),
 		Domain: b.cfg.Domain, RouterURL: b.ingress.HTTPURL(b.cfg.Domain), Note: b.ingress.Note,
 		Address: joinAddress(b.cfg.Advertise, strconv.Itoa(run.Port(b.apiLn))), DataDir: b.cfg.DataDir,
-		CloudFoundry: b.cfg.CloudFoundry,
+		CloudFoundry: b.cfg.CloudFoundry, Firewall: b.firewall.Wait(ctx),
 	}
 }
 

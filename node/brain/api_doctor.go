@@ -33,8 +33,11 @@ func (p doctorAPI) Diagnose(ctx context.Context) []app.Finding {
 	fs = append(fs, b.checkProblems()...)
 	fs = append(fs, b.checkRouter(ctx))
 	fs = append(fs, b.sched.RouteFindings(ctx)...)
+	connections := b.checkConnections(ctx)
+	fs = append(fs, connections.Findings()...)
 	if b.netd != nil {
-		fs = append(fs, b.checkTunnel())
+		fs = append(fs, b.checkTunnel(connections))
+		fs = append(fs, doctor.OwnFirewall("firewall of the brain", b.firewall.Status())...)
 	}
 	fs = append(fs, b.checkLogs())
 	return append(fs, b.drains.Findings()...)

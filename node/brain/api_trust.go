@@ -51,6 +51,7 @@ func (t trustAPI) Join(r api.JoinRequest) (api.JoinResponse, error) {
 	if err != nil {
 		return api.JoinResponse{}, err
 	}
+	t.b.admit(context.Background(), r.Cell, r.RemoteAddr)
 	t.b.log.Info("cell joined", "cell", r.Cell, "addr", r.RemoteAddr)
 	return api.JoinResponse{Certificate: string(cert), Membership: t.b.membership()}, nil
 }

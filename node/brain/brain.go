@@ -38,6 +38,7 @@ import (
 	"lattice/logs/drain"
 	"lattice/node/cell"
 	"lattice/node/config"
+	"lattice/node/firewall"
 	"lattice/node/history"
 	"lattice/node/images"
 	"lattice/node/ingress"
@@ -83,6 +84,10 @@ type brain struct {
 	netd          routesync.Netd // nil: there is a cell in this process, which has the tunnel
 	tunnelKeys    *control.Keys
 	tunnelProblem atomic.Pointer[string] // why there is no tunnel; nil or empty: there is one
+
+	firewall        *firewall.Keeper // may be nil
+	callers         callers
+	connectionCheck connectionCheck
 
 	images *images.Images
 
@@ -331,6 +336,8 @@ func (b *brain) addParts(g *run.Group, members *cluster.Cluster) {
 	g.Add("events", b.journal.Run)
 	g.Add("problems", b.reportProblems)
 	g.Add("gossip", members.Run)
+	b.firewall.Add(b.firewallNeeds)
+	g.Add("firewalls", b.firewall.Run)
 	g.Add("presence", b.watchMembership)
 	b.keys = &auth.KeyRotator{Secrets: b.secrets, SetKeys: members.SetKeys, Cells: b.cells, Local: b.localCell, Log: b.log}
 	g.Add("gossip keys", b.keys.Run)
@@ -393,7 +400,7 @@ func (b *brain) serveAPI(ctx context.Context) error {
 	}
 	conns := server.NewConnLimiter(b.secrets.CellCount)
 	srv := &http.Server{
-		Handler:           conns.Handler(handler),
+		Handler:           conns.Handler(b.admitCells(handler)),
 		TLSConfig:         b.ca.TLSConfig(serverNames(), serverIPs(b.cfg.Advertise)),
 		ReadHeaderTimeout: 10 * time.Second,
 		IdleTimeout:       2 * time.Minute,

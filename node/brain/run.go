@@ -32,6 +32,7 @@ type Ready struct {
 	Note      string // notes about ports for the user, or ""
 	Address   string // at which cells reach the brain
 	DataDir   string
+	Firewall  app.Firewall
 	Service   bool // started by systemd, so that output goes to the journal
 
 	CloudFoundry bool // the API is also one for the cf command line
@@ -39,8 +40,11 @@ type Ready struct {
 
 // Run runs a brain until ctx is done. It calls ready when the API is up. netd
 // connects its router with the private network.
-func Run(ctx context.Context, cfg config.BrainConfig, netd routesync.Netd, version string, log *slog.Logger, ready func(Ready)) error {
-	return runAlone(ctx, nil, netd, cfg, version, log, ready)
+func Run(
+	ctx context.Context, cfg config.BrainConfig, netd routesync.Netd, fw cell.OpenFirewall,
+	version string, log *slog.Logger, ready func(Ready),
+) error {
+	return runAlone(ctx, nil, netd, fw, cfg, version, log, ready)
 }
 
 // SimulatedCells returns cells that exist without being members of the cluster,
@@ -54,11 +58,11 @@ type SimulatedCells func() ([]app.Cell, <-chan struct{})
 func RunSimulation(
 	ctx context.Context, cells SimulatedCells, cfg config.BrainConfig, version string, log *slog.Logger, ready func(Ready),
 ) error {
-	return runAlone(ctx, cells, nil, cfg, version, log, ready)
+	return runAlone(ctx, cells, nil, nil, cfg, version, log, ready)
 }
 
 func runAlone(
-	ctx context.Context, cells SimulatedCells, netd routesync.Netd,
+	ctx context.Context, cells SimulatedCells, netd routesync.Netd, fw cell.OpenFirewall,
 	cfg config.BrainConfig, version string, log *slog.Logger, ready func(Ready),
 ) error {
 	release, err := run.LockDir(cfg.DataDir)
@@ -71,7 +75,7 @@ func runAlone(
 	if err != nil {
 		return err
 	}
-	b.simulated, b.netd = cells, netd
+	b.simulated, b.netd, b.firewall = cells, netd, fw.Open(cfg.Common, log)
 	defer b.close()
 	members, err := b.openGossip(nil)
 	if err != nil {
@@ -87,7 +91,7 @@ func runAlone(
 	}
 	g.Add("debug log", func(ctx context.Context) error { return debug.Run(ctx, logSink{b.logs}) })
 	g.Add("start", func(ctx context.Context) error {
-		notifyReady(ready, b.readyInfo(), log)
+		notifyReady(ready, b.readyInfo(ctx), log)
 		<-ctx.Done()
 		return nil
 	})
@@ -96,7 +100,9 @@ func runAlone(
 
 // RunWithCell runs a brain and a cell in one process until ctx is done. It calls
 // ready when apps can be created.
-func RunWithCell(ctx context.Context, cfg config.UpConfig, host cell.OpenHost, version string, log *slog.Logger, ready func(Ready)) error {
+func RunWithCell(
+	ctx context.Context, cfg config.UpConfig, host cell.OpenHost, fw cell.OpenFirewall, version string, log *slog.Logger, ready func(Ready),
+) error {
 	release, err := run.LockDir(cfg.Brain.DataDir)
 	if err != nil {
 		return err
@@ -108,6 +114,7 @@ func RunWithCell(ctx context.Context, cfg config.UpConfig, host cell.OpenHost, v
 		return err
 	}
 	defer b.close()
+	b.firewall = fw.Open(cfg.Brain.Common, log)
 	members, err := b.openGossip(&cfg.Cell)
 	if err != nil {
 		return err
@@ -127,11 +134,12 @@ func RunWithCell(ctx context.Context, cfg config.UpConfig, host cell.OpenHost, v
 	if err := c.Connect(credentials, members); err != nil {
 		return err
 	}
+	c.UseFirewall(b.firewall)
 	c.AddParts(g)
 	g.Add("debug log", func(ctx context.Context) error { return debug.Run(ctx, logSink{b.logs}) })
 	g.Add("start", func(ctx context.Context) error {
 		if b.waitForCell(ctx, cfg.Cell.ID) {
-			r := b.readyInfo()
+			r := b.readyInfo(ctx)
 			r.Roles = "brain and cell"
 			notifyReady(ready, r, log)
 		}

@@ -5,12 +5,14 @@ import (
 	"fmt"
 	"net/netip"
 	"reflect"
+	"slices"
 	"strings"
 	"time"
 
 	"lattice/app"
 	"lattice/cells"
 	"lattice/cells/netd/control"
+	"lattice/diagnose/doctor"
 	"lattice/internal/changes"
 	"lattice/node/cell"
 )
@@ -94,7 +96,7 @@ func (b *brain) updateTunnel(ctx context.Context, applied *control.Config) (stat
 }
 
 // checkTunnel checks that the router of a brain without a cell reaches all cells.
-func (b *brain) checkTunnel() app.Finding {
+func (b *brain) checkTunnel(tried doctor.Connections) app.Finding {
 	f := app.Finding{
 		Check: "private network of the brain", State: app.FindingWarning, Fix: "run 'lattice install brain' again, or start the brain as root",
 	}
@@ -104,10 +106,19 @@ func (b *brain) checkTunnel() app.Finding {
 	}
 	all := append(b.sched.Cells(), app.Cell{ID: b.node, State: app.CellAlive})
 	b.tunnels.AddUnreachable(all, b.sched.NetworkPeers())
-	if missing := all[len(all)-1].Unreachable; len(missing) > 0 {
+	missing := all[len(all)-1].Unreachable
+	for _, c := range tried {
+		if c.FromBrainFails && !slices.Contains(missing, c.Cell) {
+			missing = append(missing, c.Cell)
+		}
+	}
+	if len(missing) > 0 {
 		f.Message = fmt.Sprintf("no connection to %s: the router needs ports of these cells", strings.Join(missing, ", "))
 		f.Fix = fmt.Sprintf("open UDP port %d between the brain and these machines in all firewalls", app.TunnelPort)
 		return f
+	}
+	if i := slices.IndexFunc(tried, func(c doctor.CellConnections) bool { return c.Err != nil }); i >= 0 {
+		return app.Finding{Check: f.Check, State: app.FindingUnknown, Message: "the tunnel is up, but wasn't tested with " + tried[i].Cell}
 	}
 	return app.Finding{Check: f.Check, State: app.FindingOK, Message: "its router reaches all cells"}
 }

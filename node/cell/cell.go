@@ -22,6 +22,7 @@ import (
 	"lattice/internal/atomicfile"
 	"lattice/internal/keyfile"
 	"lattice/node/config"
+	"lattice/node/firewall"
 	"lattice/node/routesync"
 	"lattice/node/run"
 	"lattice/node/systemd"
@@ -49,6 +50,7 @@ type Cell struct {
 	agent       *agent.Agent
 	events      *logship.EventLog
 	routes      *routesync.Sync
+	firewall    *firewall.Keeper // may be nil
 
 	appArmorProblem func() error // see Host
 }
@@ -166,6 +168,7 @@ const networkRepairInterval = time.Minute
 // AddParts adds the cell's parts to g, each after the ones it needs.
 func (c *Cell) AddParts(g *run.Group) {
 	g.Add("network", c.repairNetwork)
+	g.Add("network rules", c.net.KeepTable)
 	g.Add("certificate", c.renewCertificate)
 	if c.layersLn != nil {
 		g.Add("layers", c.serveLayers)
@@ -182,17 +185,11 @@ func (c *Cell) AddParts(g *run.Group) {
 }
 
 // repairNetwork regularly restores network rules and links that other programs
-// have changed, and warns about problems that it can't fix, until ctx is done.
+// have changed, until ctx is done.
 func (c *Cell) repairNetwork(ctx context.Context) error {
 	tick := time.NewTicker(networkRepairInterval)
 	defer tick.Stop()
-	warned := ""
 	for {
-		w := c.net.Warning()
-		if w != "" && w != warned {
-			c.log.Warn("another firewall on this host blocks traffic", "reason", w)
-		}
-		warned = w
 		select {
 		case <-ctx.Done():
 			return nil

@@ -44,6 +44,9 @@ func Down(ctx context.Context, cfg config.Common, deleteData bool, log *slog.Log
 	if err := StopNetd(ctx, cfg); err != nil {
 		return err
 	}
+	if err := removeFirewallRules(ctx, cfg, log); err != nil {
+		say("%v", err) // they only concern ports and interfaces that are gone
+	}
 	if err := volumes.UnmountAll(cfg.StateDir); err != nil {
 		return err // otherwise the files on a mounted server would be deleted below
 	}

@@ -49,9 +49,10 @@ type Network interface {
 	cells.Network
 	exec.Network
 	routesync.Network
-	Repair(ctx context.Context) error // restores what other programs changed
-	Warning() string                  // about a problem on the host that Repair can't fix, or ""
-	Close() error                     // containers stay connected
+	Repair(ctx context.Context) error    // restores what other programs changed
+	KeepTable(ctx context.Context) error // restores our firewall rules at once, until ctx is done
+	SetForwardBlocked(bool) error        // says whether another firewall drops the packets of containers
+	Close() error                        // containers stay connected
 }
 
 // OpenHost opens a Host and takes over its running containers. registry returns

@@ -15,8 +15,9 @@ func (c *Cell) hostStatus() app.HostStatus {
 	if err != nil {
 		v.Warnings = append(v.Warnings, "can't determine the free disk space: "+err.Error())
 	}
-	if w := c.net.Warning(); w != "" {
-		v.Warnings = append(v.Warnings, "another firewall blocks traffic: "+w)
+	v.Firewall = c.firewall.Status()
+	if problem := doctor.FirewallProblem(v.Firewall); problem != "" {
+		v.Warnings = append(v.Warnings, problem)
 	}
 	if c.routes != nil && c.routes.Ingress != nil {
 		v.Warnings = append(v.Warnings, c.routes.Ingress.Problems()...)

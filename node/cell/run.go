@@ -19,17 +19,20 @@ import (
 
 // Ready describes a cell that has started.
 type Ready struct {
-	ID      string
-	Router  bool   // the cell also runs a router
-	Note    string // notes about ports for the user, or ""
-	DataDir string
-	Service bool // started by systemd, so that output goes to the journal
+	ID       string
+	Router   bool   // the cell also runs a router
+	Note     string // notes about ports for the user, or ""
+	DataDir  string
+	Firewall app.Firewall
+	Service  bool // started by systemd, so that output goes to the journal
 }
 
 // Run runs a cell until ctx is done. It calls ready when it has joined the
 // cluster. A cell that joined before also starts while its brain is
 // unreachable.
-func Run(ctx context.Context, cfg config.CellConfig, host OpenHost, version string, log *slog.Logger, ready func(Ready)) error {
+func Run(
+	ctx context.Context, cfg config.CellConfig, host OpenHost, fw OpenFirewall, version string, log *slog.Logger, ready func(Ready),
+) error {
 	release, err := run.LockDir(cfg.DataDir)
 	if err != nil {
 		return err
@@ -65,12 +68,15 @@ func Run(ctx context.Context, cfg config.CellConfig, host OpenHost, version stri
 	if err := c.Connect(credentials, members); err != nil {
 		return err
 	}
+	c.UseFirewall(fw.Open(cfg.Common, log))
+	g.Add("firewalls", c.firewall.Run)
 	g.Add("membership", func(ctx context.Context) error { return c.followMembership(ctx, members) })
 	g.Add("ports", c.watchNode)
 	c.AddParts(g)
 	g.Add("debug log", func(ctx context.Context) error { return debug.Run(ctx, brainLogs{c.client, cfg.ID}) })
 	g.Add("start", func(ctx context.Context) error {
 		r := Ready{ID: cfg.ID, Router: c.routes.Ingress != nil, DataDir: cfg.DataDir, Service: systemd.IsService()}
+		r.Firewall = c.firewall.Wait(ctx)
 		if r.Router {
 			r.Note = c.routes.Ingress.Note
 		}

@@ -5,8 +5,6 @@ import (
 	"log/slog"
 	"path/filepath"
 
-	"golang.org/x/sys/unix"
-
 	"lattice/cells/containerd"
 	"lattice/cells/netd/control"
 	"lattice/node/config"
@@ -17,10 +15,8 @@ import (
 // may not configure the network, a separate service must run it.
 func OpenNetd(c config.Common, log *slog.Logger) (routesync.Netd, error) {
 	p := &control.Process{Dir: netdDir(c), Log: log.With("part", "private network")}
-	var caps [2]unix.CapUserData
-	if err := unix.Capget(&unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}, &caps[0]); err != nil ||
-		caps[0].Effective&(1<<unix.CAP_NET_ADMIN) == 0 {
-		return p, err
+	if !mayConfigureNetwork() {
+		return p, nil
 	}
 	var err error
 	p.Program, err = containerd.UnpackNetd(dir(c, "bin"))

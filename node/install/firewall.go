@@ -1,8 +1,10 @@
 package install
 
 import (
+	"context"
 	"fmt"
 	"net/netip"
+	"os"
 	"os/exec"
 	"slices"
 	"strings"
@@ -136,6 +138,8 @@ Description=Firewall of lattice
 DefaultDependencies=no
 Wants=network-pre.target
 Before=network-pre.target shutdown.target
+# It begins by flushing all rules.
+After=nftables.service
 Conflicts=shutdown.target
 
 [Service]
@@ -143,9 +147,22 @@ Type=oneshot
 RemainAfterExit=yes
 ExecStart=` + nft + ` -f ` + firewallFile + `
 ExecReload=` + nft + ` -f ` + firewallFile + `
-ExecStop=` + nft + ` delete table inet lattice_firewall
+ExecStop=-` + nft + ` delete table inet lattice_firewall
 
 [Install]
 WantedBy=sysinit.target
 `
+}
+
+// RestoreFirewall loads the rules of the installed firewall again if another program has flushed them. It does nothing
+// if there is none, or if its service was stopped.
+func RestoreFirewall(ctx context.Context) error {
+	if _, err := os.Stat(firewallFile); err != nil {
+		return nil
+	}
+	rules, _ := exec.CommandContext(ctx, "nft", "list", "chain", "inet", "lattice_firewall", "input").Output() // fails if it is gone
+	if strings.Contains(string(rules), "ct state") {
+		return nil
+	}
+	return systemctl(ctx, "try-reload-or-restart", firewallUnit)
 }

@@ -42,6 +42,8 @@ const (
 	firewallFile = ConfigDir + "/firewall.nft"
 	tunnelUnit   = "lattice-tunnel.service"
 	tunnelPath   = "/etc/systemd/system/" + tunnelUnit
+	rulesUnit    = "lattice-firewall-rules.service"
+	rulesPath    = "/etc/systemd/system/" + rulesUnit
 )
 
 // A Plan describes what to install.
@@ -91,7 +93,8 @@ func (p Plan) Files() []File {
 		{Path: unitPath, Mode: 0o644, Text: p.render(unitTemplate)},
 	}
 	if p.Role == RoleBrain {
-		files = append(files, File{Path: tunnelPath, Mode: 0o644, Text: p.render(tunnelTemplate)})
+		files = append(files, File{Path: tunnelPath, Mode: 0o644, Text: p.render(tunnelTemplate)},
+			File{Path: rulesPath, Mode: 0o644, Text: p.render(rulesTemplate)})
 	}
 	if p.Firewall != nil {
 		files = append(files,
@@ -139,8 +142,10 @@ func (p Plan) Apply(ctx context.Context, say func(format string, args ...any)) (
 			return true, err
 		}
 	}
-	if err := p.startTunnel(ctx, len(wrote) > 0); err != nil {
-		return true, err
+	for _, unit := range []string{tunnelUnit, rulesUnit} {
+		if err := p.startBesideBrain(ctx, unit, len(wrote) > 0); err != nil {
+			return true, err
+		}
 	}
 	started, err := p.startService(ctx,
 		slices.ContainsFunc(wrote, func(path string) bool { return path != firewallFile && path != firewallPath }), say)
@@ -193,19 +198,19 @@ func (p Plan) startService(ctx context.Context, changed bool, say func(string, .
 	return true, nil
 }
 
-// startTunnel starts the tunnel of a brain, or upgrades it without closing it. A
-// cell has its own, also one that is added to a brain.
-func (p Plan) startTunnel(ctx context.Context, changed bool) error {
+// startBesideBrain starts or upgrades a service that does what a brain has no rights
+// for. A cell does that itself, also one that is added to a brain.
+func (p Plan) startBesideBrain(ctx context.Context, unit string, changed bool) error {
 	if p.Role != RoleBrain {
-		return removeUnit(ctx, tunnelUnit)
+		return removeUnit(ctx, unit)
 	}
-	if err := systemctl(ctx, "enable", "--quiet", tunnelUnit); err != nil {
+	if err := systemctl(ctx, "enable", "--quiet", unit); err != nil {
 		return err
 	}
-	if active(ctx, tunnelUnit) && !changed {
+	if active(ctx, unit) && !changed {
 		return nil
 	}
-	return systemctl(ctx, "reload-or-restart", tunnelUnit)
+	return systemctl(ctx, "reload-or-restart", unit) // a reload keeps the tunnel open
 }
 
 // startFirewall enables the firewall and loads its rules, if necessary.
@@ -245,7 +250,7 @@ func SaveClientAccess(token, ca string) error {
 // It doesn't touch the data directory or running apps.
 func Remove(ctx context.Context, say func(format string, args ...any)) error {
 	var errs []error
-	for _, unit := range []string{Unit, tunnelUnit, firewallUnit} {
+	for _, unit := range []string{Unit, tunnelUnit, rulesUnit, firewallUnit} {
 		if _, err := os.Stat("/etc/systemd/system/" + unit); err == nil {
 			say("removing %s", unit)
 		}

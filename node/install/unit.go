@@ -12,6 +12,9 @@ var unitTemplate string
 //go:embed tunnel.service.tmpl
 var tunnelTemplate string
 
+//go:embed firewall_rules.service.tmpl
+var rulesTemplate string
+
 // render returns the systemd unit of a template.
 func (p Plan) render(unit string) string {
 	t := template.Must(template.New("").Parse(unit)) // embedded, and covered by tests

@@ -38,7 +38,6 @@ type Network interface {
 	SetPrivateNetwork(ctx context.Context, n cells.PrivateNetwork) error
 	SetMTU(mtu int)       // of new containers' links
 	ForwardBlocked() bool // a firewall drops what comes from other hosts for containers
-	NamesBlocked() bool   // containers must ask the host's name servers, because a firewall blocks ours
 	// RefusedConnections returns those that PrivateNetwork.Egress refused since the last call.
 	RefusedConnections() ([]cells.RefusedConnection, error)
 	// LimitConnections refuses new connections of projects that have limit open ones, and returns those that are new among them.
@@ -127,7 +126,7 @@ func (p *PrivateNetwork) HasHostPorts(ip netip.Addr) bool {
 func (p *PrivateNetwork) Nameserver() netip.Addr {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.netd == nil || p.member == nil || p.noNames || p.net.NamesBlocked() {
+	if p.netd == nil || p.member == nil || p.noNames {
 		return netip.Addr{}
 	}
 	return control.NameServer
@@ -338,6 +337,13 @@ func (p *PrivateNetwork) knownPorts(routes *Sync) []uint16 {
 		return []uint16{app.TunnelPort, uint16(port)}
 	}
 	return []uint16{app.TunnelPort}
+}
+
+// Nodes returns the addresses of all nodes of the cluster, including this one.
+func (p *PrivateNetwork) Nodes() []netip.Addr {
+	p.routes.mu.Lock()
+	defer p.routes.mu.Unlock()
+	return p.nodes(p.routes)
 }
 
 // nodes returns the addresses of all nodes of the cluster: those that gossip knows

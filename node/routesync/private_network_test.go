@@ -28,8 +28,6 @@ func (n *recordingNetwork) SetPrivateNetwork(_ context.Context, p cells.PrivateN
 	return nil
 }
 
-func (n *recordingNetwork) NamesBlocked() bool { return false }
-
 func TestSharedNetworks(t *testing.T) {
 	got := sharedNetworks(map[string]app.RouteConfig{
 		"proxy":      {Networks: []string{"web", "wiki_default"}},

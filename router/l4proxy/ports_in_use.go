@@ -114,3 +114,17 @@ func programsOf(inodes map[string]bool, known map[string]string) map[string]stri
 	}
 	return found
 }
+
+// EachPublicPort calls f for the port of each route that other machines may connect to. f must not use the Proxy.
+func (p *Proxy) EachPublicPort(f func(protocol app.Transport, port int)) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for key, l := range p.listeners {
+		for address := range l.sockets {
+			if !address.IsLoopback() {
+				f(key.protocol, key.port)
+				break
+			}
+		}
+	}
+}

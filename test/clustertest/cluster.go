@@ -82,7 +82,7 @@ func New(t testing.TB, flags ...string) *Cluster {
 	}
 	c.cfg.ProbeInterval = probeInterval
 	c.startBrain(func(ctx context.Context, ready func(brain.Ready)) error {
-		return brain.Run(ctx, c.cfg, &netd{machine: c.Brain.machine}, "test", c.output.logger("brain"), ready)
+		return brain.Run(ctx, c.cfg, &netd{machine: c.Brain.machine}, nil, "test", c.output.logger("brain"), ready)
 	})
 	return c
 }
@@ -101,7 +101,7 @@ func NewWithCell(t testing.TB, flags ...string) *Cluster {
 	c.cfg = cfg.Brain
 	c.Brain.host = c.newHost(c.Brain.machine)
 	c.startBrain(func(ctx context.Context, ready func(brain.Ready)) error {
-		return brain.RunWithCell(ctx, cfg, c.Brain.host.open, "test", c.output.logger("brain"), ready)
+		return brain.RunWithCell(ctx, cfg, c.Brain.host.open, nil, "test", c.output.logger("brain"), ready)
 	})
 	return c
 }
@@ -285,7 +285,7 @@ func (c *Cluster) AddCell(id string, flags ...string) *Node {
 	}
 	cfg.ProbeInterval = probeInterval
 	n.run = func(ctx context.Context, ready func()) error {
-		return cell.Run(ctx, cfg, n.host.open, "test", c.output.logger(id), func(cell.Ready) { ready() })
+		return cell.Run(ctx, cfg, n.host.open, nil, "test", c.output.logger(id), func(cell.Ready) { ready() })
 	}
 	c.nodes = append(c.nodes, n)
 	n.Start()

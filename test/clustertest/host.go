@@ -326,8 +326,11 @@ func (h *host) Dial(ctx context.Context, in cells.NetNS, host string, port int) 
 // Repair implements cell.Network.
 func (*host) Repair(context.Context) error { return nil }
 
-// Warning implements cell.Network.
-func (*host) Warning() string { return "" }
+// KeepTable implements cell.Network. There is no table.
+func (*host) KeepTable(ctx context.Context) error {
+	<-ctx.Done()
+	return nil
+}
 
 // Close implements cell.Runtime and cell.Network.
 func (*host) Close() error { return nil }
@@ -353,5 +356,5 @@ func (h *host) SetMTU(int) {}
 // ForwardBlocked is false: there is no firewall.
 func (h *host) ForwardBlocked() bool { return false }
 
-// NamesBlocked is false, likewise.
-func (h *host) NamesBlocked() bool { return false }
+// SetForwardBlocked does nothing, likewise.
+func (h *host) SetForwardBlocked(bool) error { return nil }

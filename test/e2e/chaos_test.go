@@ -98,6 +98,7 @@ func (c *chaos) catalogue() []fault {
 		{"host's cable out", func() (func(app.Instance) bool, func()) { return onCell(victim), c.unplug(victim, long) }},
 		{"partition", func() (func(app.Instance) bool, func()) { return onCell(victim), c.cut(victim, long) }},
 		{"brain killed", func() (func(app.Instance) bool, func()) { return none, c.kill(c.brain, short, "brain") }},
+		{"flushed rules", func() (func(app.Instance) bool, func()) { return none, c.flush(victim) }},
 		{"app crashes", c.crash},
 		{"scale", c.scale},
 		{"rolling update", c.update},
@@ -147,6 +148,16 @@ func (c *chaos) cut(h *host, away time.Duration) func() {
 		}
 	}
 	return func() { time.Sleep(away); h.nft("delete", "table", "ip", "cut") }
+}
+
+// flush deletes all firewall rules of a host, as a restart of nftables.service does.
+func (c *chaos) flush(h *host) func() {
+	h.nft("flush", "ruleset")
+	return func() {
+		eventually(c.t, healLimit, "the rules are back", func() string {
+			return either(strings.Contains(h.nft("list", "ruleset"), "chain boundaries"), "they are missing")
+		})
+	}
 }
 
 func (c *chaos) crash() (func(app.Instance) bool, func()) {

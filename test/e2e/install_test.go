@@ -51,6 +51,14 @@ func TestInstallOnThreeMachines(t *testing.T) {
 	if out := brain.sh("ltc cells"); strings.Count(out, "ALIVE") != 2 || !strings.Contains(out, "z2") {
 		t.Fatalf("cells:\n%s", out)
 	}
+	for _, m := range machines[:2] {
+		rules := m.sh("nft list table inet lattice_firewall")
+		m.sh("systemctl restart nftables")
+		eventually(t, 30*time.Second, "the rules of --firewall are back", func() string {
+			now, _ := m.try("nft", "list", "table", "inet", "lattice_firewall")
+			return either(now == rules, now)
+		})
+	}
 	checkFirewall(t, client, machines)
 	eventually(t, time.Minute, "the brain's router uses the private network", func() string {
 		out := brain.sh("ltc doctor || true; ltc status hello -o json")

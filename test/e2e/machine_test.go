@@ -35,7 +35,13 @@ type machine struct {
 // boot starts a machine on the host and returns when all its services run.
 func (h *host) boot() *machine {
 	h.t.Helper()
-	tree, err := filepath.Abs(cmp.Or(os.Getenv("LATTICE_E2E_MACHINE"), machineTree))
+	return h.bootTree(cmp.Or(os.Getenv("LATTICE_E2E_MACHINE"), machineTree))
+}
+
+// bootTree is boot with the files in another directory.
+func (h *host) bootTree(dir string) *machine {
+	h.t.Helper()
+	tree, err := filepath.Abs(dir)
 	if err != nil {
 		h.t.Fatal(err)
 	}

@@ -137,41 +137,6 @@ func TestImageFromARegistry(t *testing.T) {
 	h.ltc("remove", "near", "far")
 }
 
-// TestBesideAFirewall runs a cluster on hosts whose own firewall drops all that
-// is forwarded, and checks that it works and leaves their rules alone.
-func TestBesideAFirewall(t *testing.T) {
-	t.Parallel()
-	l := newLab(t, "brain", "c1")
-	h, c1 := l.host("brain"), l.host("c1")
-	for _, x := range l.hosts {
-		x.nft("add", "table", "ip", "filter")
-		x.nft("add", "chain", "ip", "filter", "FORWARD", "{ type filter hook forward priority filter; policy drop; }")
-		x.nft("add", "chain", "ip", "filter", "DOCKER-USER")
-		x.nft("add", "rule", "ip", "filter", "FORWARD", "jump", "DOCKER-USER")
-	}
-	before := h.nft("list", "table", "ip", "filter") + c1.nft("list", "table", "ip", "filter")
-	h.up()
-	token := strings.TrimSpace(h.ltc("token"))
-	c1.waitReady(c1.start("cell", "--join", h.addr, "--token", token))
-	eventually(t, 10*time.Second, "two cells", func() string {
-		if out := h.ltc("cells"); !strings.Contains(out, "c1") {
-			return out
-		}
-		return ""
-	})
-	h.ltc("create", "hello", "lattice/hello", "-i", "2")
-	if got := perCell(h.status("hello")); got["brain"] != 1 || got["c1"] != 1 {
-		t.Errorf("instances by cell: %v, want one on each", got)
-	}
-	if got := h.indices("hello", 8); !slices.Equal(got, []string{"0", "1"}) {
-		t.Errorf("answers came from %v", got)
-	}
-	h.ltc("remove", "hello")
-	if after := h.nft("list", "table", "ip", "filter") + c1.nft("list", "table", "ip", "filter"); after != before {
-		t.Errorf("the firewall's table was changed from\n%s\nto\n%s", before, after)
-	}
-}
-
 // otherImage is the sample image with other bits, which behaves the same.
 func otherImage(t *testing.T, dir string) v1.Image {
 	t.Helper()

@@ -1,0 +1,41 @@
+package exec
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"net/netip"
+
+	"lattice/app"
+)
+
+// A ConnectionChecker sets up stand-ins for containers, and calls use with a function
+// that tries connections from them, also to the cells with the given subnets.
+type ConnectionChecker interface {
+	CheckConnections(ctx context.Context, use func(try func(map[string]netip.Prefix) app.ConnectionCheck) error) error
+}
+
+// checkConnections serves an app.SessionCheckConnections.
+func (s *Server) checkConnections(ctx context.Context, link app.SessionConn) error {
+	checker, ok := s.cfg.Network.(ConnectionChecker)
+	if !ok {
+		return errors.New("its containers have no network of their own")
+	}
+	return checker.CheckConnections(ctx, func(try func(map[string]netip.Prefix) app.ConnectionCheck) error {
+		if err := app.SendControl(link, app.SessionControl{Opened: &app.SessionOpened{}}); err != nil {
+			return err
+		}
+		var others map[string]netip.Prefix
+		if err := json.NewDecoder(app.ReadStream(link, app.ChanStdin)).Decode(&others); err != nil {
+			return err
+		}
+		result, err := json.Marshal(try(others))
+		if err == nil {
+			err = link.Send(app.ChanStdout, result)
+		}
+		if err == nil {
+			_ = waitUntilBroken(link) // other cells may still be trying
+		}
+		return err
+	})
+}

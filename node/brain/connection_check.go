@@ -1,0 +1,110 @@
+package brain
+
+import (
+	"context"
+	"encoding/json"
+	"net/netip"
+	"sync"
+	"time"
+
+	"lattice/app"
+	"lattice/cells/network"
+	"lattice/diagnose/doctor"
+	"lattice/exec"
+)
+
+const (
+	checkSetupTimeout = 5 * time.Second  // for all cells to be ready for a check of their connections
+	checkTimeout      = 15 * time.Second // for the whole check
+	maxCheckedPeers   = 32               // other cells that each one connects to
+)
+
+// A connectionCheck is the last check of the connections. Cells do one at a time, so requests that overlap share it.
+type connectionCheck struct {
+	mu     sync.Mutex // held during a check; guards what follows
+	ended  time.Time
+	result doctor.Connections
+}
+
+// checkConnections has all alive cells send packets to each other, as apps and routers do.
+func (b *brain) checkConnections(ctx context.Context) doctor.Connections {
+	asked, last := time.Now(), &b.connectionCheck
+	last.mu.Lock()
+	defer last.mu.Unlock()
+	if last.ended.After(asked) {
+		return last.result
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), checkTimeout)
+	defer cancel()
+	var checks []*cellCheck
+	for _, c := range b.sched.Cells() {
+		if n := b.sched.NodeNetwork(c.ID); c.State == app.CellAlive && n != nil {
+			checks = append(checks, &cellCheck{CellConnections: doctor.CellConnections{Cell: c.ID}, subnet: n.Subnet})
+		}
+	}
+	var ready []*cellCheck
+	var all sync.WaitGroup
+	for _, c := range checks {
+		all.Go(func() { c.Err = c.open(ctx, b.broker) })
+	}
+	all.Wait()
+	for _, c := range checks {
+		if c.Err == nil {
+			ready = append(ready, c)
+			defer c.session.Close()
+		}
+	}
+	for i, c := range ready {
+		others := map[string]netip.Prefix{}
+		for j := 1; j < len(ready) && j <= maxCheckedPeers; j++ {
+			other := ready[(i+j)%len(ready)]
+			others[other.Cell] = other.subnet
+		}
+		all.Go(func() { c.Err = c.try(others) })
+		if b.netd != nil {
+			all.Go(func() { c.FromBrainFails = network.DialStandIn(ctx, c.subnet) != nil })
+		}
+	}
+	all.Wait()
+	last.ended, last.result = time.Now(), nil
+	for _, c := range checks {
+		last.result = append(last.result, c.CellConnections)
+	}
+	return last.result
+}
+
+// A cellCheck is one cell's part in checkConnections.
+type cellCheck struct {
+	doctor.CellConnections
+	subnet  netip.Prefix
+	session *exec.Session // lasts until the context of open is done
+}
+
+// open returns once other cells can connect to this one.
+func (c *cellCheck) open(ctx context.Context, broker *exec.Broker) (err error) {
+	setup, cancel := context.WithTimeout(ctx, checkSetupTimeout)
+	defer cancel()
+	c.session, err = broker.Open(setup, ctx, app.SessionSpec{
+		Actor: "doctor on " + c.Cell, Target: app.Instance{Cell: c.Cell}, NoEvents: true,
+		Request: app.SessionRequest{Kind: app.SessionCheckConnections},
+	})
+	if err != nil {
+		return err
+	}
+	defer context.AfterFunc(setup, c.session.Abort)()
+	if _, err = app.WaitSessionOpened(c.session); err != nil {
+		c.session.Close()
+	}
+	return err
+}
+
+func (c *cellCheck) try(others map[string]netip.Prefix) error {
+	request, err := json.Marshal(others)
+	if err != nil {
+		return err
+	}
+	if err := c.session.Send(app.ChanStdin, request); err != nil {
+		return err
+	}
+	return json.NewDecoder(app.ReadStream(c.session, app.ChanStdout)).Decode(&c.ConnectionCheck)
+}

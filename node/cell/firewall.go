@@ -1,0 +1,98 @@
+package cell
+
+import (
+	"context"
+	"log/slog"
+	"net"
+	"strconv"
+
+	"golang.org/x/sys/unix"
+
+	"lattice/app"
+	"lattice/cells/network"
+	"lattice/node/config"
+	"lattice/node/firewall"
+	"lattice/node/ingress"
+	"lattice/node/install"
+	"lattice/node/run"
+	"lattice/node/systemd"
+)
+
+// OpenFirewall is NewFirewall, or nil for a node that must leave the firewalls of its machine alone.
+type OpenFirewall func(config.Common, *slog.Logger) *firewall.Keeper
+
+// Open calls f, unless that is nil.
+func (f OpenFirewall) Open(c config.Common, log *slog.Logger) *firewall.Keeper {
+	if f == nil {
+		return nil
+	}
+	return f(c, log)
+}
+
+// NewFirewall returns what lets Lattice's traffic through the other firewalls of this machine. It is nil if this
+// process may not change them, unless it is a service, for which another one does that.
+func NewFirewall(c config.Common, log *slog.Logger) *firewall.Keeper {
+	cfg := firewall.Config{Name: installationID(c), Dir: c.StateDir, Log: log.With("part", "firewall"), Delegate: !mayConfigureNetwork()}
+	switch {
+	case cfg.Delegate && !systemd.IsService():
+		return nil
+	case !cfg.Delegate && systemd.IsService():
+		cfg.Restore = install.RestoreFirewall
+	}
+	return firewall.New(cfg)
+}
+
+func mayConfigureNetwork() bool {
+	var caps [2]unix.CapUserData
+	err := unix.Capget(&unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}, &caps[0])
+	return err == nil && caps[0].Effective&(1<<unix.CAP_NET_ADMIN) != 0
+}
+
+// removeFirewallRules undoes what the Keeper of NewFirewall did.
+func removeFirewallRules(ctx context.Context, c config.Common, log *slog.Logger) error {
+	if !mayConfigureNetwork() {
+		return nil
+	}
+	return firewall.Remove(ctx, installationID(c), log)
+}
+
+// UseFirewall tells the Keeper, which may be nil, what the cell needs. Call it after Connect.
+func (c *Cell) UseFirewall(k *firewall.Keeper) {
+	c.firewall = k
+	k.Add(func() firewall.Needs {
+		n := NodeNeeds(c.cfg.Common, c.routes.Ingress)
+		n.Containers, n.Members = true, c.routes.Network.Nodes()
+		n.Cluster = append(n.Cluster, firewall.Port{Protocol: "tcp", First: network.DefaultFirstPort, Last: network.DefaultLastPort})
+		if c.layersLn != nil {
+			n.Cluster = append(n.Cluster, firewall.TCP(run.Port(c.layersLn)))
+		}
+		return n
+	})
+	k.OnChange(func(f app.Firewall) {
+		if err := c.net.SetForwardBlocked(f.Problem != ""); err != nil {
+			c.log.Warn("can't repair the cell's network", "err", err)
+		}
+		c.agent.ReportSoon()
+	})
+}
+
+// NodeNeeds returns the ports of every node: those of gossip, of the tunnel and of its router, which may be nil.
+func NodeNeeds(c config.Common, router *ingress.Ingress) firewall.Needs {
+	_, text, _ := net.SplitHostPort(c.Gossip) // validated by config
+	gossip, _ := strconv.Atoi(text)
+	n := firewall.Needs{Cluster: []firewall.Port{firewall.TCP(gossip), firewall.UDP(gossip), firewall.UDP(app.TunnelPort)}}
+	if router == nil {
+		return n
+	}
+	web := router.RouterPorts()
+	ports := []firewall.Port{firewall.TCP(web.HTTP), firewall.TCP(web.HTTPS)}
+	router.L4.EachPublicPort(func(protocol app.Transport, port int) {
+		if protocol == app.UDP {
+			ports = append(ports, firewall.UDP(port))
+		} else {
+			ports = append(ports, firewall.TCP(port))
+		}
+	})
+	n.Public = []firewall.Public{{For: "apps", Ports: ports}}
+	return n
+}
