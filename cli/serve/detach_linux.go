@@ -24,8 +24,9 @@ const (
 )
 
 // detach runs the same command in the background, without the flags in drop. It
-// returns once the process is ready or has failed. Its log goes to a file.
-func detach(ctx context.Context, st *cmdutil.Streams, c config.Common, drop ...string) error {
+// returns once the process is ready or has failed. Its log goes to a file. tokenFile is what
+// was read from --token-file, or empty: that may be a pipe, which can be read only once.
+func detach(ctx context.Context, st *cmdutil.Streams, c config.Common, tokenFile config.Secret, drop ...string) error {
 	if pid := run.LockOwner(c.DataDir); pid != 0 {
 		st.Info("Lattice is already running (process %d).", pid)
 		return nil
@@ -54,6 +55,9 @@ func detach(ctx context.Context, st *cmdutil.Streams, c config.Common, drop ...s
 	defer r.Close()
 	cmd := exec.Command(self, slices.DeleteFunc(slices.Clone(os.Args[1:]), func(a string) bool { return slices.Contains(drop, a) })...)
 	cmd.Args[0] = os.Args[0] // so that its hints work as typed
+	if tokenFile != "" {
+		cmd.Args, cmd.Stdin = append(cmd.Args, "--token-file=/dev/stdin"), strings.NewReader(string(tokenFile))
+	}
 	cmd.Stderr, cmd.ExtraFiles = log, []*os.File{w}
 	cmd.Stdout = log
 	cmd.Env = append(os.Environ(), fmt.Sprint(readyEnv, "=", readyFD))

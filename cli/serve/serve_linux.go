@@ -60,7 +60,7 @@ Containers keep running when the process stops, and it picks them up again when 
 			return err
 		}
 		if f.detach {
-			if err := detach(cmd.Context(), st, cfg.Brain.Common, "--detach", "-d", "--sample"); err != nil || !sample {
+			if err := detach(cmd.Context(), st, cfg.Brain.Common, "", "--detach", "-d", "--sample"); err != nil || !sample {
 				return err
 			}
 			return apps.RunSample(cmd.Context(), st)
@@ -87,7 +87,7 @@ func newBrain(st *cmdutil.Streams) *cobra.Command {
 			return err
 		}
 		if f.detach {
-			return detach(cmd.Context(), st, cfg.Common, "--detach", "-d")
+			return detach(cmd.Context(), st, cfg.Common, "", "--detach", "-d")
 		}
 		netd, err := cell.OpenNetd(cfg.Common, logger(cfg.Common))
 		if err != nil {
@@ -119,7 +119,11 @@ there. It exchanges the token for a certificate, so later starts need neither.`,
 			return err
 		}
 		if f.detach {
-			return detach(cmd.Context(), st, cfg.Common, "--detach", "-d")
+			var piped config.Secret
+			if cfg.TokenIsFromFile {
+				piped = cfg.Token
+			}
+			return detach(cmd.Context(), st, cfg.Common, piped, "--detach", "-d")
 		}
 		return joinError(cell.Run(cmd.Context(), cfg, cell.Containerd, cell.NewFirewall,
 			cmdutil.CurrentVersion(), logger(cfg.Common), printCellReady(st)))

@@ -70,15 +70,16 @@ const SSHOff = "off"
 // CellConfig is what a cell needs.
 type CellConfig struct {
 	Common
-	ID            string
-	Zone          string
-	Labels        map[string]string
-	MemoryMB      int // MiB available to instances; never 0
-	DiskMB        int // MiB available to instances; never 0
-	CPUs          int // cores available to instances; never 0
-	MaxContainers int
-	Join          string // "host:port" of the brain's API; empty with Up, or if the cell has already joined
-	Token         Secret // join token; empty if Join is
+	ID              string
+	Zone            string
+	Labels          map[string]string
+	MemoryMB        int // MiB available to instances; never 0
+	DiskMB          int // MiB available to instances; never 0
+	CPUs            int // cores available to instances; never 0
+	MaxContainers   int
+	Join            string // "host:port" of the brain's API; empty with Up, or if the cell has already joined
+	Token           Secret // join token; empty if Join is
+	TokenIsFromFile bool
 
 	AllowPrivileged  bool     // accept privileged apps, which have full access to the host
 	AllowPaths       []string // see app.HostResources.Paths

@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"math"
 	"net"
@@ -226,7 +227,7 @@ func (r *reader) join(c *CellConfig) {
 	case c.Token != "" && path != "":
 		r.invalid("token", "token and token-file are mutually exclusive; remove one of them")
 	case path != "":
-		c.Token = r.tokenFile(path)
+		c.Token, c.TokenIsFromFile = r.tokenFile(path), true
 	case c.Token == "" && c.Join != "":
 		r.invalid("token", "a cell needs a join token to join; set --token-file FILE, LATTICE_TOKEN or --token TOKEN")
 	}
@@ -236,13 +237,9 @@ func (r *reader) join(c *CellConfig) {
 }
 
 func (r *reader) tokenFile(path string) Secret {
-	info, err := os.Stat(path)
-	if err == nil && info.Size() > maxTokenFile {
+	b, err := readHead(path, maxTokenFile+1)
+	if len(b) > maxTokenFile {
 		err = errors.New("file is too large for a token")
-	}
-	var b []byte
-	if err == nil {
-		b, err = os.ReadFile(path)
 	}
 	if err == nil && strings.TrimSpace(string(b)) == "" {
 		err = errors.New("file is empty")
@@ -251,6 +248,19 @@ func (r *reader) tokenFile(path string) Secret {
 		r.invalid("token-file", "can't read the join token: %v", err)
 	}
 	return Secret(strings.TrimSpace(string(b)))
+}
+
+// readHead returns the first n bytes of a file or pipe.
+func readHead(path string, n int64) ([]byte, error) {
+	f := os.Stdin // it may be a socket, which can't be opened by its name
+	if path != "/dev/stdin" {
+		var err error
+		if f, err = os.Open(path); err != nil {
+			return nil, err
+		}
+		defer f.Close()
+	}
+	return io.ReadAll(io.LimitReader(f, n))
 }
 
 // advertise returns the address announced to other nodes: the configured one,

@@ -184,6 +184,26 @@ func (i identity) ask(brain *host, token, method, path, body string) (int, strin
 	return resp.StatusCode, string(b)
 }
 
+// The line that `up` prints for adding a machine works as it is. Only ssh is replaced, by a way into the other host.
+func TestPrintedLineAddsACell(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, "first", "second")
+	first, second := l.host("first"), l.host("second")
+	_, line, _ := strings.Cut(first.ltc("up", "--detach"), "more cells")
+	line, _, _ = strings.Cut(line, "\n")
+	ssh := fmt.Sprintf(`ssh() { shift; PATH=%s:$PATH LATTICE_DATA_DIR=%s LATTICE_CELL_ID=second nsenter --net=/run/netns/%s "$@"; }; `,
+		filepath.Dir(second.binary), second.data(), second.in.Namespace)
+	if out, err := first.command("sh", "-c", ssh+line).CombinedOutput(); err != nil {
+		t.Fatalf("%s: %v\n%s", line, err, out)
+	}
+	eventually(t, time.Minute, "the second cell is listed", func() string {
+		if cells := first.ltc("cells"); !strings.Contains(cells, "second") {
+			return cells
+		}
+		return ""
+	})
+}
+
 func TestACellSpeaksForItselfOnly(t *testing.T) {
 	t.Parallel()
 	l, brain, _ := cluster(t, "c1", "c2")
