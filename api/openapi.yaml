@@ -913,6 +913,25 @@ paths:
         "401": {$ref: '#/components/responses/Unauthorized'}
         "403": {$ref: '#/components/responses/Forbidden'}
         default: {$ref: '#/components/responses/Error'}
+  /problems:
+    get:
+      tags: [cluster]
+      operationId: listProblems
+      summary: List background work that keeps failing
+      description: For viewers, editors and admins.
+      x-role: viewer
+      security:
+        - token: []
+        - cookie: []
+      responses:
+        "200":
+          description: The problems that the caller can see.
+          content:
+            application/json:
+              schema: {type: array, items: {$ref: '#/components/schemas/Problem'}}
+        "401": {$ref: '#/components/responses/Unauthorized'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        default: {$ref: '#/components/responses/Error'}
   /support:
     get:
       tags: [cluster]
@@ -3525,10 +3544,10 @@ components:
           type: object
           additionalProperties: {type: string}
         memory_mb:
-          description: '1; 0: no limit.'
+          description: 'MiB; 0: no limit.'
           type: integer
         disk_mb:
-          description: '1; 0: no limit.'
+          description: 'MiB; 0: no limit.'
           type: integer
         cpu_weight:
           description: 1 to 100, relative to other instances on the same cell.
@@ -3592,7 +3611,7 @@ components:
           description: 'such as SIGINT; empty: the image''s, or SIGTERM.'
           type: string
         shm_mb:
-          description: 'size of /dev/shm in 1, part of `memory_mb`; 0: `memory_mb`.'
+          description: 'size of /dev/shm in MiB, part of `memory_mb`; 0: `memory_mb`.'
           type: integer
         tmpfs:
           description: 'empty directories in memory: PATH or PATH:OPTIONS, such as /run:size=64m,mode=755.'
@@ -3992,7 +4011,7 @@ components:
           description: 'of the task; empty: `default`.'
           type: string
         memory_mb:
-          description: 'memory limit in 1; 0: the default.'
+          description: 'memory limit in MiB; 0: the default.'
           type: integer
         disk_mb:
           description: for the source and the layers it produces.
@@ -4148,6 +4167,10 @@ components:
         vitals:
           description: 'omitted: the cell''s version doesn''t report it.'
           $ref: '#/components/schemas/HostStatus'
+        problems:
+          description: what keeps failing on the cell; the brain sets their `cell`.
+          type: array
+          items: {$ref: '#/components/schemas/Problem'}
         volumes:
           description: 'on the cell''s disk; null: unknown.'
           type: [array, "null"]
@@ -4599,10 +4622,10 @@ components:
           type: string
           format: date-time
         disk_free_mb:
-          description: "1."
+          description: MiB.
           type: integer
         disk_total_mb:
-          description: "1."
+          description: MiB.
           type: integer
         files_free:
           description: '-1: the file system has no limit.'
@@ -4735,7 +4758,7 @@ components:
           description: set while its image is being pulled.
           $ref: '#/components/schemas/PullProgress'
         memory_mb:
-          description: 'limits, in 1; 0: none.'
+          description: 'limits, in MiB; 0: none.'
           type: integer
         disk_mb:
           description: The disk limit in MiB.
@@ -4933,10 +4956,10 @@ components:
           description: 'name[:group] or uid[:gid]; empty: the image''s.'
           type: string
         memory_mb:
-          description: '1; 0: no limit.'
+          description: 'MiB; 0: no limit.'
           type: integer
         disk_mb:
-          description: '1; 0: no limit.'
+          description: 'MiB; 0: no limit.'
           type: integer
         cpu_weight:
           description: 1 to 100, relative to other instances on the same cell.
@@ -5000,7 +5023,7 @@ components:
           description: 'such as SIGINT; empty: the image''s, or SIGTERM.'
           type: string
         shm_mb:
-          description: 'size of /dev/shm in 1, part of `memory_mb`; 0: `memory_mb`.'
+          description: 'size of /dev/shm in MiB, part of `memory_mb`; 0: `memory_mb`.'
           type: integer
         tmpfs:
           description: 'empty directories in memory: PATH or PATH:OPTIONS, such as /run:size=64m,mode=755.'
@@ -5844,6 +5867,36 @@ components:
           description: bytes to clients.
           type: integer
           format: int64
+    Problem:
+      description: A Problem is work in the background that keeps failing, such as renewing a certificate or making a planned backup. It goes away by itself when the work succeeds.
+      type: object
+      properties:
+        what:
+          description: such as "can't back up the volume db/data/0"; with `cell` and `apps`, it identifies the problem.
+          type: string
+        error:
+          description: why the last attempt failed, without secrets.
+          type: string
+        since:
+          description: the first of the failures in a row, as far as it is known.
+          type: string
+          format: date-time
+        cell:
+          description: 'where it fails; empty: on the brain.'
+          type: string
+        apps:
+          description: unique names of the apps, or the schedule, that it affects.
+          type: array
+          items: {type: string}
+        project:
+          description: '`project` is the project whose users can see it. Empty: only users who aren''t limited to projects can.'
+          type: string
+        command:
+          description: 'arguments of an ltc command that helps; empty: none does.'
+          type: string
+        advice:
+          description: what `command` does, or what to do instead.
+          type: string
     Project:
       description: 'A Project has the settings of a project. The zero value, apart from `name`, has the defaults: they apply to every project that was never changed. Settings outlive the project''s apps.'
       type: object
@@ -5866,7 +5919,7 @@ components:
         quota: {$ref: '#/components/schemas/Quota'}
         shared_quota: {$ref: '#/components/schemas/SharedQuota'}
         default_memory_mb:
-          description: '1, for apps without a limit under a memory quota; 0: 128.'
+          description: 'MiB, for apps without a limit under a memory quota; 0: 128.'
           type: integer
         usage:
           description: only in the list of projects; never stored.
@@ -5961,7 +6014,7 @@ components:
       type: object
       properties:
         memory_mb:
-          description: 1; the sum of the memory limits of `instances`.
+          description: MiB; the sum of the memory limits of `instances`.
           type: integer
         instances:
           description: of apps that aren't stopped, and tasks and builds that haven't ended.
@@ -5974,7 +6027,7 @@ components:
       type: object
       properties:
         memory_mb:
-          description: 1, or -1.
+          description: MiB, or -1.
           type: integer
         instances:
           description: a number, or -1.
@@ -5991,7 +6044,7 @@ components:
       required: [memory_mb, instances, volumes]
       properties:
         memory_mb:
-          description: sum of the memory limits, in 1.
+          description: sum of the memory limits, in MiB.
           type: integer
         instances:
           description: including tasks and builds.
@@ -6132,10 +6185,10 @@ components:
       required: [memory_mb, disk_mb, containers]
       properties:
         memory_mb:
-          description: "1."
+          description: MiB.
           type: integer
         disk_mb:
-          description: "1."
+          description: MiB.
           type: integer
         containers:
           description: number of containers.
@@ -6874,7 +6927,7 @@ components:
           description: 'empty: there is none.'
           type: string
         memory_mb:
-          description: 1; the sum of the memory limits of `instances`.
+          description: MiB; the sum of the memory limits of `instances`.
           type: integer
         instances:
           description: of apps that aren't stopped, and tasks and builds that haven't ended.
@@ -7306,7 +7359,14 @@ components:
           description: stop the instances that use the volume instead of pausing them.
           type: boolean
         next_at:
-          description: set by the brain.
+          description: when the next backup is due.
+          type: string
+          format: date-time
+        error:
+          description: why the last planned backup failed, until one succeeds.
+          type: string
+        failing_since:
+          description: the first of the failures in a row.
           type: string
           format: date-time
     VolumeBackupRequest:

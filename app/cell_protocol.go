@@ -67,6 +67,8 @@ type CellReport struct {
 	Images     []string     `json:"images,omitempty"` // names of some images that don't need to be pulled
 	HostStatus *HostStatus  `json:"vitals,omitempty"` // nil: the cell's version doesn't report it
 
+	Problems []Problem `json:"problems,omitempty"` // what keeps failing on the cell; the brain sets their Cell
+
 	Volumes []ReportedVolume `json:"volumes"` // on the cell's disk; null: unknown
 
 	HostResources HostResources `json:"host,omitzero"`

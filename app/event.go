@@ -38,6 +38,7 @@ const (
 	EventAppStopped = "app.stopped"
 	EventAppStarted = "app.started"
 	EventAppRemoved = "app.removed"
+	EventAppWarning = "app.warning" // background work for it keeps failing; Message: which, and why
 
 	EventRolloutStarted  = "rollout.started"
 	EventRolloutPaused   = "rollout.paused" // a canary waits for promotion or rollback
@@ -102,7 +103,7 @@ const (
 
 	EventBrainStarted = "brain.started"
 
-	EventBrainWarning = "brain.warning" // a setting or record can't be used and is left out; Message: which, and why
+	EventBrainWarning = "brain.warning" // a setting or record is left out, or background work keeps failing; Message: which, and why
 	EventCellWarning  = "cell.warning"  // the same on a cell, or another problem of its host
 
 	EventsLost = "events.lost" // Message: how many, and why

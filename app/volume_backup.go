@@ -45,7 +45,11 @@ type VolumeBackupPlan struct {
 	Keep int    `json:"keep,omitempty"` // how many backups to keep; 0: all
 	Stop bool   `json:"stop,omitempty"` // stop the instances that use the volume instead of pausing them
 
-	NextAt time.Time `json:"next_at,omitzero"` // set by the brain
+	// Fields below are set by the brain.
+
+	NextAt       time.Time `json:"next_at,omitzero"`       // when the next backup is due
+	Error        string    `json:"error,omitempty"`        // why the last planned backup failed, until one succeeds
+	FailingSince time.Time `json:"failing_since,omitzero"` // the first of the failures in a row
 }
 
 // ParseVolumeKey is the inverse of VolumeKey.String. Errors are ErrInvalid.

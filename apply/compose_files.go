@@ -64,7 +64,7 @@ func (d *Files) addComposeFiles(ctx context.Context) error {
 	}
 	for _, file := range files {
 		if !manifest.IsCompose(file.Content) {
-			return fail(BadInput, fmt.Errorf("%s is not a Compose file: use 'apply'", file.Name))
+			return fail(BadInput, fmt.Errorf("%s is not a Compose file: use 'ltc apply -f %[1]s'", file.Name))
 		}
 	}
 	return d.addProject(ctx, filepath.Dir(files[0].Name), files)

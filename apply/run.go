@@ -206,7 +206,8 @@ func (e *Engine) warnOfConflicts(ctx context.Context, begun []*Step) {
 	}
 	for _, v := range volumes {
 		if len(v.Conflicts) > 0 && slices.ContainsFunc(v.Apps, func(name string) bool { return users[name] }) {
-			e.Progress.Warn("volume %s: these files have changed here and in the volume, where they stay as they are: %s; '%s cp' copies yours",
+			e.Progress.Warn("volume %s: these files have changed here and in the volume, where they stay as they are: %s; "+
+				"'%s cp FILE APP:PATH' copies yours",
 				v.VolumeKey, strings.Join(v.Conflicts, ", "), e.program())
 		}
 	}

@@ -93,7 +93,7 @@ func (s *Secrets) CreateToken(ttl time.Duration, uses int) (JoinToken, Secret, e
 		}
 		valid := slices.DeleteFunc(slices.Clone(st.Tokens), func(o JoinToken) bool { return o.State(now) != "valid" })
 		if len(valid) >= maxTokens {
-			return app.Invalid("the limit of %d join tokens is reached: revoke some with `lattice token revoke`", len(valid))
+			return app.Invalid("the limit of %d join tokens is reached: revoke some with `lattice token revoke ID`", len(valid))
 		}
 		st.Tokens = append(st.Tokens, t)
 		return nil

@@ -464,3 +464,5 @@ func (b *fakeBrain) DesiredState(string) (app.CellDesiredState, error) {
 	return app.CellDesiredState{}, app.ErrNotFound
 }
 func (b *fakeBrain) Report(app.CellReport) error { return nil }
+
+func (b *fakeBrain) Problems() []app.Problem { return nil }

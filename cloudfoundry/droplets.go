@@ -248,7 +248,7 @@ func (c *call) uploadDroplet() (any, error) {
 // dropletCommand returns the start command in a droplet file, or "" if it has none.
 func dropletCommand(r io.Reader) (string, error) {
 	invalid := unprocessable("The file is not a droplet: that is a gzipped tar file with a directory named app. " +
-		"For a file from `ltc export-droplet`, use `ltc import-droplet`.")
+		"For a file from `ltc export-droplet DROPLET`, use `ltc import-droplet DROPLET FILE`.")
 	gz, err := gzip.NewReader(r)
 	if err != nil {
 		return "", invalid

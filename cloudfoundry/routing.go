@@ -184,7 +184,8 @@ func (r *routeRecord) setOptions(options map[string]*string) error {
 	for name, value := range options {
 		r.Balance = strings.TrimSuffix(*cmp.Or(value, new("")), "s")
 		if name != "loadbalancing" || !slices.Contains([]string{"", "round-robin", "least-connection"}, r.Balance) {
-			return unprocessable("The only route option is loadbalancing, with round-robin or least-connection. `ltc update APP --route` has more.")
+			return unprocessable("The only route option is loadbalancing, with round-robin or least-connection. " +
+				"For more, see --route-option in `ltc update --help`.")
 		}
 	}
 	return nil

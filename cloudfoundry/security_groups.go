@@ -139,7 +139,7 @@ func (c *call) applyGroups(groups []securityGroup, spaces []spaceRecord) error {
 		switch wanted := egressText(now.WithEgress(egress)); {
 		case wanted == s.Egress && wanted == egressText(now):
 		case now.Egress != nil && egressText(now) != s.Egress && egressText(now) != wanted:
-			c.warn("Security groups don't apply to the space %s, which has rules from `ltc projects egress`.", s.Name)
+			c.warn("Security groups don't apply to the space %s, which has rules from `ltc projects egress %[1]s`.", s.Name)
 		default:
 			egress.LogRefused = now.Egress != nil && now.Egress.LogRefused
 			if _, err := c.lattice.ChangeProject(c.r.Context(), s.Project, api.ProjectChange{Egress: &egress}); err != nil {

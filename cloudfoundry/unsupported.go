@@ -10,15 +10,15 @@ const (
 		"Push the database as an app and bind to it by its name, or use `cf create-user-provided-service`."
 	noSharing       = "Sharing and moving between spaces or organizations is not supported. Create another one there."
 	noRouteServices = "Route services are not supported. " +
-		"Routes have their own passwords, rate limits and headers: see `ltc update APP --route`."
-	noSegments   = "Isolation segments are not supported. Choose the machines of an app with `ltc update APP --require`."
+		"Routes have their own passwords, rate limits and headers: see --route-option in `ltc update --help`."
+	noSegments   = "Isolation segments are not supported. Choose the machines of an app with `ltc update APP --require KEY=VALUE`."
 	noSidecars   = "Sidecars are not supported. Push them as separate apps: apps of a space reach each other by name."
 	noProcesses  = "Processes besides web are not supported. Push them as separate apps, with --no-route."
 	noBuildpacks = "Changing buildpacks and stacks is not supported. " +
 		"Put Cloud Native Buildpacks into a builder, and use it with `cf push -s IMAGE`."
-	noDownload    = "Downloading droplets is not supported: they are images here. Use `ltc export-droplet`."
+	noDownload    = "Downloading droplets is not supported: they are images here. Use `ltc export-droplet DROPLET`."
 	noUsageEvents = "Service usage events and purging app usage events are not supported. Use /v3/audit_events or `ltc events`."
-	noPasswords   = "Changing passwords with cf is not supported. An admin can use `ltc user passwd`."
+	noPasswords   = "Changing passwords with cf is not supported. An admin can use `ltc user passwd NAME`."
 	noLogRate     = "Log rate limits are not supported, and are ignored."
 )
 

@@ -88,9 +88,7 @@ func (w *writer) close() {
 }
 
 func (w *writer) setFailing(err error) {
-	if !w.failing {
-		w.j.log.Warn("can't write events to disk, retrying", "err", err)
-	}
+	w.j.log.Warn("can't write events to disk, retrying", "err", err)
 	w.failing = true
 }
 

@@ -199,7 +199,7 @@ func (r *Registry) collectGarbage(ctx context.Context, unused time.Duration) {
 	switch {
 	case ctx.Err() != nil:
 	case err != nil:
-		r.cfg.Log.Warn("unused images not deleted", "err", err)
+		r.cfg.Log.Warn("can't delete unused images from the registry", "err", err)
 	case len(p.Images) > 0:
 		r.cfg.Log.Info("unused images deleted", "images", len(p.Images), "bytes", p.Bytes)
 	}

@@ -99,7 +99,7 @@ func readUpstreams(data []byte) (upstreamsFile, error) {
 	if json.Unmarshal(data, &f) != nil || f.Allowed != nil && json.Unmarshal(f.Allowed, &allowed) != nil {
 		return upstreamsFile{
 			f.Registries.All, []string{noImage}, f.Logins.All,
-		}, errors.New("the list of allowed images can't be read, so new images are refused: set it again with 'ltc registry allow'")
+		}, errors.New("the list of allowed images can't be read, so new images are refused: set it again with 'ltc registry allow PATTERN'")
 	}
 	var errs []error
 	for _, host := range f.Registries.Damaged {

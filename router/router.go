@@ -91,6 +91,20 @@ func (r *Router) HasHost(host string) bool {
 	return t.exactHosts.get(t.seed, normalizeHost(&buf, host)) != nil
 }
 
+// AppsOf returns the sorted names of the apps that have a route for exactly this host.
+func (r *Router) AppsOf(host string) []string {
+	var buf [maxHostLen]byte
+	t := r.table.Load()
+	var names []string
+	if h := t.exactHosts.get(t.seed, normalizeHost(&buf, host)); h != nil {
+		for _, route := range h.appendTo(nil) {
+			names = append(names, route.Apps...)
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
 // IsOwnHost reports whether a Host header names Options.OwnHost.
 func (r *Router) IsOwnHost(host string) bool {
 	if r.OwnHost == "" {

@@ -104,7 +104,7 @@ type Scheduler struct {
 	drains        map[string]app.CellDrain     // by cell
 	placements    placementSet
 	draining      map[string]drainingInstance // by Placement.ID
-	unplaceable   map[instanceKey]app.Unplaceable
+	unplaceable   map[instanceKey]unplacedInstance
 	index         index
 	tasks         taskIndex
 	features      []app.Feature          // by name
@@ -176,7 +176,7 @@ func New(cfg Config) (*Scheduler, error) {
 		cfg: cfg, started: time.Now(), planRequested: notify.NewSignal(),
 		apps: map[string]app.App{}, revisions: map[app.RevisionKey]app.Revision{}, specs: map[app.RevisionKey]*app.App{},
 		drains: map[string]app.CellDrain{}, placements: placementSet{}, draining: map[string]drainingInstance{},
-		unplaceable: map[instanceKey]app.Unplaceable{}, reports: map[string]app.CellReport{}, discardStrays: map[string]map[string]bool{},
+		unplaceable: map[instanceKey]unplacedInstance{}, reports: map[string]app.CellReport{}, discardStrays: map[string]map[string]bool{},
 		volumes: map[string]app.StoredVolume{}, heldVolumes: map[string]string{}, secrets: map[string]secretVersions{},
 		logDrains: map[string]app.StoredLogDrain{}, addresses: map[netip.Addr]string{}, knownCells: map[string]app.Cell{},
 		projects: map[string]app.Project{}, unplaceableEvents: map[string]unplaceableEvent{}, reportDiffer: reportDiffer{map[string]time.Time{}},
@@ -217,7 +217,7 @@ func (s *Scheduler) Run(ctx context.Context) error {
 		minDelay := drainCheckInterval
 		if err := s.planAndCommit(cells); err != nil {
 			minDelay = writeRetryDelay
-			s.cfg.Log.Error("cannot write placements, retrying", "err", err)
+			s.cfg.Log.Error("can't write placements, retrying", "err", err)
 		}
 		throttle.Sleep(ctx, start.Add(-s.cellUpdateTime())) // the next plan handles all changes in the meantime
 		select {
@@ -427,20 +427,30 @@ func (s *Scheduler) applyPlacements(c app.StoreChange) {
 	}
 }
 
+// An unplacedInstance is an instance that has been unplaceable for the same cause since some time.
+type unplacedInstance struct {
+	app.Unplaceable
+	since time.Time
+}
+
 // recordPlan keeps the results of a plan that are not written to the store: which
 // instances and tasks are unplaceable, and which instances are draining.
 func (s *Scheduler) recordPlan(unplaceable []app.Unplaceable, draining []app.Placement) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.emitUnplaceable(unplaceable, time.Now())
-	instances, tasks := make(map[instanceKey]app.Unplaceable, len(unplaceable)), map[string]string{}
+	instances, tasks := make(map[instanceKey]unplacedInstance, len(unplaceable)), map[string]string{}
 	for _, r := range unplaceable {
 		if r.Task != "" {
 			tasks[r.Task] = r.Reason
 			s.emitTaskUnplaceable(r)
 			continue
 		}
-		instances[instanceKey{r.App, r.Index}] = r
+		key, since := instanceKey{r.App, r.Index}, time.Now().UTC()
+		if was, ok := s.unplaceable[key]; ok && was.Cause == r.Cause {
+			since = was.since
+		}
+		instances[key] = unplacedInstance{r, since}
 	}
 	still := make(map[string]drainingInstance, len(draining))
 	for _, p := range draining {

@@ -148,7 +148,8 @@ func (s *Scheduler) withUnclaimed(all []app.Instance, name string) []app.Instanc
 		if !ok {
 			r := s.unplaceable[instanceKey{name, i}]
 			all = append(all, app.Instance{
-				App: name, Index: i, Revision: a.Revision, State: app.Unclaimed, Since: a.CreatedAt, Reason: r.Reason, Cause: r.Cause,
+				App: name, Index: i, Revision: a.Revision, State: app.Unclaimed, Reason: r.Reason, Cause: r.Cause,
+				Since: cmp.Or(r.since, a.CreatedAt), // without a reason, it is placed within moments
 			})
 		}
 	}

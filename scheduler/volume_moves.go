@@ -141,8 +141,30 @@ func (s *Scheduler) PlanVolumeBackups(id string, p app.VolumeBackupPlan) error {
 		if p.NextAt = c.next(time.Now()); p.NextAt.IsZero() || p.Keep < 0 {
 			return app.Invalid("schedule %q never runs, or the number of backups to keep is negative", p.Cron)
 		}
-		v.Backups = &p
+		v.Backups = &app.VolumeBackupPlan{Cron: p.Cron, Keep: p.Keep, Stop: p.Stop, NextAt: p.NextAt}
 	}
+	return s.commit(app.StoreChange{PutVolumes: []app.StoredVolume{v}})
+}
+
+// RecordVolumeBackup saves why a volume's backup failed, or with nil that one succeeded. It does nothing
+// for a volume that is gone or has no planned backups.
+func (s *Scheduler) RecordVolumeBackup(id string, failure error) error {
+	s.writeMu.Lock()
+	defer s.writeMu.Unlock()
+	v, err := s.FindVolume(id, app.VolumeKey{})
+	if err != nil || v.Backups == nil || failure == nil && v.Backups.Error == "" {
+		return nil
+	}
+	p := *v.Backups
+	switch {
+	case failure == nil:
+		p.Error, p.FailingSince = "", time.Time{}
+	case p.Error == "":
+		p.Error, p.FailingSince = failure.Error(), time.Now().UTC()
+	default:
+		p.Error = failure.Error()
+	}
+	v.Backups = &p
 	return s.commit(app.StoreChange{PutVolumes: []app.StoredVolume{v}})
 }
 

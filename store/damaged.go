@@ -67,6 +67,6 @@ func salvageApp(st *app.StoreState, d *app.DamagedRecord) string {
 	}
 	i, _ := slices.BinarySearchFunc(st.Apps, newest.Name, func(a app.App, name string) int { return cmp.Compare(a.Name, name) })
 	st.Apps = slices.Insert(st.Apps, i, newest)
-	return fmt.Sprintf("it is as it was at first in revision %d; any change with 'ltc update %s' or 'ltc scale' repairs it",
+	return fmt.Sprintf("it is as it was at first in revision %d; any change repairs it, such as 'ltc scale %s N'",
 		newest.Revision, d.Key)
 }

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"errors"
 	"io"
 	"net/http"
 	"net/url"
@@ -15,6 +16,15 @@ import (
 // Diagnose returns the results of the brain's health checks.
 func (c *Client) Diagnose(ctx context.Context) ([]app.Finding, error) {
 	return getJSON[[]app.Finding](ctx, c, "/doctor")
+}
+
+// Problems returns the background work that keeps failing. A brain of version 0.1.0 reports none.
+func (c *Client) Problems(ctx context.Context) ([]app.Problem, error) {
+	all, err := getJSON[[]app.Problem](ctx, c, "/problems")
+	if errors.Is(err, app.ErrNotFound) {
+		return nil, nil
+	}
+	return all, err
 }
 
 // SupportFiles returns diagnostic files of the brain, by name.

@@ -203,6 +203,8 @@ var operations = map[string][]operation{
 		{"GET /features", "listFeatures", "List features", nil, ok([]app.Feature{}, "The features, sorted by name.")},
 		{"PUT /features/:name", "setFeature", "Enable or disable a feature", api.FeatureRequest{}, ok(app.Feature{}, "The feature.")},
 		{"GET /doctor", "diagnose", "Look for problems in the cluster", nil, ok([]app.Finding{}, "The brain's findings.")},
+		{"GET /problems", "listProblems", "List background work that keeps failing",
+			nil, ok([]app.Problem{}, "The problems that the caller can see.")},
 		{"GET /support", "getSupportFiles", "Get the files for a support bundle",
 			nil, ok(map[string][]byte{}, "The content of each file by its name, without secrets.")},
 		{"GET /store", "getStoreSnapshot", "Download a snapshot of the store", nil, file(binaryType, "A bbolt database.")},

@@ -288,7 +288,7 @@ func (s *schemas) translate(name string, t reflect.Type) string {
 	}
 	isWord := !strings.ContainsFunc(name[1:], unicode.IsUpper) // such as Running, which may only begin a sentence
 	for _, c := range s.source.consts {
-		if c.Name() == name && (!isWord || t.Kind() == reflect.String) {
+		if c.Name() == name && name != "MiB" && (!isWord || t.Kind() == reflect.String) {
 			return constantText(c)
 		}
 	}

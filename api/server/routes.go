@@ -74,6 +74,7 @@ func (s *server) routes() []route {
 		{http.MethodGet, v1 + "/routes", RoleViewer, ofHandler, s.listRoutes},
 		{http.MethodGet, v1 + "/events", RoleViewer, ofHandler, s.showEvents},
 		{http.MethodGet, v1 + "/doctor", RoleViewer, noProject, s.diagnose},
+		{http.MethodGet, v1 + "/problems", RoleViewer, ofHandler, s.listProblems},
 		{http.MethodGet, v1 + "/support", RoleAdmin, allProjects, s.showSupportFiles},
 		{http.MethodPost, v1 + "/tasks", RoleEditor, ofHandler, s.createTask},
 		{http.MethodGet, v1 + "/tasks", RoleViewer, ofHandler, s.listTasks},

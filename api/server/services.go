@@ -72,7 +72,7 @@ func (s *server) primaryPort(name string) (int, error) {
 	if ports := st.KnownPorts(); len(ports) > 0 {
 		return ports[0], nil
 	}
-	return 0, app.Invalid("the port of %s is only known while it runs: start it, or use 'ltc service create' with --port", name)
+	return 0, app.Invalid("the port of %s is only known while it runs: start it, or name the port with --port", name)
 }
 
 func (s *server) removeService(c *gin.Context) {

@@ -104,12 +104,12 @@ var differences = []difference{
 	{"networks.*.driver", "bridge overlay default", "services get no addresses in your own network: it reaches their published ports"},
 	{"networks.*.ipam", "default map[driver:default]",
 		"services get addresses in 10.0.0.0/8: change settings that name the range, such as trusted proxies"},
-	{"jobs", "", "nothing runs them: 'ltc schedule' runs a container at set times, and 'ltc run' once"},
+	{"jobs", "", "nothing runs them: 'ltc schedule NAME CRON IMAGE' runs a container at set times, and 'ltc run IMAGE' once"},
 }
 
 // refusals are attributes that change what a service does, with what to do instead.
 var refusals = []struct{ attributes, advice string }{
-	{".external_links", "'ltc connect' lets services of other projects be reached"},
+	{".external_links", "'ltc connect APP --to OTHER' lets services of other projects be reached"},
 	{".use_api_socket", "there is no Docker here: 'ltc token' creates a token for the API of Lattice"},
 	{".pre_start", "run it as a service, and let this one wait for it with depends_on and service_completed_successfully"},
 	{".post_start", "run it as part of the command"},

@@ -24,7 +24,7 @@ func (c converter) logging() {
 		return
 	case "syslog", "loki":
 	default:
-		c.addNote("logging driver %s: its logs are only in 'ltc logs'; 'ltc log-drain add' can forward them in other ways", l.Driver)
+		c.addNote("logging driver %s: its logs are only in 'ltc logs'; 'ltc log-drain add DRAIN URL' can forward them in other ways", l.Driver)
 		return
 	}
 	to, err := c.logReceiver(l.Driver, l.Options)

@@ -60,6 +60,8 @@ type Config struct {
 	// HostStatus returns the current state of the host. It must return quickly.
 	// Optional.
 	HostStatus func() app.HostStatus
+	// Problems returns the background work that keeps failing. It must return quickly. Optional.
+	Problems func() []app.Problem
 	// HostResources returns what apps may use of the host. It must return quickly.
 	// Optional: nothing.
 	HostResources func() app.HostResources
@@ -143,6 +145,9 @@ type Agent struct {
 func New(cfg Config) *Agent {
 	if cfg.PrivateNetwork == nil {
 		cfg.PrivateNetwork = noPrivateNetwork{}
+	}
+	if cfg.Problems == nil {
+		cfg.Problems = func() []app.Problem { return nil }
 	}
 	if cfg.HostResources == nil {
 		cfg.HostResources = func() app.HostResources { return app.HostResources{} }

@@ -49,7 +49,7 @@ func (a *Agent) report(ctx context.Context) {
 		start := time.Now()
 		err := a.cfg.Brain.SendReport(ctx, app.CellReport{
 			Cell: a.cfg.ID, Instances: a.Instances(), Strays: a.strays(), Images: a.reportedImages(), HostStatus: a.hostStatus(),
-			Volumes: a.volumeClaims.list(), HostResources: a.cfg.HostResources(),
+			Volumes: a.volumeClaims.list(), HostResources: a.cfg.HostResources(), Problems: a.cfg.Problems(),
 			Tunnel: a.cfg.PrivateNetwork.Tunnel(), Node: a.cfg.PrivateNetwork.Node(),
 		})
 		if err != nil && ctx.Err() == nil {

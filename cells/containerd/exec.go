@@ -30,7 +30,7 @@ func (r *Runtime) Exec(ctx context.Context, guid string, cmd cells.Command) (cel
 	}
 	if cmd.Helper {
 		if !hasProgram(spec, cells.HelperPath) {
-			return nil, &commandError{"this container has no lattice-helper: run a program of the image with `ltc exec`", cells.ErrCommand}
+			return nil, &commandError{"this container has no lattice-helper: run a program with `ltc exec APP -- PROGRAM`", cells.ErrCommand}
 		}
 		cmd.Args = append([]string{cells.HelperPath}, cmd.Args...)
 	}

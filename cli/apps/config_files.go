@@ -30,7 +30,7 @@ read them.
 'create', 'update' and 'run' copy files to an app with --config-file, and 'apply' copies the ones
 listed in app files.`,
 		Example: st.Program + " config-files web\n" + st.Program + " config-files web /etc/nginx/nginx.conf",
-		Args:    cmdutil.RangeArgs(1, 2, "APP and PATH"),
+		Args:    cmdutil.RangeArgs(1, 2, "APP, and optionally a PATH"),
 	}
 	out := cmdutil.FormatFlag(cmd)
 	cmd.RunE = cmdutil.WithClient(func(ctx context.Context, b *client.Client, args []string) error {

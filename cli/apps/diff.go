@@ -17,7 +17,8 @@ func newDiff(st *cmdutil.Streams) *cobra.Command {
 		Use:   "diff [-f FILE]",
 		Short: "Show what 'apply' would change",
 		Long: `Show how apps differ from files, which is what 'apply' would change. Values of
-environment variables are not shown.`,
+environment variables are not shown. Viewers can't read them, so for a viewer
+every variable counts as changed.`,
 		Example: st.Program + " diff -f web.yaml\n" + st.Program + " diff -f apps/ --prune --exit-code",
 		Args:    cmdutil.RangeArgs(0, 0, ""),
 	}

@@ -139,7 +139,7 @@ the same wherever that app runs.`,
 		}
 		if _, err = c.Service(cmd.Context(), s.Name); err == nil {
 			return &cmdutil.Failure{Code: cmdutil.ExitCommand, Err: fmt.Errorf("service %s already exists", s.Name), Hint: "'" +
-				st.Program + " service update' changes it"}
+				st.Program + " service update " + s.Name + "' changes it"}
 		}
 		if errors.Is(err, app.ErrNotFound) {
 			_, err = c.SetService(cmd.Context(), s.Name, s.ServiceSpec)

@@ -118,6 +118,9 @@ func diagnoseCluster(ctx context.Context, program string, b *client.Client) ([]a
 	if f.Apps, err = b.Apps(ctx); err != nil {
 		return nil, err
 	}
+	if f.Problems, err = b.Problems(ctx); err != nil {
+		return nil, err
+	}
 	err = b.Events(ctx, app.EventQuery{Kind: app.EventsLost, Limit: client.AllLines}, false, func(e app.Event) error {
 		f.Events = append(f.Events, e)
 		return nil

@@ -25,13 +25,13 @@ const explainLogLines = 2000
 
 func newExplain(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:     "explain APP[/INDEX] | TASK | CELL",
+		Use:     "explain APP[/INDEX] | TASK | SCHEDULE | CELL",
 		Aliases: []string{"why"},
-		Short:   "Explain the state of an app, task or cell",
-		Long: `Explain why an app, a task or a cell is in its current state: what was requested, where
-it was placed and why, what happened since, what blocks it now, and which command to
-run next. For an app it picks the instance with the most trouble, unless you name
-one with INDEX.`,
+		Short:   "Explain the state of an app, task, schedule or cell",
+		Long: `Explain why an app, task, schedule or cell is in its current state: what was requested,
+where it was placed and why, what happened since, what blocks it now, what keeps failing
+in the background, and which command to run next. For an app it picks the instance with
+the most trouble, unless you name one with INDEX.`,
 		Example: st.Program + " explain web\n" + st.Program + " explain web/2\n" + st.Program + " explain cell-1 -o json",
 		Args:    cmdutil.RangeArgs(1, 1, "the name of an app, a task or a cell"),
 	}
@@ -57,7 +57,7 @@ type explainer struct {
 	facts explain.Input
 }
 
-// explain explains whatever has the name: an app, a cell or a task, in that order.
+// explain explains whatever has the name: an app, a cell, a schedule or a task, in that order.
 func (ex *explainer) explain(ctx context.Context, name string) (explain.Explanation, error) {
 	name, index, err := splitIndex(name)
 	if err != nil {
@@ -70,6 +70,9 @@ func (ex *explainer) explain(ctx context.Context, name string) (explain.Explanat
 	for _, c := range cells {
 		ex.facts.Cells = append(ex.facts.Cells, c.Cell)
 	}
+	if ex.facts.Problems, err = ex.brain.Problems(ctx); err != nil {
+		return explain.Explanation{}, err
+	}
 	st, err := ex.brain.App(ctx, ex.st.FullName(name))
 	if err == nil {
 		return ex.app(ctx, st, index)
@@ -80,10 +83,14 @@ func (ex *explainer) explain(ctx context.Context, name string) (explain.Explanat
 	if s, err := ex.cell(ctx, name); !errors.Is(err, app.ErrNotFound) {
 		return s, err
 	}
+	if sch, err := ex.brain.Schedule(ctx, ex.st.FullName(name)); !errors.Is(err, app.ErrNotFound) {
+		return explain.Schedule(ex.facts, sch), err
+	}
 	task, err := ex.brain.Task(ctx, ex.st.FullName(name))
 	if errors.Is(err, app.ErrNotFound) {
 		return explain.Explanation{}, &cmdutil.Failure{
-			Code: cmdutil.ExitCommand, Err: fmt.Errorf("no app, task or cell has that name"), Hint: "'list', 'tasks' and 'cells' list the names",
+			Code: cmdutil.ExitCommand, Err: errors.New("no app, task, schedule or cell has that name"),
+			Hint: fmt.Sprintf("'%[1]s list', '%[1]s tasks', '%[1]s schedules' and '%[1]s cells' list the names", ex.st.Program),
 		}
 	}
 	if err != nil {
@@ -111,7 +118,11 @@ func (ex *explainer) app(ctx context.Context, st app.Status, index int) (explain
 	if err := ex.fetch(ctx, st.App.Name, app.EventQuery{App: st.App.Name}, app.EventQuery{Kind: "cell"}); err != nil {
 		return explain.Explanation{}, err
 	}
-	return explain.App(ex.facts, st, index), nil
+	var err error
+	if len(st.App.NamedVolumes()) > 0 {
+		ex.facts.Volumes, err = ex.brain.Volumes(ctx)
+	}
+	return explain.App(ex.facts, st, index), err
 }
 
 func (ex *explainer) task(ctx context.Context, task app.Task) (explain.Explanation, error) {

@@ -98,7 +98,7 @@ func HintFor(err error, name string) string {
 	case errors.Is(err, app.ErrNotFound):
 		return "'" + name + " list' lists the apps"
 	case errors.Is(err, app.ErrExists):
-		return "change it with '" + name + " update', or delete it first with '" + name + " remove'"
+		return "change it with '" + name + " update APP', or delete it first with '" + name + " remove APP'"
 	case errors.Is(err, app.ErrConflict) && strings.Contains(err.Error(), app.ErrConflict.Error()): // others say what to do
 		return "it was changed in the meantime: check its status and try again"
 	}

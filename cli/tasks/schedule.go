@@ -230,7 +230,7 @@ func scheduleError(st *cmdutil.Streams, what string, err error) error {
 	case errors.Is(err, app.ErrNotFound):
 		f.Hint = "'" + st.Program + " schedules' lists the schedules"
 	case errors.Is(err, app.ErrExists):
-		f.Hint = "delete it first with '" + st.Program + " unschedule', or choose another name"
+		f.Hint = "delete it first with '" + st.Program + " unschedule NAME', or choose another name"
 	}
 	return f
 }

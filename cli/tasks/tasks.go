@@ -55,9 +55,9 @@ func taskHint(st *cmdutil.Streams, err error) string {
 	case errors.Is(err, app.ErrNotFound):
 		return "'" + st.Program + " tasks' lists the tasks"
 	case errors.Is(err, app.ErrExists):
-		return "choose another name, or delete it first with '" + st.Program + " delete-task'"
+		return "choose another name, or delete it first with '" + st.Program + " delete-task TASK'"
 	case errors.Is(err, app.ErrConflict):
-		return "'" + st.Program + " delete-task' deletes a finished task"
+		return "'" + st.Program + " delete-task TASK' deletes a finished task"
 	}
 	return ""
 }

@@ -12,24 +12,26 @@ import (
 
 // ClusterInput is what the API reports about a cluster.
 type ClusterInput struct {
-	Program string // name of the command line program, for suggestions
-	Now     time.Time
-	Client  string // version of the command line program
-	Brain   string // version
-	Cells   []app.Cell
-	Apps    []app.Status
-	Strays  int
-	Events  []app.Event // of the last hours
+	Program  string // name of the command line program, for suggestions
+	Now      time.Time
+	Client   string // version of the command line program
+	Brain    string // version
+	Cells    []app.Cell
+	Apps     []app.Status
+	Strays   int
+	Problems []app.Problem
+	Events   []app.Event // of the last hours
 }
 
 // Cluster checks a cluster: versions, cells and their hosts, apps, strays and events.
-func Cluster(f ClusterInput) []app.Finding {
-	fs := []app.Finding{f.checkVersions()}
-	fs = append(fs, f.checkCells()...)
-	fs = append(fs, f.checkCellHosts()...)
-	fs = append(fs, f.checkTunnels()...)
-	fs = append(fs, f.checkApps()...)
-	fs = append(fs, f.checkStrays(), f.checkLostEvents())
+func Cluster(in ClusterInput) []app.Finding {
+	fs := []app.Finding{in.checkVersions()}
+	fs = append(fs, in.checkCells()...)
+	fs = append(fs, in.checkCellHosts()...)
+	fs = append(fs, in.checkTunnels()...)
+	fs = append(fs, in.checkApps()...)
+	fs = append(fs, in.checkProblems()...)
+	fs = append(fs, in.checkStrays(), in.checkLostEvents())
 	return fs
 }
 
@@ -83,7 +85,7 @@ func (in ClusterInput) checkCells() []app.Finding {
 		case c.State != app.CellAlive:
 			fs = append(fs, warning(check, in.Program+" explain "+c.ID, "is not responding"))
 		case c.Draining:
-			fs = append(fs, warning(check, in.Program+" cell undrain "+c.ID+" allows instances on it again",
+			fs = append(fs, warning(check, "'"+in.Program+" cell undrain "+c.ID+"' allows instances on it again",
 				"is draining: it gets no new instances"))
 		default:
 			alive++
@@ -139,7 +141,7 @@ func (in ClusterInput) checkCellHosts() []app.Finding {
 			in.checkCertificate(c),
 		}
 		for _, w := range v.Warnings {
-			found = append(found, warning("host of "+c.ID, "run lattice doctor --host on its machine for details", "%s", w))
+			found = append(found, warning("host of "+c.ID, "run 'lattice doctor --host' on its machine for details", "%s", w))
 		}
 		bad := slices.DeleteFunc(found, func(x app.Finding) bool { return x.State == app.FindingOK })
 		if len(bad) == 0 {
@@ -161,7 +163,8 @@ func (in ClusterInput) checkCertificate(c app.Cell) app.Finding {
 	case ends.IsZero():
 		return unknown(check, "its expiry date is unknown")
 	case ends.Before(in.Now):
-		return broken(check, "run lattice cell --join again on its machine, with a new token", "it expired on %s", ends.Format(time.DateTime))
+		return broken(check, "on its machine, with a new token: lattice cell --join ADDRESS --token-file FILE",
+			"it expired on %s", ends.Format(time.DateTime))
 	}
 	return ok(check, "it is valid until %s", ends.Format(time.DateTime))
 }
@@ -217,6 +220,23 @@ func appProblem(st app.Status, now time.Time) (what string, up int) {
 		what = fmt.Sprintf("its last update failed, so it is back at revision %d: %s", st.App.Revision, r.Reason)
 	}
 	return what, len(running)
+}
+
+// checkProblems reports the background work that keeps failing.
+func (in ClusterInput) checkProblems() []app.Finding {
+	const check = "background work"
+	var fs []app.Finding
+	for _, p := range in.Problems {
+		fix := p.Advice
+		if p.Command != "" {
+			fix = fmt.Sprintf("'%s %s' %s", in.Program, p.Command, p.Advice)
+		}
+		fs = append(fs, warning(check, fix, "since %s: %s", p.Since.Local().Format(time.DateTime), p))
+	}
+	if len(fs) == 0 {
+		return []app.Finding{ok(check, "nothing keeps failing")}
+	}
+	return fs
 }
 
 func (in ClusterInput) checkStrays() app.Finding {

@@ -15,10 +15,10 @@ const AnyInstance = -1
 // App explains an app by the example of one of its instances.
 func App(f Input, st app.Status, index int) Explanation {
 	in := worstInstance(st, index, f.Now)
-	t := appContext{Input: f, status: st, instance: in}
-	s := Explanation{Subject: "app " + st.App.Name, History: truncate(t.history(), f.Program, st.App.Name), Status: t.currentStatus()}
-	s.Healthy, s.Summary, s.Suggestions = t.diagnose()
-	return s
+	ac := appContext{Input: f, status: st, instance: in}
+	s := Explanation{Subject: "app " + st.App.Name, History: truncate(ac.history(), f.Program, st.App.Name), Status: ac.currentStatus()}
+	s.Healthy, s.Summary, s.Suggestions = ac.diagnose()
+	return f.withProblems(s, affects(st.App.Name))
 }
 
 // An appContext is an app and the instance to explain it by.
@@ -128,6 +128,9 @@ func (ac appContext) stepOf(e app.Event) (Step, bool) {
 	mine := e.Index == ac.instance.Index && e.Index >= 0
 	name := fmt.Sprintf("instance %d", e.Index)
 	switch e.Kind {
+	case app.EventAppWarning, app.EventVolumeBackupFailed:
+		s.Outcome, s.Text = Bad, e.Message
+		return s, true
 	case app.EventAppCreated:
 		return s, false // desiredState covers it
 	case app.EventAppUpdated, app.EventAppScaled, app.EventAppStopped, app.EventAppStarted, app.EventAppRemoved:
@@ -236,7 +239,7 @@ func (ac appContext) instanceStatus() string {
 	if in.Cell != "" {
 		text += " on " + in.Cell
 	}
-	if !in.Since.IsZero() {
+	if !in.Since.IsZero() && (in.State != app.Unclaimed || in.Reason != "") {
 		text += " for " + formatAge(ac.Now.Sub(in.Since))
 	}
 	if in.Crashes > 0 {

@@ -20,7 +20,7 @@ func Cell(f Input, c app.Cell, apps []app.Status) Explanation {
 	}
 	s := Explanation{Subject: "cell " + c.ID, History: truncate(f.cellHistory(c.ID), f.Program, "--cell "+c.ID), Status: f.cellStatus(c, here)}
 	s.Healthy, s.Summary, s.Suggestions = f.diagnoseCell(c, here)
-	return s
+	return f.withProblems(s, func(p app.Problem) bool { return p.Cell == c.ID })
 }
 
 // cellHistory lists the cell's own events, without its instances' events.
@@ -88,7 +88,7 @@ func (f Input) diagnoseCell(c app.Cell, here []app.Instance) (well bool, verdict
 	}
 	switch {
 	case c.State == app.CellDead:
-		return false, c.ID + " is dead; its instances moved to other cells or are waiting for room", look
+		return false, c.ID + " is dead; its instances moved to other cells, unless they need its volumes or lack room", look
 	case c.State == app.CellSuspect:
 		return false, c.ID + " is not responding; it keeps its instances for now and gets no new ones", look
 	case c.State != app.CellAlive:

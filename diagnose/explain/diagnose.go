@@ -83,7 +83,11 @@ func (ac appContext) lastEvent(kind string) (app.Event, bool) {
 func (ac appContext) diagnoseInstance() (string, []Suggestion) {
 	in, name := ac.instance, fmt.Sprintf("%s/%d", ac.status.App.Name, ac.instance.Index)
 	if c, known := ac.cell(in.Cell); known && c.State != app.CellAlive {
-		return fmt.Sprintf("the cell of %s, %s, is not responding; if it stays away, another cell takes over", name, c.ID),
+		then := "if it stays away, another cell takes over"
+		if len(ac.volumes()) > 0 {
+			then = "the instance waits for it, because its volume is there"
+		}
+		return fmt.Sprintf("the cell of %s, %s, is not responding; %s", name, c.ID, then),
 			[]Suggestion{{ac.command("explain %s", c.ID), "explains what happened to the cell"}}
 	}
 	logs := Suggestion{ac.command("logs %s -i %d -n 200 --no-follow", ac.status.App.Name, in.Index), "shows its output"}
@@ -98,8 +102,7 @@ func (ac appContext) diagnoseInstance() (string, []Suggestion) {
 	case in.State == app.Unclaimed && (in.Cause == app.CauseTurn || in.Cause == app.CauseNetwork):
 		return fmt.Sprintf("%s can't start yet: %s", name, in.Reason), nil
 	case in.State == app.Unclaimed && in.Cause == app.CauseVolume:
-		return fmt.Sprintf("%s can only run on the cell that has its volume: %s", name, in.Reason), []Suggestion{
-			{ac.command("volumes"), "shows where the volumes are"}, {ac.command("volumes move VOLUME --to CELL"), "moves one to another cell"}}
+		return fmt.Sprintf("%s can only run on the cell that has its volume: %s", name, in.Reason), ac.suggestVolumes()
 	case in.State == app.Unclaimed:
 		return fmt.Sprintf("no cell can run %s: %s", name, in.Reason), ac.suggestRoom()
 	case in.Cause == app.CauseClosedPort:
@@ -156,7 +159,8 @@ func (ac appContext) diagnoseCrash(name string, logs Suggestion) (string, []Sugg
 		return verdict, ac.suggestCheck(logs)
 	case app.CauseCompleted:
 		return verdict + "; with its restart policy, an app has to keep running", []Suggestion{
-			logs, update("--restart on-failure", "lets it end"), {ac.command("run %s", a.Image), "runs it once, as a task"},
+			logs, update("--restart on-failure --no-wait && "+ac.command("restart %s", a.Name), "lets it end"),
+			{ac.command("run %s", a.Image), "runs it once, as a task"},
 		}
 	}
 	next := []Suggestion{logs}
@@ -225,11 +229,10 @@ func (ac appContext) checkPort(c app.Check) string {
 
 // suggestRoom suggests how to make room for an instance.
 func (ac appContext) suggestRoom() []Suggestion {
-	next := ac.suggestCells()
 	if ac.instance.Cause == app.CauseVolume {
-		return next // it can run only where its volume is
+		return ac.suggestVolumes()
 	}
-	return append(append(next, ac.suggestSmaller()...), addCell)
+	return append(append(ac.suggestCells(), ac.suggestSmaller()...), addCell)
 }
 
 var addCell = Suggestion{

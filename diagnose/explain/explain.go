@@ -51,11 +51,13 @@ type Suggestion struct {
 // Input is everything an explanation is based on. Events and logs are optional:
 // without them the history is shorter.
 type Input struct {
-	Program string // name of the command line program, for suggestions
-	Now     time.Time
-	Events  []app.Event   // oldest first; other apps' events are ignored
-	Logs    []app.LogLine // of the app or task, oldest first
-	Cells   []app.Cell
+	Program  string // name of the command line program, for suggestions
+	Now      time.Time
+	Events   []app.Event   // oldest first; other apps' events are ignored
+	Logs     []app.LogLine // of the app or task, oldest first
+	Cells    []app.Cell
+	Volumes  []app.VolumeStatus
+	Problems []app.Problem // of the whole cluster
 }
 
 const (

@@ -252,24 +252,3 @@ func (d *Set) decrypt(s app.StoredLogDrain) (app.LogDrain, error) {
 
 // logDrainKey is the name by which a log drain is encrypted. No secret can have it.
 func logDrainKey(name string) string { return "log drain " + name }
-
-// Findings reports whether lines arrive at the receivers of log drains. It doesn't name any, because everybody
-// can read it.
-func (d *Set) Findings() []app.Finding {
-	all, waiting := d.LogDrains(), 0
-	for _, s := range all {
-		if s.Problem != "" {
-			waiting++
-		}
-	}
-	switch {
-	case len(all) == 0:
-		return nil
-	case waiting == 0:
-		return []app.Finding{{Check: "log drains", State: app.FindingOK, Message: fmt.Sprintf("%d forward logs", len(all))}}
-	}
-	return []app.Finding{
-		{Check: "log drains", State: app.FindingWarning,
-			Message: fmt.Sprintf("%d of %d can't send logs to their receivers", waiting, len(all)), Fix: "'ltc log-drains' says why"},
-	}
-}

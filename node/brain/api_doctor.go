@@ -30,7 +30,7 @@ func (p doctorAPI) Diagnose(ctx context.Context) []app.Finding {
 	} else {
 		fs = append(fs, doctor.Certificate("certificate of the API", cert.Leaf.NotAfter, now, "restart the brain"))
 	}
-	fs = append(fs, b.checkProblems()...)
+	fs = append(fs, b.checkLeftOut()...)
 	fs = append(fs, b.checkRouter(ctx))
 	fs = append(fs, b.sched.RouteFindings(ctx)...)
 	connections := b.checkConnections(ctx)
@@ -39,8 +39,7 @@ func (p doctorAPI) Diagnose(ctx context.Context) []app.Finding {
 		fs = append(fs, b.checkTunnel(connections))
 		fs = append(fs, doctor.OwnFirewall("firewall of the brain", b.firewall.Status())...)
 	}
-	fs = append(fs, b.checkLogs())
-	return append(fs, b.drains.Findings()...)
+	return append(fs, b.checkLogs())
 }
 
 // checkRouter requests an app that doesn't exist from the router. Any response

@@ -36,6 +36,7 @@ import (
 	"lattice/internal/tlsbuffer"
 	"lattice/logs"
 	"lattice/logs/drain"
+	"lattice/logs/failures"
 	"lattice/node/cell"
 	"lattice/node/config"
 	"lattice/node/firewall"
@@ -66,6 +67,7 @@ type brain struct {
 	node      string // this node's name in gossip and in the private network
 	version   string
 	log       *slog.Logger
+	failures  *failures.Tracker
 
 	ca        *auth.CA
 	appsCA    *auth.AppsCA
@@ -135,7 +137,8 @@ func openBrain(cfg config.BrainConfig, localCell, version string, log *slog.Logg
 			return nil, err
 		}
 	}
-	b := &brain{ingress: ingress.New(cfg.Router, localCell, log), node: node,
+	failed, log := failures.Watch(log)
+	b := &brain{failures: failed, ingress: ingress.New(cfg.Router, localCell, log), node: node,
 		tunnels: tracker.NewTunnels(node, time.Now()), cfg: cfg, version: version, log: log}
 	b.localCell = localCell
 	defer func() {

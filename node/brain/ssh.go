@@ -76,7 +76,7 @@ func (b *brain) listenSSH(dir string) (err error) {
 	case "":
 		if b.ssh.ln, err = b.sockets.Listen("ssh", ":2222"); err != nil {
 			b.ssh.ln = nil
-			note := "port 2222 is in use, so plain ssh is disabled (`ltc ssh` still works); choose another port with --ssh"
+			note := "port 2222 is in use, so plain ssh is disabled (`ltc ssh APP` still works); choose another port with --ssh"
 			if b.ingress.Note != "" {
 				note = b.ingress.Note + "\n" + note
 			}

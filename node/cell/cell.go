@@ -21,6 +21,7 @@ import (
 	"lattice/diagnose/doctor"
 	"lattice/internal/atomicfile"
 	"lattice/internal/keyfile"
+	"lattice/logs/failures"
 	"lattice/node/config"
 	"lattice/node/firewall"
 	"lattice/node/routesync"
@@ -31,9 +32,10 @@ import (
 // A Cell is a cell in this process. Its parts are added to a run.Group, which can
 // also run the parts of a brain.
 type Cell struct {
-	cfg     config.CellConfig
-	version string
-	log     *slog.Logger
+	cfg      config.CellConfig
+	version  string
+	log      *slog.Logger
+	failures *failures.Tracker
 
 	members     *cluster.Cluster
 	layersLn    net.Listener // nil: none
@@ -58,7 +60,9 @@ type Cell struct {
 // New returns a cell, which must then be opened with Open and connected to its
 // brain with Connect.
 func New(cfg config.CellConfig, host OpenHost, version string, log *slog.Logger) *Cell {
-	return &Cell{cfg: cfg, openHost: host, version: version, log: log}
+	c := &Cell{cfg: cfg, openHost: host, version: version}
+	c.failures, c.log = failures.Watch(log)
+	return c
 }
 
 func (c *Cell) dir(name string) string { return dir(c.cfg.Common, name) }
@@ -131,7 +135,7 @@ func (c *Cell) Connect(s *auth.Credentials, members *cluster.Cluster) (err error
 	}
 	c.agent = agent.New(agent.Config{
 		ID: c.cfg.ID, Host: c.cfg.Advertise, Dir: c.dir("instances"), Runtime: c.runtime, Network: c.net, Volumes: c.volumes,
-		SecretDir: c.dir("secrets"), SecretKey: key,
+		SecretDir: c.dir("secrets"), SecretKey: key, Problems: c.problems,
 		Brain: c.client, LogEvent: c.events.Event, LastLogSeq: c.lastLogSeq, HostStatus: c.hostStatus, HostResources: c.hostResources,
 		Images: c.runtime, ImageAge: c.cfg.ImageAge, DiskFull: doctor.DiskFull(c.cfg.DataDir, c.cfg.ImageDisk),
 		OnChange: c.routes.InstancesChanged.Notify, PrivateNetwork: c.routes.Network, Log: c.log.With("part", "agent"),

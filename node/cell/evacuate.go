@@ -45,7 +45,7 @@ func (c *Cell) evacuate(ctx context.Context) {
 	start := time.Now()
 	c.log.Info("moving instances to other cells before stopping", "cell", c.cfg.ID, "limit", c.cfg.EvacuateTimeout)
 	if err := atomicfile.WriteFile(evacuatedMarker(c.cfg.Common), nil); err != nil {
-		c.log.Warn("can't record the evacuation; after the restart, run `lattice cell undrain` to let the cell accept instances again",
+		c.log.Warn("can't record the evacuation; after the restart, run `lattice cell undrain CELL` so that it gets instances again",
 			"cell", c.cfg.ID, "err", err)
 	}
 	if err := c.client.Drain(ctx, c.cfg.ID, 0); err != nil {
@@ -81,7 +81,7 @@ func (c *Cell) evacuate(ctx context.Context) {
 // instances again.
 func (c *Cell) undrainOnStart(ctx context.Context) error {
 	mark := evacuatedMarker(c.cfg.Common)
-	for told := false; ; {
+	for {
 		if _, err := os.Stat(mark); errors.Is(err, fs.ErrNotExist) {
 			break
 		}
@@ -89,8 +89,7 @@ func (c *Cell) undrainOnStart(ctx context.Context) error {
 		if err == nil {
 			err = os.Remove(mark)
 		}
-		if err != nil && ctx.Err() == nil && !told {
-			told = true
+		if err != nil && ctx.Err() == nil {
 			c.log.Warn("can't end the evacuation, the cell accepts no instances yet; retrying", "cell", c.cfg.ID, "err", err)
 		}
 		if !backoff.Sleep(ctx, undrainRetry) {

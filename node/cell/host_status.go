@@ -1,6 +1,8 @@
 package cell
 
 import (
+	"time"
+
 	"lattice/app"
 	"lattice/diagnose/doctor"
 	"lattice/node/run"
@@ -20,7 +22,7 @@ func (c *Cell) hostStatus() app.HostStatus {
 		v.Warnings = append(v.Warnings, problem)
 	}
 	if c.routes != nil && c.routes.Ingress != nil {
-		v.Warnings = append(v.Warnings, c.routes.Ingress.Problems()...)
+		v.Warnings = append(v.Warnings, c.routes.Ingress.LeftOut()...)
 	}
 	_, problems := c.devices.get()
 	v.Warnings = append(v.Warnings, problems...)
@@ -36,4 +38,13 @@ func (c *Cell) hostStatus() app.HostStatus {
 		v.CertificateExpiresAt = cert.Leaf.NotAfter
 	}
 	return v
+}
+
+// problems returns the background work that keeps failing on this cell.
+func (c *Cell) problems() []app.Problem {
+	all := c.failures.Problems(time.Now())
+	if c.routes != nil && c.routes.Ingress != nil {
+		all = append(all, c.routes.Ingress.Problems()...)
+	}
+	return all
 }

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"syscall"
 
+	"lattice/app"
 	"lattice/node/config"
 	"lattice/node/run"
 	"lattice/node/systemd"
@@ -30,6 +31,29 @@ func (in *Ingress) openCertificates(dir string, own func(name string) (*tls.Cert
 		}
 	}
 	in.https.certs = certs.New(cfg)
+}
+
+// Problems returns the hosts for which the ACME CA issues no certificate, once for each of their apps.
+func (in *Ingress) Problems() []app.Problem {
+	if in.https.certs == nil {
+		return nil
+	}
+	var all []app.Problem
+	for _, f := range in.https.certs.Failures() {
+		p := app.Problem{
+			What: "can't get a certificate for " + f.Host, Error: f.Error, Since: f.Since,
+			Advice: "make sure that the host resolves to this router, and that the CA can reach port 80 or 443; then visit it again",
+		}
+		apps := in.Router.AppsOf(f.Host)
+		if len(apps) == 0 {
+			all = append(all, p)
+		}
+		for _, name := range apps {
+			p.Apps, p.Project = []string{name}, app.ProjectOf(name)
+			all = append(all, p)
+		}
+	}
+	return all[:min(len(all), app.MaxProblems)]
 }
 
 // acmeConfig returns the configuration for ACME.

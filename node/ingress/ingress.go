@@ -119,8 +119,8 @@ func (in *Ingress) leaveOut(err error) {
 	in.leftOut = append(in.leftOut, strings.Split(err.Error(), "\n")...)
 }
 
-// Problems says which settings are left out because they can't be used, and why.
-func (in *Ingress) Problems() []string {
+// LeftOut says which settings are left out because they can't be used, and why.
+func (in *Ingress) LeftOut() []string {
 	if in.https.certs == nil {
 		return in.leftOut
 	}

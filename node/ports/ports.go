@@ -26,16 +26,15 @@ const nodeInterval = 3 * time.Second
 func Watch(ctx context.Context, in *ingress.Ingress, log *slog.Logger, set func(app.Node)) error {
 	finder := nodeFinder{forApps: func(s sockets.Socket) bool { return in != nil && in.ServesApps(s) }}
 	var last *app.Node
-	for more, failed := true, false; more; more = backoff.Sleep(ctx, nodeInterval) {
+	for more := true; more; more = backoff.Sleep(ctx, nodeInterval) {
 		n, err := finder.find()
 		switch {
-		case err != nil && !failed:
+		case err != nil:
 			log.Error("can't find out which ports to close to containers, retrying", "err", err)
-		case err == nil && (last == nil || !last.Equal(n)):
+		case last == nil || !last.Equal(n):
 			last = &n
 			set(n)
 		}
-		failed = err != nil
 	}
 	return nil
 }

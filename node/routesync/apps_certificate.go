@@ -74,18 +74,14 @@ func (c *appsCertificate) covers(names []string) bool {
 // renewCertificate requests a new certificate from the brain when the current
 // one is old or doesn't cover all domains, until ctx is done.
 func (rs *Sync) renewCertificate(ctx context.Context) error {
-	told := false
 	for {
 		wait := certificateCheckInterval
 		if names := rs.certificateNames(); !rs.certificate.covers(names) {
 			err := rs.requestCertificate(ctx, names)
 			if err != nil && ctx.Err() == nil {
 				wait = backoff.Jitter(certificateRetry)
-				if !told {
-					rs.log.Warn("can't get a certificate for the router, retrying", "err", err)
-				}
+				rs.log.Warn("can't get a certificate for the router, retrying", "err", err)
 			}
-			told = err != nil
 		}
 		if !backoff.Sleep(ctx, wait) {
 			return nil

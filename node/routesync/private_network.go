@@ -168,7 +168,6 @@ func (p *PrivateNetwork) SetNode(n app.Node) {
 func (p *PrivateNetwork) run(ctx context.Context) error {
 	retry := backoff.Backoff{First: 100 * time.Millisecond, Longest: 10 * time.Second}
 	throttle := backoff.Throttle{Interval: minNetworkInterval, Longest: time.Second}
-	failed := ""
 	joined := p.members.Changed()
 	for {
 		select {
@@ -180,15 +179,11 @@ func (p *PrivateNetwork) run(ctx context.Context) error {
 		joined = p.members.Changed()
 		began := time.Now()
 		if err := p.apply(ctx); err != nil && ctx.Err() == nil {
-			if failed != err.Error() {
-				p.log.Error("can't update the private network, retrying", "err", err)
-			}
-			failed = err.Error()
+			p.log.Error("can't update the private network, retrying", "err", err)
 			retry.Sleep(ctx)
 			p.changed.Notify()
 			continue
 		}
-		failed = ""
 		retry.Reset()
 		throttle.Sleep(ctx, began)
 	}

@@ -17,13 +17,11 @@ const (
 // logRefused adds connections that the rules of a project refused to the logs of
 // its instances, until ctx is done.
 func (p *PrivateNetwork) logRefused(ctx context.Context) error {
-	failed := false
 	for backoff.Sleep(ctx, refusedInterval) {
 		all, err := p.net.RefusedConnections()
-		if err != nil && !failed {
+		if err != nil {
 			p.log.Warn("can't log refused connections", "err", err)
 		}
-		failed = err != nil
 		from := p.routes.localByAddress()
 		lines := map[string]int{}
 		for _, c := range all {
@@ -42,14 +40,13 @@ func (p *PrivateNetwork) logRefused(ctx context.Context) error {
 
 // limitConnections keeps projects within their share of the host's connections, until ctx is done.
 func (p *PrivateNetwork) limitConnections(ctx context.Context) error {
-	failed := false
 	for pause := time.Second; backoff.Sleep(ctx, pause); {
 		began := time.Now()
 		reached, limit, err := p.net.LimitConnections()
-		if err != nil && !failed {
+		if err != nil {
 			p.log.Warn("can't limit the connections of projects", "err", err)
 		}
-		failed, pause = err != nil, max(time.Second, 3*time.Since(began)) // counting many takes its time
+		pause = max(time.Second, 3*time.Since(began)) // counting many takes its time
 		for _, project := range reached {
 			text := fmt.Sprintf("new connections are refused, because project %s has %d open ones on this cell: "+
 				"close some, or raise net.netfilter.nf_conntrack_max there", project, limit)

@@ -400,7 +400,6 @@ func (rs *Sync) loadTable(log *slog.Logger) error {
 
 // persistTable writes the table to disk whenever it has changed.
 func (rs *Sync) persistTable(ctx context.Context) error {
-	failed := ""
 	for {
 		select {
 		case <-ctx.Done():
@@ -408,11 +407,8 @@ func (rs *Sync) persistTable(ctx context.Context) error {
 		case <-rs.tableChanged:
 		}
 		began := time.Now()
-		err := rs.saveTable()
-		if why := fmt.Sprint(err); err != nil && why != failed {
+		if err := rs.saveTable(); err != nil {
 			rs.log.Error("can't save the routes: after a restart without the brain, older ones would be used", "err", err)
-		}
-		if failed = fmt.Sprint(err); err != nil {
 			rs.tableChanged.Notify()
 		}
 		_ = backoff.Sleep(ctx, max(saveInterval, 4*time.Since(began)))

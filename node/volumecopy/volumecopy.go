@@ -54,7 +54,10 @@ func (vc Copier) BackUpVolume(ctx context.Context, id string, stop bool, progres
 		b, err = vc.backups.Save(ctx, b, r)
 		return err
 	})
-	return b, err
+	if err != nil {
+		return b, err
+	}
+	return b, vc.RecordVolumeBackup(id, nil)
 }
 
 // size returns the approximate size of a volume, 0 if it is unknown.
@@ -274,7 +277,7 @@ func (vc Copier) MakePlannedBackups(ctx context.Context, log *slog.Logger, emit 
 
 func (vc Copier) makePlannedBackup(ctx context.Context, v app.StoredVolume, log *slog.Logger, emit func(app.Event)) {
 	if err := vc.backUpAndPrune(ctx, v); err != nil && ctx.Err() == nil {
-		log.Error("can't back up a volume", "volume", v.VolumeKey, "err", err)
+		log.Error("a planned backup failed", "volume", v.VolumeKey, "err", errors.Join(err, vc.RecordVolumeBackup(v.ID, err)))
 		emit(app.Event{
 			Kind: app.EventVolumeBackupFailed, App: v.App, Index: v.Index, Cell: v.Cell, Message: fmt.Sprintf("volume %s: %v", v.VolumeKey, err),
 		})

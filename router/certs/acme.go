@@ -35,13 +35,27 @@ type acmeIssuer struct {
 	obtaining sync.WaitGroup
 
 	mu       sync.Mutex // guards the fields below
-	pending  map[string]chan struct{}
-	failedAt map[string]time.Time
+	pending  map[string]request
+	failures map[string]Failure // by host
+}
+
+// A request is a certificate that is being obtained.
+type request struct {
+	released <-chan struct{} // closed when visitors should stop waiting for it
+	release  func()
+}
+
+// A Failure says why the ACME CA hasn't issued or renewed the certificate for a host.
+type Failure struct {
+	Host  string
+	Error string    // of the last attempt
+	Since time.Time // the first failure in a row
+	last  time.Time
 }
 
 func newACMEIssuer(cfg ACME, log *slog.Logger) *acmeIssuer {
 	moveDamaged(cfg.Dir, log)
-	i := &acmeIssuer{hasRoute: cfg.HasRoute, log: log, pending: map[string]chan struct{}{}, failedAt: map[string]time.Time{}}
+	i := &acmeIssuer{hasRoute: cfg.HasRoute, log: log, pending: map[string]request{}, failures: map[string]Failure{}}
 	quiet := zap.NewNop() // logEvent logs what matters
 	i.cache = certmagic.NewCache(certmagic.CacheOptions{
 		GetConfigForCert: func(certmagic.Certificate) (*certmagic.Config, error) { return i.config, nil },
@@ -75,13 +89,41 @@ func (i *acmeIssuer) allowIssue(_ context.Context, name string) error {
 }
 
 func (i *acmeIssuer) logEvent(_ context.Context, event string, data map[string]any) error {
+	host, _ := data["identifier"].(string)
 	switch event {
 	case "cert_obtained":
-		i.log.Info("obtained certificate from ACME CA", "host", data["identifier"], "renewal", data["renewal"])
+		i.log.Info("obtained certificate from ACME CA", "host", host, "renewal", data["renewal"])
+		i.record(host, nil)
 	case "cert_failed":
-		i.log.Warn("obtaining a certificate from the ACME CA failed", "host", data["identifier"], "err", data["error"])
+		i.log.Warn("obtaining a certificate from the ACME CA failed", "host", host, "err", data["error"])
+		i.record(host, fmt.Errorf("%v", data["error"]))
 	}
 	return nil
+}
+
+// record keeps the result of an attempt to get a certificate.
+func (i *acmeIssuer) record(host string, err error) {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	if err == nil {
+		delete(i.failures, host)
+		return
+	}
+	if len(i.failures) >= maxKeyPairs {
+		clear(i.failures)
+	}
+	f, now := i.failures[host], time.Now()
+	if f.Host == "" {
+		f = Failure{Host: host, Since: now.UTC()}
+	}
+	f.last = now
+	if stopWaiting := i.pending[host].release; stopWaiting != nil { // certmagic goes on retrying for minutes
+		stopWaiting()
+	}
+	if f.Error == "" || !errors.Is(err, context.DeadlineExceeded) { // that only says that certmagic has stopped retrying
+		f.Error = err.Error()
+	}
+	i.failures[host] = f
 }
 
 // canIssue reports whether a certificate for name may be requested.
@@ -124,33 +166,26 @@ func (i *acmeIssuer) certificate(hello *tls.ClientHelloInfo, name string) (*tls.
 func (i *acmeIssuer) obtain(hello *tls.ClientHelloInfo, name string) (<-chan struct{}, error) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	if done := i.pending[name]; done != nil {
-		return done, nil
-	}
-	switch at, failed := i.failedAt[name]; {
-	case failed && time.Since(at) < failureBackoff:
+	switch f, failed := i.failures[name]; {
+	case failed && time.Since(f.last) < failureBackoff:
 		return nil, fmt.Errorf("requesting a certificate for %s failed %s ago, waiting before the next attempt",
-			name, time.Since(at).Round(time.Second))
+			name, time.Since(f.last).Round(time.Second))
+	case i.pending[name].released != nil:
+		return i.pending[name].released, nil
 	case len(i.pending) >= maxPending:
 		return nil, errors.New("too many certificates are being requested")
 	case i.ctx.Err() != nil:
 		return nil, i.ctx.Err()
 	}
-	done := make(chan struct{})
-	i.pending[name] = done
+	waiting, release := context.WithCancel(context.Background())
+	i.pending[name] = request{waiting.Done(), release}
 	i.obtaining.Go(func() {
 		_, err := i.config.GetCertificateWithContext(i.ctx, hello)
+		i.record(name, err)
 		i.mu.Lock()
 		defer i.mu.Unlock()
 		delete(i.pending, name)
-		delete(i.failedAt, name)
-		if err != nil {
-			if len(i.failedAt) >= maxKeyPairs {
-				clear(i.failedAt)
-			}
-			i.failedAt[name] = time.Now()
-		}
-		close(done)
+		release()
 	})
-	return done, nil
+	return waiting.Done(), nil
 }

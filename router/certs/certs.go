@@ -13,7 +13,9 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net/http"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -83,6 +85,18 @@ func (c *Certs) Problems() []string {
 		}
 	}
 	return texts
+}
+
+// Failures returns the hosts that need a certificate from the ACME CA and didn't get one at the last attempt, sorted.
+func (c *Certs) Failures() []Failure {
+	if c.acme == nil {
+		return nil
+	}
+	c.acme.mu.Lock()
+	all := slices.Collect(maps.Values(c.acme.failures))
+	c.acme.mu.Unlock()
+	slices.SortFunc(all, func(a, b Failure) int { return strings.Compare(a.Host, b.Host) })
+	return slices.DeleteFunc(all, func(f Failure) bool { return !c.acme.canIssue(f.Host) || c.files.Load().match(f.Host) != nil })
 }
 
 // Run reloads changed files and renews certificates until ctx is done.

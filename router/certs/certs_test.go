@@ -284,3 +284,23 @@ func TestACME(t *testing.T) {
 		})
 	}
 }
+
+func TestACMEFailureIsReported(t *testing.T) {
+	plain, secure, nobody := listener(t), listener(t), listener(t)
+	nobody.Close()
+	closed := nobody.Addr().(*net.TCPAddr).Port
+	url, trust, _ := pebble(t, closed, closed)
+	c := startRouter(t, t.TempDir(), plain, secure, url, trust)
+	if conn, err := tls.Dial("tcp", secure.Addr().String(), &tls.Config{ServerName: "shop.example.com"}); err == nil {
+		conn.Close()
+		t.Fatal("the handshake succeeded without a certificate")
+	}
+	for deadline := time.Now().Add(2 * time.Minute); len(c.Failures()) == 0; time.Sleep(50 * time.Millisecond) {
+		if time.Now().After(deadline) {
+			t.Fatal("the CA can't reach the router, but no failure is reported")
+		}
+	}
+	if got := c.Failures(); len(got) != 1 || got[0].Host != "shop.example.com" || !strings.Contains(got[0].Error, "acme:error") {
+		t.Errorf("got %+v, want the CA's error for shop.example.com", got)
+	}
+}

@@ -15,6 +15,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"lattice/api"
 	"lattice/api/server"
@@ -115,7 +116,17 @@ func newVictim(t *testing.T) *victim {
 	web = must(v.owner.CreateApp(ctx, web))(t)
 	spec.Command = []string{"exit", "0"}
 	must(v.owner.CreateTask(ctx, app.Task{Name: "job.zebra", App: app.App{Spec: spec}}))(t)
-	must(v.owner.CreateSchedule(ctx, app.Schedule{Name: "yearly.zebra", Cron: "0 0 29 2 *", Task: app.Task{App: app.App{Spec: spec}}}))(t)
+	spec.Command = []string{"exit", "1"}
+	c.Wait("a yearly schedule is about to run", func() bool {
+		soon := time.Now().UTC().Add(2 * time.Second).Format("5 4 15 2 1 *")
+		yearly := must(v.owner.CreateSchedule(ctx, app.Schedule{Name: "yearly.zebra", Cron: soon, Task: app.Task{App: app.App{Spec: spec}}}))(t)
+		missed := time.Until(yearly.NextAt) > time.Hour
+		if missed {
+			must(0, v.owner.RemoveSchedule(ctx, yearly.Name))(t)
+		}
+		return !missed
+	})
+	c.Wait("its failure is a problem", func() bool { return len(must(c.Problems(ctx))(t)) > 0 })
 	build := must(v.owner.CreateBuild(ctx, app.BuildRequest{
 		Build: app.Build{Image: "cluster/zebra/built", Builder: image}, Project: "zebra",
 	}))(t)

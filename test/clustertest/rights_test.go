@@ -36,6 +36,7 @@ admin editor viewer shop-editor shop-viewer:
 	GET /routes
 	GET /events
 	GET /doctor
+	GET /problems
 	GET /tasks
 	GET /tasks/:name
 	GET /builds

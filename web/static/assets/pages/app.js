@@ -3,6 +3,7 @@ import { app, call, get } from '../api.js';
 import { store, useStore, instancesOf, stateOf } from '../store.js';
 import { AppState, Empty, Head, toast, useTick } from '../ui.js';
 import { Chart } from '../chart.js';
+import { Problems } from '../problems.js';
 import { Log } from '../log.js';
 import { EventList } from './events.js';
 import { Revisions } from './revisions.js';
@@ -48,6 +49,7 @@ export function App({ name, tab = '' }) {
       ${mayChange() && html`<${Actions} spec=${spec} />`}
     <//>
     <${Rollout} spec=${spec} />
+    <${Problems} app=${name} />
     <nav class="tabs" aria-label="Sections">
       ${tabs.map(
         ([t, word]) =>

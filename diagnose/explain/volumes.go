@@ -1,0 +1,60 @@
+package explain
+
+import (
+	"slices"
+
+	"lattice/app"
+)
+
+// volumes returns the named volumes of the instance that exist.
+func (ac appContext) volumes() []app.VolumeStatus {
+	var all []app.VolumeStatus
+	for _, mount := range ac.status.App.NamedVolumes() {
+		key := mount.Key(ac.status.App.Name, ac.instance.Index)
+		if i := slices.IndexFunc(ac.Volumes, func(v app.VolumeStatus) bool { return v.Is(key) && v.State != app.VolumeSpare }); i >= 0 {
+			all = append(all, ac.Volumes[i])
+		}
+	}
+	return all
+}
+
+// suggestVolumes suggests what to do for an instance that can't run where its volumes are.
+func (ac appContext) suggestVolumes() []Suggestion {
+	var next []Suggestion
+	add := func(s Suggestion) {
+		if !slices.Contains(next, s) {
+			next = append(next, s)
+		}
+	}
+	volumes := ac.volumes()
+	to, hasTarget := ac.cellForVolumes(volumes)
+	for _, v := range volumes {
+		c, _ := ac.cell(v.Cell)
+		if c.State != app.CellAlive { // only the cell itself can send the volume elsewhere
+			add(Suggestion{ac.command("explain %s", v.Cell), "explains what happened to the cell, and how to bring it back"})
+			add(Suggestion{ac.command("volumes backups"), "lists the backups that you can restore on another cell, if this one is lost for good"})
+			continue
+		}
+		if c.Draining {
+			add(Suggestion{ac.command("cell undrain %s", c.ID), "allows instances on this cell again"})
+		}
+		if hasTarget && v.Cell != to {
+			add(Suggestion{ac.command("volumes move %s --to %s", v.VolumeKey, to), "moves the volume to a cell that has room"})
+		}
+	}
+	return append(next, Suggestion{ac.command("volumes"), "shows where the volumes are"})
+}
+
+// cellForVolumes returns the cell with the most free memory, if the instance fits there. If the volumes are on
+// different cells, it is one of those, so that fewer have to move.
+func (ac appContext) cellForVolumes(volumes []app.VolumeStatus) (id string, ok bool) {
+	scattered := slices.ContainsFunc(volumes, func(v app.VolumeStatus) bool { return v.Cell != volumes[0].Cell })
+	most := ac.status.App.MemoryMB - 1
+	for _, c := range ac.Cells {
+		hasVolume := slices.ContainsFunc(volumes, func(v app.VolumeStatus) bool { return v.Cell == c.ID })
+		if free := c.Capacity.MemoryMB - c.Used.MemoryMB; c.State == app.CellAlive && !c.Draining && hasVolume == scattered && free > most {
+			id, most = c.ID, free
+		}
+	}
+	return id, id != ""
+}
