@@ -302,7 +302,14 @@ func (p *powerTest) powerOff() {
 		}
 	}
 	image := filepath.Join(filepath.Dir(p.disk.dir), "image")
-	eventually(p.t, long, "the kernel forgets the file system", func() string { return p.run("losetup", "--associated", image) })
+	// A mount namespace of another program may have a copy of the mount. Then we would get the same dead file system again.
+	for deadline := time.Now().Add(2 * time.Second); p.run("losetup", "--associated", image) != ""; time.Sleep(20 * time.Millisecond) {
+		if time.Now().After(deadline) {
+			p.run("cp", "--sparse=always", image, image+".new")
+			p.run("mv", image+".new", image)
+			break
+		}
+	}
 	p.run("mount", "-o", "loop", image, p.disk.dir)
 }
 
