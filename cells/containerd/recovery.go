@@ -7,7 +7,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 	"time"
 
@@ -59,25 +58,26 @@ func (r *Runtime) resetIfDamaged(ctx context.Context) error {
 	return nil
 }
 
-// findDamage returns why containerd's databases can't be used, or nil. It leaves other errors to containerd.
+// findDamage returns why containerd's databases can't be used, or nil. It leaves other errors to containerd. A damaged
+// database of a snapshotter without snapshots has nothing to lose, and is deleted.
 func (r *Runtime) findDamage() error {
-	files := []string{filepath.Join(r.cfg.Root, metadataFile)}
-	var needed []string // by the snapshots that exist
+	main := filepath.Join(r.cfg.Root, metadataFile)
+	if err := boltcheck.File(main, lockWait); errors.Is(err, boltcheck.ErrDamaged) {
+		return err
+	} else if err != nil {
+		return nil
+	}
 	for _, name := range []string{overlayfs, native} {
 		dir := filepath.Join(r.cfg.Root, "io.containerd.snapshotter.v1."+name)
-		files = append(files, filepath.Join(dir, "metadata.db"))
-		if found, _ := filepath.Glob(filepath.Join(dir, "snapshots", "[0-9]*")); len(found) > 0 {
-			needed = append(needed, files[0], files[len(files)-1])
-		}
-	}
-	for _, file := range files {
-		if _, err := os.Stat(file); errors.Is(err, os.ErrNotExist) && slices.Contains(needed, file) {
-			return fmt.Errorf("%s is missing", file)
-		}
-		if err := boltcheck.File(file, lockWait); errors.Is(err, boltcheck.ErrDamaged) {
+		own := filepath.Join(dir, "metadata.db")
+		stored, _ := os.ReadDir(filepath.Join(dir, "snapshots"))
+		if err := boltcheck.File(own, lockWait); errors.Is(err, boltcheck.ErrDamaged) && (len(stored) > 0 || os.Remove(own) != nil) {
 			return err
-		} else if err != nil {
-			return nil
+		}
+		for _, file := range []string{main, own} {
+			if _, err := os.Stat(file); errors.Is(err, os.ErrNotExist) && len(stored) > 0 {
+				return fmt.Errorf("%s is missing", file)
+			}
 		}
 	}
 	return nil

@@ -142,3 +142,16 @@ func TestWrongDownloadIsNotResumed(t *testing.T) {
 		}
 	}
 }
+
+// A full disk can leave the database of the snapshotter that isn't used empty.
+func TestUnusedDatabaseCostsNoImages(t *testing.T) {
+	host, stop := registry(t)
+	push(t, host+"/web:1", must(testImage()))
+	cfg := config(t)
+	runOnce(t, cfg, host+"/web:1")
+	stop()
+	if err := os.WriteFile(filepath.Join(cfg.Root, "io.containerd.snapshotter.v1.native", "metadata.db"), nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	runOnce(t, cfg, host+"/web:1")
+}
