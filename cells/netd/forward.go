@@ -39,7 +39,7 @@ func (f *forwarder) forward(t *table, from netip.Addr, q *dns.Msg) *dns.Msg {
 		return nil
 	}
 	defer f.quota.release(who)
-	if !f.quota.mayForward(who.project, time.Now()) {
+	if !f.quota.mayForward(who, time.Now()) {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), forwardTimeout)

@@ -2,14 +2,18 @@ package main
 
 import (
 	"fmt"
+	"net"
 	"net/netip"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/miekg/dns"
+	"golang.org/x/sys/unix"
 
 	"lattice/app"
+	"lattice/cells/netd/control"
 )
 
 // The name server has the rights of the host, and must not lend them to a container.
@@ -95,7 +99,7 @@ func TestNoOutsideNamesWithoutEgress(t *testing.T) {
 func TestForwardsAreLimitedForEachProject(t *testing.T) {
 	var q quota
 	count := func(project string, now time.Time) (n int) {
-		for n < 10*forwardsBurst && q.mayForward(project, now) {
+		for n < 10*forwardsBurst && q.mayForward(owner{project: project}, now) {
 			n++
 		}
 		return n
@@ -105,4 +109,68 @@ func TestForwardsAreLimitedForEachProject(t *testing.T) {
 	if want := [3]int{forwardsBurst, forwardsBurst, forwardsPerSecond}; got != want {
 		t.Errorf("got %v questions, want %v", got, want)
 	}
+}
+
+// The resolver answers nothing before it has all questions of the burst, so they are all open at once.
+func TestBurstsAreAnsweredAndDropsCounted(t *testing.T) {
+	const burst = 2 * 200
+	cell, c := newMachine(t, ""), twoProjects()
+	c.ResolvConf = filepath.Join(t.TempDir(), "none") // so it is localhost
+	process, box := cell.start(c), cell.addContainer("10.210.1.2")
+	var resolver, client net.PacketConn
+	var err error
+	cell.do(func() { resolver, err = net.ListenPacket("udp", "127.0.0.1:53") })
+	check(t, err)
+	box.do(func() { client, err = net.ListenPacket("udp4", ":0") })
+	check(t, err)
+	for _, conn := range []net.PacketConn{resolver, client} {
+		defer conn.Close()
+		check(t, conn.SetDeadline(time.Now().Add(time.Minute)))
+		check(t, onDescriptor(conn.(*net.UDPConn), func(fd int) error {
+			return unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, receiveBuffer)
+		}))
+	}
+	send := func(conn net.PacketConn, m *dns.Msg, to net.Addr) {
+		packet, err := m.Pack()
+		check(t, err)
+		_, err = conn.WriteTo(packet, to)
+		check(t, err)
+	}
+	receive := func(conn net.PacketConn) (*dns.Msg, net.Addr) {
+		packet, m := make([]byte, udpSize), new(dns.Msg)
+		n, from, err := conn.ReadFrom(packet)
+		check(t, err)
+		check(t, m.Unpack(packet[:n]))
+		return m, from
+	}
+	ask := func(count int, name func(int) string) {
+		for i := range count {
+			send(client, new(dns.Msg).SetQuestion(name(i), dns.TypeA), &net.UDPAddr{IP: control.NameServer.AsSlice(), Port: 53})
+		}
+	}
+	outside := func(i int) string { return fmt.Sprintf("%d.example.com.", i) }
+
+	ask(burst, outside)
+	ask(burst, func(int) string { return "db." })
+	answers := map[string]func(){}
+	for len(answers) < burst {
+		q, from := receive(resolver)
+		answers[q.Question[0].Name] = func() { send(resolver, new(dns.Msg).SetReply(q), from) }
+	}
+	for _, answer := range answers {
+		answer()
+	}
+	for range 2 * burst {
+		receive(client)
+	}
+	dropped := func() uint64 {
+		status, err := process.Status(t.Context())
+		check(t, err)
+		return status.Dropped[netip.MustParseAddr("10.210.1.2")]
+	}
+	if n := dropped(); n > 0 {
+		t.Errorf("%d questions were dropped", n)
+	}
+	ask(2*maxPerContainer, outside)
+	eventually(t, "drops are counted", func() bool { return dropped() > 0 })
 }

@@ -140,7 +140,7 @@ func (d *daemon) handle(r control.Request) control.Status {
 		d.apply(r.Config)
 		saved = d.save()
 	}
-	s := control.Status{Names: d.names.listen.IsValid(), Tunnel: d.tunnel.status()}
+	s := control.Status{Names: d.names.listen.IsValid(), Tunnel: d.tunnel.status(), Dropped: d.names.forwarder.quota.drops(d.config)}
 	if err := errors.Join(d.failed, saved); err != nil {
 		s.Error = err.Error()
 	}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"maps"
 	"net"
 	"net/netip"
 	"sync"
@@ -9,13 +10,15 @@ import (
 	"golang.org/x/time/rate"
 
 	"lattice/app"
+	"lattice/cells/netd/control"
 )
 
-// How many questions and connections may be open.
+// How many questions and connections may be open. One container can look up 200 names at once, each with
+// a question for A and one for AAAA.
 const (
-	maxPerContainer = 100
-	maxPerProject   = 250
-	maxInTotal      = 1000 // beyond it, only projects with fewer than minPerProject get more
+	maxPerContainer = 450
+	maxPerProject   = 600
+	maxInTotal      = 2400 // beyond it, only projects with fewer than minPerProject get more
 	minPerProject   = 16
 )
 
@@ -34,6 +37,7 @@ type quota struct {
 	projects   map[string]int
 	total      int
 	forwards   map[string]*rate.Limiter // by project
+	dropped    map[netip.Addr]uint64    // see control.Status
 }
 
 // An owner is whom a question or connection counts for.
@@ -51,6 +55,7 @@ func (q *quota) take(o owner) bool {
 	defer q.mu.Unlock()
 	inProject := q.projects[o.project]
 	if q.containers[o.container] >= maxPerContainer || inProject >= maxPerProject || q.total >= maxInTotal && inProject >= minPerProject {
+		q.countDrop(o)
 		return false
 	}
 	if q.containers == nil {
@@ -75,16 +80,36 @@ func (q *quota) release(o owner) {
 }
 
 // mayForward counts a question that would be forwarded, and reports whether it is within the project's rate.
-func (q *quota) mayForward(project string, now time.Time) bool {
+func (q *quota) mayForward(o owner, now time.Time) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.forwards == nil {
 		q.forwards = map[string]*rate.Limiter{}
 	}
-	if q.forwards[project] == nil {
-		q.forwards[project] = rate.NewLimiter(forwardsPerSecond, forwardsBurst)
+	if q.forwards[o.project] == nil {
+		q.forwards[o.project] = rate.NewLimiter(forwardsPerSecond, forwardsBurst)
 	}
-	return q.forwards[project].AllowN(now, 1)
+	if !q.forwards[o.project].AllowN(now, 1) {
+		q.countDrop(o)
+		return false
+	}
+	return true
+}
+
+// countDrop counts a question or connection that is beyond the quota. The caller holds q.mu.
+func (q *quota) countDrop(o owner) {
+	if q.dropped == nil {
+		q.dropped = map[netip.Addr]uint64{}
+	}
+	q.dropped[o.container]++
+}
+
+// drops returns the counts of dropped questions, and forgets those of containers that c doesn't have.
+func (q *quota) drops(c *control.Config) map[netip.Addr]uint64 {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	maps.DeleteFunc(q.dropped, func(ip netip.Addr, _ uint64) bool { return c == nil || c.Containers[ip] == "" })
+	return maps.Clone(q.dropped)
 }
 
 // A limitedListener closes connections beyond the quota at once.

@@ -46,6 +46,9 @@ type Status struct {
 	Error  string  // why the last Config isn't in effect in full; the program keeps trying
 	Names  bool    // whether the name server answers
 	Tunnel *Tunnel // nil: there are no peers
+
+	// Dropped counts the questions of each container that were beyond its limits, since the program started.
+	Dropped map[netip.Addr]uint64
 }
 
 // A Tunnel is the state of the connections to other cells.
