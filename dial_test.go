@@ -25,6 +25,7 @@ func mayDial() map[string]string {
 		"diagnose/selftest": "runs on the user's machine",
 
 		"router":                          "to instances, at the addresses that cells report",
+		"cluster/presence.go":             "to the gossip port of a member",
 		"cells/agent/probe.go":            "to the instance that is checked",
 		"cells/agent/routed_request.go":   "to the instance that is checked, without following redirects",
 		"cells/network/proxy.go":          "to the instance that has the host port",

@@ -4225,6 +4225,10 @@ components:
           description: hostname or IP address, without port.
           type: string
         state: {$ref: '#/components/schemas/CellState'}
+        slow_until:
+          description: '`slow_until` is set while a suspect cell is only slow: its machine still accepts connections for it. It is considered dead at that time, unless it responds before.'
+          type: string
+          format: date-time
         draining:
           description: gets no new instances, and its instances are moved to other cells.
           type: boolean
@@ -5674,10 +5678,10 @@ components:
           description: server-sent events.
           type: integer
         connections:
-          description: of TCP routes.
+          description: of TCP routes, and from other apps.
           type: integer
         unconfirmed:
-          description: '`unconfirmed` is the number of routers that may still send new requests.'
+          description: '`unconfirmed` is the number of routers and cells that may still send new requests.'
           type: integer
     PendingSession:
       description: A PendingSession is a session that is waiting for its cell to connect.
@@ -6507,7 +6511,7 @@ components:
           type: integer
           format: int64
         draining:
-          description: '`draining` has the open requests of instances that get no new ones, by container GUID.'
+          description: '`draining` has the open requests of instances that get no new ones, by container GUID: those through the cell''s router, and those that other apps have sent to instances on the cell.'
           type: object
           additionalProperties: {$ref: '#/components/schemas/OpenRequests'}
         counts:

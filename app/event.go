@@ -83,6 +83,8 @@ const (
 
 	EventCellJoined    = "cell.joined" // first joined, or returned after it was gone
 	EventCellSuspect   = "cell.suspect"
+	EventCellSlow      = "cell.slow"     // suspect, but its machine accepts connections for it
+	EventCellFlapping  = "cell.flapping" // it keeps going missing, and gets more time from now on
 	EventCellDead      = "cell.dead"
 	EventCellBack      = "cell.back" // no longer suspect
 	EventCellDraining  = "cell.draining"

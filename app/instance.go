@@ -167,6 +167,9 @@ type Cell struct {
 	Labels  map[string]string `json:"labels,omitempty"` // for placement rules
 	Address string            `json:"address"`          // hostname or IP address, without port
 	State   CellState         `json:"state"`
+	// SlowUntil is set while a suspect cell is only slow: its machine still accepts connections for it.
+	// It is considered dead at that time, unless it responds before.
+	SlowUntil time.Time `json:"slow_until,omitzero"`
 	// gets no new instances, and its instances are moved to other cells
 	Draining         bool          `json:"draining,omitempty"`
 	AllowsPrivileged bool          `json:"allows_privileged,omitempty"` // runs apps with App.Privileged
@@ -181,6 +184,9 @@ type Cell struct {
 	// private network, although no firewall of theirs is known to block it.
 	Unreachable []string `json:"unreachable,omitempty"`
 }
+
+// Slow reports whether the cell doesn't respond although Lattice is still running there.
+func (c Cell) Slow() bool { return c.State == CellSuspect && !c.SlowUntil.IsZero() }
 
 // InstanceCount is the number of running and starting instances on a cell.
 type InstanceCount struct{ Running, Claimed int }

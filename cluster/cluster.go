@@ -7,7 +7,7 @@
 // them. A node that lost contact, or restarted at another address, rejoins by
 // itself. All types are safe for concurrent use.
 //
-// Begin with New, Join and Members.
+// Begin with New, Join and Members. The brain tells slow cells from dead ones with a Presence.
 package cluster
 
 import (

@@ -92,7 +92,7 @@ func (w *logWriter) Write(p []byte) (int, error) {
 	level, text := slog.LevelDebug, strings.TrimSpace(string(p))
 	if head, rest, ok := strings.Cut(text, "] "); ok && strings.HasPrefix(head, "[") {
 		text = strings.TrimPrefix(rest, "memberlist: ")
-		if head == "[WARN" || head == "[ERR" {
+		if (head == "[WARN" || head == "[ERR") && !strings.Contains(text, `unacceptable label ""`) { // that is a Presence knocking
 			level = slog.LevelWarn
 		}
 	}

@@ -17,6 +17,8 @@ type Member struct {
 	State   app.CellState
 	Since   time.Time // when State last changed, by this node's clock
 	Left    bool      // for CellDead: whether the node left, rather than died
+
+	slowUntil time.Time // see app.Cell.SlowUntil
 }
 
 // Members returns the present nodes including this one, sorted by name. They
@@ -51,6 +53,7 @@ func Cells(members []Member) []app.Cell {
 		cells = append(cells, app.Cell{
 			ID: id, Zone: m.Meta.Zone, Labels: m.Meta.Labels, Address: m.Host,
 			State: m.State, Version: m.Meta.Version, Capacity: m.Meta.Capacity, AllowsPrivileged: m.Meta.AllowsPrivileged, RunsRouter: m.Meta.Router,
+			SlowUntil: m.slowUntil,
 		})
 	}
 	slices.SortFunc(cells, func(a, b app.Cell) int { return cmp.Compare(a.ID, b.ID) })
@@ -59,33 +62,4 @@ func Cells(members []Member) []app.Cell {
 
 func liveliness(m Member) int {
 	return slices.Index([]app.CellState{app.CellDead, app.CellSuspect, app.CellAlive}, m.State)
-}
-
-// refuteGrace is how long a node that is declared dead has to refute that. A
-// node that was itself disconnected declares the others dead when it returns.
-// They refute it within milliseconds, and their instances must not be moved
-// because of it.
-const refuteGrace = 500 * time.Millisecond
-
-// CellsWithGrace is Cells, but cells that are gone count as suspect for a while: for restartGrace if they left, because their
-// containers keep running and they may be restarting, and otherwise until they have had time to refute their death.
-// next is the time until the first of these periods ends, or 0 if there is none.
-func CellsWithGrace(members, gone []Member, restartGrace time.Duration, now time.Time) (cells []app.Cell, next time.Duration) {
-	cells = Cells(members)
-	for _, m := range gone {
-		left := refuteGrace - now.Sub(m.Since)
-		if m.Left {
-			left = restartGrace - now.Sub(m.Since)
-		}
-		if left <= 0 {
-			continue
-		}
-		next = min(cmp.Or(next, left), left)
-		for _, c := range Cells([]Member{m}) {
-			if c.State = app.CellSuspect; !slices.ContainsFunc(cells, func(known app.Cell) bool { return known.ID == c.ID }) {
-				cells = append(cells, c)
-			}
-		}
-	}
-	return cells, next
 }

@@ -153,6 +153,14 @@ func (t *memberTable) departed() []Member {
 	return slices.SortedFunc(maps.Values(t.gone), func(a, b Member) int { return bySince(b, a) })
 }
 
+// all returns the present and the gone members, in any order. Unlike members and departed together, it
+// can't miss one that returns meanwhile.
+func (r *memberTable) all() []Member {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return slices.AppendSeq(slices.Collect(maps.Values(r.present)), maps.Values(r.gone))
+}
+
 // peers returns the addresses to try after losing all other nodes, the most
 // useful first.
 func (t *memberTable) peers() []string {

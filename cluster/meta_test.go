@@ -85,20 +85,3 @@ func FuzzDecodeMeta(f *testing.F) {
 		}
 	})
 }
-
-func TestCellsWithGrace(t *testing.T) {
-	now := time.Now()
-	gone := func(cell string, left bool, ago time.Duration) cluster.Member {
-		return cluster.Member{Meta: cluster.Meta{Cell: cell}, Left: left, Since: now.Add(-ago)}
-	}
-	cells, next := cluster.CellsWithGrace(nil, []cluster.Member{
-		gone("restarts", true, 20*time.Second), gone("restarts", true, 25*time.Second), gone("left", true, time.Minute),
-		gone("may-refute", false, 100*time.Millisecond), gone("dead", false, time.Second),
-	}, 30*time.Second, now)
-	if len(cells) != 2 || cells[0].ID != "restarts" || cells[1].ID != "may-refute" || cells[0].State != app.CellSuspect {
-		t.Errorf("got %+v", cells)
-	}
-	if next != 400*time.Millisecond {
-		t.Errorf("the next period ends in %v, want 400ms", next)
-	}
-}

@@ -33,6 +33,7 @@ func (s *Scheduler) Report(r app.CellReport) error {
 	switch {
 	case whole:
 		matters = s.applyReport(before, r)
+		s.dropUnsupervised(func(in app.Instance) bool { return in.Cell == r.Cell })
 	case r.Checksum != before.Checksum || len(r.Usage) != len(before.Instances):
 		return fmt.Errorf("the instances of cell %q were %w: send the whole report", r.Cell, app.ErrConflict)
 	default:

@@ -248,7 +248,7 @@ func (s *Scheduler) emitCellEvents(before map[string]app.Cell) {
 	for _, id := range slices.Sorted(maps.Keys(s.knownCells)) {
 		c := s.knownCells[id]
 		was, known := before[id]
-		if known && was.State == c.State {
+		if known && was.State == c.State && (was.Slow() || !c.Slow()) {
 			continue
 		}
 		if e, ok := cellEvent(c, was.State); ok {
@@ -268,6 +268,9 @@ func cellEvent(c app.Cell, was app.CellState) (app.Event, bool) {
 			c.Address, c.Capacity.MemoryMB, c.Capacity.DiskMB, c.Capacity.Containers)
 	case c.State == app.CellAlive:
 		e.Kind, e.Message = app.EventCellBack, "it answers again"
+	case c.Slow():
+		e.Kind, e.Message = app.EventCellSlow, fmt.Sprintf("it does not answer, but Lattice is still running there: "+
+			"it keeps its instances and routes for up to %v", time.Until(c.SlowUntil).Round(5*time.Second))
 	case c.State == app.CellSuspect:
 		e.Kind, e.Message = app.EventCellSuspect, "it does not answer: it keeps its routes and gets no new instances"
 	case c.State == app.CellDead && was != "":

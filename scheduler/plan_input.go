@@ -66,7 +66,7 @@ func (s *Scheduler) observedInstances(name string, now time.Time) (placed []plac
 		x := placement.Instance{
 			Placement: p, Health: s.health(in, known), Starting: s.isStarting(p, in, known, now),
 			Crashes: in.Crashes, CrashReason: in.Reason, NeverReady: in.Cause == app.CauseReadyTimeout,
-			Busy: known && in.State == app.Running && s.knownCells[in.Cell].State != app.CellSuspect && (!draining || d.busy(now)),
+			Busy: known && in.State == app.Running && (!draining || d.busy(now)),
 		}
 		unsteady = unsteady || x.Starting || draining
 		placed = append(placed, x)
@@ -143,12 +143,13 @@ func (s *Scheduler) isStarting(p app.Placement, in app.Instance, known bool, now
 func (s *Scheduler) updateCells(cells []app.Cell) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.dropUnsupervised(s.isSuperseded)
 	if s.cellsUnchanged(cells) {
 		return
 	}
 	before := maps.Clone(s.knownCells)
 	for id, c := range s.knownCells {
-		c.State = app.CellDead
+		c.State, c.SlowUntil = app.CellDead, time.Time{}
 		s.knownCells[id] = c
 	}
 	for _, c := range cells {
@@ -158,8 +159,14 @@ func (s *Scheduler) updateCells(cells []app.Cell) {
 	for cell := range s.cellsInUse() {
 		needed[cell] = true
 	}
+	for _, all := range s.unsupervised {
+		for _, in := range all {
+			needed[in.Cell] = true // so that it keeps its tunnel
+		}
+	}
 	for id, c := range s.knownCells {
 		if c.State == app.CellDead && before[id].State != app.CellDead {
+			s.keepUnsupervised(id)
 			s.applyReport(s.reports[id], app.CellReport{Cell: id})
 			delete(s.reports, id)
 			s.index.imagesChanged = true
@@ -196,7 +203,8 @@ func (s *Scheduler) cellsUnchanged(cells []app.Cell) bool {
 
 // sameCell reports whether a and b are the same for plans and users.
 func sameCell(a, b app.Cell) bool {
-	return a.State == b.State && a.Capacity == b.Capacity && a.Address == b.Address && a.Zone == b.Zone &&
+	return a.State == b.State && a.SlowUntil.Equal(b.SlowUntil) && a.Capacity == b.Capacity &&
+		a.Address == b.Address && a.Zone == b.Zone &&
 		a.Version == b.Version && a.AllowsPrivileged == b.AllowsPrivileged && a.RunsRouter == b.RunsRouter && maps.Equal(a.Labels, b.Labels)
 }
 

@@ -40,6 +40,10 @@ type Config struct {
 	// instead of dead, and how long a task waits for its dead cell to return.
 	RestartGrace time.Duration
 
+	// MachineRuns reports whether the machine of a cell runs, and with it the containers, even if the cell is dead.
+	// The channel of Members must announce changes. It must be quick. Nil: never.
+	MachineRuns func(cell string) bool
+
 	// EditedProjects returns the projects that have editors who are limited to projects, also those without apps.
 	EditedProjects func() []string
 
@@ -125,6 +129,7 @@ type Scheduler struct {
 	discardStrays map[string]map[string]bool // strays that cells should stop, by cell and ID
 	knownCells    map[string]app.Cell        // as last seen, including dead ones that are still needed
 
+	unsupervised    map[string][]app.Instance   // by app; see unsupervised.go
 	reservedVolumes map[string]app.StoredVolume // see ReserveVolume; by ID
 	records         recordCounter
 
@@ -147,6 +152,9 @@ func New(cfg Config) (*Scheduler, error) {
 	}
 	if cfg.OpenRequests == nil {
 		cfg.OpenRequests = func(app.Instance, time.Time) (none app.OpenRequests) { return none }
+	}
+	if cfg.MachineRuns == nil {
+		cfg.MachineRuns = func(string) bool { return false }
 	}
 	if cfg.TaskDeleted == nil {
 		cfg.TaskDeleted = func(string) {}
@@ -181,8 +189,8 @@ func New(cfg Config) (*Scheduler, error) {
 		logDrains: map[string]app.StoredLogDrain{}, addresses: map[netip.Addr]string{}, knownCells: map[string]app.Cell{},
 		projects: map[string]app.Project{}, unplaceableEvents: map[string]unplaceableEvent{}, reportDiffer: reportDiffer{map[string]time.Time{}},
 		reservedVolumes: map[string]app.StoredVolume{}, records: newRecordCounter(), heldBack: map[string]int{},
-		incomplete: len(desired.Damaged) > 0,
-		tasks:      newTaskIndex(), index: newIndex(), rebalancing: rebalancing{moving: map[string]bool{}}, features: app.DefaultFeatures(),
+		incomplete: len(desired.Damaged) > 0, unsupervised: map[string][]app.Instance{},
+		tasks: newTaskIndex(), index: newIndex(), rebalancing: rebalancing{moving: map[string]bool{}}, features: app.DefaultFeatures(),
 	}
 	if desired.Network.Range.IsValid() {
 		s.applyNetwork(desired.Network)

@@ -35,6 +35,13 @@ func (s *Scheduler) Statuses() []app.Status {
 	return sts
 }
 
+// AppNames returns the names of all apps, sorted.
+func (s *Scheduler) AppNames() []string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Sorted(maps.Keys(s.apps))
+}
+
 // StatusesOf returns the apps with these names, and the names of those that don't exist.
 func (s *Scheduler) StatusesOf(names []string) (sts []app.Status, missing []string) {
 	s.mu.Lock()
@@ -147,6 +154,9 @@ func (s *Scheduler) withUnclaimed(all []app.Instance, name string) []app.Instanc
 	for i, ok := range placed {
 		if !ok {
 			r := s.unplaceable[instanceKey{name, i}]
+			if r.Reason != "" && s.isUnsupervised(name, i) {
+				r.Reason += "; until then its old container keeps its routes and connections, because that machine still answers"
+			}
 			all = append(all, app.Instance{
 				App: name, Index: i, Revision: a.Revision, State: app.Unclaimed, Reason: r.Reason, Cause: r.Cause,
 				Since: cmp.Or(r.since, a.CreatedAt), // without a reason, it is placed within moments

@@ -84,6 +84,8 @@ func cellState(c app.Cell) cmdutil.Field {
 		return cmdutil.Styled("DRAINING", cmdutil.Yellow)
 	case c.State == app.CellAlive:
 		return cmdutil.Styled(string(c.State), cmdutil.Green)
+	case c.Slow():
+		return cmdutil.Styled("SLOW", cmdutil.Yellow)
 	case c.State == app.CellSuspect:
 		return cmdutil.Styled(string(c.State), cmdutil.Yellow)
 	}

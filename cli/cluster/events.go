@@ -176,7 +176,8 @@ func eventStyle(kind string) cmdutil.Style {
 		app.EventCellDead, app.EventTaskFailed, app.EventTaskRefused, app.EventsLost:
 		return cmdutil.Red
 	case app.EventInstanceUnready, app.EventInstanceKilled, app.EventInstanceCut, app.EventTaskKilled,
-		app.EventCellSuspect, app.EventCellDraining, app.EventCellRevoked, app.EventRolloutPaused, app.EventInstanceDropped:
+		app.EventCellSuspect, app.EventCellSlow, app.EventCellFlapping, app.EventCellDraining,
+		app.EventCellRevoked, app.EventRolloutPaused, app.EventInstanceDropped:
 		return cmdutil.Yellow
 	case app.EventInstanceRunning, app.EventInstanceReady, app.EventCellJoined,
 		app.EventCellBack, app.EventRolloutDone, app.EventTaskSucceeded:

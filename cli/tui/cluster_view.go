@@ -161,6 +161,8 @@ func (v *clusterView) stateStyle(c cell) (lipgloss.Style, string) {
 		return v.bad, "MISSING"
 	case c.State == app.CellDead:
 		return v.bad, "DEAD"
+	case c.Slow():
+		return v.warn, "SLOW"
 	case c.State == app.CellSuspect:
 		return v.warn, "SUSPECT"
 	case c.Draining:

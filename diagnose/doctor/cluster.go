@@ -82,6 +82,8 @@ func (in ClusterInput) checkCells() []app.Finding {
 		switch {
 		case c.State == app.CellDead:
 			fs = append(fs, broken(check, in.Program+" explain "+c.ID, "is dead, and not all of its instances have been replaced"))
+		case c.Slow():
+			fs = append(fs, warning(check, in.Program+" explain "+c.ID, "is slow: Lattice is running there but not responding"))
 		case c.State != app.CellAlive:
 			fs = append(fs, warning(check, in.Program+" explain "+c.ID, "is not responding"))
 		case c.Draining:

@@ -139,7 +139,8 @@ func (ac appContext) stepOf(e app.Event) (Step, bool) {
 	case app.EventRolloutStarted, app.EventRolloutPaused, app.EventRolloutPromoted, app.EventRolloutDone, app.EventRolloutFailed:
 		s.Text = "rollout " + verb(e.Kind) + ": " + e.Message + byActor(e.Actor)
 		return s, true
-	case app.EventCellSuspect, app.EventCellDead, app.EventCellBack, app.EventCellDraining, app.EventCellUndrained, app.EventCellRevoked:
+	case app.EventCellSuspect, app.EventCellSlow, app.EventCellFlapping, app.EventCellDead, app.EventCellBack,
+		app.EventCellDraining, app.EventCellUndrained, app.EventCellRevoked:
 		s.Text = "cell " + e.Cell + ": " + e.Message + byActor(e.Actor)
 		return s, true
 	case app.EventInstanceRefused:
@@ -181,6 +182,7 @@ func outcomeOf(kind string) Outcome {
 	switch kind {
 	case app.EventInstanceCrashed, app.EventInstanceKilled, app.EventInstanceCut, app.EventInstanceRefused, app.EventInstanceUnready,
 		app.EventInstanceUnreachable, app.EventRolloutFailed, app.EventCellDead, app.EventCellSuspect, app.EventCellRevoked,
+		app.EventCellSlow, app.EventCellFlapping,
 		app.EventTaskFailed, app.EventTaskKilled, app.EventTaskRefused:
 		return Bad
 	case app.EventInstanceRunning, app.EventInstanceReady, app.EventRolloutDone,
@@ -210,6 +212,12 @@ func (ac appContext) currentStatus() []string {
 	}
 	if ac.instance.Listeners != nil {
 		lines = append(lines, listenersText(ac.instance))
+	}
+	for _, c := range ac.Cells {
+		if c.Slow() && slices.ContainsFunc(ac.status.Instances, func(in app.Instance) bool { return in.Cell == c.ID }) {
+			lines = append(lines, fmt.Sprintf("cell %s is slow: its instances keep their routes and connections, and it has %s left to respond",
+				c.ID, timeUntil(c.SlowUntil, ac.Now)))
+		}
 	}
 	for _, in := range ac.status.Instances {
 		if in.Draining && !in.Stopping && in.OpenRequests.Total() > 0 {

@@ -89,6 +89,9 @@ func (f Input) diagnoseCell(c app.Cell, here []app.Instance) (well bool, verdict
 	switch {
 	case c.State == app.CellDead:
 		return false, c.ID + " is dead; its instances moved to other cells, unless they need its volumes or lack room", look
+	case c.Slow():
+		return false, fmt.Sprintf("%s is slow: Lattice is running there but not responding; "+
+			"it keeps its instances for another %s and gets no new ones", c.ID, timeUntil(c.SlowUntil, f.Now)), look[:1]
 	case c.State == app.CellSuspect:
 		return false, c.ID + " is not responding; it keeps its instances for now and gets no new ones", look
 	case c.State != app.CellAlive:

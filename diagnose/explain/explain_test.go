@@ -354,6 +354,7 @@ func TestCell(t *testing.T) {
 		"ill app": {cell("c1", app.CellAlive, 1), []app.Instance{ill}, nil, true, "web/0 on it is not"},
 		"dead":    {cell("c1", app.CellDead, 1), nil, nil, false, "c1 is dead"},
 		"suspect": {cell("c1", app.CellSuspect, 1), nil, nil, false, "not responding"},
+		"slow":    {app.Cell{ID: "c1", State: app.CellSuspect, SlowUntil: time.Now()}, nil, nil, false, "c1 is slow"},
 		"unknown": {app.Cell{ID: "c1"}, nil, nil, false, "no longer in the cluster"},
 		"revoked": {
 			app.Cell{ID: "c1"}, nil, []app.Event{{Kind: app.EventCellRevoked, Cell: "c1", Actor: "jo"}}, false, "removed from the cluster (by jo)",

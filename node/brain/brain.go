@@ -82,6 +82,7 @@ type brain struct {
 	routers   *tracker.Routers // on cells
 	tunnels   *tracker.Tunnels
 	members   *cluster.Cluster
+	presence  *cluster.Presence
 
 	netd          routesync.Netd // nil: there is a cell in this process, which has the tunnel
 	tunnelKeys    *control.Keys
@@ -195,7 +196,7 @@ func openBrain(cfg config.BrainConfig, localCell, version string, log *slog.Logg
 	}
 	b.sched, err = scheduler.New(scheduler.Config{
 		Store: b.store, Members: b.cells, Domain: cfg.Domain, ReservedHost: b.receptorHost(),
-		RestartGrace: restartGrace, Log: log.With("part", "scheduler"),
+		RestartGrace: restartGrace, MachineRuns: b.machineRuns, Log: log.With("part", "scheduler"),
 		RebalanceNewCells: cfg.Rebalance,
 		EditedProjects:    b.directory.EditedProjects,
 		DefaultEgress:     b.defaultEgress,
@@ -341,7 +342,9 @@ func (b *brain) addParts(g *run.Group, members *cluster.Cluster) {
 	g.Add("gossip", members.Run)
 	b.firewall.Add(b.firewallNeeds)
 	g.Add("firewalls", b.firewall.Run)
-	g.Add("presence", b.watchMembership)
+	b.presence = b.newPresence(members)
+	g.Add("presence", b.presence.Run)
+	g.Add("cells", b.watchMembership)
 	b.keys = &auth.KeyRotator{Secrets: b.secrets, SetKeys: members.SetKeys, Cells: b.cells, Local: b.localCell, Log: b.log}
 	g.Add("gossip keys", b.keys.Run)
 	g.Add("ports", func(ctx context.Context) error {

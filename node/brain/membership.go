@@ -2,8 +2,8 @@ package brain
 
 import (
 	"context"
+	"net/netip"
 	"slices"
-	"time"
 
 	"lattice/app"
 	"lattice/cluster"
@@ -15,7 +15,7 @@ func (b *brain) allowed(cell string) bool { return b.secrets.Allowed(cell) }
 // cells returns the allowed cells of the cluster, and a channel that is closed when they change.
 func (b *brain) cells() ([]app.Cell, <-chan struct{}) {
 	changed := b.cellsChanged.Changed()
-	cells, _ := cluster.CellsWithGrace(b.members.Members(), b.members.Gone(), restartGrace, time.Now())
+	cells := b.presence.Cells()
 	if b.simulated != nil {
 		more, _ := b.simulated()
 		cells = append(cells, more...)
@@ -23,18 +23,30 @@ func (b *brain) cells() ([]app.Cell, <-chan struct{}) {
 	return slices.DeleteFunc(cells, func(c app.Cell) bool { return !b.allowed(c.ID) }), changed
 }
 
+// newPresence returns what decides which members are dead.
+func (b *brain) newPresence(members *cluster.Cluster) *cluster.Presence {
+	return &cluster.Presence{
+		Cluster: members, RestartGrace: restartGrace, Needed: b.sched.Knows, EmitEvent: b.journal.Emit,
+		PrivateAddress: func(cell string) (ip netip.Addr) {
+			if subnet, ok := b.tunnels.Local(b.sched.NetworkPeers())[cell]; ok {
+				ip = subnet.Addr().Next()
+			}
+			return ip
+		},
+	}
+}
+
+// machineRuns is scheduler.Config.MachineRuns.
+func (b *brain) machineRuns(cell string) bool { return b.presence.MachineRuns(cell) && b.allowed(cell) }
+
 // watchMembership notifies cellsChanged when the result of cells may have
 // changed.
 func (b *brain) watchMembership(ctx context.Context) error {
 	for {
-		moved, changed := b.members.Changed(), b.secrets.Changed()
+		moved, changed := b.presence.Changed(), b.secrets.Changed()
 		var crowd <-chan struct{}
 		if b.simulated != nil {
 			_, crowd = b.simulated()
-		}
-		var graceEnds <-chan time.Time
-		if _, left := cluster.CellsWithGrace(nil, b.members.Gone(), restartGrace, time.Now()); left > 0 {
-			graceEnds = time.After(left)
 		}
 		b.cellsChanged.Notify()
 		select {
@@ -43,7 +55,6 @@ func (b *brain) watchMembership(ctx context.Context) error {
 		case <-moved:
 		case <-crowd:
 		case <-changed:
-		case <-graceEnds:
 		}
 	}
 }

@@ -10,25 +10,28 @@ import (
 	"time"
 
 	"lattice/app"
-	"lattice/cluster"
 	"lattice/internal/backoff"
 	"lattice/internal/changes"
 	"lattice/router"
 	"lattice/router/tracker"
 )
 
-// trackRouters keeps the tracker up to date with the cells that have a router.
+// trackRouters keeps the trackers up to date with the cells. All of them must confirm that an instance gets
+// no new connections, because each sends those of its own containers there.
 func (b *brain) trackRouters(ctx context.Context) error {
 	for {
-		moved, changed := b.members.Changed(), b.secrets.Changed()
-		var there []string
-		for _, c := range cluster.Cells(b.members.Members()) {
-			if c.RunsRouter && c.State != app.CellDead && b.allowed(c.ID) {
-				there = append(there, c.ID)
+		moved, changed := b.presence.Changed(), b.secrets.Changed()
+		var all, withRouter []string
+		for _, c := range b.presence.Staying() {
+			if !b.allowed(c.ID) {
+				continue
+			}
+			if all = append(all, c.ID); c.RunsRouter {
+				withRouter = append(withRouter, c.ID)
 			}
 		}
-		b.routers.SetAlive(there)
-		b.tunnels.SetRouters(there, time.Now())
+		b.routers.SetAlive(all)
+		b.tunnels.SetRouters(withRouter, time.Now())
 		select {
 		case <-ctx.Done():
 			return nil
@@ -128,7 +131,7 @@ func (c routersAPI) FollowRoutes(ctx context.Context, cell string, fn func(app.R
 			}
 			continue
 		}
-		apps, gone := b.sched.StatusesOf(names[changes.Routes])
+		apps, gone := b.sched.Routable(names[changes.Routes])
 		told := app.RouteUpdate{Version: b.routers.UpdateSent(cell, stream, began), Full: whole, RemovedApps: gone}
 		if whole {
 			told.Domain = b.cfg.Domain
@@ -183,12 +186,13 @@ func (b *brain) syncRoutes(ctx context.Context) error {
 	for {
 		heard := !settled && b.allReported(time.Since(began)) // must be checked before reading the feed
 		names, changed := feed.Next()
-		apps, gone := b.sched.StatusesOf(names[changes.Routes])
+		apps, gone := b.sched.Routable(names[changes.Routes])
 		if !settled || len(names[changes.Peer]) > 0 {
 			b.ingress.Router.SetContainerSources(b.sched.ContainerSources(b.localCell))
 		}
 		if now := b.tunnels.Local(b.sched.NetworkPeers()); !maps.Equal(now, reached) {
-			reached, apps = now, b.sched.Statuses()
+			reached = now
+			apps, _ = b.sched.Routable(b.sched.AppNames())
 		}
 		for i := range apps {
 			router.PreferTunnels(&apps[i], reached)

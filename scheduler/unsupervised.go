@@ -1,0 +1,87 @@
+package scheduler
+
+import (
+	"maps"
+	"slices"
+
+	"lattice/app"
+	"lattice/scheduler/placement"
+)
+
+// Containers outlive the Lattice process of their cell. When a cell is dead but its machine runs, its
+// instances are unsupervised: the plan replaces them, but each keeps its routes, names and
+// connections until another one has taken over.
+
+// Routable is StatusesOf for routers and the private network: it includes unsupervised instances.
+func (s *Scheduler) Routable(names []string) (sts []app.Status, missing []string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, name := range names {
+		a, ok := s.apps[name]
+		if !ok {
+			missing = append(missing, name)
+			continue
+		}
+		all := s.instances(name)
+		for _, in := range s.unsupervised[name] {
+			// A cell that is back has placements before it has reported.
+			all = append(slices.DeleteFunc(all, func(other app.Instance) bool { return other.ID == in.ID }), in)
+		}
+		sts = append(sts, app.Status{App: a, Instances: all, Awaited: isAwaited(a, all)})
+	}
+	return sts, missing
+}
+
+// Knows reports whether Cells includes the cell.
+func (s *Scheduler) Knows(cell string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	_, ok := s.knownCells[cell]
+	return ok
+}
+
+// keepUnsupervised keeps the running instances of a cell that has just died, if its machine runs. The caller holds s.mu.
+func (s *Scheduler) keepUnsupervised(cell string) {
+	if !s.cfg.MachineRuns(cell) {
+		return
+	}
+	for p := range s.placementsOn(cell) {
+		if in, ok := s.reportedInstance(p); ok && in.State == app.Running && !in.Stopping {
+			_, in.Draining = s.draining[p.ID]
+			s.unsupervised[p.App] = append(s.unsupervised[p.App], in)
+		}
+	}
+}
+
+// dropUnsupervised removes the unsupervised instances for which drop is true. The caller holds s.mu.
+func (s *Scheduler) dropUnsupervised(drop func(app.Instance) bool) {
+	for name, all := range s.unsupervised {
+		if s.unsupervised[name] = slices.DeleteFunc(all, drop); len(s.unsupervised[name]) < len(all) {
+			s.publishRoutes(name)
+			s.changed.Notify()
+		}
+	}
+	maps.DeleteFunc(s.unsupervised, func(_ string, all []app.Instance) bool { return len(all) == 0 })
+}
+
+// isSuperseded reports whether an unsupervised instance must no longer be reached. The caller holds s.mu.
+func (s *Scheduler) isSuperseded(in app.Instance) bool {
+	a, exists := s.apps[in.App]
+	if !exists || in.Index >= a.DesiredInstances() || !s.cfg.MachineRuns(in.Cell) {
+		return true
+	}
+	if s.placements[in.ID] == nil && len(a.NamedVolumes()) > 0 {
+		return true // its volume was given up, so what it wrote now would be lost
+	}
+	for p := range s.placementsOf(in.App) {
+		if p.Index == in.Index && s.health(s.reportedInstance(p)) == placement.Healthy {
+			return true
+		}
+	}
+	return false
+}
+
+// isUnsupervised reports whether an index of an app has an unsupervised instance. The caller holds s.mu.
+func (s *Scheduler) isUnsupervised(name string, index int) bool {
+	return slices.ContainsFunc(s.unsupervised[name], func(in app.Instance) bool { return in.Index == index })
+}
