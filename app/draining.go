@@ -22,9 +22,9 @@ type OpenRequests struct {
 	Downloads    int `json:"downloads,omitempty"`     // the response is still being sent
 	WebSockets   int `json:"websockets,omitempty"`    // or other tunnels
 	EventStreams int `json:"event_streams,omitempty"` // server-sent events
-	Connections  int `json:"connections,omitempty"`   // of TCP routes
+	Connections  int `json:"connections,omitempty"`   // of TCP routes, and from other apps
 
-	// Unconfirmed is the number of routers that may still send new requests.
+	// Unconfirmed is the number of routers and cells that may still send new requests.
 	Unconfirmed int `json:"unconfirmed,omitempty"`
 }
 

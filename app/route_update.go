@@ -124,7 +124,8 @@ type RouterReport struct {
 	Cell    string `json:"cell"`
 	Version uint64 `json:"version"` // latest RouteUpdate.Version applied; 0: none since the router started
 
-	// Draining has the open requests of instances that get no new ones, by container GUID.
+	// Draining has the open requests of instances that get no new ones, by container GUID: those
+	// through the cell's router, and those that other apps have sent to instances on the cell.
 	Draining map[string]OpenRequests `json:"draining,omitempty"`
 
 	Stats *RouterStats `json:"counts,omitempty"` // nil: unchanged

@@ -102,7 +102,8 @@ type Peer struct {
 	PublicKey string         // WireGuard, base64
 }
 
-// A RefusedConnection is one that Egress didn't allow.
+// A RefusedConnection is one that Egress didn't allow. If it is to port 53 of HostAddress, the project sent
+// the name server too many packets.
 type RefusedConnection struct {
 	From     netip.Addr
 	To       netip.AddrPort

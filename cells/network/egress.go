@@ -112,9 +112,12 @@ func remember() []expr.Any {
 type refusedKey [16]byte
 
 // RefusedConnections returns connections that a logged Egress has refused since
-// the last call. Attempts that are repeated are returned once a minute.
+// the last call, and those to the name server whose packets were dropped. Attempts that are repeated are returned once a minute.
 func (n *Network) RefusedConnections() ([]cells.RefusedConnection, error) {
-	if !n.logsRefused() {
+	n.mu.Lock()
+	hasSet := n.private.Range.IsValid()
+	n.mu.Unlock()
+	if !hasSet {
 		return nil, nil
 	}
 	var list []nftables.SetElement
@@ -150,15 +153,4 @@ func (n *Network) RefusedConnections() ([]cells.RefusedConnection, error) {
 		})
 	}
 	return all, nil
-}
-
-func (n *Network) logsRefused() bool {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	for _, e := range n.private.Egress {
-		if e.LogRefused {
-			return true
-		}
-	}
-	return false
 }

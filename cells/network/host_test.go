@@ -87,7 +87,7 @@ func check(t testing.TB, err error) {
 
 // A request is a command for a node.
 type request struct {
-	Op   string // listen, tell-port, dial, try, time, addresses, echo, hold, use
+	Op   string // listen, tell-port, dial, try, time, addresses, echo, hold, use, read
 	Addr string // of hold and use: network and address, separated by a space
 }
 
@@ -130,6 +130,9 @@ func runNode(name string, in io.Reader, out io.Writer) error {
 			held[q.Addr], err = net.DialTimeout(network, addr, 20*time.Second)
 		case "use":
 			r.Out, err = use(held[q.Addr])
+		case "read":
+			held[q.Addr].SetDeadline(time.Now().Add(20 * time.Second))
+			_, err = held[q.Addr].Read(make([]byte, 1))
 		case "addresses":
 			var as []net.Addr
 			as, err = net.InterfaceAddrs()

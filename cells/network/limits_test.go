@@ -65,3 +65,19 @@ func TestProjectsShareTheConnectionTable(t *testing.T) {
 		}
 	})
 }
+
+func TestFloodOfTheNameServerIsReported(t *testing.T) {
+	onHost(t, func(t *testing.T) {
+		n := newNetwork(t, Config{})
+		check(t, n.SetPrivateNetwork(t.Context(), privateNetwork()))
+		c := newAppContainer(t, n, "web", "web")
+		// A busy machine couldn't reach the real rate.
+		run(t, "nft add element ip "+n.table.Name+" questions '{ 1 limit rate over 1/hour burst 2 packets }'")
+		hostListens(t, "169.254.1.1:53")
+		c.cannotReach("169.254.1.1:53")
+		got, err := n.RefusedConnections()
+		if err != nil || len(got) != 1 || got[0].From != c.lease.IP || got[0].To.String() != "169.254.1.1:53" {
+			t.Errorf("got %v, %v; want the container", got, err)
+		}
+	})
+}

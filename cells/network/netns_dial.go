@@ -17,6 +17,7 @@ import (
 
 	"lattice/app"
 	"lattice/cells"
+	"lattice/internal/sockets"
 )
 
 // dialInTimeout limits how long a connection from inside a container may take.
@@ -68,6 +69,11 @@ func (n *Network) Listen(ctx context.Context, in cells.NetNS, host string, port 
 		return err
 	})
 	return ln, err
+}
+
+// Accepted returns the incoming TCP connections of the container.
+func (n *Network) Accepted(in cells.NetNS) ([]sockets.Connection, error) {
+	return sockets.Accepted(fmt.Sprintf("/proc/%d/net", in.PID))
 }
 
 // resolve looks up the host with the container's resolvers, through its

@@ -166,8 +166,13 @@ func TestPrivateTableIsAsDocumented(t *testing.T) {
 		goto refuse
 	}
 
+	chain flood {
+		add @refused { ip saddr . ip daddr . meta l4proto . th dport }
+		drop
+	}
+
 	chain name_server {
-		meta mark set ip saddr map @project update @questions { meta mark limit rate over 25000/second burst 1000 packets } drop
+		meta mark set ip saddr map @project update @questions { meta mark limit rate over 25000/second burst 1000 packets } goto flood
 		ct state new ip saddr @full goto refuse
 		meta mark set 0x00000000 accept
 	}

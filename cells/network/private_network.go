@@ -375,8 +375,8 @@ func (n *Network) mayUseHostPort(from netip.Addr) bool {
 // closeConnections deletes the conntrack entries of connections that are no
 // longer possible, because the instance is gone or the client may not reach it
 // any more. Without that, the kernel would go on sending to the old address for
-// as long as the client does. With the next packet TCP clients get a reset, and
-// UDP clients reach another instance.
+// as long as the client does. TCP clients get a reset, and UDP clients reach
+// another instance with their next packet.
 func (n *Network) closeConnections(removed elements) error {
 	wanted := n.wantedElements()
 	s := staleConnections{groups: wanted[groupMap], reach: wanted[reachSet], instances: map[string]bool{}, egress: map[string]app.Egress{}}
@@ -401,8 +401,9 @@ func (n *Network) closeConnections(removed elements) error {
 	for key := range wanted[reachSet] {
 		s.instances[key[4:]] = true
 	}
+	closed := &openCollector{CustomConntrackFilter: s}
 	for range 10 {
-		_, err := netlink.ConntrackDeleteFilters(netlink.ConntrackTable, unix.AF_INET, s)
+		_, err := netlink.ConntrackDeleteFilters(netlink.ConntrackTable, unix.AF_INET, closed)
 		if errors.Is(err, netlink.ErrDumpInterrupted) {
 			continue
 		}
@@ -410,6 +411,9 @@ func (n *Network) closeConnections(removed elements) error {
 			return fmt.Errorf("close connections to instances that are gone: %w", err)
 		}
 		break
+	}
+	if err := n.resetClients(closed.open); err != nil { // trying again wouldn't help: the entries are gone
+		n.log.Warn("can't reset connections to instances that are gone, so clients only notice when they send", "err", err)
 	}
 	return nil
 }

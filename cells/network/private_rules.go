@@ -19,6 +19,7 @@ const (
 	servicesChain = "services"
 	controlChain  = "control"
 	namesChain    = "name_server"
+	floodChain    = "flood"
 	refuseChain   = "refuse"
 )
 
@@ -69,8 +70,12 @@ const (
 //		meta mark set ip saddr map @group meta mark 1 udp dport 53-53 meta mark set 2 meta mark . ip daddr @reach ... # each portGroup
 //		goto refuse
 //	}
+//	chain flood {
+//		add @refused { ip saddr . ip daddr . meta l4proto . th dport }
+//		drop
+//	}
 //	chain name_server {
-//		meta mark set ip saddr map @project update @questions { meta mark limit rate over 25000/second burst 1000 packets } drop
+//		meta mark set ip saddr map @project update @questions { meta mark limit rate over 25000/second burst 1000 packets } goto flood
 //		ct state new ip saddr @full goto refuse
 //		meta mark set 0 accept
 //	}
@@ -162,8 +167,9 @@ func (n *Network) privateChains(private netip.Prefix) []ruleChain {
 			concatExprs(toOthers, accept),
 			concatExprs(markBy(groupMap), mayReach(), accept),
 		}, n.portRules(), [][]expr.Any{refuse})},
+		{n.regularChain(floodChain), [][]expr.Any{remember(), verdict(expr.VerdictDrop, "")}},
 		{n.regularChain(namesChain), [][]expr.Any{
-			concatExprs(markBy(projectMap), tooManyQuestions(), verdict(expr.VerdictDrop, "")),
+			concatExprs(markBy(projectMap), tooManyQuestions(), verdict(expr.VerdictGoto, floodChain)),
 			concatExprs(fresh, isFull, refuse),
 			concatExprs(setMark(number(0)), accept),
 		}},

@@ -15,19 +15,21 @@ import (
 
 // diagRequest is struct inet_diag_req_v2 of sock_diag(7), after its netlink header.
 type diagRequest struct {
-	Header                 unix.NlMsghdr
-	Family, Protocol, _, _ uint8
-	States                 uint32
-	_                      [48]byte
+	Header                          unix.NlMsghdr
+	Family, Protocol, Extensions, _ uint8
+	States                          uint32
+	_                               [48]byte
 }
 
 // diagMessage is struct inet_diag_msg.
 type diagMessage struct {
-	Family, _, _, _ uint8
-	Port, _         [2]byte
-	Address         [16]byte
-	_               [44]byte
-	Inode           uint32
+	Family, State, _, _    uint8
+	Port, RemotePort       [2]byte
+	Address, RemoteAddress [16]byte
+	_                      [16]byte
+	Unread, Unacknowledged uint32 // bytes
+	_                      uint32
+	Inode                  uint32
 }
 
 // queryListeners asks the kernel for the listening TCP sockets. To print its table of them, it goes
@@ -66,42 +68,50 @@ func openDiag(dir string) (fd int, err error) {
 }
 
 func dumpListeners(fd int, family uint8) (all []Socket, err error) {
-	req := diagRequest{Family: family, Protocol: unix.IPPROTO_TCP, States: 1 << unix.BPF_TCP_LISTEN}
+	err = dump(fd, diagRequest{Family: family, States: 1 << unix.BPF_TCP_LISTEN}, func(m diagMessage, _ []byte) {
+		all = append(all, Socket{Network: TCP, Address: m.address(m.Address, m.Port), Inode: strconv.FormatUint(uint64(m.Inode), 10)})
+	})
+	return all, err
+}
+
+// dump calls each for the TCP sockets that req selects, with their netlink attributes.
+func dump(fd int, req diagRequest, each func(m diagMessage, attributes []byte)) error {
+	req.Protocol = unix.IPPROTO_TCP
 	req.Header = unix.NlMsghdr{Len: uint32(binary.Size(req)), Type: unix.SOCK_DIAG_BY_FAMILY, Flags: unix.NLM_F_REQUEST | unix.NLM_F_DUMP}
 	buf := make([]byte, 8<<10)                           // the kernel sends no more at once
 	n, _ := binary.Encode(buf, binary.NativeEndian, req) // it fits
 	if _, err := unix.Write(fd, buf[:n]); err != nil {
-		return nil, err
+		return err
 	}
 	for {
-		if n, err = unix.Read(fd, buf); err != nil {
-			return nil, err
+		n, err := unix.Read(fd, buf)
+		if err != nil {
+			return err
 		}
 		messages, err := syscall.ParseNetlinkMessage(buf[:n])
 		if err != nil {
-			return nil, err
+			return err
 		}
 		for _, m := range messages {
 			if m.Header.Type == unix.NLMSG_DONE && string(m.Data) == "\x00\x00\x00\x00" { // without an error code
-				return all, nil
+				return nil
 			}
 			var s diagMessage
-			if _, err := binary.Decode(m.Data, binary.NativeEndian, &s); err != nil || m.Header.Type != unix.SOCK_DIAG_BY_FAMILY {
-				return nil, errors.ErrUnsupported
+			size, err := binary.Decode(m.Data, binary.NativeEndian, &s)
+			if err != nil || m.Header.Type != unix.SOCK_DIAG_BY_FAMILY {
+				return errors.ErrUnsupported
 			}
-			all = append(all, s.socket())
+			each(s, m.Data[size:])
 		}
 	}
 }
 
-func (m diagMessage) socket() Socket {
-	ip := netip.AddrFrom16(m.Address).Unmap()
+func (m diagMessage) address(address [16]byte, port [2]byte) netip.AddrPort {
+	ip := netip.AddrFrom16(address).Unmap()
 	if m.Family == unix.AF_INET {
-		ip = netip.AddrFrom4([4]byte(m.Address[:4]))
+		ip = netip.AddrFrom4([4]byte(address[:4]))
 	}
-	return Socket{
-		Network: TCP, Address: netip.AddrPortFrom(ip, binary.BigEndian.Uint16(m.Port[:])), Inode: strconv.FormatUint(uint64(m.Inode), 10),
-	}
+	return netip.AddrPortFrom(ip, binary.BigEndian.Uint16(port[:]))
 }
 
 // InNamespace calls do on a thread in a network namespace. If the thread can't be

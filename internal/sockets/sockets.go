@@ -1,5 +1,5 @@
 // Package sockets finds out where the programs of this machine, or of one of its network
-// namespaces, wait for connections and packets. It knows nothing of Lattice.
+// namespaces, wait for connections and packets, and what their connections are doing. It knows nothing of Lattice.
 package sockets
 
 import (

@@ -21,6 +21,7 @@ import (
 	"lattice/diagnose/doctor"
 	"lattice/internal/atomicfile"
 	"lattice/internal/keyfile"
+	"lattice/internal/sockets"
 	"lattice/logs/failures"
 	"lattice/node/config"
 	"lattice/node/firewall"
@@ -158,12 +159,21 @@ func (c *Cell) openSecretKey() (*keyfile.Key, error) {
 }
 
 // openRoutes loads the cached routes, and opens the ports of the cell's router if it has one.
-func (c *Cell) openRoutes(sockets *systemd.Sockets, domain string) (err error) {
+func (c *Cell) openRoutes(inherited *systemd.Sockets, domain string) (err error) {
 	c.routes, err = routesync.Open(routesync.Config{
 		CellConfig: c.cfg, Domain: domain, Dir: c.dir("router"), KeyFile: filepath.Join(c.dir("network"), "tunnel-key"),
-		TunnelName: TunnelName(c.cfg.Common), Network: c.net, Netd: c.netd, Log: c.log,
-	}, sockets)
+		TunnelName: TunnelName(c.cfg.Common), Network: c.net, Netd: c.netd, Log: c.log, Accepted: c.accepted,
+	}, inherited)
 	return err
+}
+
+// accepted is routesync.Config.Accepted.
+func (c *Cell) accepted(ctx context.Context, guid string) ([]sockets.Connection, error) {
+	ns, err := c.runtime.NetNS(ctx, guid)
+	if err != nil {
+		return nil, err
+	}
+	return c.net.Accepted(ns)
 }
 
 // networkRepairInterval is the time between two checks of the host's network.

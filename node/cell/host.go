@@ -15,6 +15,7 @@ import (
 	"lattice/cells/layerpeer"
 	"lattice/cells/netd/control"
 	"lattice/cells/network"
+	"lattice/internal/sockets"
 	"lattice/node/config"
 	"lattice/node/routesync"
 )
@@ -48,6 +49,7 @@ type Runtime interface {
 type Network interface {
 	cells.Network
 	exec.Network
+	Accepted(in cells.NetNS) ([]sockets.Connection, error) // the incoming connections of a container
 	routesync.Network
 	Repair(ctx context.Context) error    // restores what other programs changed
 	KeepTable(ctx context.Context) error // restores our firewall rules at once, until ctx is done

@@ -166,8 +166,9 @@ func (p *PrivateNetwork) SetNode(n app.Node) {
 
 // run applies all changes until ctx is done.
 func (p *PrivateNetwork) run(ctx context.Context) error {
-	retry := backoff.Backoff{First: 100 * time.Millisecond, Longest: 10 * time.Second}
+	var retry <-chan time.Time // changes don't wait for it, because draining instances wait for them
 	throttle := backoff.Throttle{Interval: minNetworkInterval, Longest: time.Second}
+	failures := 0
 	joined := p.members.Changed()
 	for {
 		select {
@@ -175,16 +176,17 @@ func (p *PrivateNetwork) run(ctx context.Context) error {
 			return nil
 		case <-p.changed:
 		case <-joined:
+		case <-retry:
 		}
 		joined = p.members.Changed()
 		began := time.Now()
 		if err := p.apply(ctx); err != nil && ctx.Err() == nil {
 			p.log.Error("can't update the private network, retrying", "err", err)
-			retry.Sleep(ctx)
-			p.changed.Notify()
-			continue
+			failures++
+			retry = time.After(backoff.Jitter(backoff.Delay(failures, 100*time.Millisecond, 10*time.Second)))
+		} else {
+			failures, retry = 0, nil
 		}
-		retry.Reset()
 		throttle.Sleep(ctx, began)
 	}
 }
@@ -419,18 +421,17 @@ func (p *PrivateNetwork) serviceOf(a app.RouteConfig, subnets map[string]netip.P
 func (p *PrivateNetwork) apply(ctx context.Context) error {
 	p.applyMu.Lock()
 	defer p.applyMu.Unlock()
-	member := p.cell()
+	version, member := p.routes.tableVersion(), p.cell()
 	if member == nil {
+		p.routes.confirm(version)
 		return nil
 	}
 	c := p.config(*member)
-	if err := p.net.SetPrivateNetwork(ctx, c.PrivateNetwork); err != nil {
+	err := p.net.SetPrivateNetwork(ctx, c.PrivateNetwork)
+	p.routes.confirm(version) // also after an error: one cell's trouble must not hold up all updates
+	if err != nil || p.netd == nil {
 		return err
 	}
-	if p.netd == nil {
-		return nil
-	}
-	var err error
 	if c.PrivateKey, err = p.keys.InUse(p.routes.tunnelKey()); err != nil {
 		return fmt.Errorf("read the cell's key: %w", err)
 	}
@@ -444,12 +445,20 @@ func (p *PrivateNetwork) apply(ctx context.Context) error {
 	return err
 }
 
-// followTunnels tells the routes which other cells are connected, until ctx is
-// done.
+// followTunnels tells the routes which other cells are connected, and reports dropped
+// DNS queries, until ctx is done.
 func (p *PrivateNetwork) followTunnels(ctx context.Context) error {
+	var drops dropReporter
 	for more := true; more; more = backoff.Sleep(ctx, control.StatusInterval) {
-		if status, err := p.netd.Status(ctx); err == nil { // otherwise it is starting again
-			p.routes.setTunnels(status.Tunnel.Connected(time.Now()))
+		status, err := p.netd.Status(ctx)
+		if err != nil {
+			continue // it is starting again
+		}
+		p.routes.setTunnels(status.Tunnel.Connected(time.Now()))
+		for ip, n := range drops.next(status.Dropped, time.Now()) {
+			if in, ok := p.routes.localByAddress()[ip.String()]; ok {
+				p.logDropped(in, fmt.Sprintf("%d of its DNS queries", n))
+			}
 		}
 	}
 	return nil

@@ -3,15 +3,19 @@ package routesync
 import (
 	"context"
 	"fmt"
+	"maps"
+	"net/netip"
 	"time"
 
 	"lattice/app"
+	"lattice/cells/netd/control"
 	"lattice/internal/backoff"
 )
 
 const (
 	refusedInterval = 5 * time.Second
-	maxRefusedLines = 20 // of an instance, at once
+	droppedInterval = 10 * time.Second // between two reports of dropped DNS queries
+	maxRefusedLines = 20               // of an instance, at once
 )
 
 // logRefused adds connections that the rules of a project refused to the logs of
@@ -30,12 +34,49 @@ func (p *PrivateNetwork) logRefused(ctx context.Context) error {
 				continue
 			}
 			lines[in.ID]++
+			if c.To == netip.AddrPortFrom(control.NameServer, 53) {
+				p.logDropped(in, "DNS queries")
+				continue
+			}
 			project := app.ProjectOf(in.App)
 			p.logEvent(in.ID, in.App, in.Index, app.SourceCell,
 				fmt.Sprintf("refused a connection to %v/%s, which the rules of the project %s don't allow", c.To, c.Protocol, project))
 		}
 	}
 	return nil
+}
+
+// A dropReporter finds out which containers have had DNS queries dropped since they were last told.
+type dropReporter struct {
+	told   map[netip.Addr]uint64 // nil: there was no status yet
+	toldAt time.Time
+}
+
+// next returns the numbers of drops to report now, given control.Status.Dropped.
+func (r *dropReporter) next(counts map[netip.Addr]uint64, now time.Time) map[netip.Addr]uint64 {
+	if now.Sub(r.toldAt) < droppedInterval {
+		return nil
+	}
+	fresh := map[netip.Addr]uint64{}
+	for ip, n := range counts {
+		if n >= r.told[ip] { // otherwise lattice-netd has restarted
+			n -= r.told[ip]
+		}
+		if n > 0 && r.told != nil { // an earlier process has reported the first ones
+			fresh[ip], r.toldAt = n, now
+		}
+	}
+	r.told = map[netip.Addr]uint64{}
+	maps.Copy(r.told, counts)
+	return fresh
+}
+
+// logDropped tells an instance and the cell's admin that the name server has dropped what, such as "3 DNS queries".
+func (p *PrivateNetwork) logDropped(in app.Instance, what string) {
+	text := fmt.Sprintf("dropped %s, because this container or the project %s sent too many at once: "+
+		"spread the lookups out, or cache their results", what, app.ProjectOf(in.App))
+	p.log.Warn("an instance sends too many DNS queries", "app", in.App, "instance", in.Index, "reason", text)
+	p.logEvent(in.ID, in.App, in.Index, app.SourceCell, text)
 }
 
 // limitConnections keeps projects within their share of the host's connections, until ctx is done.

@@ -26,6 +26,7 @@ import (
 	"lattice/internal/backoff"
 	"lattice/internal/notify"
 	"lattice/internal/salvage"
+	"lattice/internal/sockets"
 	"lattice/node/config"
 	"lattice/node/ingress"
 	"lattice/node/run"
@@ -56,6 +57,8 @@ type Sync struct {
 	client      *client.Client
 	logQueue    *logship.Queue
 	certificate appsCertificate
+	accepted    func(ctx context.Context, guid string) ([]sockets.Connection, error)
+	draining    map[string]*drainingContainer // by GUID; only used by sendReports
 
 	tableChanged notify.Signal // the cached table is outdated
 	reportDue    notify.Signal
@@ -64,9 +67,11 @@ type Sync struct {
 	domain     string
 	builder    *router.TableBuilder
 	apps       map[string]app.RouteConfig // as sent by the brain
+	leaving    map[string]bool            // apps with instances that are draining on this cell
 	local      map[string]app.Instance    // the cell's own instances, by ID
 	localKnown bool                       // local is valid; until then, the brain's state is used
 	version    uint64                     // of the brain's last update in the table
+	confirmed  uint64                     // the same, and also in the private network
 	hasTable   bool                       // there is a table, so the router can start
 	peers      []app.NetworkPeer          // the cells of the private network, also this one
 	reached    map[string]netip.Prefix    // subnets of the cells that are reached through it; nil: not known yet
@@ -82,16 +87,19 @@ type Config struct {
 	Network    Network
 	Netd       Netd // nil: there is no name server and no tunnel
 	Log        *slog.Logger
+
+	// Accepted returns the incoming connections of a container. The error is app.ErrNotFound if it doesn't run.
+	Accepted func(ctx context.Context, guid string) ([]sockets.Connection, error)
 }
 
 // Open loads the cached routes, and opens the ports of the cell's router if it has one. It doesn't need the brain.
 // Even if there is an error, the caller must close the Ingress of the result.
-func Open(c Config, sockets *systemd.Sockets) (*Sync, error) {
+func Open(c Config, inherited *systemd.Sockets) (*Sync, error) {
 	log := c.Log.With("part", "router")
 	rs := &Sync{
-		log: c.Log, id: c.ID, dir: c.Dir,
+		log: c.Log, id: c.ID, dir: c.Dir, accepted: c.Accepted,
 		InstancesChanged: notify.NewSignal(), tableChanged: notify.NewSignal(), reportDue: notify.NewSignal(),
-		domain: c.Domain, apps: map[string]app.RouteConfig{},
+		domain: c.Domain, apps: map[string]app.RouteConfig{}, leaving: map[string]bool{},
 	}
 	rs.Network = newPrivateNetwork(c, rs)
 	if c.Router == nil {
@@ -99,7 +107,7 @@ func Open(c Config, sockets *systemd.Sockets) (*Sync, error) {
 	}
 	rs.Ingress = ingress.New(*c.Router, c.ID, c.Log)
 	rs.logQueue, rs.certificate = logship.NewQueue(), appsCertificate{path: filepath.Join(rs.dir, "certificate.json"), log: log}
-	if err := rs.Ingress.Listen(sockets); err != nil {
+	if err := rs.Ingress.Listen(inherited); err != nil {
 		return rs, err
 	}
 	if err := rs.certificate.load(); err != nil {
@@ -177,10 +185,14 @@ func (rs *Sync) applyUpdate(r app.RouteUpdate) {
 	}
 	for _, a := range r.Apps {
 		rs.apps[a.Name] = a
+		if delete(rs.leaving, a.Name); slices.ContainsFunc(a.Instances, rs.isDrainingHere) {
+			rs.leaving[a.Name] = true
+		}
 		rs.setApp(a)
 	}
 	for _, name := range r.RemovedApps {
 		delete(rs.apps, name)
+		delete(rs.leaving, name)
 		if rs.Ingress != nil {
 			rs.builder.Remove(name)
 			rs.Ingress.L4.Remove(name)
@@ -231,7 +243,6 @@ func (rs *Sync) withLocal(a app.RouteConfig) app.RouteConfig {
 func (rs *Sync) swapTable() {
 	rs.Network.changed.Notify()
 	if rs.Ingress == nil {
-		rs.reportDue.Notify()
 		return
 	}
 	rs.Ingress.Router.Swap(rs.builder.Table())
@@ -239,7 +250,23 @@ func (rs *Sync) swapTable() {
 		rs.hasTable = true
 		rs.Ingress.SetTableReady()
 	}
-	rs.reportDue.Notify()
+}
+
+// tableVersion returns the version of the brain's last update.
+func (rs *Sync) tableVersion() uint64 {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	return rs.version
+}
+
+// confirm tells the brain that the private network has followed the router to a version.
+func (rs *Sync) confirm(version uint64) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	if version != rs.confirmed {
+		rs.confirmed = version
+		rs.reportDue.Notify()
+	}
 }
 
 // followInstances applies changes of the cell's own instances until ctx is
@@ -308,9 +335,8 @@ func (rs *Sync) setTunnels(connected []string) {
 	}
 	if len(rs.apps) > 0 {
 		rs.swapTable()
-	} else {
-		rs.reportDue.Notify()
 	}
+	rs.reportDue.Notify()
 }
 
 // sendReports sends reports to the brain until ctx is done: the version of the
@@ -330,7 +356,7 @@ func (rs *Sync) sendReports(ctx context.Context) error {
 		case <-tick.C:
 			full = true
 		}
-		report := rs.report(full)
+		report := rs.report(ctx, full)
 		if err := rs.client.SendRouterReport(ctx, report); err != nil && ctx.Err() == nil {
 			rs.log.Debug("can't send the router's report", "err", err)
 		}
@@ -341,19 +367,21 @@ func (rs *Sync) sendReports(ctx context.Context) error {
 }
 
 // report returns the current report. If full is set it includes all counts.
-func (rs *Sync) report(full bool) app.RouterReport {
+func (rs *Sync) report(ctx context.Context, full bool) app.RouterReport {
 	rs.mu.Lock()
-	r := app.RouterReport{Cell: rs.id, Version: rs.version}
+	r := app.RouterReport{Cell: rs.id, Version: rs.confirmed}
 	if rs.reached != nil {
 		r.Tunnels = slices.AppendSeq([]string{}, maps.Keys(rs.reached))
 	}
 	rs.mu.Unlock()
+	r.Draining = rs.openByName(ctx) // after the version, so that it includes everything removed by it
 	if rs.Ingress == nil {
 		return r
 	}
-	r.Draining = rs.Ingress.Router.Draining() // after the version, so that it includes everything removed by it
-	for instance, open := range rs.Ingress.L4.Draining() {
-		r.Draining[instance] = r.Draining[instance].Add(open)
+	for _, more := range []map[string]app.OpenRequests{rs.Ingress.Router.Draining(), rs.Ingress.L4.Draining()} {
+		for instance, open := range more {
+			r.Draining[instance] = r.Draining[instance].Add(open)
+		}
 	}
 	if full {
 		counts := router.WithoutIdle(rs.Ingress.Counts())

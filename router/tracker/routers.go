@@ -26,6 +26,7 @@ type cellRouter struct {
 	pending   []pendingAck                // updates that it has not acknowledged
 	currentAt time.Time                   // its table includes all changes up to this time
 	draining  map[string]app.OpenRequests // of instances that have no route any more, by instance
+	recounts  map[string]int              // by instance in draining: reports since all cells have confirmed its removal
 	counts    app.RouterStats
 }
 
@@ -42,7 +43,7 @@ func NewRouters() *Routers {
 	return &Routers{byCell: map[string]*cellRouter{}, version: uint64(time.Now().UnixNano())}
 }
 
-// SetAlive sets which cells with a router are in the cluster and not dead.
+// SetAlive sets which cells are in the cluster and not dead. For their containers, all of them are routers.
 func (r *Routers) SetAlive(cells []string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -59,7 +60,7 @@ func (r *Routers) SetAlive(cells []string) {
 func (r *Routers) getOrAdd(cell string) *cellRouter {
 	x := r.byCell[cell]
 	if x == nil {
-		x = &cellRouter{}
+		x = &cellRouter{recounts: map[string]int{}}
 		r.byCell[cell] = x
 	}
 	return x
@@ -129,6 +130,12 @@ func (r *Routers) ApplyReport(report app.RouterReport) {
 		x.pending = x.pending[1:]
 	}
 	x.draining = report.Draining
+	for instance := range x.recounts {
+		x.recounts[instance]++
+		if _, ok := x.draining[instance]; !ok {
+			delete(x.recounts, instance)
+		}
+	}
 	if report.Stats != nil {
 		x.counts = *report.Stats
 	}
@@ -144,7 +151,26 @@ func (r *Routers) OpenRequests(instance string, out time.Time) (open app.OpenReq
 			open.Unconfirmed++
 		}
 	}
+	if open.Unconfirmed > 0 || len(r.byCell) == 1 {
+		return open
+	}
+	for _, x := range r.byCell {
+		if x.alive && x.mustRecount(instance) && open == (app.OpenRequests{}) {
+			open.Unconfirmed++
+		}
+	}
 	return open
+}
+
+// mustRecount is for when all cells have confirmed the removal of an instance. It reports whether this
+// one has yet to count its connections, because others may have opened some until they confirmed.
+func (x *cellRouter) mustRecount(instance string) bool {
+	if _, counts := x.draining[instance]; !counts {
+		return false
+	}
+	reports := x.recounts[instance]
+	x.recounts[instance] = reports
+	return reports < 2 // the first may have been under way
 }
 
 // Counts returns the request counts of all routers, by cell.

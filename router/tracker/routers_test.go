@@ -60,3 +60,24 @@ func TestRouterTracker(t *testing.T) {
 		t.Errorf("one that is gone counts: %d, %v", n, r.Counts())
 	}
 }
+
+// A cell may connect to an instance until it confirms, so only later counts of the instance's cell are complete.
+func TestConnectionsAreCountedAfterAllHaveConfirmed(t *testing.T) {
+	now, r := time.Now(), NewRouters()
+	r.SetAlive([]string{"client", "server"})
+	count := func(want int) {
+		t.Helper()
+		r.ApplyReport(app.RouterReport{Cell: "server", Draining: map[string]app.OpenRequests{"g1": {}}})
+		if got := r.OpenRequests("g1", now).Unconfirmed; got != want {
+			t.Errorf("got %d unconfirmed, want %d", got, want)
+		}
+	}
+	r.UnchangedAt("server", r.StreamStarted("server"), now)
+	for range 3 {
+		count(1)
+	}
+	r.UnchangedAt("client", r.StreamStarted("client"), now)
+	count(1)
+	count(1)
+	count(0)
+}

@@ -24,6 +24,7 @@ import (
 	"lattice/app"
 	"lattice/cells"
 	"lattice/cells/logship"
+	"lattice/internal/sockets"
 	"lattice/node/cell"
 	"lattice/node/config"
 	"lattice/test/exectest"
@@ -322,6 +323,9 @@ func (h *host) Dial(ctx context.Context, in cells.NetNS, host string, port int) 
 	binary.BigEndian.PutUint32(ip[:], uint32(in.PID))
 	return new(net.Dialer).DialContext(ctx, "tcp", netip.AddrPortFrom(netip.AddrFrom4(ip), uint16(port)).String())
 }
+
+// Accepted implements cell.Network. Containers have no network of their own to look at.
+func (*host) Accepted(cells.NetNS) ([]sockets.Connection, error) { return nil, nil }
 
 // Repair implements cell.Network.
 func (*host) Repair(context.Context) error { return nil }

@@ -99,6 +99,8 @@ func (c *chaos) catalogue() []fault {
 		{"partition", func() (func(app.Instance) bool, func()) { return onCell(victim), c.cut(victim, long) }},
 		{"brain killed", func() (func(app.Instance) bool, func()) { return none, c.kill(c.brain, short, "brain") }},
 		{"flushed rules", func() (func(app.Instance) bool, func()) { return none, c.flush(victim) }},
+		{"cell stalls", func() (func(app.Instance) bool, func()) { return none, c.stall(victim, 2*long) }},
+		{"brain stalls", func() (func(app.Instance) bool, func()) { return none, c.stall(c.brain, long) }},
 		{"app crashes", c.crash},
 		{"scale", c.scale},
 		{"rolling update", c.update},
@@ -128,6 +130,11 @@ func (c *chaos) kill(h *host, away time.Duration, role string) func() {
 		c.procs[h.name] = h.start(role)
 		h.waitReady(c.procs[h.name])
 	}
+}
+
+func (c *chaos) stall(h *host, away time.Duration) func() {
+	resume := c.procs[h.name].stall()
+	return func() { time.Sleep(away); resume() }
 }
 
 func (c *chaos) unplug(h *host, away time.Duration) func() {
