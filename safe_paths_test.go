@@ -46,7 +46,7 @@ func trustedPaths() map[string]string {
 
 		"runs with the rights of the user who names the files": `
 			cli/... apply/... test/bench/... test/e2e/... test/lab test/clustertest examples/...
-			cells/containerd/bundle cells/logship/logshiptest
+			cells/containerd/bundle cells/logship/logshiptest internal/diskspace/disktest
 			internal/tarball/tarball.go:tree internal/tarball/extract.go:isFile registry/archive/save.go
 			registry/archive/archive.go:eachFile registry/archive/archive.go:openDocker registry/archive/archive.go:openOCI`,
 

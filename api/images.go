@@ -12,9 +12,10 @@ type AllowedImages struct {
 // A PruneRequest selects images to delete. Images that apps need are always
 // kept.
 type PruneRequest struct {
-	UnusedFor     app.Duration `json:"unused"`            // unused for at least this long
-	IncludePushed bool         `json:"own,omitempty"`     // also delete pushed images that have a tag
-	Image         string       `json:"only,omitempty"`    // delete only the image with this name, and only in the brain's registry
-	Digest        string       `json:"digest,omitempty"`  // with Image: delete only the version with this digest
-	DryRun        bool         `json:"dry_run,omitempty"` // only report what would be deleted
+	UnusedFor     app.Duration `json:"unused"`                // unused for at least this long
+	IncludePushed bool         `json:"own,omitempty"`         // also delete pushed images that have a tag
+	Image         string       `json:"only,omitempty"`        // delete only the image with this name, and only in the brain's registry
+	Digest        string       `json:"digest,omitempty"`      // with Image: delete only the version with this digest
+	BuildCache    bool         `json:"build_cache,omitempty"` // also empty the cells' caches of Dockerfile builds
+	DryRun        bool         `json:"dry_run,omitempty"`     // only report what would be deleted
 }

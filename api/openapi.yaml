@@ -4245,6 +4245,9 @@ components:
         used:
           description: by placements; set by the brain.
           $ref: '#/components/schemas/Resources'
+        unlimited_mb:
+          description: the part of Used.MemoryMB that instances and tasks without a limit use.
+          type: integer
         host: {$ref: '#/components/schemas/HostResources'}
         vitals:
           description: 'from the latest report; omitted: none yet.'
@@ -4666,6 +4669,9 @@ components:
           description: only images unused for at least this long.
           type: string
           examples: [1m30s]
+        build_cache:
+          description: also empty the cache of Dockerfile builds.
+          type: boolean
     Info:
       description: Info is general information about the brain.
       type: object
@@ -5981,6 +5987,9 @@ components:
         digest:
           description: 'with `only`: delete only the version with this digest.'
           type: string
+        build_cache:
+          description: also empty the cells' caches of Dockerfile builds.
+          type: boolean
         dry_run:
           description: only report what would be deleted.
           type: boolean
@@ -6855,9 +6864,11 @@ components:
         - `accept`: accept connection `conn`, which a `listen` session announced.
         - `send-volume`: send `volume` on channel 1, packed.
         - `receive-volume`: make `volume` from channel 0.
+        - `measure-volume`: report the size of `volume` as `SessionControl.progress`.
+        - `make-room`: end with 28 unless `volume` fits on the disk.
         - `check-connections`: `check-connections` is opened once other cells can connect to the cell's stand-ins for containers. It then reads their subnets by ID from channel 0, and sends a ConnectionCheck on channel 1, both as JSON.
       type: string
-      enum: [exec, shell, sftp, read, write, dial, listen, accept, send-volume, receive-volume, check-connections, ""]
+      enum: [exec, shell, sftp, read, write, dial, listen, accept, send-volume, receive-volume, measure-volume, make-room, check-connections, ""]
     SessionOpened:
       description: SessionOpened reports that a session is open.
       type: object
@@ -7514,3 +7525,7 @@ components:
         pause:
           description: '`pause` lets containers keep the volume while it is sent, but they are paused. Otherwise the cell waits until none uses it.'
           type: boolean
+        bytes:
+          description: 'for `make-room`: the size of the volume.'
+          type: integer
+          format: int64

@@ -2,6 +2,7 @@ package app
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"path"
 	"slices"
@@ -13,6 +14,8 @@ import (
 const (
 	DefaultBuildMemoryMB = 1024
 	DefaultBuildDiskMB   = 8192
+	minBuildMemoryMB     = 128 // the least to which SizedFor lowers the defaults
+	minBuildDiskMB       = 32
 	DefaultBuildTimeout  = 30 * time.Minute
 	MaxProjectBuilds     = 8 // that run at a time, of users other than admins; more wait
 	MaxBuildArgs         = 256
@@ -26,6 +29,7 @@ const (
 	BuildResultFile = "/build.json"                  // path of the BuildResult in the container
 	BuildProgram    = "/dev/lattice/lattice-builder" // path of the Dockerfile builder in the container
 	HelperProgram   = "/dev/lattice-helper"          // path of the buildpack runner in the container
+	BuildCacheLock  = "lock"                         // file in the build cache that its user holds with flock
 	RegistrySocket  = "/run/lattice/registry.sock"
 	BuildHeader     = "X-Lattice-Build" // marks registry requests from a build, which are authorized only by the build's token
 )
@@ -150,6 +154,48 @@ func (b Build) Validate() error {
 }
 
 var buildSecretID = lazyRegexp(`^[A-Za-z0-9_][A-Za-z0-9_.-]{0,127}$`)
+
+// SizedFor returns r with limits that fit on one of the cells, once their tasks have ended: limits that aren't set
+// get the defaults, or less. It returns an ErrInvalid if there are cells that take work, and none has enough room.
+func (r BuildRequest) SizedFor(cells []Cell, tasks []Task) (BuildRequest, error) {
+	ending := map[string]Resources{} // by cell
+	for _, t := range tasks {
+		if at := t.CurrentAttempt(); at != nil {
+			sum := ending[at.Cell]
+			sum.Add(t.App.Resources(), 1)
+			ending[at.Cell] = sum
+		}
+	}
+	var best *BuildRequest
+	var lacks []string
+	for _, c := range cells {
+		if c.State != CellAlive || c.Draining {
+			continue
+		}
+		free, s := c.Capacity, r
+		free.Add(c.Used, -1)
+		free.Add(ending[c.ID], 1)
+		// These leave some for the apps, whose needs may change before the build is placed.
+		s.MemoryMB = cmp.Or(r.MemoryMB, max(minBuildMemoryMB, min(DefaultBuildMemoryMB, free.MemoryMB*7/8)))
+		s.DiskMB = cmp.Or(r.DiskMB, max(minBuildDiskMB, min(DefaultBuildDiskMB, free.DiskMB*7/8)))
+		switch {
+		case s.MemoryMB > free.MemoryMB:
+			lacks = append(lacks, fmt.Sprintf("it needs %d MiB of memory, and %s has %d MiB left", s.MemoryMB, c.ID, max(0, free.MemoryMB)))
+		case s.DiskMB > free.DiskMB:
+			lacks = append(lacks, fmt.Sprintf("it needs %d MiB of disk, and %s has %d MiB left", s.DiskMB, c.ID, max(0, free.DiskMB)))
+		case best == nil || cmp.Or(cmp.Compare(s.MemoryMB, best.MemoryMB), cmp.Compare(s.DiskMB, best.DiskMB)) > 0:
+			best = &s
+		}
+	}
+	switch {
+	case best != nil:
+		return *best, nil
+	case lacks != nil:
+		return r, Invalid("no cell has room for the build: %s; ask for less, stop an app or add a cell",
+			strings.Join(lacks[:min(len(lacks), 3)], "; "))
+	}
+	return r, nil // it waits for a cell, and says so
+}
 
 // Task returns the task that runs the build.
 func (r BuildRequest) Task() Task {

@@ -56,6 +56,8 @@ type CellNetwork struct {
 type ImagePrune struct {
 	At        time.Time `json:"at"`
 	UnusedFor Duration  `json:"unused"` // only images unused for at least this long
+
+	BuildCache bool `json:"build_cache,omitempty"` // also empty the cache of Dockerfile builds
 }
 
 // A CellReport is everything that runs on a cell. Like CellDesiredState it

@@ -49,3 +49,11 @@ type forbiddenError string
 
 func (e forbiddenError) Error() string { return string(e) }
 func (e forbiddenError) Unwrap() error { return ErrForbidden }
+
+// DiskFull returns an ErrDiskFull whose message is the formatted text only.
+func DiskFull(format string, args ...any) error { return diskFullError(fmt.Sprintf(format, args...)) }
+
+type diskFullError string
+
+func (e diskFullError) Error() string { return string(e) }
+func (e diskFullError) Unwrap() error { return ErrDiskFull }

@@ -176,7 +176,8 @@ type Cell struct {
 	Version          string        `json:"version"`
 	RunsRouter       bool          `json:"router,omitempty"` // it also runs a router
 	Capacity         Resources     `json:"capacity"`
-	Used             Resources     `json:"used"` // by placements; set by the brain
+	Used             Resources     `json:"used"`                   // by placements; set by the brain
+	UnlimitedMB      int           `json:"unlimited_mb,omitempty"` // the part of Used.MemoryMB that instances and tasks without a limit use
 	HostResources    HostResources `json:"host,omitzero"`
 	HostStatus       *HostStatus   `json:"vitals,omitempty"` // from the latest report; nil: none yet
 

@@ -123,3 +123,7 @@ type PruneResult struct {
 	Bytes  int64         `json:"bytes"`  // freed on the brain's disk
 	Cells  []string      `json:"cells"`  // cells that will delete their copies soon
 }
+
+// PushSizeHeader may be on a request that starts an upload to the registry. It says how many bytes the
+// whole push will upload, so that one that doesn't fit is refused at once.
+const PushSizeHeader = "X-Lattice-Push-Size"

@@ -65,6 +65,12 @@ func (r *Rollout) InstancesAfterFailure(n int) int {
 // Ended reports whether r is finished, successfully or not.
 func (r *Rollout) Ended() bool { return r.State == RolloutDone || r.State == RolloutFailed }
 
+// SwitchesToRecreate reports whether an update with these options, and no new revision, makes r go on with the
+// strategy Recreate. That frees a rollout whose new instances don't fit beside the old ones. r may be nil.
+func (r *Rollout) SwitchesToRecreate(o RolloutOptions) bool {
+	return r != nil && r.State == RolloutRunning && o.Strategy == Recreate
+}
+
 // A Revision is an app's specification after a change. Only changes that
 // need new containers create a revision; routes and the number of instances
 // don't.

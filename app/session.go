@@ -25,6 +25,8 @@ const (
 
 	SessionSendVolume    SessionKind = "send-volume"    // send Volume on ChanStdout, packed
 	SessionReceiveVolume SessionKind = "receive-volume" // make Volume from ChanStdin
+	SessionMeasureVolume SessionKind = "measure-volume" // report the size of Volume as SessionControl.Progress
+	SessionMakeRoom      SessionKind = "make-room"      // end with SessionNoRoomCode unless Volume fits on the disk
 
 	// SessionCheckConnections is opened once other cells can connect to the cell's stand-ins for containers. It then reads
 	// their subnets by ID from ChanStdin, and sends a ConnectionCheck on ChanStdout, both as JSON.
@@ -132,6 +134,9 @@ type SessionEnd struct {
 // SessionFailedCode is the Code of a session that ended without a program's
 // exit code.
 const SessionFailedCode = 255
+
+// SessionNoRoomCode is the Code of a SessionMakeRoom session whose volume doesn't fit.
+const SessionNoRoomCode = 28
 
 // ParseSessionRequest decodes and validates a request.
 func ParseSessionRequest(b []byte) (SessionRequest, error) {

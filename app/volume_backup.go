@@ -14,6 +14,8 @@ type VolumeTransfer struct {
 	// Pause lets containers keep the volume while it is sent, but they are paused. Otherwise the cell
 	// waits until none uses it.
 	Pause bool `json:"pause,omitempty"`
+
+	Bytes int64 `json:"bytes,omitempty"` // for SessionMakeRoom: the size of the volume
 }
 
 // A VolumeBackup is a copy of a volume outside of the cells: a tar archive compressed with zstd, and

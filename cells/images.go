@@ -15,6 +15,9 @@ type Images interface {
 	// HasImage reports whether the image is on the cell. The ref is the one
 	// given to Pull.
 	HasImage(ctx context.Context, ref string) bool
+
+	// EmptyBuildCache deletes the cache of Dockerfile builds. It returns app.ErrConflict while a build uses it.
+	EmptyBuildCache() error
 }
 
 // ImageGCPolicy selects the images that image garbage collection deletes.

@@ -48,7 +48,10 @@ type Volumes interface {
 	// calls progress with the bytes that were read so far. Unpack makes a volume
 	// from an archive: all of it, durably, or nothing.
 	Pack(id string, w io.Writer, progress func(int64)) error
-	Unpack(id string, k app.VolumeKey, r io.Reader) error
+	Unpack(ctx context.Context, id string, k app.VolumeKey, r io.Reader) error
+
+	// MakeRoom returns a diskspace.ErrFull unless a volume of so many bytes fits.
+	MakeRoom(ctx context.Context, bytes int64) error
 
 	// Mount mounts an NFS volume and returns its directory. It stays mounted until
 	// Release was called for every holder. After a restart, RestoreMount

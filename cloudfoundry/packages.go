@@ -251,7 +251,7 @@ func (c *call) receiveBits(file, project string) (string, error) {
 	if err != nil {
 		return "", unprocessable("Upload must include bits")
 	}
-	sum, bits := sha256.New(), diskspace.Reader(part, c.cfg.Dir, c.packageBytes(project))
+	sum, bits := sha256.New(), c.cfg.Disk.FairReader(c.r.Context(), part, c.cfg.Dir, c.packageBytes(project))
 	var failed error
 	err = atomicfile.Write(filepath.Join(c.cfg.Dir, file), 0o600, func(w io.Writer) error {
 		_, failed = io.Copy(io.MultiWriter(w, sum), bits)

@@ -16,6 +16,7 @@ import (
 	"lattice/api"
 	"lattice/api/client"
 	"lattice/app"
+	"lattice/internal/diskspace"
 	"lattice/internal/ratelimit"
 )
 
@@ -45,8 +46,9 @@ type Config struct {
 	Builder  string // image with the buildpacks
 	RunImage string // image below files that run as they are
 
-	SSH       *api.SSH // nil: there is no SSH port
-	MaxUpload int64    // maximum size of an app's source, in bytes
+	SSH       *api.SSH          // nil: there is no SSH port
+	MaxUpload int64             // maximum size of an app's source, in bytes
+	Disk      *diskspace.Keeper // makes room in Dir; may be nil
 	Log       *slog.Logger
 }
 

@@ -15,6 +15,7 @@ import (
 	"lattice/app"
 	"lattice/internal/atomicfile"
 	"lattice/internal/backoff"
+	"lattice/internal/diskspace"
 )
 
 // Retention says how much a Store keeps. The oldest lines are deleted first, a
@@ -32,6 +33,8 @@ const (
 	segmentsPerLog  = 16
 	maxSegmentBytes = 16 << 20
 	pruneInterval   = time.Minute
+
+	reserveBytes = 1 << 20 // by which logs may grow on a disk that is nearly full
 
 	// resendAge is the age up to which we rely on cells to send lines again after
 	// a power failure. Older ones must stay on disk while they are compressed.
@@ -143,6 +146,18 @@ func (s *Store) enforceSizes(a *appLog) {
 	for s.stats.Bytes > s.keep.TotalBytes {
 		why := fmt.Sprintf("all logs together are limited to %d MiB (the brain's --log-total-mb)", s.keep.TotalBytes>>20)
 		s.deleteOldest(s.largestLog(), why)
+	}
+	s.keepOutOfReserve()
+}
+
+// keepOutOfReserve lets new lines replace old ones while the disk is nearly full. Refusing them would leave
+// no logs of the very time when they're needed.
+func (s *Store) keepOutOfReserve() {
+	if diskspace.Measure(s.dir).Room() > blockBytes {
+		s.fitted = s.stats.Bytes
+	}
+	for s.stats.Bytes > s.fitted+reserveBytes {
+		s.deleteOldest(s.largestLog(), "the brain's disk is nearly full")
 	}
 }
 

@@ -48,6 +48,7 @@ type Store struct {
 	last      uint64 // ID of the latest line: its arrival in microseconds since 1970, or a bit more
 	stats     Stats
 	sealed    []sealedHead
+	fitted    int64 // stats.Bytes when the disk last had room
 }
 
 // Stats describes a Store.
@@ -86,6 +87,7 @@ func Open(dir string, keep Retention, log *slog.Logger) (*Store, error) {
 			return nil, fmt.Errorf("open the log of %s: %w", name, err)
 		}
 	}
+	s.fitted = s.stats.Bytes
 	return s, nil
 }
 

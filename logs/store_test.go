@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/internal/diskspace/disktest"
 	"lattice/logs"
 	"lattice/logs/logstest"
 )
@@ -256,6 +257,20 @@ func TestSizeLimits(t *testing.T) {
 		if tail, _ := s.Tail(t.Context(), "loud", 5); len(tail) != 5 {
 			t.Errorf("%s: got %d lines for the last 5", flag, len(tail))
 		}
+	}
+}
+
+func TestLogsStopGrowingOnAFullDisk(t *testing.T) {
+	dir := disktest.New(t, 100)
+	s := logstest.OpenDir(t, dir, logs.Retention{AppBytes: 16 << 20})
+	disktest.Fill(t, dir, 7<<20)
+	add(t, s, noise("loud", 1, 15_000)...)
+	got := logstest.All(t, s, "loud")
+	if n := accountedFor(t, got, 15_000); n == 0 || !strings.Contains(got[0].Text, "disk is nearly full") || len(got) < 1000 {
+		t.Errorf("the log has %d lines, and begins with %.100q", len(got), got[0].Text)
+	}
+	if n := size(files(dir, "loud.log/0*")...); n > 3<<20 {
+		t.Errorf("the log takes %d bytes", n)
 	}
 }
 

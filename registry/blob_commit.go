@@ -35,6 +35,10 @@ func (r *Registry) downloadBlob(ctx context.Context, x ref, dgst string, as pull
 		if err != nil {
 			return err
 		}
+		if err := r.cfg.Disk.Need(ctx, r.cfg.Dir, b.size); err != nil {
+			b.Close()
+			return err
+		}
 		to, err := os.CreateTemp(r.incomingDir(), "")
 		if err != nil {
 			b.Close()
@@ -48,7 +52,7 @@ func (r *Registry) downloadBlob(ctx context.Context, x ref, dgst string, as pull
 			f = &download{}
 		}
 		f.update(func() { f.path, f.size = to.Name(), b.size })
-		err = writeDownload(to, &roomReader{Reader: b, hasRoom: r.cfg.HasRoom}, f)
+		err = writeDownload(to, r.cfg.Disk.Reader(ctx, b, r.cfg.Dir), f)
 		b.Close()
 		if err != nil {
 			return err

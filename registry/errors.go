@@ -15,6 +15,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/remote/transport"
 
 	"lattice/app"
+	"lattice/internal/diskspace"
 )
 
 // errNoTLS is returned if a registry does not use TLS and was not added with
@@ -90,8 +91,10 @@ func describeError(r ref, s source, err error) string {
 		return describeStatus(r, s, host, status)
 	case errors.As(err, &timeout) && timeout.Timeout(), errors.Is(err, context.DeadlineExceeded):
 		return fmt.Sprintf("%s did not respond in time", host)
+	case errors.Is(err, diskspace.ErrFull):
+		return noRoomText(err)
 	case errors.Is(err, syscall.ENOSPC):
-		return "no space is left on the brain's disk; 'ltc images prune' deletes unused images"
+		return noRoomText(diskspace.ErrFull)
 	case errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, syscall.ECONNRESET):
 		return fmt.Sprintf("%s closed the connection, again after retries", host)
 	default:
@@ -116,4 +119,9 @@ func describeStatus(r ref, s source, host string, e *transport.Error) string {
 	default: // without its text, which may contain a signed URL
 		return fmt.Sprintf("%s returned %d %s", host, code, http.StatusText(code))
 	}
+}
+
+// noRoomText explains a diskspace.ErrFull. Unused images have been deleted by then.
+func noRoomText(err error) string {
+	return fmt.Sprintf("the brain has %v; free up space there, or remove images that you no longer need ('ltc images' lists them)", err)
 }

@@ -18,6 +18,7 @@ import (
 
 	"lattice/app"
 	"lattice/internal/backoff"
+	"lattice/internal/diskspace"
 )
 
 // PruneOptions select the images to delete.
@@ -28,6 +29,8 @@ type PruneOptions struct {
 	Name          string // only images of this name, as in app.StoredImage; empty: all
 	Digest        string // only the image with this digest, and its parts; empty: all
 	DryRun        bool
+
+	sparePushes bool // keep what was just pushed by digest: its index or its app may be still to come
 }
 
 // Prune deletes the selected images that no app uses, and the layers that are part of no image.
@@ -38,6 +41,11 @@ func (r *Registry) Prune(ctx context.Context, rule PruneOptions) (app.PruneResul
 	all, err := r.inventory(ctx)
 	if err != nil {
 		return p, fmt.Errorf("look for unused images: %w", err)
+	}
+	for _, s := range all {
+		if p, ok := r.unclaimed.Load(digest.Digest(s.Digest)); ok && rule.sparePushes && p.(pushedPart).isRecent() {
+			s.UsedAt = time.Now()
+		}
 	}
 	for _, s := range unusedImages(all, rule, time.Now()) {
 		if !s.isPart {
@@ -66,6 +74,15 @@ func (r *Registry) Prune(ctx context.Context, rule PruneOptions) (app.PruneResul
 // maxPushTime is how long the layers of a push are kept for its manifest.
 const maxPushTime = time.Hour
 
+// A pushedPart is a blob or a manifest that a push has uploaded, or relies on.
+type pushedPart struct {
+	repo     string
+	manifest bool
+	at       time.Time
+}
+
+func (p pushedPart) isRecent() bool { return time.Since(p.at) < maxPushTime }
+
 // sweep deletes abandoned uploads and the blobs that no manifest names, except blobs of pushes that may be in progress.
 func (r *Registry) sweep(ctx context.Context) error {
 	r.uploads.expireAll()
@@ -83,8 +100,8 @@ func (r *Registry) sweep(ctx context.Context) error {
 		return err
 	}
 	disk := sparingDriver{r.driver, map[string]bool{}}
-	for d, at := range r.unclaimed.Range {
-		if time.Since(at.(time.Time)) < maxPushTime {
+	for d, p := range r.unclaimed.Range {
+		if p.(pushedPart).isRecent() {
 			disk.spared[d.(digest.Digest).Encoded()] = true
 		} else {
 			r.unclaimed.Delete(d)
@@ -160,42 +177,37 @@ func (r *Registry) deleteImage(ctx context.Context, s *imageInfo) error {
 }
 
 const (
-	gcInterval        = 6 * time.Hour
-	diskCheckInterval = 10 * time.Minute
+	gcInterval = 6 * time.Hour
+
+	// minAge is how long an image is kept after its last use, however full the disk is. It covers the time between
+	// Resolve and the app's being stored.
+	minAge = resolveTimeout + 5*time.Second
 )
 
-// Run deletes unused images of other registries: every few hours those older than
-// Config.MaxAge, and newer ones while the disk is full.
+// Run deletes images that were unused for Config.MaxAge, every few hours.
 func (r *Registry) Run(ctx context.Context) error {
-	swept := time.Now()
-	for backoff.Sleep(ctx, diskCheckInterval) {
-		if time.Since(swept) >= gcInterval {
-			swept = time.Now()
-			r.collectGarbage(ctx, r.cfg.MaxAge)
-		}
-		for _, age := range diskFullAges(r.cfg.MaxAge) {
-			if !r.cfg.DiskFull() {
-				break
-			}
-			r.collectGarbage(ctx, age)
-		}
+	for backoff.Sleep(ctx, gcInterval) {
+		r.collectGarbage(ctx, r.cfg.MaxAge)
 	}
 	return r.Close()
 }
 
-// diskFullAges returns shorter and shorter ages, to be tried in turn while the disk is full.
-func diskFullAges(usual time.Duration) (steps []time.Duration) {
-	for _, age := range []time.Duration{7 * 24 * time.Hour, 24 * time.Hour, 4 * time.Hour, time.Hour, diskCheckInterval} {
-		if age < usual {
-			steps = append(steps, age)
-		}
+// addCleaners lets Config.Disk delete unused images before they reach Config.MaxAge, the oldest first.
+func (r *Registry) addCleaners() {
+	add := func(cost diskspace.Cost, ages ...time.Duration) {
+		r.cfg.Disk.Add(diskspace.Cleaner{Dir: r.cfg.Dir, Cost: cost, Clean: func(ctx context.Context, enough func() bool) {
+			for i := 0; i < len(ages) && !enough(); i++ {
+				r.collectGarbage(ctx, ages[i])
+			}
+		}})
 	}
-	return steps
+	add(diskspace.Unused, 7*24*time.Hour, 24*time.Hour, 4*time.Hour, time.Hour, 10*time.Minute)
+	add(diskspace.Recent, minAge)
 }
 
 // collectGarbage prunes images in the background and logs the result.
 func (r *Registry) collectGarbage(ctx context.Context, unused time.Duration) {
-	p, err := r.Prune(ctx, PruneOptions{UnusedFor: unused})
+	p, err := r.Prune(ctx, PruneOptions{UnusedFor: unused, sparePushes: true})
 	switch {
 	case ctx.Err() != nil:
 	case err != nil:

@@ -23,6 +23,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/remote"
 
 	"lattice/app"
+	"lattice/internal/diskspace"
 	"lattice/registry"
 )
 
@@ -115,14 +116,15 @@ type testBrain struct {
 	*registry.Registry
 	upstreams *registry.Upstreams
 	host      string
+	dir       string
+	disk      *diskspace.Keeper
 	offLimits sync.Map            // addresses to which no project may connect
 	inUse     map[string][]string // by registry.ImageKey
-	noRoom    atomic.Bool
 }
 
 func newBrain(t *testing.T, dir string) *testBrain {
 	t.Helper()
-	b := &testBrain{inUse: map[string][]string{}}
+	b := &testBrain{dir: dir, disk: diskspace.NewKeeper(85), inUse: map[string][]string{}}
 	var err error
 	if b.upstreams, _, err = registry.OpenUpstreams(dir); err != nil {
 		t.Fatal(err)
@@ -148,7 +150,7 @@ func newBrain(t *testing.T, dir string) *testBrain {
 			}
 			return at
 		},
-		MaxAge: time.Hour, DiskFull: func() bool { return false }, HasRoom: func() bool { return !b.noRoom.Load() },
+		MaxAge: time.Hour, Disk: b.disk,
 		InUse: func() map[string][]string { return b.inUse },
 	})
 	if err != nil {

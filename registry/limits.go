@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"sync"
 	"time"
 
@@ -38,8 +39,9 @@ func acquire(ctx context.Context, from *ratelimit.Slots[string], owner string) (
 
 // startUpload begins the upload of a blob, or mounts it from a repository in which the caller could read it.
 func (r *Registry) startUpload(w http.ResponseWriter, req *http.Request, who Caller, q request) {
-	if !r.cfg.HasRoom() {
-		writeError(w, http.StatusInsufficientStorage, "UNKNOWN", errNoRoom)
+	size, _ := strconv.ParseInt(req.Header.Get(app.PushSizeHeader), 10, 64) // 0 if the client doesn't say
+	if err := r.cfg.Disk.Need(req.Context(), r.cfg.Dir, size); err != nil {
+		r.refusePush(w, q.repo, err)
 		return
 	}
 	params := req.URL.Query()

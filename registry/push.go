@@ -4,45 +4,41 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"net/http"
 	"net/url"
 	"os"
 	"sync"
-	"syscall"
 	"time"
 
 	"github.com/opencontainers/go-digest"
 
 	"lattice/app"
+	"lattice/internal/diskspace"
 )
 
-// errNoRoom is the error for what would be stored while Config.HasRoom returns false.
-var errNoRoom = fmt.Errorf("%w: the rest of the brain's disk is kept for its store; 'ltc images prune' deletes unused images",
-	syscall.ENOSPC)
-
-// roomCheckBytes is how much of a transfer is stored between two calls of Config.HasRoom.
-const roomCheckBytes = 1 << 20
-
-// A roomReader fails with errNoRoom once what it reads can't be stored any more.
+// A roomReader remembers if it has failed for lack of disk space, which the library doesn't pass on.
 type roomReader struct {
 	io.Reader
-	hasRoom   func() bool
-	unchecked int // bytes that may be read before the next check
-	full      bool
+	full error
 }
 
 func (r *roomReader) Read(p []byte) (int, error) {
-	if r.unchecked <= 0 {
-		r.full, r.unchecked = !r.hasRoom(), roomCheckBytes
-	}
-	if r.full {
-		return 0, errNoRoom
-	}
 	n, err := r.Reader.Read(p)
-	r.unchecked -= n
+	if errors.Is(err, diskspace.ErrFull) {
+		r.full = err
+	}
 	return n, err
+}
+
+// refusePush responds that there is no room. The layers that the push has stored so far are no longer kept for it.
+func (r *Registry) refusePush(w http.ResponseWriter, repo string, err error) {
+	for d, p := range r.unclaimed.Range {
+		if p := p.(pushedPart); p.repo == repo && !p.manifest {
+			r.unclaimed.Delete(d)
+		}
+	}
+	writeError(w, http.StatusInsufficientStorage, "DENIED", errors.New(noRoomText(err))) // clients retry after most other codes
 }
 
 // continueUpload serves a request for an upload that has been started, unless another one is open. That one would
@@ -61,7 +57,7 @@ func (r *Registry) continueUpload(w http.ResponseWriter, req *http.Request, who 
 // does that, but not while it waits for the client.
 func (r *Registry) change(w http.ResponseWriter, req *http.Request, who Caller, q request, params url.Values) {
 	resp := &bufferedResponse{ResponseWriter: w, status: http.StatusOK}
-	content := &roomReader{Reader: req.Body, hasRoom: r.cfg.HasRoom}
+	content := &roomReader{Reader: r.cfg.Disk.Reader(req.Context(), req.Body, r.cfg.Dir)}
 	func() {
 		unlock := func() {}
 		lock := sync.OnceFunc(func() { r.gcLock.RLock(); unlock = r.gcLock.RUnlock })
@@ -80,11 +76,11 @@ func (r *Registry) change(w http.ResponseWriter, req *http.Request, who Caller, 
 			r.recordPush(req.Context(), who, q, digest.Digest(w.Header().Get("Docker-Content-Digest")))
 		}
 	}()
-	if content.full {
+	if content.full != nil {
 		if q.what == uploadResource { // the library has accepted its ID, or it wouldn't have read the body
 			_ = os.RemoveAll(r.uploadDir(q.repo, q.target)) // otherwise it expires
 		}
-		writeError(w, http.StatusInsufficientStorage, "UNKNOWN", errNoRoom)
+		r.refusePush(w, q.repo, content.full)
 		return
 	}
 	w.WriteHeader(resp.status)
@@ -112,8 +108,11 @@ func (b *bufferedResponse) Write(p []byte) (int, error) { return b.body.Write(p)
 // recordPush records a blob or a manifest that was stored.
 func (r *Registry) recordPush(ctx context.Context, who Caller, q request, dgst digest.Digest) {
 	if q.what == uploadResource {
-		r.unclaimed.Store(dgst, time.Now())
+		r.unclaimed.Store(dgst, pushedPart{repo: q.repo, at: time.Now()})
 		return
+	}
+	if q.byDigest() {
+		r.unclaimed.Store(dgst, pushedPart{repo: q.repo, manifest: true, at: time.Now()})
 	}
 	if m, err := r.storedManifest(ctx, q.repo, dgst.String()); err == nil {
 		for _, d := range m.References() {
@@ -123,7 +122,17 @@ func (r *Registry) recordPush(ctx context.Context, who Caller, q request, dgst d
 	switch {
 	case who.Build != nil:
 		r.recordBuildInfo(q.repo, dgst.String(), who)
+		r.recordUse(q.repo, dgst.String()) // the next build may move the tag before this image is deployed
 	case app.IsFilesRepo(q.repo):
 		r.recordUse(q.repo, dgst.String()) // its app is still to be created
+	}
+}
+
+// keepForPush keeps a blob from being deleted, if it's there: a client that finds it won't upload it.
+func (r *Registry) keepForPush(ctx context.Context, repo, dgst string) {
+	r.gcLock.RLock()
+	defer r.gcLock.RUnlock()
+	if r.hasBlob(ctx, repo, dgst) {
+		r.unclaimed.Store(digest.Digest(dgst), pushedPart{repo: repo, at: time.Now()})
 	}
 }

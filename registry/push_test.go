@@ -12,6 +12,7 @@ import (
 
 	"github.com/opencontainers/go-digest"
 
+	"lattice/internal/diskspace/disktest"
 	"lattice/registry"
 )
 
@@ -147,25 +148,26 @@ func TestPruneDeletesLayersWithoutImage(t *testing.T) {
 }
 
 func TestImagesLeaveRoomOnTheDisk(t *testing.T) {
-	dir := t.TempDir()
+	dir := disktest.New(t, 40)
 	u, b := newTestRegistry(t), newBrain(t, dir)
 	image, _, _ := u.push(t, "team/web:1", 3<<20, 1)
 	large := strings.Repeat("x", 3<<20)
 	finish := b.stall(t, http.MethodPut, b.startUpload(t)+"&digest="+digest.FromString(large).String())
-	b.noRoom.Store(true)
+	free := disktest.Fill(t, dir, 3<<20)
 	if got := finish(large); got != http.StatusInsufficientStorage {
 		t.Errorf("an upload that was under way: got %d", got)
 	}
 	if left := findFiles(t, dir, func(path string) bool { return strings.Contains(path, "_uploads") }); len(left) > 0 {
 		t.Errorf("it has left %v", left)
 	}
-	if w := b.send(t, http.MethodPost, "/v2/shop/web/blobs/uploads/", nil); !strings.Contains(w.Body.String(), "ltc images prune") {
+	if err := b.pull(t.Context(), image); err == nil || !strings.Contains(err.Error(), "4 MiB are needed") {
+		t.Errorf("a download: got %v", err)
+	}
+	disktest.Fill(t, dir, 1<<20)
+	if w := b.send(t, http.MethodPost, "/v2/shop/web/blobs/uploads/", nil); !strings.Contains(w.Body.String(), "the last 5 %") {
 		t.Errorf("a new upload: got %d %s", w.Code, w.Body)
 	}
-	if err := b.pull(t.Context(), image); err == nil {
-		t.Error("an image was downloaded")
-	}
-	b.noRoom.Store(false)
+	free()
 	if err := b.pull(t.Context(), image); err != nil {
 		t.Errorf("with room: %v", err)
 	}

@@ -23,6 +23,7 @@ import (
 
 	"lattice/app"
 	"lattice/internal/atomicfile"
+	"lattice/internal/diskspace"
 	"lattice/internal/ratelimit"
 )
 
@@ -44,12 +45,11 @@ type Config struct {
 	Peers func(cells []string) []string
 
 	// MaxAge is how long an unused image of another registry is kept. It is deleted
-	// earlier while DiskFull returns true.
-	MaxAge   time.Duration
-	DiskFull func() bool
+	// earlier if Disk needs the space.
+	MaxAge time.Duration
 
-	// HasRoom reports whether more may be stored. While it is false, uploads and downloads fail.
-	HasRoom func() bool
+	// Disk makes room for uploads and downloads, which fail if it can't.
+	Disk *diskspace.Keeper
 
 	// InUse returns the names of the apps that need an image, by ImageKey.
 	InUse func() map[string][]string
@@ -78,7 +78,7 @@ type Registry struct {
 	requests, lookups, transfers ratelimit.Slots[string] // see maxRequests, maxLookups and maxDownloads
 	openUploads                  ratelimit.Slots[string] // one for each upload, by its path
 
-	unclaimed sync.Map // when blobs that no manifest has named since were uploaded: time.Time by digest.Digest
+	unclaimed sync.Map // parts of pushes that no manifest has named since: pushedPart by digest.Digest
 
 	lastReceived atomic.Int64   // when the last download completed, in Unix nanoseconds
 	committing   sync.Mutex     // held while a blob is committed: one at a time, to leave disk and CPU to the brain
@@ -125,6 +125,7 @@ func Open(cfg Config) (*Registry, error) {
 		buildInfo: map[string]app.BuildInfo{}, grants: newGrantTable(cfg.Dir), uploads: uploadTable{byOwner: map[string][]*upload{}},
 	}
 	r.requests.PerKey, r.lookups.PerKey, r.transfers.PerKey, r.openUploads.PerKey = maxRequests, maxLookups, maxDownloads, 1
+	r.addCleaners()
 	r.baseCtx, r.stop = context.WithCancel(context.Background())
 	err = os.RemoveAll(r.incomingDir()) // incomplete downloads of a process that was killed
 	if err == nil {
@@ -267,6 +268,7 @@ func (r *Registry) Resolve(ctx context.Context, image, owner string, as app.Pull
 		return "", &pullError{x, "it is not in the cluster's registry; 'ltc images' lists the images there, 'ltc push FILE' adds one",
 			errNotPushed}
 	}
+	r.unclaimed.Delete(digest.Digest(dgst)) // its app is here
 	return dgst, nil
 }
 

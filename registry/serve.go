@@ -113,6 +113,9 @@ func (r *Registry) serveBlob(w http.ResponseWriter, req *http.Request, who Calle
 		writeError(w, http.StatusNotFound, "BLOB_UNKNOWN", errors.New("the blob is not part of an image that was pulled for this project"))
 		return
 	}
+	if q.method == http.MethodHead && who.Cell == "" && !isCache(q.repo) {
+		r.keepForPush(req.Context(), q.repo, q.target)
+	}
 	if q.method == http.MethodGet {
 		if r.redirectToPeers(w, req, who.Cell, q.repo, q.target) {
 			return

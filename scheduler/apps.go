@@ -211,6 +211,10 @@ func (s *Scheduler) prepareUpdate(ctx context.Context, a app.App, o app.RolloutO
 			a.ImageVolumes, a.ImageCheck = now.ImageVolumes, now.ImageCheck
 		}
 		if a.Spec.Equal(now.Spec) {
+			if a.Rollout.SwitchesToRecreate(o) {
+				a.Rollout = new(*a.Rollout)
+				a.Rollout.Strategy = app.Recreate
+			}
 			return a, app.StoreChange{}, nil
 		}
 		return s.newRevision(now, a, o, "update")

@@ -37,7 +37,7 @@ func (s *Scheduler) Report(r app.CellReport) error {
 	case r.Checksum != before.Checksum || len(r.Usage) != len(before.Instances):
 		return fmt.Errorf("the instances of cell %q were %w: send the whole report", r.Cell, app.ErrConflict)
 	default:
-		s.applyUsage(before.Instances, r.Usage)
+		s.applyUsage(r.Cell, before.Instances, r.Usage)
 		r.Instances, r.Usage = before.Instances, nil
 	}
 	s.index.imagesChanged = s.index.imagesChanged || !slices.Equal(before.Images, r.Images)

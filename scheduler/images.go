@@ -24,10 +24,10 @@ func (s *Scheduler) ImageLocations() map[string][]string {
 
 // PruneImages makes all cells delete images that were unused for at least this long. Cells
 // that are missing do so when they return, unless the brain restarts before.
-func (s *Scheduler) PruneImages(unused time.Duration) {
+func (s *Scheduler) PruneImages(unused time.Duration, buildCache bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.imagePrune = &app.ImagePrune{At: time.Now().UTC(), UnusedFor: app.Duration(unused)}
+	s.imagePrune = &app.ImagePrune{At: time.Now().UTC(), UnusedFor: app.Duration(unused), BuildCache: buildCache}
 	for cell := range s.knownCells {
 		s.notifyCell(cell)
 	}

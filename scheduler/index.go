@@ -139,6 +139,7 @@ func (s *Scheduler) applyReport(before, after app.CellReport) (matters bool) {
 			s.markInstanceChanged(is)
 		default:
 			s.publishDifference(was, is)
+			s.noticeMemory(after.Cell, is, was.CountedMemoryMB())
 		}
 		putNested(s.index.reportedByApp, is.App, reportKey{after.Cell, is.ID}, is)
 	}
@@ -175,16 +176,32 @@ func (s *Scheduler) internStrings(is, was *app.Instance) {
 }
 
 // applyUsage sets the usage of each of a cell's reported instances.
-func (s *Scheduler) applyUsage(instances []app.Instance, usage []app.InstanceUsage) {
+func (s *Scheduler) applyUsage(cell string, instances []app.Instance, usage []app.InstanceUsage) {
 	for i, u := range usage {
-		switch in := &instances[i]; {
+		in := &instances[i]
+		counted := in.CountedMemoryMB()
+		switch {
 		case in.SwapUsage(u) == u:
 		case in.Task != nil:
 			s.changes.Publish(changes.Task, in.App)
 		default:
 			s.changes.Publish(changes.Usage, in.App)
 		}
+		s.noticeMemory(cell, in, counted)
 	}
+}
+
+// noticeMemory records for the next plan if an instance counts with other memory than before. That's no reason to
+// make a plan: it moves nothing, and instances that wait for room can wait for maxPlanInterval.
+func (s *Scheduler) noticeMemory(cell string, in *app.Instance, beforeMB int) {
+	if in.CountedMemoryMB() == beforeMB {
+		return
+	}
+	if in.Task == nil {
+		s.index.changedApps[in.App] = true
+	}
+	delete(s.index.usageByCell, cell)
+	s.changes.Publish(changes.Cell, cell)
 }
 
 // publishDifference publishes the difference between two reports of an instance that are the

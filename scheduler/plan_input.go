@@ -65,7 +65,7 @@ func (s *Scheduler) observedInstances(name string, now time.Time) (placed []plac
 		d, draining := s.draining[p.ID]
 		x := placement.Instance{
 			Placement: p, Health: s.health(in, known), Starting: s.isStarting(p, in, known, now),
-			Crashes: in.Crashes, CrashReason: in.Reason, NeverReady: in.Cause == app.CauseReadyTimeout,
+			UsedMB: in.CountedMemoryMB(), Crashes: in.Crashes, CrashReason: in.Reason, NeverReady: in.Cause == app.CauseReadyTimeout,
 			Busy: known && in.State == app.Running && (!draining || d.busy(now)),
 		}
 		unsteady = unsteady || x.Starting || draining
@@ -79,7 +79,7 @@ func (s *Scheduler) observedInstances(name string, now time.Time) (placed []plac
 func (s *Scheduler) stoppingResources(cell string, attempts map[string]bool) (taken app.Resources) {
 	for _, in := range s.reports[cell].Instances {
 		if s.isStopping(&in, attempts) {
-			taken.MemoryMB += in.MemoryMB
+			taken.MemoryMB += in.MemoryMB + in.CountedMemoryMB()
 			taken.DiskMB += in.DiskMB
 			taken.Containers++
 		}

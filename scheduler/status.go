@@ -176,6 +176,8 @@ func (s *Scheduler) Cells() []app.Cell {
 		c := s.knownCells[id]
 		c.Used, c.Draining, c.HostStatus, c.HostResources = s.usageOf(id).reserved,
 			s.drains[id].Draining, s.reports[id].HostStatus, s.reports[id].HostResources
+		c.UnlimitedMB = s.usageOf(id).unlimitedMB
+		c.Used.MemoryMB += c.UnlimitedMB
 		cells = append(cells, c)
 	}
 	return cells
@@ -218,8 +220,9 @@ func (s *Scheduler) Usage() (byApp, byCell map[string]app.InstanceUsage) {
 
 // cellUsage summarizes what is placed on a cell.
 type cellUsage struct {
-	reserved  app.Resources
-	instances app.InstanceCount
+	reserved    app.Resources
+	unlimitedMB int // see app.Cell
+	instances   app.InstanceCount
 }
 
 // usageOf returns the usage of a cell from the cache or counts it. The caller holds s.mu.
@@ -231,7 +234,11 @@ func (s *Scheduler) usageOf(cell string) cellUsage {
 	for p := range s.placementsOn(cell) {
 		a := s.specOf(p)
 		u.reserved.Add(a.Resources(), 1)
-		switch in, known := s.reportedInstance(p); {
+		in, known := s.reportedInstance(p)
+		if a.MemoryMB == 0 {
+			u.unlimitedMB += in.CountedMemoryMB()
+		}
+		switch {
 		case !known || in.State == app.Claimed && !in.Stopping:
 			u.instances.Claimed++
 		case in.State == app.Running && !in.Stopping:
@@ -242,6 +249,9 @@ func (s *Scheduler) usageOf(cell string) cellUsage {
 		t := s.tasks.byName[name]
 		if cur := t.CurrentAttempt(); cur != nil && cur.Cell == cell {
 			u.reserved.Add(t.App.Resources(), 1)
+			if t.App.MemoryMB == 0 {
+				u.unlimitedMB += s.attemptMemoryMB(name, cur)
+			}
 		}
 	}
 	s.index.usageByCell[cell] = u

@@ -109,6 +109,7 @@ func (s *Scheduler) taskInput(now time.Time) (tasks []placement.Task, current ma
 		task := placement.Task{Name: name, App: &t.App, LimitedBuild: t.Build != nil && t.Restricted}
 		if cur := t.CurrentAttempt(); cur != nil {
 			current[cur.ID] = true
+			task.UsedMB = s.attemptMemoryMB(name, cur)
 			task.Cell, task.Starting = cur.Cell, cur.StartedAt.IsZero() && now.Sub(cur.At) < startingTimeout
 		} else if t.RetryAt.After(now) {
 			continue
@@ -206,6 +207,14 @@ func (s *Scheduler) reportedAttempt(a app.Attempt) app.Instance {
 		}
 	}
 	return app.Instance{}
+}
+
+// attemptMemoryMB returns app.Instance.CountedMemoryMB of an attempt of a task. The caller holds s.mu.
+func (s *Scheduler) attemptMemoryMB(task string, a *app.Attempt) int {
+	if in := s.index.reportedByApp[task][reportKey{a.Cell, a.ID}]; in != nil {
+		return in.CountedMemoryMB()
+	}
+	return 0
 }
 
 // assignTasks adds the placed tasks of a plan to c, and returns their events.

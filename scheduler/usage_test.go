@@ -2,6 +2,7 @@ package scheduler_test
 
 import (
 	"errors"
+	"strings"
 	"testing"
 	"time"
 
@@ -45,4 +46,43 @@ func TestUsageReports(t *testing.T) {
 	if want := (app.InstanceUsage{MemoryBytes: 15, CPUPercent: 1, DiskBytes: 7}); byApp["web"] != want || byCell["a"] != want {
 		t.Errorf("sums: %v and %v, want %v", byApp, byCell, want)
 	}
+}
+
+// Usage counts from the next plan on, and an update that it keeps waiting can be switched to recreate.
+func TestUpdateOfAnAppWithoutALimit(t *testing.T) {
+	s := start(t, storetest.Open(t), newFakeMembers(aliveCell("a", 512)), time.Minute)
+	a := webApp(1)
+	a.MemoryMB = 0
+	a, err := s.Create(t.Context(), a)
+	if err != nil {
+		t.Fatal(err)
+	}
+	until(t, s, "placed", func() bool { return placedOn(s, "web") == "a" })
+	st, _ := s.Status("web")
+	st.Instances[0].State = app.Running
+	for _, r := range []app.CellReport{{Instances: st.Instances}, {Usage: []app.InstanceUsage{{MemoryBytes: 300 << 20}}}} {
+		r.Cell, r.Checksum = "a", "x"
+		if err := s.Report(r); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if c := s.Cells()[0]; c.Used.MemoryMB != 304 || c.UnlimitedMB != 304 {
+		t.Errorf("the cell: %+v", c)
+	}
+
+	a.Image = "new"
+	if a, err = s.Update(t.Context(), a, app.RolloutOptions{}); err != nil {
+		t.Fatal(err)
+	}
+	until(t, s, "the update waits", func() bool {
+		st, _ := s.Status("web")
+		return len(st.Instances) == 1 && strings.Contains(st.Instances[0].Reason, "'ltc update web --strategy recreate'")
+	})
+	if _, err = s.Update(t.Context(), a, app.RolloutOptions{Strategy: app.Recreate}); err != nil {
+		t.Fatal(err)
+	}
+	until(t, s, "the new revision is placed", func() bool {
+		w, _ := s.DesiredState("a")
+		return len(w.Assignments) == 1 && w.Assignments[0].App.Revision == 2
+	})
 }

@@ -15,6 +15,7 @@ import (
 	"lattice/app"
 	"lattice/cells"
 	"lattice/internal/backoff"
+	"lattice/internal/diskspace"
 	"lattice/internal/keyfile"
 	"lattice/internal/notify"
 )
@@ -52,11 +53,10 @@ type Config struct {
 	// LastLogSeq returns the sequence number of the last line that a removed
 	// container logged, or 0 if it is unknown. Optional.
 	LastLogSeq func(guid string) uint64
-	// Images deletes unused images: those not used for ImageAge, and more while
-	// DiskFull returns true. Optional.
+	// Images deletes images that weren't used for ImageAge, and more if Disk needs the space. Optional.
 	Images   cells.Images
 	ImageAge time.Duration
-	DiskFull func() bool
+	Disk     *diskspace.Keeper // makes room for builds. Optional.
 	// HostStatus returns the current state of the host. It must return quickly.
 	// Optional.
 	HostStatus func() app.HostStatus

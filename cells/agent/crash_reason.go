@@ -10,6 +10,7 @@ import (
 
 	"lattice/app"
 	"lattice/cells"
+	"lattice/internal/diskspace"
 )
 
 // explainError returns the error message for users, with advice if there is
@@ -60,7 +61,8 @@ func causeOf(err error) app.Cause {
 // isDiskFull reports whether err means that there is no disk space left. Errors
 // from runc and the shim only have a text.
 func isDiskFull(err error) bool {
-	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) || strings.Contains(err.Error(), syscall.ENOSPC.Error())
+	return errors.Is(err, diskspace.ErrFull) || errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) ||
+		strings.Contains(err.Error(), syscall.ENOSPC.Error())
 }
 
 // exitReason says in words how a process ended.

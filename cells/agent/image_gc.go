@@ -2,11 +2,13 @@ package agent
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
 
 	"lattice/app"
 	"lattice/cells"
+	"lattice/internal/diskspace"
 )
 
 // imageGCInterval is the time between two searches for unused images.
@@ -17,26 +19,52 @@ func (a *Agent) runImageGC(ctx context.Context) {
 	if a.cfg.Images == nil {
 		return
 	}
+	a.cfg.Disk.Add(diskspace.Cleaner{Dir: a.cfg.Dir, Cost: diskspace.Copy, Clean: func(ctx context.Context, enough func() bool) {
+		a.deleteImages(ctx, cells.ImageGCPolicy{UnusedFor: a.cfg.ImageAge, DiskFull: func() bool { return !enough() }})
+	}})
+	a.cfg.Disk.Add(diskspace.Cleaner{Dir: a.cfg.Dir, Cost: diskspace.Cache, Clean: func(context.Context, func() bool) { a.emptyBuildCache() }})
 	tick := time.NewTicker(imageGCInterval)
 	defer tick.Stop()
+	var cacheDue <-chan time.Time // nil unless the build cache is to be emptied
 	for {
-		rule := cells.ImageGCPolicy{InUse: a.imagesInUse, UnusedFor: a.cfg.ImageAge, DiskFull: a.cfg.DiskFull}
 		select {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
+			a.deleteImages(ctx, cells.ImageGCPolicy{UnusedFor: a.cfg.ImageAge})
 		case o := <-a.pruneRequests:
-			rule.UnusedFor, rule.DiskFull = time.Duration(o.UnusedFor), nil
-		}
-		n, err := a.cfg.Images.DeleteUnusedImages(ctx, rule)
-		if err != nil && ctx.Err() == nil {
-			a.cfg.Log.Warn("can't delete unused images", "err", err)
-		}
-		if n > 0 {
-			a.cfg.Log.Info("deleted unused images", "images", n)
-			a.dropDeletedImages(ctx)
+			if o.BuildCache && a.emptyBuildCache() {
+				cacheDue = time.After(time.Second)
+			}
+			a.deleteImages(ctx, cells.ImageGCPolicy{UnusedFor: time.Duration(o.UnusedFor)})
+		case <-cacheDue:
+			if cacheDue = nil; a.emptyBuildCache() {
+				cacheDue = time.After(time.Second)
+			}
 		}
 	}
+}
+
+// deleteImages deletes the images that rule selects and no instance uses.
+func (a *Agent) deleteImages(ctx context.Context, rule cells.ImageGCPolicy) {
+	rule.InUse = a.imagesInUse
+	n, err := a.cfg.Images.DeleteUnusedImages(ctx, rule)
+	if err != nil && ctx.Err() == nil {
+		a.cfg.Log.Warn("can't delete unused images", "err", err)
+	}
+	if n > 0 {
+		a.cfg.Log.Info("deleted unused images", "images", n)
+		a.dropDeletedImages(ctx)
+	}
+}
+
+// emptyBuildCache deletes the build cache, unless a build is using it.
+func (a *Agent) emptyBuildCache() (inUse bool) {
+	err := a.cfg.Images.EmptyBuildCache()
+	if inUse = errors.Is(err, app.ErrConflict); err != nil && !inUse {
+		a.cfg.Log.Warn("can't empty the build cache", "err", err)
+	}
+	return inUse
 }
 
 // imagesInUse returns the images of all instances on the cell, including the images that hold their files.
@@ -63,10 +91,13 @@ func (a *Agent) requestPrune(o *app.ImagePrune) {
 		return
 	}
 	a.lastPrune = o.At
+	next := *o
 	select {
-	case a.pruneRequests <- *o:
-	default: // another order is already waiting, and has nearly the same effect
+	case waiting := <-a.pruneRequests: // carry out both at once
+		next.UnusedFor, next.BuildCache = min(next.UnusedFor, waiting.UnusedFor), next.BuildCache || waiting.BuildCache
+	default:
 	}
+	a.pruneRequests <- next
 }
 
 // dropDeletedImages removes deleted images from the next report.

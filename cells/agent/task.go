@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 
 	"lattice/app"
 	"lattice/cells"
 	"lattice/internal/backoff"
+	"lattice/internal/diskspace"
 )
 
 // maxStartAttempts limits how often a task's container is created until its
@@ -62,6 +64,9 @@ func (in *instance) runAttempt(ctx context.Context) (taskResult, bool) {
 		return failedResult("cell %s lost its records of the task, which was running there: the task may have completed, partly or not at all",
 			in.agent.cfg.ID), true
 	case !before:
+		if err := in.makeRoomForBuild(ctx); err != nil {
+			return taskResult{reason: buildRoomError(in.agent.cfg.ID, err).Error(), neverStarted: true}, ctx.Err() == nil
+		}
 		if err := in.startTask(ctx); err != nil {
 			end := failedResult("%s", explainError(err, in.agent.cfg.ID))
 			end.neverStarted = true
@@ -105,8 +110,11 @@ func (in *instance) superviseTask(ctx context.Context) (taskResult, bool) {
 		full <- in.enforceDiskQuota(watching)
 		close(full)
 	}()
+	noRoom := make(chan error, 1)
+	go func() { noRoom <- in.watchBuildRoom(watching) }()
+	whyKilled := sync.OnceValue(func() error { stop(); return <-noRoom })
 	defer func() {
-		stop()
+		_ = whyKilled()
 		for range full { // wait until it has returned
 		}
 	}()
@@ -119,6 +127,9 @@ func (in *instance) superviseTask(ctx context.Context) (taskResult, bool) {
 	}
 	select {
 	case how := <-ended:
+		if err := whyKilled(); errors.Is(err, diskspace.ErrFull) {
+			return failedResult("%s", err), ctx.Err() == nil
+		}
 		return in.resultOf(how), ctx.Err() == nil
 	case err := <-full:
 		if ctx.Err() != nil {

@@ -9,6 +9,7 @@ import (
 
 	"lattice/app"
 	"lattice/internal/backoff"
+	"lattice/internal/diskspace"
 )
 
 // SendVolume packs a volume that no container changes meanwhile: it waits until
@@ -31,9 +32,26 @@ func (a *Agent) SendVolume(ctx context.Context, t app.VolumeTransfer, w io.Write
 }
 
 // ReceiveVolume makes a volume that no instance uses yet.
-func (a *Agent) ReceiveVolume(t app.VolumeTransfer, r io.Reader) error {
-	err := a.cfg.Volumes.Unpack(t.ID, t.Key, r)
+func (a *Agent) ReceiveVolume(ctx context.Context, t app.VolumeTransfer, r io.Reader) error {
+	err := a.cfg.Volumes.Unpack(ctx, t.ID, t.Key, r)
 	a.volumeClaims.wake.Notify()
+	return a.explainNoRoom(err)
+}
+
+// MeasureVolume returns the size of a volume in bytes.
+func (a *Agent) MeasureVolume(ctx context.Context, t app.VolumeTransfer) (int64, error) {
+	return a.cfg.Volumes.Size(ctx, app.ReportedVolume{ID: t.ID, VolumeKey: t.Key})
+}
+
+// MakeRoom returns an error unless a volume of t.Bytes fits on the disk.
+func (a *Agent) MakeRoom(ctx context.Context, t app.VolumeTransfer) error {
+	return a.explainNoRoom(a.cfg.Volumes.MakeRoom(ctx, t.Bytes))
+}
+
+func (a *Agent) explainNoRoom(err error) error {
+	if errors.Is(err, diskspace.ErrFull) {
+		return fmt.Errorf("cell %s: %w; free up space there, or choose another cell", a.cfg.ID, err)
+	}
 	return err
 }
 

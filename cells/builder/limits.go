@@ -10,12 +10,13 @@ import (
 	"syscall"
 	"time"
 
+	"lattice/app"
 	"lattice/internal/backoff"
 )
 
 // lockCache waits until no other build on this cell uses the cache.
 func lockCache(ctx context.Context, dir string) (unlock func(), err error) {
-	f, err := os.OpenFile(filepath.Join(dir, "lock"), os.O_CREATE|os.O_RDWR, 0o600)
+	f, err := os.OpenFile(filepath.Join(dir, app.BuildCacheLock), os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
 		return nil, fmt.Errorf("open the build cache: %w", err)
 	}
@@ -63,6 +64,7 @@ func watchDisk(ctx context.Context, dir string, most int64, end context.CancelCa
 func diskUsage(ctx context.Context, dir string) (total int64, took time.Duration, err error) {
 	began := time.Now()
 	seen := map[uint64]bool{}
+	var top *syscall.Stat_t
 	err = filepath.WalkDir(dir, func(_ string, d fs.DirEntry, err error) error {
 		if errors.Is(err, fs.ErrNotExist) {
 			return nil
@@ -75,6 +77,12 @@ func diskUsage(ctx context.Context, dir string) (total int64, took time.Duration
 			return nil // deleted meanwhile
 		}
 		st := info.Sys().(*syscall.Stat_t)
+		if top == nil {
+			top = st
+		}
+		if d.IsDir() && st.Dev != top.Dev { // the root file system of a step, whose layers are counted already
+			return filepath.SkipDir
+		}
 		if st.Nlink > 1 && !d.IsDir() {
 			if seen[st.Ino] {
 				return nil

@@ -75,7 +75,7 @@ func (r *Runtime) prepareBuild(s cells.Spec, spec *specs.Spec, base uint32) erro
 	if err != nil {
 		return err
 	}
-	cache := filepath.Join(r.cfg.Root, "builds")
+	cache := r.sharedBuildCache()
 	if s.OwnCache { // others could have put something into it, or find out what is in it
 		cache = filepath.Join(r.containerDir(s.GUID), "builds")
 	}

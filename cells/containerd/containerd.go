@@ -20,6 +20,7 @@ import (
 	"github.com/containerd/log"
 
 	"lattice/cells"
+	"lattice/internal/diskspace"
 )
 
 // namespace is the containerd namespace of all containers. It matters if
@@ -42,6 +43,8 @@ type Config struct {
 	// images are pulled through it; the original registry is named in the query
 	// parameter ns, like with containerd's registry mirrors.
 	Registry func() (*url.URL, http.RoundTripper)
+
+	Disk *diskspace.Keeper // makes room for pulls; may be nil
 
 	BuildCacheMB int // size of the cache for Dockerfile builds
 

@@ -45,12 +45,12 @@ func (r *Runtime) DeleteUnusedImages(ctx context.Context, rule cells.ImageGCPoli
 	return n, errors.Join(errs...)
 }
 
-// deleteIfUnused deletes an image unless it is in use or was used recently. A
-// concurrent pull of the image waits and then downloads it again.
+// deleteIfUnused deletes an image unless it is in use, was used recently, or is being pulled. A
+// pull that begins meanwhile waits and then downloads it again.
 func (r *Runtime) deleteIfUnused(ctx context.Context, img imagestore.Image, rule cells.ImageGCPolicy) (gone bool, err error) {
-	unlock, err := r.images.pulls.Acquire(ctx, img.Name)
-	if err != nil {
-		return false, err
+	unlock, ok := r.images.pulls.TryAcquire(img.Name)
+	if !ok {
+		return false, nil // it's being pulled, and that pull may be waiting for us to make room
 	}
 	defer unlock()
 	needed, err := r.imageInUse(ctx, img.Name, rule.InUse())

@@ -60,13 +60,7 @@ func (p *progress) countManifests(store content.Store) func(imagestore.Handler) 
 			if err != nil || !imagestore.IsManifestType(d.MediaType) {
 				return children, err
 			}
-			var total int64
-			for _, c := range children {
-				if _, err := store.Info(ctx, c.Digest); err != nil {
-					total += c.Size
-				}
-			}
-			p.add(0, total)
+			p.add(0, missingBytes(ctx, store, children))
 			return children, nil
 		})
 	}
@@ -88,17 +82,18 @@ func (r countingResolver) Fetcher(ctx context.Context, ref string) (remotes.Fetc
 		if err != nil || imagestore.IsManifestType(d.MediaType) || imagestore.IsIndexType(d.MediaType) {
 			return rc, err
 		}
-		return &countingReader{rc, r.progress}, nil
+		return &countingReader{rc, checkingRoom(ctx, rc), r.progress}, nil
 	}), nil
 }
 
 type countingReader struct {
 	io.ReadCloser
+	checked  io.Reader // the same, see checkingRoom
 	progress *progress
 }
 
 func (r *countingReader) Read(b []byte) (int, error) {
-	n, err := r.ReadCloser.Read(b)
+	n, err := r.checked.Read(b)
 	r.progress.add(int64(n), 0)
 	return n, err
 }

@@ -106,7 +106,7 @@ func (r *Runtime) pull(ctx context.Context, name string, p *progress) (*image, e
 		client.WithMaxConcurrentDownloads(maxDownloads),
 		client.WithResolver(countingResolver{brain, p}),
 		client.WithImageHandlerWrapper(func(h imagestore.Handler) imagestore.Handler {
-			return p.countManifests(store)(limitManifests(store, separateDownloads(name, h)))
+			return p.countManifests(store)(r.checkRoom(name, limitManifests(store, separateDownloads(name, h))))
 		}),
 	}
 	if !isFilesImage(name) { // the brain has checked those
@@ -116,7 +116,7 @@ func (r *Runtime) pull(ctx context.Context, name string, p *progress) (*image, e
 				r.syncOption(),
 			}))
 	}
-	img, err := r.client.Pull(ctx, name, opts...)
+	img, err := r.client.Pull(r.withRoomChecks(ctx), name, opts...)
 	if err == nil && !isFilesImage(name) {
 		err = r.verify(ctx, img, brain)
 	}

@@ -16,6 +16,7 @@ import (
 
 	"lattice/app"
 	"lattice/cells"
+	"lattice/internal/diskspace"
 )
 
 // A pullError says why an image can't be used. It is a cells.ErrImage.
@@ -33,7 +34,11 @@ func newPullError(ref string, err error) error {
 	if errors.Is(err, context.Canceled) {
 		return fmt.Errorf("image %s: %w", ref, err)
 	}
-	return &pullError{strings.TrimPrefix(ref, bundledPrefix), pullErrorMessage(ref, err), err}
+	message := pullErrorMessage(ref, err)
+	if strings.HasPrefix(message, diskspace.ErrFull.Error()) {
+		err = errors.Join(err, diskspace.ErrFull)
+	}
+	return &pullError{strings.TrimPrefix(ref, bundledPrefix), message, err}
 }
 
 func pullErrorMessage(ref string, err error) string {
@@ -60,6 +65,8 @@ func pullErrorMessage(ref string, err error) string {
 		return "the brain's registry does not respond"
 	case errors.As(err, &timeout) && timeout.Timeout():
 		return fmt.Sprintf("%s did not respond in time", host)
+	case strings.Contains(text, diskspace.ErrFull.Error()): // errors of unpacking arrive as text
+		return text[strings.Index(text, diskspace.ErrFull.Error()):]
 	case errors.Is(err, syscall.ENOSPC):
 		return "the disk of this cell is full"
 	case errors.As(err, &status): // don't use its text: it contains a URL that may be signed

@@ -144,7 +144,13 @@ func (s *Server) handle(ctx context.Context, link app.SessionConn, w app.Pending
 	case app.SessionSendVolume:
 		err = s.sendVolume(ctx, link, *r.Volume)
 	case app.SessionReceiveVolume:
-		err = s.cfg.Volumes.ReceiveVolume(*r.Volume, app.ReadStream(link, app.ChanStdin))
+		err = s.cfg.Volumes.ReceiveVolume(ctx, *r.Volume, app.ReadStream(link, app.ChanStdin))
+	case app.SessionMeasureVolume:
+		err = s.measureVolume(ctx, link, *r.Volume)
+	case app.SessionMakeRoom:
+		if err := s.cfg.Volumes.MakeRoom(ctx, *r.Volume); err != nil {
+			return app.SessionEnd{Code: app.SessionNoRoomCode, Reason: err.Error()}
+		}
 	case app.SessionCheckConnections:
 		err = s.checkConnections(ctx, link)
 	default:

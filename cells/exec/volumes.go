@@ -10,7 +10,18 @@ import (
 // Volumes packs and unpacks the volumes of a cell.
 type Volumes interface {
 	SendVolume(ctx context.Context, t app.VolumeTransfer, w io.Writer, progress func(int64)) error
-	ReceiveVolume(t app.VolumeTransfer, r io.Reader) error
+	ReceiveVolume(ctx context.Context, t app.VolumeTransfer, r io.Reader) error
+	MeasureVolume(ctx context.Context, t app.VolumeTransfer) (bytes int64, err error)
+	MakeRoom(ctx context.Context, t app.VolumeTransfer) error
+}
+
+// measureVolume reports the size of a volume as progress.
+func (s *Server) measureVolume(ctx context.Context, link app.SessionConn, t app.VolumeTransfer) error {
+	bytes, err := s.cfg.Volumes.MeasureVolume(ctx, t)
+	if err != nil {
+		return err
+	}
+	return app.SendControl(link, app.SessionControl{Progress: bytes})
 }
 
 // sendVolume sends a volume until the link breaks.

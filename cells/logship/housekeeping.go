@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/internal/diskspace"
 )
 
 // housekeep handles changes in Root and deletes old logs.
@@ -101,6 +102,7 @@ func (s *shipperState) pruneLogs(now time.Time) {
 	keep := s.Retention
 	if keep == (Retention{}) {
 		keep = DefaultRetention
+		keep.Bytes = diskspace.Measure(s.Root).Share(endedPercent, keep.Bytes)
 	}
 	live := s.Live()
 	if live == nil {

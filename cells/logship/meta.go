@@ -29,6 +29,9 @@ const (
 
 	// deliveredBytes is how much a Shipper leaves of what the brain has, in case it loses that.
 	deliveredBytes = 10 << 20
+
+	// On a small disk, these percentages of it take the place of DefaultLimit, DefaultRetention.Bytes and deliveredBytes.
+	limitPercent, endedPercent, deliveredPercent = 10, 2, 0.2
 )
 
 // meta is the content of a log's meta file.

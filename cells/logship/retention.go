@@ -12,6 +12,7 @@ import (
 
 	"lattice/app"
 	"lattice/internal/atomicfile"
+	"lattice/internal/diskspace"
 )
 
 // Retention limits how long the logs of ended instances stay on disk. They are
@@ -99,7 +100,8 @@ func trimDelivered(dir string, delivered uint64) error {
 	for n+1 < len(segs) && segs[n+1].first <= delivered+1 {
 		n++
 	}
-	for kept := int64(0); n > 0 && kept+segs[n-1].size <= deliveredBytes; n-- {
+	most := diskspace.Measure(dir).Share(deliveredPercent, deliveredBytes)
+	for kept := int64(0); n > 0 && kept+segs[n-1].size <= most; n-- {
 		kept += segs[n-1].size
 	}
 	for _, s := range segs[:n] {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/internal/diskspace"
 )
 
 const (
@@ -46,7 +47,7 @@ type Writer struct {
 // the minimum. If the log is already open, Open returns app.ErrConflict.
 func Open(dir string, id ID, limit int64) (*Writer, error) {
 	if limit == 0 {
-		limit = DefaultLimit
+		limit = max(4*maxSegmentBytes, diskspace.Measure(dir).Share(limitPercent, DefaultLimit))
 	}
 	m := meta{id, max(limit, MinLimit)}
 	if err := os.MkdirAll(dir, 0o700); err != nil {
@@ -254,6 +255,11 @@ func (w *Writer) makeRoom(first uint64, n int64) error {
 	}
 	if w.file != nil {
 		return nil
+	}
+	if len(w.segments) > 1 && diskspace.Measure(w.dir).Room() < maxSegmentBytes { // the log stops growing
+		if err := w.dropOldest(); err != nil {
+			return err
+		}
 	}
 	f, err := os.OpenFile(segmentPath(w.dir, first), os.O_WRONLY|os.O_APPEND|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {

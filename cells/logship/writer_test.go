@@ -16,6 +16,8 @@ import (
 	"lattice/app"
 	"lattice/cells/logship"
 	"lattice/cells/logship/logshiptest"
+	"lattice/internal/diskspace"
+	"lattice/internal/diskspace/disktest"
 )
 
 // testID returns the ID of most logs in these tests.
@@ -260,9 +262,9 @@ func writeForEver(dir string) {
 // If the disk is full, the writer drops lines, counts them, and adds a notice
 // as soon as there is room. The disk is a small tmpfs.
 func TestDiskFull(t *testing.T) {
-	disk := logshiptest.SmallDisk(t)
+	disk := disktest.New(t, 5)
 	dir := filepath.Join(disk, "guid")
-	w, err := logship.Open(dir, testID("guid"), 0)
+	w, err := logship.Open(dir, testID("guid"), logship.DefaultLimit)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -316,14 +318,14 @@ func TestDiskFull(t *testing.T) {
 	if err := os.WriteFile(hog, make([]byte, 5<<20), 0o600); err == nil {
 		t.Fatal("the disk did not fill up")
 	}
-	write(100)
+	write(10)
 	if err := w.Close(); err != nil {
 		t.Error("Close on a full disk:", err)
 	}
 	got = logshiptest.ReadAll(t, dir, 0)
 	inOrder(t, 0, got)
-	if last := got[len(got)-1]; !last.IsDropNotice() || last.Seq != 90_100 {
-		t.Errorf("ends with %d %q, want the loss of lines up to 90100", last.Seq, last.Text)
+	if last := got[len(got)-1]; !last.IsDropNotice() || last.Seq != 81_100 {
+		t.Errorf("ends with %d %q, want the loss of lines up to 81100", last.Seq, last.Text)
 	}
 }
 
@@ -338,4 +340,20 @@ func BenchmarkWriter(b *testing.B) {
 		}
 	}
 	b.ReportMetric(float64(b.N*600)/b.Elapsed().Seconds(), "lines/s")
+}
+
+func TestLogIsSizedByItsDisk(t *testing.T) {
+	for _, tt := range []struct{ freeMB, mostMB int64 }{{99, 10}, {9, 4}} {
+		root := disktest.New(t, 100)
+		disktest.Fill(t, root, tt.freeMB<<20)
+		w := open(t, filepath.Join(root, "guid"), 0)
+		for range 15_000 {
+			if err := w.Append(time.Now(), app.Stdout, app.SourceApp, strings.Repeat("x", 1000)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if used := tt.freeMB<<20 - diskspace.Measure(root).Free; used > tt.mostMB<<20+64<<10 || used < 1<<20 {
+			t.Errorf("with %d MiB free, the log takes %d bytes", tt.freeMB, used)
+		}
+	}
 }

@@ -15,6 +15,7 @@ import (
 
 	"lattice/app"
 	"lattice/cells/logship/logshiptest"
+	"lattice/internal/diskspace/disktest"
 )
 
 // A container has the pipes of a logger.
@@ -128,7 +129,7 @@ func TestOpenLoggerRefuses(t *testing.T) {
 // A full disk never blocks the app, and the log says what is missing even if
 // the app writes nothing more.
 func TestFullDiskDoesNotBlockTheApp(t *testing.T) {
-	disk := logshiptest.SmallDisk(t)
+	disk := disktest.New(t, 5)
 	c := start(t, filepath.Join(disk, "g"))
 	hog := filepath.Join(disk, "hog")
 	if err := os.WriteFile(hog, make([]byte, 4<<20), 0o600); err != nil {

@@ -2,6 +2,7 @@ package volumes
 
 import (
 	"bufio"
+	"context"
 	"encoding/binary"
 	"encoding/json"
 	"errors"
@@ -67,9 +68,14 @@ func (m *meter) Write(p []byte) (int, error) {
 	return n, err
 }
 
+// MakeRoom returns a diskspace.ErrFull unless a volume of so many bytes fits.
+func (v *Volumes) MakeRoom(ctx context.Context, bytes int64) error {
+	return v.Disk.Need(ctx, v.dir, bytes)
+}
+
 // Unpack makes a named volume from an archive of Pack: all of it, durably, or
 // nothing.
-func (v *Volumes) Unpack(id string, k app.VolumeKey, r io.Reader) error {
+func (v *Volumes) Unpack(ctx context.Context, id string, k app.VolumeKey, r io.Reader) error {
 	if !k.IsValid() || !app.IsVolumeID(id) {
 		return app.Invalid("invalid volume %s with ID %q", k, id)
 	}
@@ -86,7 +92,7 @@ func (v *Volumes) Unpack(id string, k app.VolumeKey, r io.Reader) error {
 		err = readRecord(in, dir)
 	}
 	if err == nil {
-		err = unpack(root.Path(temp), in)
+		err = v.unpack(ctx, root.Path(temp), in)
 	}
 	if err == nil {
 		err = root.Rename(temp, name)
@@ -138,13 +144,13 @@ func readRecord(r *bufio.Reader, dir string) error {
 	return cells.WriteVolumeFiles(dir, files)
 }
 
-func unpack(dir string, r io.Reader) error {
+func (v *Volumes) unpack(ctx context.Context, dir string, r io.Reader) error {
 	z, err := zstd.NewReader(r, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(maxWindow))
 	if err != nil {
 		return err
 	}
 	defer z.Close()
-	if err := tarball.Extract(z, dir, tarball.Options{KeepOwners: true, Exact: true}); err != nil {
+	if err := tarball.Extract(v.Disk.Reader(ctx, z, v.dir), dir, tarball.Options{KeepOwners: true, Exact: true}); err != nil {
 		return err
 	}
 	return cells.SyncVolume(dir)

@@ -48,14 +48,14 @@ func TestPackAndUnpack(t *testing.T) {
 		"cut off": bytes.NewReader(whole[:len(whole)/2]), "not an archive": bytes.NewReader([]byte("hello")),
 		"refused at its end": io.MultiReader(bytes.NewReader(whole), failing{}),
 	} {
-		if err := v.Unpack("bbbbbbbb", key, r); err == nil {
+		if err := v.Unpack(t.Context(), "bbbbbbbb", key, r); err == nil {
 			t.Errorf("%s: accepted", name)
 		}
 	}
 	if all, err := os.ReadDir(v.dir); err != nil || len(all) != before {
 		t.Errorf("left behind: %v %v", all, err)
 	}
-	if err := v.Unpack("bbbbbbbb", key, bytes.NewReader(whole)); err != nil {
+	if err := v.Unpack(t.Context(), "bbbbbbbb", key, bytes.NewReader(whole)); err != nil {
 		t.Fatal(err)
 	}
 	if got, err := cells.ReadVolumeFiles(filepath.Join(v.dir, app.VolumeDir("bbbbbbbb", key))); err != nil || got.Digest != files.Digest {

@@ -18,6 +18,7 @@ import (
 	"lattice/app"
 	"lattice/cells"
 	"lattice/internal/atomicfile"
+	"lattice/internal/diskspace"
 	"lattice/internal/du"
 	"lattice/internal/ratelimit"
 	"lattice/internal/safefs"
@@ -28,6 +29,8 @@ const trashPrefix = ".trash-"
 
 // Volumes manages the volumes of a cell.
 type Volumes struct {
+	Disk *diskspace.Keeper // makes room for volumes that are received; may be nil
+
 	dir    string // contains the named volumes
 	mounts string // contains the NFS mounts
 

@@ -120,14 +120,17 @@ func (u *updateCmd) run(cmd *cobra.Command, name string, command []string) error
 		return err
 	}
 	list := app.Diff(before.App.WithDefaults(), after.Inherit(before.App))
+	switches := before.App.Rollout.SwitchesToRecreate(u.options())
 	switch {
-	case len(list) == 0 && !u.pull && !u.login.Given():
+	case len(list) == 0 && !u.pull && !u.login.Given() && !switches:
 		return u.printChanges(before, list)
 	case u.dryRun:
 		return u.printDryRun(ctx, before, after, list)
 	}
-	u.st.Info("Updating %s:", name)
-	changesTable(list).Write(u.st.InfoOutput())
+	if len(list) > 0 || !switches {
+		u.st.Info("Updating %s:", name)
+		changesTable(list).Write(u.st.InfoOutput())
+	}
 	warnOfUnknownApps(ctx, u.st, u.brain, after)
 	as, err := u.login.WithLogin(ctx, u.st)
 	if err != nil {
@@ -143,7 +146,7 @@ func (u *updateCmd) run(cmd *cobra.Command, name string, command []string) error
 	if !slices.Equal(a.PortRoutes, before.App.PortRoutes) {
 		showPorts(ctx, u.st, u.brain, a)
 	}
-	if a.Revision == before.App.Revision {
+	if a.Revision == before.App.Revision && !switches {
 		return u.awaitReady(ctx, a)
 	}
 	return u.awaitRollout(ctx, a)

@@ -19,6 +19,9 @@ func newCells(st *cmdutil.Streams) *cobra.Command {
 		Use:     "cells",
 		Aliases: []string{"ce"},
 		Short:   "List cells and their free capacity",
+		Long: `List cells and their free capacity.
+
+Memory is the sum of the limits of a cell's instances, plus what those without a limit use.`,
 		Example: st.Program + " cells\n" + st.Program + " cells -o json",
 	}, cmdutil.List[api.CellStatus]{
 		Items: "cells", Fetch: (*client.Client).Cells,

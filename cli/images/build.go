@@ -32,7 +32,6 @@ type buildFlags struct {
 }
 
 func (f *buildFlags) register(cmd *cobra.Command) {
-	f.memory, f.disk = app.DefaultBuildMemoryMB, app.DefaultBuildDiskMB
 	fl := cmd.Flags()
 	fl.StringVarP(&f.file, "file", "f", "", "`PATH` of the Dockerfile inside DIR (default: Dockerfile)")
 	fl.StringArrayVar(&f.args, "build-arg", nil,
@@ -46,8 +45,8 @@ func (f *buildFlags) register(cmd *cobra.Command) {
 	fl.StringArrayVar(&f.secrets, "secret", nil,
 		"let RUN --mount=type=secret,id=ID use one of the project's secrets: `NAME[:ID]`; may be repeated")
 	fl.BoolVar(&f.noCache, "no-cache", false, "ignore the build cache")
-	fl.VarP(&f.memory, "memory-mb", "m", "memory limit of the build, in MiB or with a unit, such as 512M or 2G")
-	fl.VarP(&f.disk, "disk-mb", "d", "disk limit of the build, in MiB or with a unit, such as 512M or 10G")
+	fl.VarP(&f.memory, "memory-mb", "m", "memory limit of the build, in MiB or with a unit, such as 512M (default: 1G, or what fits)")
+	fl.VarP(&f.disk, "disk-mb", "d", "disk limit of the build, in MiB or with a unit, such as 10G (default: 8G, or what fits)")
 	fl.IntVarP(&f.cpuWeight, "cpu-weight", "c", app.DefaultCPUWeight, "relative `WEIGHT` for CPU time, 1 to 100")
 	fl.DurationVarP(&f.timeout, "timeout", "t", app.DefaultBuildTimeout, "cancel the build after `DURATION`")
 }

@@ -85,11 +85,13 @@ images that were pushed, unless --pushed is given. Each cell keeps the images th
 
 This also happens automatically for images that were unused for --image-age (30 days),
 and sooner when the disk is fuller than --image-disk (85 %).`,
-		Example: st.Program + " images prune --dry-run\n" + st.Program + " images prune --unused 0s --pushed",
-		Args:    cmdutil.RangeArgs(0, 0, ""),
+		Example: st.Program + " images prune --dry-run\n" + st.Program + " images prune --unused 0s --pushed\n" +
+			st.Program + " images prune --build-cache",
+		Args: cmdutil.RangeArgs(0, 0, ""),
 	}
 	cmd.Flags().DurationVar(&unused, "unused", unused, "only delete images that were unused for `DURATION`")
 	cmd.Flags().BoolVar(&r.IncludePushed, "pushed", false, "also delete tagged images that were pushed")
+	cmd.Flags().BoolVar(&r.BuildCache, "build-cache", false, "also empty the cache of Dockerfile builds on all cells")
 	cmd.Flags().BoolVar(&r.DryRun, "dry-run", false, "show what would be deleted, without doing it")
 	out := cmdutil.FormatFlag(cmd)
 	cmd.RunE = cmdutil.WithClient(func(ctx context.Context, c *client.Client, _ []string) error {
@@ -112,8 +114,12 @@ and sooner when the disk is fuller than --image-disk (85 %).`,
 		}
 		fmt.Fprintf(st.Out, "%s %s, up to %s, on the brain.\n", verb, app.CountText(len(p.Images), "image"), app.SizeText(p.Bytes))
 		if n := len(p.Cells); n > 0 && !r.DryRun {
-			fmt.Fprintf(st.Out, "%s %s unused images in the background.\n",
-				app.CountText(n, "cell"), map[bool]string{true: "deletes", false: "delete"}[n == 1])
+			what := "unused images"
+			if r.BuildCache {
+				what += " and the build cache"
+			}
+			fmt.Fprintf(st.Out, "%s %s %s in the background.\n",
+				app.CountText(n, "cell"), map[bool]string{true: "deletes", false: "delete"}[n == 1], what)
 		}
 		return nil
 	})

@@ -140,12 +140,3 @@ func countContainers(stateDir string) int {
 	all, _ := os.ReadDir(filepath.Join(stateDir, "runc", "lattice")) // missing until the first one starts
 	return len(all)
 }
-
-// DiskFull returns a function that reports whether at least this percentage of
-// the disk that contains dir is in use.
-func DiskFull(dir string, percent int) func() bool {
-	return func() bool {
-		free, total, _, err := DiskSpace(dir)
-		return err == nil && total > 0 && 100*(total-free) >= percent*total
-	}
-}

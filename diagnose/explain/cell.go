@@ -44,6 +44,9 @@ func (f Input) cellStatus(c app.Cell, here []app.Instance) []string {
 			fmt.Sprintf("%d of %d MiB of memory, %d of %d MiB of disk and %d of %d containers are reserved",
 				c.Used.MemoryMB, c.Capacity.MemoryMB, c.Used.DiskMB, c.Capacity.DiskMB, c.Used.Containers, c.Capacity.Containers))
 	}
+	if c.UnlimitedMB > 0 {
+		lines = append(lines, fmt.Sprintf("%d MiB of that memory is what instances without a limit use", c.UnlimitedMB))
+	}
 	if len(c.Unreachable) > 0 {
 		lines = append(lines, fmt.Sprintf("no connection through the private network with %s: is UDP port %d open between them?",
 			strings.Join(c.Unreachable, ", "), app.TunnelPort))

@@ -1,61 +1,76 @@
-// Package diskspace keeps those who store files on a disk from filling it, and from taking all of it from each other.
+// Package diskspace keeps a program's own data from filling a disk. The last 5 % of each disk are a reserve for
+// others. Share sizes a cache by its disk, and a Keeper deletes what can be spared before it refuses a write.
 package diskspace
 
 import (
 	"errors"
 	"fmt"
-	"io"
+	"io/fs"
+	"math"
+	"path/filepath"
 )
 
-const (
-	reserve    = 256 << 20 // bytes that always stay free, or 2 % of a smaller disk
-	checkEvery = 1 << 20   // bytes
-)
+// reservePercent is the part of a disk that is left to others.
+const reservePercent = 5
 
-// ErrFull is returned when an owner may store no more.
-var ErrFull = errors.New("the disk is nearly full")
+// ErrFull is returned when data doesn't fit on a disk.
+var ErrFull = errors.New("not enough disk space")
 
-// Check returns an ErrFull unless an owner whose files take held bytes may store more on the disk of dir. Once
-// less than a tenth of the disk is free, the rest is for owners who hold less than that. A disk that can't be
-// measured has room.
-func Check(dir string, held int64) error {
-	free, total, err := measure(dir)
-	if err != nil {
-		return nil
-	}
-	return decide(free, total, held)
+// Space describes a disk as df does: what only root may use counts as neither free nor used.
+type Space struct {
+	Free, Total int64 // bytes; Total is 0 if the disk can't be measured or has no fixed size
+
+	blocks uint64 // tells disks apart; device numbers would also tell the subvolumes of one btrfs apart
 }
 
-// decide is Check for a disk. All sizes are in bytes.
-func decide(free, total, held int64) error {
+// Measure returns the space on the disk that dir is on, or will be on once it's created.
+func Measure(dir string) Space {
+	for {
+		s, err := measure(dir)
+		if !errors.Is(err, fs.ErrNotExist) || dir == filepath.Dir(dir) {
+			return s
+		}
+		dir = filepath.Dir(dir)
+	}
+}
+
+// Room returns how many bytes can be written without touching the reserve. It's negative if part of the
+// reserve is in use. A disk of unknown size has room for anything.
+func (s Space) Room() int64 {
+	if s.Total == 0 {
+		return math.MaxInt64
+	}
+	return s.Free - s.reserve()
+}
+
+// Share returns a percentage of the disk in bytes, but no more than most.
+func (s Space) Share(percent float64, most int64) int64 {
+	if s.Total == 0 {
+		return most
+	}
+	return min(int64(float64(s.Total)*percent/100), most)
+}
+
+func (s Space) reserve() int64 { return s.Total * reservePercent / 100 }
+
+// fit returns an ErrFull unless there is room for n bytes.
+func (s Space) fit(n int64) error {
 	switch {
-	case free < min(reserve, total/50):
-		return fmt.Errorf("%w (%d MiB free)", ErrFull, free>>20)
-	case free < total/10 && held > free:
-		return fmt.Errorf("%w (%d MiB free), and the rest is for those who use less than %d MiB", ErrFull, free>>20, held>>20)
+	case n <= s.Room():
+		return nil
+	case n <= checkEvery: // the size of the whole transfer isn't known
+		return fmt.Errorf("%w: %d MiB are free, and the last %d %% (%d MiB) are left to apps",
+			ErrFull, s.Free>>20, reservePercent, s.reserve()>>20)
+	}
+	return fmt.Errorf("%w: %d MiB are needed, %d MiB are free, and the last %d %% (%d MiB) are left to apps",
+		ErrFull, (n-1)>>20+1, s.Free>>20, reservePercent, s.reserve()>>20)
+}
+
+// fair returns an ErrFull if an owner who holds so many bytes must leave the rest to others: once less
+// than a tenth of the disk is free, it's for owners who hold less than that.
+func (s Space) fair(held int64) error {
+	if s.Free < s.Total/10 && held > s.Free {
+		return fmt.Errorf("%w: %d MiB are free, and they are left to those who use less than %d MiB", ErrFull, s.Free>>20, held>>20)
 	}
 	return nil
-}
-
-// Reader returns r for a copy to a file in dir. It fails as soon as Check does, counting what has been read as held.
-func Reader(r io.Reader, dir string, held int64) io.Reader {
-	return &reader{r: r, dir: dir, held: held}
-}
-
-type reader struct {
-	r               io.Reader
-	dir             string
-	held, nextCheck int64
-}
-
-func (r *reader) Read(p []byte) (int, error) {
-	if r.held >= r.nextCheck {
-		if err := Check(r.dir, r.held); err != nil {
-			return 0, err
-		}
-		r.nextCheck = r.held + checkEvery
-	}
-	n, err := r.r.Read(p)
-	r.held += int64(n)
-	return n, err
 }

@@ -2,9 +2,11 @@ package diskspace
 
 import "syscall"
 
-// measure returns the free and the total bytes of the disk of dir.
-func measure(dir string) (free, total int64, err error) {
+func measure(dir string) (Space, error) {
 	var st syscall.Statfs_t
-	err = syscall.Statfs(dir, &st)
-	return int64(st.Bavail) * int64(st.Bsize), int64(st.Blocks) * int64(st.Bsize), err
+	if err := syscall.Statfs(dir, &st); err != nil {
+		return Space{}, err
+	}
+	size := int64(st.Bsize)
+	return Space{Free: int64(st.Bavail) * size, Total: int64(st.Blocks-st.Bfree+st.Bavail) * size, blocks: st.Blocks}, nil
 }

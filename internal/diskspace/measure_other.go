@@ -4,4 +4,4 @@ package diskspace
 
 import "errors"
 
-func measure(string) (free, total int64, err error) { return 0, 0, errors.ErrUnsupported }
+func measure(string) (Space, error) { return Space{}, errors.ErrUnsupported }

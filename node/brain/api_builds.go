@@ -20,6 +20,10 @@ func (s buildsAPI) CreateBuild(ctx context.Context, r app.BuildRequest) (app.Tas
 	if _, err := registry.LocalRepo(r.Image); err != nil {
 		return app.Task{}, err
 	}
+	r, err := r.SizedFor(s.b.sched.Cells(), s.b.sched.Tasks())
+	if err != nil {
+		return app.Task{}, err
+	}
 	t := r.Task().WithDefaults()
 	if err := t.Validate(); err != nil {
 		return t, err

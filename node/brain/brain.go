@@ -28,7 +28,6 @@ import (
 	"lattice/cells/network"
 	"lattice/cloudfoundry"
 	"lattice/cluster"
-	"lattice/diagnose/doctor"
 	"lattice/events"
 	"lattice/exec"
 	"lattice/internal/diskspace"
@@ -103,6 +102,7 @@ type brain struct {
 	ssh     *sshPort // never nil once open
 
 	history *history.History
+	disk    *diskspace.Keeper // shared with the cell in this process
 
 	cloudFoundry atomic.Pointer[cloudfoundry.Server] // nil: off, or not started yet
 
@@ -141,7 +141,7 @@ func openBrain(cfg config.BrainConfig, localCell, version string, log *slog.Logg
 	failed, log := failures.Watch(log)
 	b := &brain{failures: failed, ingress: ingress.New(cfg.Router, localCell, log), node: node,
 		tunnels: tracker.NewTunnels(node, time.Now()), cfg: cfg, version: version, log: log}
-	b.localCell = localCell
+	b.localCell, b.disk = localCell, diskspace.NewKeeper(cfg.ImageDisk)
 	defer func() {
 		if err != nil {
 			b.close()
@@ -215,7 +215,7 @@ func openBrain(cfg config.BrainConfig, localCell, version string, log *slog.Logg
 		Cells: b.sched.Cells, CellsChanged: b.sched.Changed, Emit: b.journal.Emit, Log: log.With("part", "sessions"),
 	})
 	backups, err := volumebackup.Open(volumebackup.Config{
-		Location: cfg.VolumeBackups, S3Endpoint: cfg.S3Endpoint, S3Credentials: cfg.S3Credentials,
+		Location: cfg.VolumeBackups, S3Endpoint: cfg.S3Endpoint, S3Credentials: cfg.S3Credentials, Disk: b.disk,
 	})
 	if err != nil {
 		return nil, err
@@ -271,8 +271,7 @@ func (b *brain) openRegistry(dir string) error {
 		CheckDestination: func(project, protocol string, to netip.AddrPort) error {
 			return b.checkDestination(b.sched.Project(project), protocol, to)
 		},
-		MaxAge: b.cfg.ImageAge, DiskFull: doctor.DiskFull(b.cfg.DataDir, b.cfg.ImageDisk),
-		HasRoom: func() bool { return diskspace.Check(dir, 0) == nil },
+		MaxAge: b.cfg.ImageAge, Disk: b.disk,
 	}, b.sched, cell.BundledImages())
 	return err
 }
@@ -357,6 +356,7 @@ func (b *brain) addParts(g *run.Group, members *cluster.Cluster) {
 	g.Add("log drains", b.drains.Run)
 	g.Add("routes", b.syncRoutes)
 	g.Add("history", b.history.Run)
+	g.Add("disk space", b.disk.Run)
 	g.Add("registry", b.images.Registry.Run)
 	g.Add("volume backups", func(ctx context.Context) error { return b.volumes.MakePlannedBackups(ctx, b.log, b.journal.Emit) })
 	g.Add("logins", b.images.PruneLogins)
@@ -391,7 +391,7 @@ func (b *brain) serveAPI(ctx context.Context) error {
 		cf, err := cloudfoundry.New(cloudfoundry.Config{
 			API: handler, SSH: b.ssh.info(), Records: b.store, Key: b.store.Key(), Cluster: b.store.ID(), Log: log,
 			Dir: filepath.Join(b.cfg.DataDir, "brain", "cloudfoundry"), MaxUpload: int64(b.cfg.MaxBuildSourceMB) << 20,
-			Domain: b.cfg.Domain, Builder: b.cfg.CFBuilder, RunImage: b.cfg.CFRunImage,
+			Domain: b.cfg.Domain, Builder: b.cfg.CFBuilder, RunImage: b.cfg.CFRunImage, Disk: b.disk,
 		})
 		if err != nil {
 			return err

@@ -122,7 +122,7 @@ func RunWithCell(
 	g := &run.Group{Log: log}
 	g.Add("memory", run.TrimMemory)
 	b.addParts(g, members)
-	c := cell.New(cfg.Cell, host, version, log)
+	c := cell.New(cfg.Cell, host, b.disk, version, log)
 	defer c.Close()
 	if err := c.Open(ctx); err != nil {
 		return err

@@ -18,8 +18,8 @@ import (
 	"lattice/cells/logship"
 	"lattice/cells/volumes"
 	"lattice/cluster"
-	"lattice/diagnose/doctor"
 	"lattice/internal/atomicfile"
+	"lattice/internal/diskspace"
 	"lattice/internal/keyfile"
 	"lattice/internal/sockets"
 	"lattice/logs/failures"
@@ -43,6 +43,7 @@ type Cell struct {
 	layerClient *layerpeer.Client
 
 	openHost    OpenHost
+	disk        *diskspace.Keeper
 	credentials *auth.Credentials
 	net         Network        // nil until Open
 	netd        routesync.Netd // nil: the host has none
@@ -60,8 +61,8 @@ type Cell struct {
 
 // New returns a cell, which must then be opened with Open and connected to its
 // brain with Connect.
-func New(cfg config.CellConfig, host OpenHost, version string, log *slog.Logger) *Cell {
-	c := &Cell{cfg: cfg, openHost: host, version: version}
+func New(cfg config.CellConfig, host OpenHost, disk *diskspace.Keeper, version string, log *slog.Logger) *Cell {
+	c := &Cell{cfg: cfg, openHost: host, disk: disk, version: version}
 	c.failures, c.log = failures.Watch(log)
 	return c
 }
@@ -74,7 +75,7 @@ func dir(c config.Common, name string) string { return filepath.Join(c.DataDir, 
 // Open starts the container runtime, the network and the volumes. Running
 // containers are taken over.
 func (c *Cell) Open(ctx context.Context) error {
-	host, err := c.openHost(ctx, c.cfg, c.registryClient, c.log)
+	host, err := c.openHost(ctx, c.cfg, c.registryClient, c.disk, c.log)
 	if err != nil {
 		return err
 	}
@@ -83,6 +84,7 @@ func (c *Cell) Open(ctx context.Context) error {
 	if c.volumes, err = volumes.Open(c.dir("volumes"), c.cfg.StateDir); err != nil {
 		return err
 	}
+	c.volumes.Disk = c.disk
 	return c.listenLayers()
 }
 
@@ -138,7 +140,7 @@ func (c *Cell) Connect(s *auth.Credentials, members *cluster.Cluster) (err error
 		ID: c.cfg.ID, Host: c.cfg.Advertise, Dir: c.dir("instances"), Runtime: c.runtime, Network: c.net, Volumes: c.volumes,
 		SecretDir: c.dir("secrets"), SecretKey: key, Problems: c.problems,
 		Brain: c.client, LogEvent: c.events.Event, LastLogSeq: c.lastLogSeq, HostStatus: c.hostStatus, HostResources: c.hostResources,
-		Images: c.runtime, ImageAge: c.cfg.ImageAge, DiskFull: doctor.DiskFull(c.cfg.DataDir, c.cfg.ImageDisk),
+		Images: c.runtime, ImageAge: c.cfg.ImageAge, Disk: c.disk,
 		OnChange: c.routes.InstancesChanged.Notify, PrivateNetwork: c.routes.Network, Log: c.log.With("part", "agent"),
 	})
 	return nil

@@ -15,6 +15,7 @@ import (
 	"lattice/cells/layerpeer"
 	"lattice/cells/netd/control"
 	"lattice/cells/network"
+	"lattice/internal/diskspace"
 	"lattice/internal/sockets"
 	"lattice/node/config"
 	"lattice/node/routesync"
@@ -61,12 +62,14 @@ type Network interface {
 // the URL of the brain's registry and a client for it; it can't be called before
 // the cell has joined.
 type OpenHost func(
-	ctx context.Context, cfg config.CellConfig, registry func() (*url.URL, http.RoundTripper), log *slog.Logger,
+	ctx context.Context, cfg config.CellConfig, registry func() (*url.URL, http.RoundTripper), disk *diskspace.Keeper, log *slog.Logger,
 ) (Host, error)
 
 // Containerd is the OpenHost that runs containers on this machine, with
 // containerd and its own network.
-func Containerd(ctx context.Context, cfg config.CellConfig, registry func() (*url.URL, http.RoundTripper), log *slog.Logger) (Host, error) {
+func Containerd(
+	ctx context.Context, cfg config.CellConfig, registry func() (*url.URL, http.RoundTripper), disk *diskspace.Keeper, log *slog.Logger,
+) (Host, error) {
 	if os.Getuid() != 0 {
 		return Host{}, errors.New("a cell needs root to run containers: start it with sudo")
 	}
@@ -82,7 +85,7 @@ func Containerd(ctx context.Context, cfg config.CellConfig, registry func() (*ur
 	}
 	rt, err := containerd.Open(ctx, containerd.Config{
 		Root: dir(cfg.Common, "containerd"), State: cfg.StateDir, Bin: bin, LogRoot: dir(cfg.Common, "logs"), Network: net,
-		Address: cfg.Containerd, Registry: registry, BuildCacheMB: cfg.BuildCacheMB,
+		Address: cfg.Containerd, Registry: registry, BuildCacheMB: cfg.BuildCacheMB, Disk: disk,
 		Bundled: BundledImages(), Log: log.With("part", "containerd"),
 	})
 	if err != nil {

@@ -10,6 +10,7 @@ import (
 	"log/slog"
 
 	"lattice/app"
+	"lattice/internal/diskspace"
 	"lattice/logs/debuglog"
 	"lattice/node/config"
 	"lattice/node/ports"
@@ -43,7 +44,7 @@ func Run(
 	if err != nil {
 		return err
 	}
-	c := New(cfg, host, version, log)
+	c := New(cfg, host, diskspace.NewKeeper(cfg.ImageDisk), version, log)
 	defer c.Close()
 	if err := c.Open(ctx); err != nil {
 		return err
@@ -72,6 +73,7 @@ func Run(
 	g.Add("firewalls", c.firewall.Run)
 	g.Add("membership", func(ctx context.Context) error { return c.followMembership(ctx, members) })
 	g.Add("ports", c.watchNode)
+	g.Add("disk space", c.disk.Run)
 	c.AddParts(g)
 	g.Add("debug log", func(ctx context.Context) error { return debug.Run(ctx, brainLogs{c.client, cfg.ID}) })
 	g.Add("start", func(ctx context.Context) error {

@@ -83,7 +83,8 @@ func mainOptions() []option {
 
 		{key: "log-retention", roles: roleBrain | roleUp, defaultValue: "168h", usage: "keep app logs for this `duration`"},
 		{key: "log-app-mb", roles: roleBrain | roleUp, defaultValue: 256, usage: "size limit of each app's compressed log, in `MiB`"},
-		{key: "log-total-mb", roles: roleBrain | roleUp, defaultValue: 1024, usage: "size limit of all logs together, in `MiB`"},
+		{key: "log-total-mb", roles: roleBrain | roleUp, defaultValue: 1024,
+			usage: "size limit of all logs together, in `MiB`; unless set, at most 5 % of the disk"},
 		{key: "volume-backups", roles: roleBrain | roleUp, defaultValue: "",
 			defaultText: "volume-backups in the data directory", usage: "`directory` or s3://BUCKET/PREFIX for volume backups"},
 		{key: "s3-endpoint", roles: roleBrain | roleUp, defaultValue: "https://s3.amazonaws.com",
@@ -123,7 +124,8 @@ func mainOptions() []option {
 		{key: "layers", roles: roleCell | roleUp, defaultValue: DefaultLayers, usage: "serve image layers to other cells on `[IP]:PORT`, or off"},
 		{key: "router", roles: roleCell, defaultValue: false,
 			usage: "also run a router on this cell, which keeps working while the brain is down"},
-		{key: "build-cache-mb", roles: roleCell | roleUp, defaultValue: 10240, usage: "size limit of the Dockerfile build cache, in `MiB`"},
+		{key: "build-cache-mb", roles: roleCell | roleUp, defaultValue: 10240,
+			usage: "size limit of the Dockerfile build cache, in `MiB`; unless set, at most 10 % of the disk"},
 		{key: "containerd-address", roles: roleCell | roleUp, defaultValue: "",
 			defaultText: "the built-in containerd", usage: "`socket` of an external containerd"},
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/viper"
 
 	"lattice/app"
+	"lattice/internal/diskspace"
 )
 
 // Origins of values that the user did not set.
@@ -215,4 +216,14 @@ func (r *reader) settings() []Setting {
 		}
 	}
 	return all
+}
+
+// diskShare returns mb, the value of key. If the user hasn't set it, it's at most a percentage of the disk of dir.
+func (r *reader) diskShare(key string, mb int, dir string, percent float64) int {
+	share := max(1, int(diskspace.Measure(dir).Share(percent, int64(mb)<<20)>>20))
+	if r.origin(key) != originDefault || share >= mb {
+		return mb
+	}
+	r.setDetected(key, strconv.Itoa(share))
+	return share
 }

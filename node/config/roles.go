@@ -93,6 +93,7 @@ func (r *reader) brain(common Common) BrainConfig {
 		LogAppMB:     r.numberFrom("log-app-mb", 1, math.MaxInt32), LogTotalMB: r.numberFrom("log-total-mb", 1, math.MaxInt32),
 		VolumeBackups: r.text("volume-backups"), S3Endpoint: r.text("s3-endpoint"), S3Credentials: r.text("s3-credentials"),
 	}
+	b.LogTotalMB = r.diskShare("log-total-mb", b.LogTotalMB, common.DataDir, 5)
 	if b.VolumeBackups == "" {
 		b.VolumeBackups = filepath.Join(common.DataDir, "volume-backups")
 		r.setDetected("volume-backups", b.VolumeBackups)
@@ -196,6 +197,7 @@ func (r *reader) capacity(c *CellConfig) {
 		c.DiskMB = freeDiskMB(c.DataDir)
 		r.setDetected("disk-mb", strconv.Itoa(c.DiskMB))
 	}
+	c.BuildCacheMB = r.diskShare("build-cache-mb", c.BuildCacheMB, c.DataDir, 10)
 	if c.CPUs == 0 {
 		c.CPUs = runtime.NumCPU()
 		r.setDetected("cpus", strconv.Itoa(c.CPUs))

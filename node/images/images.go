@@ -236,7 +236,7 @@ func (im *Images) Prune(ctx context.Context, r api.PruneRequest) (app.PruneResul
 		}
 	}
 	if !r.DryRun {
-		im.sched.PruneImages(time.Duration(r.UnusedFor))
+		im.sched.PruneImages(time.Duration(r.UnusedFor), r.BuildCache)
 	}
 	return p, nil
 }

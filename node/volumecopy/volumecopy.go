@@ -40,6 +40,10 @@ func (vc Copier) BackUpVolume(ctx context.Context, id string, stop bool, progres
 	if err != nil {
 		return app.VolumeBackup{}, err
 	}
+	if err := vc.backups.CheckRoom(ctx, v.VolumeKey); err != nil {
+		return app.VolumeBackup{}, err
+	}
+	size := vc.measure(ctx, v)
 	if stop {
 		release, err := vc.HoldVolume(id, "is being backed up")
 		if err != nil {
@@ -49,7 +53,7 @@ func (vc Copier) BackUpVolume(ctx context.Context, id string, stop bool, progres
 	}
 	now := time.Now().UTC()
 	b := app.VolumeBackup{Name: app.VolumeDir(strings.ReplaceAll(now.Format("20060102t150405.000z"), ".", ""), v.VolumeKey),
-		Volume: v.VolumeKey, At: now, Cell: v.Cell, Bytes: vc.size(id)}
+		Volume: v.VolumeKey, At: now, Cell: v.Cell, Bytes: size}
 	err = vc.send(ctx, v, !stop, progress, func(r io.Reader) error {
 		b, err = vc.backups.Save(ctx, b, r)
 		return err
@@ -110,6 +114,9 @@ func (vc Copier) RestoreVolume(
 		return "", err
 	}
 	defer unreserve()
+	if err := vc.makeRoom(ctx, v, b.Bytes); err != nil {
+		return "", err
+	}
 	if err := vc.receive(ctx, v, &progressReader{archive, progress, 0, b.ArchiveBytes}); err != nil {
 		return "", err
 	}
@@ -138,6 +145,11 @@ func (vc Copier) MoveVolume(ctx context.Context, id, cell string, progress func(
 	if v.Cell == cell {
 		return app.Invalid("volume %s is on cell %s already", v.VolumeKey, cell)
 	}
+	moved := v
+	moved.ID, moved.Cell = app.NewGUID(), cell
+	if err := vc.makeRoom(ctx, moved, vc.measure(ctx, v)); err != nil { // before its instances are stopped
+		return err
+	}
 	release, err := vc.HoldVolume(id, "is being moved")
 	if err != nil {
 		return err
@@ -146,8 +158,6 @@ func (vc Copier) MoveVolume(ctx context.Context, id, cell string, progress func(
 	if err := vc.WaitVolumeFree(ctx, id); err != nil {
 		return err
 	}
-	moved := v
-	moved.ID, moved.Cell = app.NewGUID(), cell
 	err = vc.send(ctx, v, false, progress, func(r io.Reader) error { return vc.receive(ctx, moved, r) })
 	if err != nil {
 		return err
@@ -172,7 +182,7 @@ func (vc Copier) checkCell(id string) error {
 func (vc Copier) send(
 	ctx context.Context, v app.StoredVolume, pause bool, progress func(app.VolumeProgress), use func(io.Reader) error,
 ) error {
-	link, err := vc.open(ctx, v, app.SessionSendVolume, pause)
+	link, err := vc.open(ctx, v, app.SessionSendVolume, app.VolumeTransfer{Pause: pause})
 	if err != nil {
 		return err
 	}
@@ -183,7 +193,7 @@ func (vc Copier) send(
 
 // receive makes a volume on its cell from packed content.
 func (vc Copier) receive(ctx context.Context, v app.StoredVolume, content io.Reader) error {
-	link, err := vc.open(ctx, v, app.SessionReceiveVolume, false)
+	link, err := vc.open(ctx, v, app.SessionReceiveVolume, app.VolumeTransfer{})
 	if err != nil {
 		return err
 	}
@@ -204,11 +214,37 @@ func (vc Copier) receive(ctx context.Context, v app.StoredVolume, content io.Rea
 	return <-ended
 }
 
-func (vc Copier) open(ctx context.Context, v app.StoredVolume, kind app.SessionKind, pause bool) (*exec.Session, error) {
+// measure returns the size of a volume in bytes. If its cell doesn't say, as one of version 0.1.0, it is the
+// size that was reported last.
+func (vc Copier) measure(ctx context.Context, v app.StoredVolume) (bytes int64) {
+	if link, err := vc.open(ctx, v, app.SessionMeasureVolume, app.VolumeTransfer{}); err == nil {
+		defer link.Close()
+		_ = app.WaitSessionEnd(progressConn{link, func(n int64) { bytes = n }}) // the copy reports what is wrong
+	}
+	return cmp.Or(bytes, vc.size(v.ID))
+}
+
+// makeRoom returns app.ErrDiskFull if the cell of v has no room for so many bytes. Cells of version 0.1.0 can't tell.
+func (vc Copier) makeRoom(ctx context.Context, v app.StoredVolume, bytes int64) error {
+	link, err := vc.open(ctx, v, app.SessionMakeRoom, app.VolumeTransfer{Bytes: bytes})
+	if err != nil {
+		return err
+	}
+	defer link.Close()
+	_, err = app.WaitSessionOpened(link)
+	if end, ok := errors.AsType[*app.SessionRefusedError](err); ok && end.Code == app.SessionNoRoomCode {
+		return app.DiskFull("volume %s doesn't fit on %s", v.VolumeKey, end.Reason)
+	}
+	return nil
+}
+
+// open starts a session about v on its cell. It fills in which volume t is about.
+func (vc Copier) open(ctx context.Context, v app.StoredVolume, kind app.SessionKind, t app.VolumeTransfer) (*exec.Session, error) {
+	t.ID, t.Key = v.ID, v.VolumeKey
 	return vc.broker.Open(ctx, ctx, app.SessionSpec{
 		Actor: app.ActorFromContext(ctx), NoEvents: true,
 		Target:  app.Instance{App: "volume " + v.VolumeKey.String(), Cell: v.Cell, Index: app.NoIndex},
-		Request: app.SessionRequest{Kind: kind, Volume: &app.VolumeTransfer{ID: v.ID, Key: v.VolumeKey, Pause: pause}},
+		Request: app.SessionRequest{Kind: kind, Volume: &t},
 	})
 }
 

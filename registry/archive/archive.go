@@ -21,6 +21,7 @@ import (
 	v1 "github.com/google/go-containerregistry/pkg/v1"
 	"github.com/google/go-containerregistry/pkg/v1/layout"
 	"github.com/google/go-containerregistry/pkg/v1/remote"
+	"github.com/google/go-containerregistry/pkg/v1/remote/transport"
 	"github.com/google/go-containerregistry/pkg/v1/tarball"
 
 	"lattice/app"
@@ -248,6 +249,7 @@ func (i *Image) Push(ctx context.Context, to Remote) (digest string, err error) 
 	if err != nil {
 		return "", app.Invalid("invalid image name %q: %v", to.Repo, err)
 	}
+	to.Transport = &sizeAnnouncer{RoundTripper: to.Transport, size: i.missingBytes(ctx, ref.Context(), to)}
 	opts, done := to.options(ctx)
 	defer done()
 	if i.index != nil {
@@ -291,7 +293,10 @@ func pushError(repo string, err error) error {
 		return nil
 	}
 	if strings.Contains(err.Error(), syscall.ENOSPC.Error()) { // the library passes it on as text only
-		return fmt.Errorf("push %s: no space is left on the brain's disk; 'ltc images prune' deletes unused images: %w", repo, app.ErrDiskFull)
+		return fmt.Errorf("push %s: %w: free up space there", repo, app.ErrDiskFull)
+	}
+	if e, ok := errors.AsType[*transport.Error](err); ok && e.StatusCode == http.StatusInsufficientStorage && len(e.Errors) > 0 {
+		return app.DiskFull("push %s: %s", repo, e.Errors[0].Message)
 	}
 	return fmt.Errorf("push %s: %w", repo, err)
 }

@@ -154,9 +154,12 @@ func (cc *clusterCapacity) free(cell *cellCapacity) resourceVector {
 	if cc.MaxStartsPerCell > 0 {
 		containers = min(containers, cc.MaxStartsPerCell-cell.starting)
 	}
-	return resourceVector{int32(cell.Capacity.MemoryMB - cell.Used.MemoryMB), int32(cell.Capacity.DiskMB - cell.Used.DiskMB),
+	return resourceVector{int32(cell.freeMemoryMB()), int32(cell.Capacity.DiskMB - cell.Used.DiskMB),
 		int32(cell.Capacity.CPUMilli - cell.Used.CPUMilli), int32(containers)}
 }
+
+// freeMemoryMB is never negative, although instances without a limit can use more than is left.
+func (c *cellCapacity) freeMemoryMB() int { return max(0, c.Capacity.MemoryMB-c.Used.MemoryMB) }
 
 func toVector(r app.Resources) resourceVector {
 	return resourceVector{int32(r.MemoryMB), int32(r.DiskMB), int32(r.CPUMilli), int32(r.Containers)}

@@ -198,7 +198,12 @@ type resourceKind struct {
 	format func(int) string
 }
 
-func (k resourceKind) free(cell *cellCapacity) int { return k.of(cell.Capacity) - k.of(cell.Used) }
+func (k resourceKind) free(cell *cellCapacity) int {
+	if k.name == "memory" {
+		return cell.freeMemoryMB()
+	}
+	return k.of(cell.Capacity) - k.of(cell.Used)
+}
 
 func resourceKinds() []resourceKind {
 	return []resourceKind{

@@ -36,6 +36,7 @@ type Instance struct {
 	app.Placement
 	Health      Health
 	Starting    bool // neither healthy nor failed yet; no longer set once it takes too long
+	UsedMB      int  // memory in use, in MiB, if it has no limit; 0: not measured
 	Crashes     int
 	CrashReason string // of the last crash, or why it isn't ready
 	NeverReady  bool   // it runs, but hasn't become ready in time
@@ -59,6 +60,7 @@ type Task struct {
 	App      *app.App
 	Cell     string // empty: waiting for a cell
 	Starting bool   // like Instance.Starting
+	UsedMB   int    // like Instance.UsedMB
 
 	LimitedBuild bool // it counts against app.MaxProjectBuilds
 }
@@ -114,6 +116,9 @@ type RolloutChange struct {
 //     already has the image may be up to 3 % more loaded.
 //  5. the zone with the fewest containers
 //  6. the lowest cell ID
+//
+// Memory. An instance without a limit counts with what it uses. A new one is expected to use as much as the
+// others of its app do on average. Usage only decides where new instances go: it never moves or stops any.
 //
 // Priority. Missing instances come before replacements. The first instance of each
 // app comes before tasks, and tasks before further instances; larger before smaller.

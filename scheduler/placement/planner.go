@@ -54,6 +54,7 @@ type pendingInstance struct {
 	oldCell     *cellCapacity // the cell of the instance it replaces; nil: it replaces none
 	drainedCell *cellCapacity // oldCell if it is replaced only because that cell is draining
 
+	oldInstance *Instance // the one it replaces, on oldCell
 	predecessor *Instance // holds a volume that this one needs, so it must stop first
 }
 
@@ -66,6 +67,9 @@ type appState struct {
 	cells     []*cellCapacity // cells[i] runs instances[i]; nil: the cell is dead or unknown, or the instance has ended
 	reserved  []app.Resources // reserved[i] is what instances[i] takes of cells[i]
 	newCells  []*cellCapacity // where this plan has placed instances
+
+	expectedMB   int      // memory that a new instance without a limit is expected to use, in MiB
+	expectedSpec *app.App // see withExpectedMemory
 
 	changing       int  // indices that are changing to another revision
 	hasOldRevision bool // there are still placements of another revision
@@ -97,6 +101,7 @@ func (p *Planner) SetApp(name string, a *app.App, placed []Instance) {
 		slices.SortFunc(placed, compareInstances)
 	}
 	state.spec, state.instances = a, placed
+	state.expectedMB, state.expectedSpec = averageUsage(placed), nil
 	p.reserve(state)
 	p.dirty[name] = state
 	if a == nil && len(placed) == 0 {
@@ -134,7 +139,7 @@ func (p *Planner) reserve(state *appState) {
 		var need app.Resources
 		if cell != nil {
 			if spec := p.specAt(state, inst.Revision); spec != nil {
-				need = spec.Resources()
+				need = state.resourcesOf(inst, spec)
 			}
 			p.capacity.reserve(cell, need, 1)
 			if inst.Starting {
@@ -279,7 +284,7 @@ func (p *Planner) beginApp(state *appState, spec *app.App) {
 func (p *Planner) placeOne(pending pendingInstance) {
 	target, r := p.selectCell(pending)
 	if target == nil {
-		p.reject(pending, r)
+		p.reject(pending, p.explainNoRoom(pending, r))
 		return
 	}
 	if pending.predecessor != nil && !p.removePredecessor(pending) {

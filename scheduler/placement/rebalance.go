@@ -94,7 +94,7 @@ func (r *rebalancer) spreadApps() {
 // betterCell returns a cell that is better for an instance for other reasons than load, and
 // the reason; nil if there is none.
 func (r *rebalancer) betterCell(state *appState, inst *Instance) (to *cellCapacity, why string) {
-	from, spec := r.cellOf[inst], r.specAt(state, inst.Revision)
+	from, spec := r.cellOf[inst], state.withExpectedMemory(r.specAt(state, inst.Revision))
 	r.Planner.beginApp(state, spec)
 	defer r.capacity.end()
 	to = r.capacity.best(from)
@@ -149,7 +149,7 @@ func (r *rebalancer) levelLoad() {
 func (r *rebalancer) moveLargest(from *cellCapacity) bool {
 	on := r.instancesOn[from]
 	slices.SortFunc(on, func(inst, y *Instance) int {
-		return cmp.Or(cmp.Compare(r.specAt(r.appOf[y], y.Revision).MemoryMB, r.specAt(r.appOf[inst], inst.Revision).MemoryMB),
+		return cmp.Or(cmp.Compare(r.needOf(y).MemoryMB, r.needOf(inst).MemoryMB),
 			strings.Compare(inst.App, y.App), cmp.Compare(inst.Index, y.Index))
 	})
 	before := from.reservedLoad()
@@ -159,7 +159,7 @@ func (r *rebalancer) moveLargest(from *cellCapacity) bool {
 		if to == nil {
 			continue
 		}
-		need := r.specAt(state, inst.Revision).Resources()
+		need := r.needOf(inst)
 		r.capacity.reserve(to, need, 1)
 		after := to.reservedLoad()
 		r.capacity.reserve(to, need, -1)
@@ -176,7 +176,7 @@ func (r *rebalancer) moveLargest(from *cellCapacity) bool {
 // emptierCell returns the best cell for an instance, or nil if the app would be spread
 // worse.
 func (r *rebalancer) emptierCell(state *appState, inst *Instance) *cellCapacity {
-	from, spec := r.cellOf[inst], r.specAt(state, inst.Revision)
+	from, spec := r.cellOf[inst], state.withExpectedMemory(r.specAt(state, inst.Revision))
 	r.Planner.beginApp(state, spec)
 	defer r.capacity.end()
 	to := r.capacity.best(from)
@@ -207,4 +207,9 @@ func (r *rebalancer) addMove(state *appState, i int, to *cellCapacity, why strin
 	r.instancesOn[from] = slices.DeleteFunc(r.instancesOn[from], func(y *Instance) bool { return inst == y })
 	r.instancesOn[to] = append(r.instancesOn[to], inst)
 	r.capacity.invalidate() // a cell has more free resources than before
+}
+
+// needOf returns what a movable instance takes on its cell.
+func (r *rebalancer) needOf(inst *Instance) app.Resources {
+	return r.appOf[inst].resourcesOf(inst, r.specAt(r.appOf[inst], inst.Revision))
 }

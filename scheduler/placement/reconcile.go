@@ -96,7 +96,7 @@ func (p *Planner) keepOnCell(state *appState, inst *Instance) bool {
 func (p *Planner) addMissing(state *appState, start, end int) {
 	for i := start; i < end; i++ {
 		state.settled = false
-		p.missing = append(p.missing, pendingInstance{app: state, spec: p.targetSpec(state, i), index: i})
+		p.missing = append(p.missing, pendingInstance{app: state, spec: state.withExpectedMemory(p.targetSpec(state, i)), index: i})
 	}
 }
 
@@ -150,13 +150,16 @@ func (p *Planner) reconcileIndex(state *appState, index int, all []*Instance) {
 		p.removeOthers(state, outdated, keep)
 		pending := pendingInstance{app: state, spec: spec, index: index}
 		if keep.Ended == nil {
-			pending.oldCell = p.capacity.byID[keep.Cell]
+			pending.oldInstance, pending.oldCell = keep, p.capacity.byID[keep.Cell]
 			if keep.Revision == spec.Revision && !keep.Replace {
 				pending.drainedCell = pending.oldCell
 			}
 			if mustHandOver(p.specAt(state, keep.Revision), spec) {
 				pending.predecessor = keep
 			}
+		}
+		if pending.predecessor == nil { // else it takes the place of the old one, whatever that uses
+			pending.spec = state.withExpectedMemory(spec)
 		}
 		state.settled = false
 		p.replacements = append(p.replacements, pending)

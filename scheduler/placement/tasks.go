@@ -18,8 +18,10 @@ func (p *Planner) reserveTasks(tasks []Task) []*Task {
 		case t.Cell == "":
 			waiting = append(waiting, t)
 		case p.capacity.byID[t.Cell] != nil:
+			need := t.App.Resources()
+			need.MemoryMB = cmp.Or(need.MemoryMB, t.UsedMB)
 			p.capacity.reserveForPlan(reservation{
-				cell: p.capacity.byID[t.Cell], project: app.ProjectOf(t.Name), resources: t.App.Resources(), starting: t.Starting, task: true,
+				cell: p.capacity.byID[t.Cell], project: app.ProjectOf(t.Name), resources: need, starting: t.Starting, task: true,
 			})
 			p.builds[app.ProjectOf(t.Name)] += toInt(t.LimitedBuild)
 		}

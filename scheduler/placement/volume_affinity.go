@@ -226,7 +226,7 @@ func (p *Planner) predecessorResources(pending pendingInstance, cell *cellCapaci
 	if pending.predecessor == nil || pending.predecessor.Cell != cell.ID {
 		return resourceVector{}
 	}
-	return toVector(p.specAt(pending.app, pending.predecessor.Revision).Resources())
+	return toVector(pending.app.resourcesOf(pending.predecessor, p.specAt(pending.app, pending.predecessor.Revision)))
 }
 
 // additionalResources returns what an instance needs on a cell beyond the resources of the

@@ -69,7 +69,7 @@ func TestPlanVolumeAffinity(t *testing.T) {
 			one, instances(replace(unhealthy(on(0, "b")))), two, at("b"), "stop web/0@b, start web/0@b", ""},
 	} {
 		f := planInput(apps(tt.app), tt.placed, tt.cells)
-		f.VolumeCells = tt.volumes
+		f.VolumeCells, f.Revisions[app.RevisionKey{App: "web", Number: 1}].MemoryMB = tt.volumes, 256
 		d := placement.Plan(f)
 		if got := formatDecision(d); !strings.HasPrefix(strings.Join(strings.Fields(got), " "), tt.want) || tt.want == "" && got != "" {
 			t.Errorf("%s: got %q, want %q", tt.name, got, tt.want)

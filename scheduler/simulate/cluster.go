@@ -62,6 +62,7 @@ func FromCluster(cells []app.Cell, apps []app.Status, tasks []app.Task, o placem
 	for _, s := range apps {
 		a := s.App
 		a.Rollout = nil // assume that it has finished
+		a.MemoryMB = cmp.Or(a.MemoryMB, averageUsage(s.Instances))
 		w.apps[a.Name] = a
 		for _, in := range s.Instances {
 			if in.ID != "" && !in.Stopping && !in.Draining {
@@ -71,10 +72,24 @@ func FromCluster(cells []app.Cell, apps []app.Status, tasks []app.Task, o placem
 	}
 	for _, t := range tasks {
 		if cur := t.CurrentAttempt(); cur != nil {
+			if t.Instance != nil {
+				t.App.MemoryMB = cmp.Or(t.App.MemoryMB, t.Instance.CountedMemoryMB())
+			}
 			w.tasks = append(w.tasks, placement.Task{Name: t.Name, App: &t.App, Cell: cur.Cell})
 		}
 	}
 	return w
+}
+
+// averageUsage returns the memory in MiB that the measured instances without a limit use on average, or 0.
+func averageUsage(instances []app.Instance) int {
+	sum, n := 0, 0
+	for _, in := range instances {
+		if mb := in.CountedMemoryMB(); mb > 0 {
+			sum, n = sum+mb, n+1
+		}
+	}
+	return sum / max(1, n)
 }
 
 func newCluster(o placement.Options) *Cluster {

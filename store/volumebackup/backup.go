@@ -41,6 +41,7 @@ type files interface {
 type Store struct {
 	files files
 	where string // for messages
+	disk  *diskspace.Keeper
 }
 
 // Config says where backups are.
@@ -50,28 +51,30 @@ type Config struct {
 	// S3Endpoint is the URL of the S3 service. S3Credentials is a file in the format of
 	// ~/.aws/credentials; empty: AWS's environment variables, that file, or the role of the machine.
 	S3Endpoint, S3Credentials string
+
+	Disk *diskspace.Keeper // makes room for backups in a directory; may be nil
 }
 
 // Open returns the backups at a location. It doesn't connect to it yet.
 func Open(cfg Config) (*Store, error) {
 	if rest, ok := strings.CutPrefix(cfg.Location, "s3://"); ok {
 		f, err := openS3(cfg, rest)
-		return &Store{f, cfg.Location}, err
+		return &Store{f, cfg.Location, cfg.Disk}, err
 	}
 	f, err := openDirectory(cfg.Location)
-	return &Store{f, cfg.Location}, err
+	return &Store{f, cfg.Location, cfg.Disk}, err
 }
 
 // Save writes a backup and returns it with the size and checksum of its archive. The error is app.ErrDiskFull if
-// the volume's project may store no more in the directory, see diskspace.Check.
+// the volume's project may store no more in the directory, see diskspace.Keeper.FairReader.
 func (s *Store) Save(ctx context.Context, b app.VolumeBackup, archive io.Reader) (app.VolumeBackup, error) {
 	if dir, ok := s.files.(directory); ok {
-		archive = diskspace.Reader(archive, string(dir), s.projectBytes(ctx, b.Volume))
+		archive = s.disk.FairReader(ctx, archive, string(dir), s.projectBytes(ctx, b.Volume))
 	}
 	r := &summedReader{r: archive, sum: sha256.New()}
 	switch err := s.files.put(ctx, b.Name+archiveSuffix, r); {
 	case errors.Is(err, diskspace.ErrFull):
-		return b, diskFullError{fmt.Errorf("%w: delete backups that you no longer need ('ltc volumes backups' lists them)", r.err)}
+		return b, noRoom(r.err)
 	case err != nil:
 		return b, fmt.Errorf("write the backup %s to %s: %w", b.Name, s.where, err)
 	}
@@ -99,10 +102,22 @@ func (s *Store) projectBytes(ctx context.Context, volume app.VolumeKey) (sum int
 	return sum
 }
 
-// A diskFullError is an app.ErrDiskFull with a custom message.
-type diskFullError struct{ error }
+// CheckRoom returns app.ErrDiskFull if Save would refuse even the smallest backup of a volume. How large an
+// archive is only turns out while it's written.
+func (s *Store) CheckRoom(ctx context.Context, volume app.VolumeKey) error {
+	if dir, ok := s.files.(directory); ok {
+		if _, err := io.ReadAll(s.disk.FairReader(ctx, strings.NewReader(""), string(dir), s.projectBytes(ctx, volume))); err != nil {
+			return noRoom(err)
+		}
+	}
+	return nil
+}
 
-func (diskFullError) Unwrap() error { return app.ErrDiskFull }
+// noRoom explains a diskspace.ErrFull.
+func noRoom(err error) error {
+	return app.DiskFull("the brain has %v; free up space there, "+
+		"or remove backups that you no longer need ('ltc volumes backups' lists them)", err)
+}
 
 // Open returns a backup and its archive. If that isn't what was saved, reading its end fails. The error
 // is app.ErrNotFound if there is no such backup.

@@ -3,19 +3,15 @@ package volumebackup_test
 import (
 	"bytes"
 	"errors"
-	"syscall"
 	"testing"
 
 	"lattice/app"
+	"lattice/internal/diskspace/disktest"
 	"lattice/store/volumebackup"
 )
 
 func TestAProjectLeavesRoomForOthers(t *testing.T) {
-	dir := t.TempDir()
-	if err := syscall.Mount("tmpfs", dir, "tmpfs", 0, "size=50m"); err != nil {
-		t.Skip("can't mount a small disk:", err)
-	}
-	defer syscall.Unmount(dir, 0)
+	dir := disktest.New(t, 50)
 	s, err := volumebackup.Open(volumebackup.Config{Location: dir})
 	if err != nil {
 		t.Fatal(err)
@@ -28,11 +24,15 @@ func TestAProjectLeavesRoomForOthers(t *testing.T) {
 		{"huge", "db.shop", 60, app.ErrDiskFull},
 		{"large", "db.shop", 45, nil},
 		{"more", "web.shop", 2, app.ErrDiskFull},
-		{"other", "db.bank", 2, nil},
+		{"other", "db.bank", 1, nil},
+		{"reserve", "db.zoo", 2, app.ErrDiskFull},
 	} {
 		b := app.VolumeBackup{Name: tt.name, Volume: app.VolumeKey{App: tt.app, Name: "data"}}
 		if _, err := s.Save(t.Context(), b, bytes.NewReader(make([]byte, tt.mb<<20))); !errors.Is(err, tt.want) {
 			t.Errorf("%s: got %v, want %v", tt.name, err, tt.want)
 		}
+	}
+	if err := s.CheckRoom(t.Context(), app.VolumeKey{App: "web.shop", Name: "data"}); !errors.Is(err, app.ErrDiskFull) {
+		t.Errorf("before a backup: got %v", err)
 	}
 }

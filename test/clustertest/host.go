@@ -24,6 +24,7 @@ import (
 	"lattice/app"
 	"lattice/cells"
 	"lattice/cells/logship"
+	"lattice/internal/diskspace"
 	"lattice/internal/sockets"
 	"lattice/node/cell"
 	"lattice/node/config"
@@ -61,7 +62,7 @@ type container struct {
 
 // open is the cell's OpenHost.
 func (h *host) open(
-	_ context.Context, cfg config.CellConfig, registry func() (*url.URL, http.RoundTripper), _ *slog.Logger,
+	_ context.Context, cfg config.CellConfig, registry func() (*url.URL, http.RoundTripper), _ *diskspace.Keeper, _ *slog.Logger,
 ) (cell.Host, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -259,6 +260,9 @@ func (*host) KeepVolume(context.Context, string, string, string) error { return 
 func (*host) ReadFile(context.Context, string, string, int64) ([]byte, error) {
 	return nil, app.ErrNotFound
 }
+
+// EmptyBuildCache implements cells.Images.
+func (*host) EmptyBuildCache() error { return nil }
 
 // DeleteUnusedImages implements cells.Images.
 func (*host) DeleteUnusedImages(context.Context, cells.ImageGCPolicy) (int, error) { return 0, nil }

@@ -228,7 +228,7 @@ func TestFullDiskAtTheBrain(t *testing.T) {
 		t.Errorf("ltc create: exit code %d\n%s", code, errs)
 	}
 	if code, _, errs := brain.lattice("push", "../../node/cell/bundle/hello.tar", "full:1"); code == 0 ||
-		!strings.Contains(errs, "no space is left on the brain's disk") {
+		!strings.Contains(errs, "the brain has not enough disk space") {
 		t.Errorf("ltc push: exit code %d\n%s", code, errs)
 	}
 	out := brain.ltc("list")

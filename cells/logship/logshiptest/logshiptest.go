@@ -2,7 +2,6 @@
 package logshiptest
 
 import (
-	"syscall"
 	"testing"
 
 	"lattice/app"
@@ -26,20 +25,4 @@ func ReadAll(t testing.TB, dir string, after uint64) []app.LogLine {
 			return all
 		}
 	}
-}
-
-// SmallDisk returns a directory with room for 5 MiB, which is removed at the end of the
-// test. It skips the test if it can't mount a tmpfs.
-func SmallDisk(t testing.TB) string {
-	t.Helper()
-	disk := t.TempDir()
-	if err := syscall.Mount("tmpfs", disk, "tmpfs", 0, "size=5m"); err != nil {
-		t.Skip("needs root to mount a tmpfs:", err)
-	}
-	t.Cleanup(func() {
-		if err := syscall.Unmount(disk, syscall.MNT_DETACH); err != nil {
-			t.Error(err)
-		}
-	})
-	return disk
 }

@@ -24,7 +24,7 @@ export function Cells() {
                   <span role="columnheader">Cell</span>
                   <span role="columnheader">State</span>
                   <span class="mid" role="columnheader">Zone</span>
-                  <span class="mid" role="columnheader">Memory reserved</span>
+                  <span class="mid" role="columnheader">Memory taken</span>
                   <span class="wide" role="columnheader">CPU in use</span>
                   <span class="mid right" role="columnheader">Instances</span>
                 </div>
@@ -49,7 +49,7 @@ function Row({ c, o }) {
     <span role="cell" class="mid muted">${spec.zone}</span>
     <span role="cell" class="mid">
       <${Bar}
-        label=${'Memory reserved on ' + spec.id}
+        label=${'Memory taken on ' + spec.id}
         value=${spec.used.memory_mb}
         of=${spec.capacity.memory_mb}
       /><span class="small muted"> ${bytes(spec.used.memory_mb * 1048576)} of ${mib(spec.capacity.memory_mb)} </span>
@@ -112,7 +112,7 @@ export function Cell({ id }) {
       <${Chart}
         title=${
           'Memory of its instances ' +
-          `(${bytes(spec.used.memory_mb * 1048576)} of ${mib(spec.capacity.memory_mb)} reserved)`
+          `(${bytes(spec.used.memory_mb * 1048576)} of ${mib(spec.capacity.memory_mb)} taken by limits, or used without one)`
         }
         now=${bytes(last[1])}
         times=${h.times}

@@ -134,7 +134,7 @@ function CellBox({ c }) {
     <div class="meters">
       <div class="meter">
         <span>Memory</span>
-        <${Bar} label=${'Memory reserved on ' + spec.id} value=${spec.used.memory_mb} of=${spec.capacity.memory_mb} />
+        <${Bar} label=${'Memory taken on ' + spec.id} value=${spec.used.memory_mb} of=${spec.capacity.memory_mb} />
         <span title=${bytes(memory) + ' in use'}>
           ${bytes(spec.used.memory_mb * 1048576)} / ${mib(spec.capacity.memory_mb)}
         </span>

@@ -1,0 +1,45 @@
+package app_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"lattice/app"
+)
+
+func TestBuildsAreSizedForTheCells(t *testing.T) {
+	cell := func(id string, memoryMB, diskMB int) app.Cell {
+		return app.Cell{ID: id, State: app.CellAlive, Capacity: app.Resources{MemoryMB: memoryMB, DiskMB: diskMB}}
+	}
+	small, large, busy := cell("small", 800, 1000), cell("large", 8000, 100_000), cell("busy", 2000, 10_000)
+	busy.Used = app.Resources{MemoryMB: 1950, DiskMB: 8192}
+	dead := large
+	dead.State = app.CellDead
+	running := app.BuildRequest{}.Task()
+	running.State, running.Attempts = app.Running, []app.Attempt{{Cell: "busy"}}
+	for _, tt := range []struct {
+		name  string
+		ask   app.BuildRequest
+		cells []app.Cell
+		tasks []app.Task
+		want  string
+	}{
+		{"the defaults", app.BuildRequest{}, []app.Cell{small, large}, nil, "1024 8192"},
+		{"less on a small cell", app.BuildRequest{}, []app.Cell{small, dead}, nil, "700 875"},
+		{"what was asked for", app.BuildRequest{MemoryMB: 800, DiskMB: 10}, []app.Cell{small}, nil, "800 10"},
+		{"too much", app.BuildRequest{DiskMB: 1001}, []app.Cell{small}, nil, "it needs 1001 MiB of disk, and small has 1000 MiB left"},
+		{"a cell that apps have filled", app.BuildRequest{}, []app.Cell{busy}, nil, "it needs 128 MiB of memory, and busy has 50 MiB left"},
+		{"after another build", app.BuildRequest{}, []app.Cell{busy}, []app.Task{running}, "939 8192"},
+		{"no cell yet", app.BuildRequest{}, nil, nil, "0 0"},
+	} {
+		r, err := tt.ask.SizedFor(tt.cells, tt.tasks)
+		got := fmt.Sprint(r.MemoryMB, r.DiskMB)
+		if err != nil {
+			got = err.Error()
+		}
+		if !strings.Contains(got, tt.want) {
+			t.Errorf("%s: got %s, want %s", tt.name, got, tt.want)
+		}
+	}
+}
