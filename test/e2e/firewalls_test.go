@@ -23,6 +23,7 @@ type otherFirewall struct {
 	reloads []string
 	list    string // prints its rules
 	guards  bool   // it closes the machine's ports
+	docker  string // the rule that keeps apps off Docker's bridge; empty: Docker doesn't run
 	role    string // of the first machine
 }
 
@@ -31,13 +32,15 @@ func TestBesideDocker(t *testing.T) {
 		// Docker only sets its policy if forwarding is off, as it is after a boot.
 		start:   "sysctl -qw net.ipv4.ip_forward=0; systemctl start docker; iptables -S FORWARD | grep -q 'FORWARD DROP'",
 		reloads: []string{"systemctl restart docker"}, list: "iptables -S | sort", role: "up",
+		docker: "-o docker0 -j RETURN",
 	})
 }
 
 func TestBesideUFW(t *testing.T) {
 	beside(t, otherFirewall{
-		start: "ufw allow 22/tcp; ufw --force enable", reloads: []string{"ufw reload"},
-		list: "ufw show added; iptables -S | sort", guards: true, role: "brain",
+		start: "ufw allow 22/tcp; ufw --force enable", reloads: []string{"ufw reload", "systemctl start docker"},
+		list: "ufw show added; iptables -S | grep -vi docker | sort", guards: true, role: "brain",
+		docker: "-o docker0 -j DROP",
 	})
 }
 
@@ -131,9 +134,11 @@ func beside(t *testing.T, fw otherFirewall) {
 			out := brain.sh("ltc doctor || true")
 			return either(!strings.Contains(out, "ports for apps are closed"), out)
 		})
-	} else {
-		has(t, near.sh("iptables -S"), "-o docker0 -j RETURN")
 	}
+	eventually(t, time.Minute, "Docker's bridge is excluded", func() string {
+		rules := near.sh("iptables -S")
+		return either(strings.Contains(rules, fw.docker), rules)
+	})
 	outside.reachesAllInstances(brain.addr)
 
 	for _, m := range machines {
