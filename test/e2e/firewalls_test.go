@@ -3,6 +3,7 @@ package e2e
 import (
 	"context"
 	"fmt"
+	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -92,7 +93,11 @@ func beside(t *testing.T, fw otherFirewall) {
 		t.Fatal(err)
 	}
 	brain.sh("ltc push /root/box.tar; ltc create hello lattice/hello -i 2")
-	server := outside.command("busybox", "nc", "-ll", "-p", "8080", "-e", "/bin/echo", "HTTP/1.0 200 OK\r\n\r")
+	site := t.TempDir()
+	if err := os.WriteFile(filepath.Join(site, "index.html"), nil, 0o644); err != nil {
+		t.Fatal(err)
+	}
+	server := outside.command("busybox", "httpd", "-f", "-p", "8080", "-h", site)
 	if err := server.Start(); err != nil {
 		t.Fatal(err)
 	}

@@ -53,7 +53,7 @@ func TestInstallOnThreeMachines(t *testing.T) {
 	}
 	for _, m := range machines[:2] {
 		rules := m.sh("nft list table inet lattice_firewall")
-		m.sh("systemctl restart nftables")
+		m.sh("systemctl restart nftables; nft delete table inet filter")
 		eventually(t, 30*time.Second, "the rules of --firewall are back", func() string {
 			now, _ := m.try("nft", "list", "table", "inet", "lattice_firewall")
 			return either(now == rules, now)

@@ -210,7 +210,8 @@ func (m *machine) off() {
 		console, _ := os.ReadFile(m.log)
 		m.t.Logf("--- %s:\n%s\n--- console:\n%s", m.name, journal, tail(console, 2000))
 		// the host's network outlives the machine
-		m.try("sh", "-c", "nft flush ruleset; ip -o link | grep -o 'lat-[0-9a-zA-Z]*' | xargs -n 1 ip link del")
+		m.try("sh", "-c", "systemctl stop lattice lattice-firewall-rules; nft flush ruleset; "+
+			"ip -o link | grep -o 'lat-[0-9a-zA-Z]*' | xargs -n 1 ip link del")
 	}
 	if m.nspawn != nil {
 		if m.init != 0 {
