@@ -160,8 +160,9 @@ func TestQuiet(t *testing.T) {
 	// Their output is data, or they need files, a terminal or this machine.
 	others := strings.Fields(
 		`backup brain build build-droplet ca compose completion config config-files cp dashboard debug-logs docs doctor down exec export
-		export-droplet import-droplet install launch-droplet login logout logs push registry-login remove-droplet restore simulate ssh ssh-key-add
-		ssh-key-remove support-bundle sync target-add target-remove target-use test tunnel uninstall up user-passwd visualize`)
+		export-droplet firewall-rules import-droplet install launch-droplet login logout logs push registry-login remove-droplet restore
+		simulate ssh ssh-key-add ssh-key-remove support-bundle sync target-add target-remove target-use test tunnel uninstall up
+		user-passwd visualize`)
 	var missing func(cmd *cobra.Command)
 	missing = func(cmd *cobra.Command) {
 		_, path, _ := strings.Cut(cmd.CommandPath(), " ")
