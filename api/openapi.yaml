@@ -3525,6 +3525,10 @@ components:
           description: '`image_volumes` are the clean paths that the image with that digest declares as volumes. The brain sets them.'
           type: array
           items: {type: string}
+        image_platforms:
+          description: '`image_platforms` are the platforms that the image with that digest is built for, such as linux/arm64, in order. The brain sets them. If there are none, every cell may try the image.'
+          type: array
+          items: {type: string}
         command:
           description: 'replaces the image''s ENTRYPOINT and CMD; empty: use the image''s.'
           type: array
@@ -4010,6 +4014,9 @@ components:
         project:
           description: 'of the task; empty: `default`.'
           type: string
+        platform:
+          description: of the cell that builds, and so of the image; if empty, any cell builds.
+          type: string
         memory_mb:
           description: 'memory limit in MiB; 0: the default.'
           type: integer
@@ -4076,6 +4083,7 @@ components:
         - `room`: no cell has room for the instance, or none that its rules allow.
         - `turn`: there is room, but too many instances are starting already.
         - `volume`: the cell that has its volume can't run it now; or, set by the cell, another instance still uses the volume.
+        - `platform`: no cell has a platform that its image and its rules allow.
         - `network`: it waits for the instance whose network it uses; also set by the cell.
       type: string
     CellDesiredState:
@@ -4237,6 +4245,9 @@ components:
           type: boolean
         version:
           description: The version of Lattice.
+          type: string
+        platform:
+          description: such as linux/arm64; empty if the cell's version doesn't report it.
           type: string
         router:
           description: it also runs a router.
@@ -4949,6 +4960,10 @@ components:
           type: string
         image_volumes:
           description: '`image_volumes` are the clean paths that the image with that digest declares as volumes. The brain sets them.'
+          type: array
+          items: {type: string}
+        image_platforms:
+          description: '`image_platforms` are the platforms that the image with that digest is built for, such as linux/arm64, in order. The brain sets them. If there are none, every cell may try the image.'
           type: array
           items: {type: string}
         command:
@@ -5747,7 +5762,7 @@ components:
           description: '`ended` is the instance as it was last reported, once it is Completed. It then needs no cell.'
           $ref: '#/components/schemas/Instance'
     PlacementRules:
-      description: 'PlacementRules constrain which cells run an app: node affinity (`require`, `prefer`, `zones`) and anti-affinity (`avoid`, `one_per_cell`).'
+      description: 'PlacementRules constrain which cells run an app: node affinity (`require`, `prefer`, `zones`, `platform`) and anti-affinity (`avoid`, `one_per_cell`).'
       type: object
       properties:
         require:
@@ -5762,6 +5777,9 @@ components:
           description: 'allowed zones; empty: all.'
           type: array
           items: {type: string}
+        platform:
+          description: of the cell, such as linux/arm64; if empty, any that the image is built for.
+          type: string
         avoid:
           description: apps that must not run on the same cell.
           type: array
@@ -7223,7 +7241,7 @@ components:
           description: empty for an app's instance.
           type: string
         cause:
-          description: '`room`, `turn`, `volume` or `network`.'
+          description: '`room`, `platform`, `turn`, `volume` or `network`.'
           $ref: '#/components/schemas/Cause'
         reason:
           description: The reason, in words.

@@ -60,6 +60,10 @@ type Spec struct {
 	// volumes. The brain sets them.
 	ImageVolumes []string `json:"image_volumes,omitzero"`
 
+	// ImagePlatforms are the platforms that the image with that digest is built for, such as linux/arm64, in order.
+	// The brain sets them. If there are none, every cell may try the image.
+	ImagePlatforms []string `json:"image_platforms,omitempty"`
+
 	Command []string `json:"command,omitempty"` // replaces the image's ENTRYPOINT and CMD; empty: use the image's
 	// replaces the image's CMD; appended to Command or the image's ENTRYPOINT
 	Args      []string          `json:"args,omitempty"`
@@ -131,6 +135,7 @@ type Spec struct {
 // are equal.
 func (s Spec) Equal(o Spec) bool {
 	s.ImageVolumes, o.ImageVolumes = nil, nil // they follow from Digest
+	s.ImagePlatforms, o.ImagePlatforms = nil, nil
 	a, errA := json.Marshal(s)
 	b, errB := json.Marshal(o)
 	return errA == nil && errB == nil && bytes.Equal(a, b)

@@ -37,7 +37,7 @@ func TestSpecEqual(t *testing.T) {
 		t.Error("nil and empty lists differ")
 	}
 	for _, f := range reflect.VisibleFields(reflect.TypeFor[app.Spec]()) {
-		if f.Anonymous || f.Name == "ImageVolumes" { // they follow from Digest
+		if f.Anonymous || f.Name == "ImageVolumes" || f.Name == "ImagePlatforms" { // they follow from Digest
 			continue
 		}
 		changed := base

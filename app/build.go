@@ -60,6 +60,7 @@ type Build struct {
 type BuildRequest struct {
 	Build
 	Project   string   `json:"project,omitempty"`    // of the task; empty: DefaultProject
+	Platform  string   `json:"platform,omitempty"`   // of the cell that builds, and so of the image; if empty, any cell builds
 	MemoryMB  int      `json:"memory_mb,omitempty"`  // memory limit in MiB; 0: the default
 	DiskMB    int      `json:"disk_mb,omitempty"`    // for the source and the layers it produces
 	CPUWeight int      `json:"cpu_weight,omitempty"` // 1 to 100; 0: the default
@@ -156,7 +157,8 @@ func (b Build) Validate() error {
 var buildSecretID = lazyRegexp(`^[A-Za-z0-9_][A-Za-z0-9_.-]{0,127}$`)
 
 // SizedFor returns r with limits that fit on one of the cells, once their tasks have ended: limits that aren't set
-// get the defaults, or less. It returns an ErrInvalid if there are cells that take work, and none has enough room.
+// get the defaults, or less. It returns an ErrInvalid if there are cells that take work, and none has enough room,
+// or if r names a platform that none of them has.
 func (r BuildRequest) SizedFor(cells []Cell, tasks []Task) (BuildRequest, error) {
 	ending := map[string]Resources{} // by cell
 	for _, t := range tasks {
@@ -166,10 +168,11 @@ func (r BuildRequest) SizedFor(cells []Cell, tasks []Task) (BuildRequest, error)
 			ending[at.Cell] = sum
 		}
 	}
+	wanted := App{Spec: Spec{PlacementRules: PlacementRules{Platform: NormalizePlatform(r.Platform)}}}
 	var best *BuildRequest
 	var lacks []string
 	for _, c := range cells {
-		if c.State != CellAlive || c.Draining {
+		if c.State != CellAlive || c.Draining || !wanted.RunsOn(c.Platform) {
 			continue
 		}
 		free, s := c.Capacity, r
@@ -193,6 +196,8 @@ func (r BuildRequest) SizedFor(cells []Cell, tasks []Task) (BuildRequest, error)
 	case lacks != nil:
 		return r, Invalid("no cell has room for the build: %s; ask for less, stop an app or add a cell",
 			strings.Join(lacks[:min(len(lacks), 3)], "; "))
+	case r.Platform != "":
+		return r, Invalid("no cell of the platform %s can take the build: 'ltc cells' shows the cells and their platforms", quote(r.Platform))
 	}
 	return r, nil // it waits for a cell, and says so
 }
@@ -205,6 +210,7 @@ func (r BuildRequest) Task() Task {
 			MemoryMB: cmp.Or(r.MemoryMB, DefaultBuildMemoryMB), DiskMB: cmp.Or(r.DiskMB, DefaultBuildDiskMB), CPUWeight: r.CPUWeight,
 		}, Scale: Scale{Instances: 1}, Routing: Routing{NoRoutes: true},
 	}
+	a.PlacementRules.Platform = r.Platform
 	if r.Builder != "" {
 		a.Image, a.Command = r.Builder, []string{HelperProgram, "buildpacks"}
 	}

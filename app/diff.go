@@ -77,6 +77,7 @@ func (a App) Inherit(now App) App {
 	a.SecretVersions = now.SecretVersions
 	if a.Image == now.Image {
 		a.Digest, a.ImageVolumes, a.ImageCheck = now.Digest, now.ImageVolumes, now.ImageCheck
+		a.ImagePlatforms = now.ImagePlatforms
 	}
 	if a.Global && now.Global {
 		a.Instances = now.Instances

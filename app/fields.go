@@ -42,7 +42,8 @@ func Fields() []Field {
 	const many = "; may be repeated"
 	return []Field{
 		{Name: "Name", Label: "Name", live: hidden},
-		{Name: "Image", Label: "Image", always: true, also: []string{"Digest", "ImageVolumes", "ImageCheck"}, unshown: "content"},
+		{Name: "Image", Label: "Image", always: true, unshown: "content",
+			also: []string{"Digest", "ImageVolumes", "ImagePlatforms", "ImageCheck"}},
 		{Name: "Command", Label: "Command", Zero: "the image's", text: func(a App) string { return CommandText(a.Command) }},
 		{Name: "Args", Label: "Arguments", text: func(a App) string { return CommandText(a.Args) }},
 		{Name: "Dir", Label: "Working dir", Zero: "the image's", Flag: "working-dir", Short: "w",
@@ -64,6 +65,8 @@ func Fields() []Field {
 			Help: "only run on cells with the label `KEY=VALUE`, or KEY with any value" + many},
 		{Name: "PlacementRules.Prefer", Unit: Labels, Flag: "prefer", Help: "prefer cells with the label `KEY=VALUE`" + many},
 		{Name: "PlacementRules.Zones", Flag: "zone", Help: "only run in `ZONE`" + many + " to allow several"},
+		{Name: "PlacementRules.Platform", Flag: "platform",
+			Help: "only run on cells of `PLATFORM`, such as linux/arm64 (default: any that the image is built for)"},
 		{Name: "PlacementRules.Avoid", Flag: "avoid", Help: "never run on the same cell as `APP`" + many},
 		{Name: "PlacementRules.OnePerCell", Flag: "one-per-cell", Help: "never run two instances on the same cell"},
 

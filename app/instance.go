@@ -45,7 +45,8 @@ const (
 	CauseTurn   Cause = "turn"   // there is room, but too many instances are starting already
 	CauseVolume Cause = "volume" // the cell that has its volume can't run it now; or, set by the cell, another instance still uses the volume
 
-	CauseNetwork Cause = "network" // it waits for the instance whose network it uses; also set by the cell
+	CausePlatform Cause = "platform" // no cell has a platform that its image and its rules allow
+	CauseNetwork  Cause = "network"  // it waits for the instance whose network it uses; also set by the cell
 )
 
 // A Placement is the scheduler's decision to run an instance on a cell.
@@ -174,7 +175,8 @@ type Cell struct {
 	Draining         bool          `json:"draining,omitempty"`
 	AllowsPrivileged bool          `json:"allows_privileged,omitempty"` // runs apps with App.Privileged
 	Version          string        `json:"version"`
-	RunsRouter       bool          `json:"router,omitempty"` // it also runs a router
+	Platform         string        `json:"platform,omitempty"` // such as linux/arm64; empty if the cell's version doesn't report it
+	RunsRouter       bool          `json:"router,omitempty"`   // it also runs a router
 	Capacity         Resources     `json:"capacity"`
 	Used             Resources     `json:"used"`                   // by placements; set by the brain
 	UnlimitedMB      int           `json:"unlimited_mb,omitempty"` // the part of Used.MemoryMB that instances and tasks without a limit use

@@ -59,7 +59,7 @@ func (in Instance) WaitsForRequests() bool {
 
 // WaitsForRoom reports whether in runs but has to move and fits nowhere else.
 func (in Instance) WaitsForRoom() bool {
-	return in.State == Running && (slices.Contains([]Cause{CauseRoom, CauseVolume, CauseNetwork}, in.Cause))
+	return in.State == Running && (slices.Contains([]Cause{CauseRoom, CausePlatform, CauseVolume, CauseNetwork}, in.Cause))
 }
 
 // RunningCount returns how many of the desired instances run or have completed. An instance and its

@@ -1,6 +1,7 @@
 package app
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strings"
@@ -10,11 +11,12 @@ import (
 const MaxPlacementRules = 32
 
 // PlacementRules constrain which cells run an app: node affinity (Require,
-// Prefer, Zones) and anti-affinity (Avoid, OnePerCell).
+// Prefer, Zones, Platform) and anti-affinity (Avoid, OnePerCell).
 type PlacementRules struct {
 	Require    map[string]string `json:"require,omitempty"`      // labels a cell must have; the value "*" accepts any value
 	Prefer     map[string]string `json:"prefer,omitempty"`       // labels of preferred cells
 	Zones      []string          `json:"zones,omitempty"`        // allowed zones; empty: all
+	Platform   string            `json:"platform,omitempty"`     // of the cell, such as linux/arm64; if empty, any that the image is built for
 	Avoid      []string          `json:"avoid,omitempty"`        // apps that must not run on the same cell
 	OnePerCell bool              `json:"one_per_cell,omitempty"` // at most one instance per cell, except while it is being replaced
 }
@@ -24,7 +26,7 @@ const AnyLabelValue = "*"
 
 // HasAny reports whether r has any rules.
 func (r PlacementRules) HasAny() bool {
-	return len(r.Require)+len(r.Prefer)+len(r.Zones)+len(r.Avoid) > 0 || r.OnePerCell
+	return len(r.Require)+len(r.Prefer)+len(r.Zones)+len(r.Avoid) > 0 || r.OnePerCell || r.Platform != ""
 }
 
 // Matches reports whether a cell has the required labels and zone.
@@ -65,6 +67,9 @@ const UnmetPrivileged = "leave for privileged apps"
 // UnmetConstraint returns the first constraint of a that c doesn't satisfy,
 // apart from capacity, or "".
 func (a *App) UnmetConstraint(c Cell) string {
+	if !a.RunsOn(c.Platform) {
+		return UnmetPlatform + cmp.Or(a.PlacementRules.Platform, a.PlatformKey())
+	}
 	if a.NeedsPrivilegedCell() && !c.AllowsPrivileged {
 		return UnmetPrivileged
 	}
@@ -104,6 +109,7 @@ func hasLabel(c Cell, key, value string) bool {
 func (r PlacementRules) normalized() PlacementRules {
 	r.Require, r.Prefer = cloneLabels(r.Require), cloneLabels(r.Prefer)
 	r.Zones, r.Avoid = sortedUnique(r.Zones), sortedUnique(r.Avoid)
+	r.Platform = NormalizePlatform(r.Platform)
 	return r
 }
 
@@ -140,6 +146,7 @@ func (p *problems) placementRules(a App) {
 			p.add("invalid zone %s in the placement rules: zones have 1 to %d characters", quote(zone), MaxNameBytes)
 		}
 	}
+	p.platform(r.Platform)
 	for _, other := range r.Avoid {
 		switch {
 		case other == a.Name:
@@ -161,6 +168,7 @@ func (r PlacementRules) String() string {
 	add("requires", labelTexts(r.Require))
 	add("prefers", labelTexts(r.Prefer))
 	add("zones", r.Zones)
+	add("platform", strings.Fields(r.Platform))
 	add("avoids", r.Avoid)
 	if r.OnePerCell {
 		parts = append(parts, "one per cell")

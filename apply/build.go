@@ -27,7 +27,13 @@ func (e *Engine) buildAll(ctx context.Context, specs []manifest.Spec) (map[strin
 		if err := s.Build.Validate(); err != nil {
 			return nil, fail(BadInput, fmt.Errorf("%s: %w", s.App.Name, err))
 		}
-		made, err := e.Build(ctx, app.BuildRequest{Build: s.Build.Build, Project: BuildProject(s.App.Name)}, s.Build.Dir)
+		var target BuildTarget
+		for _, user := range specs {
+			if user.App.Image == s.Build.Image {
+				target.Apps = append(target.Apps, user.App)
+			}
+		}
+		made, err := e.Build(ctx, app.BuildRequest{Build: s.Build.Build, Project: BuildProject(s.App.Name)}, s.Build.Dir, target)
 		if err != nil {
 			return nil, err
 		}
@@ -36,18 +42,8 @@ func (e *Engine) buildAll(ctx context.Context, specs []manifest.Spec) (map[strin
 	return built, nil
 }
 
-// Build builds an image from a directory, and passes the output to Progress. If ctx ends, it cancels the build.
-func (e *Engine) Build(ctx context.Context, r app.BuildRequest, dir string) (made app.BuildResult, err error) {
-	src, err := openSource(dir, r.Build)
-	if err != nil {
-		return made, err
-	}
-	who, err := e.Brain.Session(ctx)
-	if err != nil {
-		return made, err
-	}
-	repo := strings.TrimPrefix(r.Image, app.ClusterImagePrefix)
-	r.Image = app.ClusterImagePrefix + RepoFor(repo, who.Projects, cmp.Or(r.Project, app.DefaultProject))
+// buildOne runs one build, on one cell.
+func (e *Engine) buildOne(ctx context.Context, r app.BuildRequest, src *buildSource) (made app.BuildResult, err error) {
 	t, err := e.Brain.CreateBuild(ctx, r)
 	if err != nil {
 		return made, fmt.Errorf("build %s: %w", r.Image, err)

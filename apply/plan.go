@@ -57,6 +57,7 @@ type State struct {
 	Apps     []app.Status
 	Projects []app.Project
 	Volumes  []app.VolumeStatus // only needed for external volumes
+	Cells    []app.Cell         // only needed if an app asks for a platform
 
 	RouterPorts   []int          // the brain's router listens on them, and apps can share them
 	ReservedPorts map[int]string // the brain's other ports, with what uses them
@@ -186,6 +187,13 @@ func (d *Deployment) resolve(a, have app.App, state State) app.App {
 		if !slices.Contains(d.Notes, note) {
 			d.Notes = append(d.Notes, note)
 		}
+	}
+	// In Compose files, the platform is often that of the author's laptop. An app that has it keeps it while its cell is away.
+	wanted := a.PlacementRules.Platform
+	if a.AppliedFrom != "" && wanted != have.PlacementRules.Platform && a.CheckPlatform(state.Cells) != nil {
+		a.PlacementRules.Platform = ""
+		d.Notes = append(d.Notes, fmt.Sprintf("%s: platform: no cell is %s, and nothing is emulated, "+
+			"so it runs on any cell that its image is built for", a.Name, wanted))
 	}
 	a.PortRoutes = slices.DeleteFunc(a.PortRoutes, func(r app.PortRoute) bool {
 		who := state.ReservedPorts[r.ExternalPort]

@@ -105,6 +105,11 @@ func (e *Engine) readState(ctx context.Context, f *Files) (s State, err error) {
 			return s, fmt.Errorf("list the volumes: %w", err)
 		}
 	}
+	if slices.ContainsFunc(f.specs, func(s manifest.Spec) bool { return s.App.PlacementRules.Platform != "" }) {
+		if s.Cells, err = e.cells(ctx); err != nil {
+			return s, err
+		}
+	}
 	if slices.ContainsFunc(f.specs, func(s manifest.Spec) bool { return len(s.App.PortRoutes) > 0 }) {
 		info, err := e.Brain.Info(ctx)
 		if err != nil {

@@ -112,6 +112,19 @@ func crashError(s app.Status) error {
 	return nil
 }
 
+// whatIsMissing says what instances that fit on no cell are waiting for, to follow "no".
+func whatIsMissing(reasons []string) string {
+	if slices.ContainsFunc(reasons, isAboutPlatform) {
+		return "suitable cell"
+	}
+	return "room"
+}
+
+// isAboutPlatform reports whether nothing but their platform keeps an instance off the cells.
+func isAboutPlatform(reason string) bool {
+	return strings.Contains(reason, " linux/") && !strings.Contains(reason, "needs ")
+}
+
 // placementError returns an error if instances could not be placed for a while.
 func (c *readyCondition) placementError(s app.Status, now time.Time) error {
 	var reasons []string
@@ -136,7 +149,7 @@ func (c *readyCondition) placementError(s app.Status, now time.Time) error {
 	}
 	return &Failure{
 		Kind:    NoRoom,
-		Err:     fmt.Errorf("no room for %d of %d instances of %s", n, s.App.DesiredInstances(), s.App.Name),
+		Err:     fmt.Errorf("no %s for %d of %d instances of %s", whatIsMissing(reasons), n, s.App.DesiredInstances(), s.App.Name),
 		Details: reasons,
 		Hint:    placementHint(reasons),
 	}
@@ -145,6 +158,8 @@ func (c *readyCondition) placementError(s app.Status, now time.Time) error {
 // placementHint says what to do if instances fit nowhere.
 func placementHint(reasons []string) string {
 	switch all := strings.Join(reasons, "\n"); {
+	case slices.ContainsFunc(reasons, isAboutPlatform):
+		return "use an image and a --platform that match a cell, or add a cell of that platform"
 	case strings.Contains(all, "permission to use"):
 		return "start a cell with --allow-path or --allow-host-network, see docs/host-access.md"
 	case slices.ContainsFunc(reasons, func(r string) bool { return strings.Count(r, "; ") > 1 }):
@@ -259,7 +274,7 @@ func CheckRoom(r app.DryRun) error {
 	}
 	return &Failure{
 		Kind: NoRoom,
-		Err:  fmt.Errorf("no room for %d of %d instances of %s", len(r.Unplaceable), r.App.DesiredInstances(), r.App.Name),
+		Err:  fmt.Errorf("no %s for %d of %d instances of %s", whatIsMissing(reasons), len(r.Unplaceable), r.App.DesiredInstances(), r.App.Name),
 		Hint: placementHint(reasons) + "; nothing was changed",
 	}
 }

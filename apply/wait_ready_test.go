@@ -129,6 +129,7 @@ func TestPlacementHint(t *testing.T) {
 	for reason, want := range map[string]string{
 		"needs a cell; 1 cell lacks permission to use the host's network":     "--allow-host-network",
 		"needs a cell; 2 cells do not allow privileged apps":                  "--allow-privileged",
+		"its image only runs on linux/arm64; 1 cell is linux/amd64":           "--platform",
 		"needs 128 MiB memory; 1 cell lacks label a=b":                        "--require",
 		"needs 128 MiB memory; 1 cell is not in zone a":                       "--zone",
 		"needs 2 MiB memory; a has 1 MiB memory free; 1 cell lacks label a=b": "less memory",

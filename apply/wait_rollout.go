@@ -96,8 +96,8 @@ func (c *rolledOutCondition) stalled(s app.Status, now time.Time) error {
 	}
 	return &Failure{
 		Kind: NoRoom,
-		Err: fmt.Errorf("no room for revision %d of %s: %d of %s updated",
-			c.revision, s.App.Name, moved, app.InstancesText(s.App.DesiredInstances())),
+		Err: fmt.Errorf("no %s for revision %d of %s: %d of %s updated",
+			whatIsMissing(reasons), c.revision, s.App.Name, moved, app.InstancesText(s.App.DesiredInstances())),
 		Details: append(reasons, rolloutContinues),
 	}
 }

@@ -46,7 +46,7 @@ var appOptions = []group{
 		"readiness-failures no-readiness startup-url startup-port startup-command startup-interval no-startup"},
 	{title: "Storage", names: "config-file remove-config-file tmpfs read-only no-volumes no-secrets"},
 	{title: "Resources", names: "disk-mb cpus cpu-limit cpu-weight shm-size pids-limit ulimit device"},
-	{title: "Placement", names: "global zone require prefer avoid one-per-cell"},
+	{title: "Placement", names: "global zone platform require prefer avoid one-per-cell"},
 	{title: "Network", names: "network ip hostname add-host dns dns-search network-of host-network no-network"},
 	{title: "Starting and stopping", names: "working-dir init tty stdin-open restart start-timeout drain-timeout stop-signal stop-grace " +
 		"stop-before"},

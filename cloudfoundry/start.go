@@ -137,7 +137,8 @@ func (c *call) waitStarted(a app.App) error {
 		}
 		crashed, reason := 0, ""
 		for _, in := range current(st) {
-			if in.State == app.Running || in.Cause == app.CauseRoom && len(st.Instances) == len(current(st)) { // clients show why it waits
+			unplaceable := in.Cause == app.CauseRoom || in.Cause == app.CausePlatform
+			if in.State == app.Running || unplaceable && len(st.Instances) == len(current(st)) { // clients show why it waits
 				return true, nil
 			}
 			if in.State == app.Crashed && in.Crashes > 1 {

@@ -17,6 +17,7 @@ type Meta struct {
 	Zone             string            // of the cell
 	Labels           map[string]string // of the cell; must not be modified
 	Version          string
+	Platform         string        // of the cell, such as linux/arm64; empty in version 0.1.0
 	Capacity         app.Resources // of the cell
 	AllowsPrivileged bool          // the cell accepts privileged apps
 	Router           bool          // the cell also runs a router
@@ -32,6 +33,7 @@ type wireMeta struct {
 	Zone             string            `json:"z,omitempty"`
 	Labels           map[string]string `json:"l,omitempty"`
 	Version          string            `json:"v,omitempty"`
+	Platform         string            `json:"o,omitempty"`
 	MemoryMB         int               `json:"m,omitempty"`
 	DiskMB           int               `json:"d,omitempty"`
 	Containers       int               `json:"c,omitempty"`
@@ -43,7 +45,7 @@ type wireMeta struct {
 
 func (m Meta) encode() ([]byte, error) {
 	w := wireMeta{
-		API: m.API, Cell: m.Cell, Zone: m.Zone, Labels: m.Labels, Version: m.Version,
+		API: m.API, Cell: m.Cell, Zone: m.Zone, Labels: m.Labels, Version: m.Version, Platform: m.Platform,
 		MemoryMB: m.Capacity.MemoryMB, DiskMB: m.Capacity.DiskMB, Containers: m.Capacity.Containers, CPUMilli: m.Capacity.CPUMilli,
 		Router:           m.Router,
 		AllowsPrivileged: m.AllowsPrivileged,
@@ -54,6 +56,10 @@ func (m Meta) encode() ([]byte, error) {
 		return nil, fmt.Errorf("encode meta: %w", err)
 	}
 	if over := len(b) - memberlist.MetaMaxSize; over > 0 {
+		if m.Platform != "" { // labels that fitted in version 0.1.0 must not keep the cell from starting
+			m.Platform = ""
+			return m.encode()
+		}
 		return nil, m.tooLong(over)
 	}
 	if m.leaving {
@@ -88,7 +94,7 @@ func decodeMeta(b []byte) (Meta, error) {
 		return Meta{}, fmt.Errorf("decode meta: %w", err)
 	}
 	return Meta{
-		API: w.API, Cell: w.Cell, Zone: w.Zone, Labels: w.Labels, Version: w.Version,
+		API: w.API, Cell: w.Cell, Zone: w.Zone, Labels: w.Labels, Version: w.Version, Platform: w.Platform,
 		Capacity: app.Resources{
 			MemoryMB: max(0, w.MemoryMB), DiskMB: max(0, w.DiskMB), Containers: max(0, w.Containers), CPUMilli: max(0, w.CPUMilli),
 		},

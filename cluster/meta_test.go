@@ -20,7 +20,7 @@ func TestMetaLength(t *testing.T) {
 	}{
 		{"nothing", cluster.Meta{}, ""},
 		{"all, and labels of 300 bytes", cluster.Meta{
-			API: "brain.example.com:7443", Cell: "cell-1", Zone: "z1", Version: "1.0.0",
+			API: "brain.example.com:7443", Cell: "cell-1", Zone: "z1", Version: "1.0.0", Platform: "linux/arm64",
 			Labels:   map[string]string{"note": strings.Repeat("x", 300)},
 			Capacity: app.Resources{MemoryMB: 1 << 20, DiskMB: 1 << 24, Containers: 1000},
 		}, ""},
@@ -40,6 +40,21 @@ func TestMetaLength(t *testing.T) {
 		}
 		if err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: got error %v, want %q in it", c.name, err, c.want)
+		}
+	}
+}
+
+// A cell whose labels only just fitted in version 0.1.0 still starts.
+func TestMetaGivesUpThePlatformForLabels(t *testing.T) {
+	for n := 400; ; n++ {
+		m := cluster.Meta{Cell: "c", Labels: map[string]string{"note": strings.Repeat("x", n)}}
+		_, without := cluster.EncodeMeta(m)
+		m.Platform = "linux/arm64"
+		if _, with := cluster.EncodeMeta(m); (with == nil) != (without == nil) {
+			t.Fatalf("a label of %d bytes: got %v with a platform, and %v without", n, with, without)
+		}
+		if without != nil {
+			return
 		}
 	}
 }

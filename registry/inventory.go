@@ -211,6 +211,7 @@ func linkParts(all []*imageInfo) {
 		s.Bytes = s.size
 		for _, p := range s.parts {
 			s.Bytes += p.size
+			s.BuildInfo = cmp.Or(s.BuildInfo, p.BuildInfo) // builds push the parts of an index
 			s.Partial = s.Partial || p.Partial && len(p.children) == 0
 			if p.UsedAt.After(usedAt[s]) {
 				usedAt[s] = p.UsedAt

@@ -208,7 +208,7 @@ func (s *Scheduler) prepareUpdate(ctx context.Context, a app.App, o app.RolloutO
 			a.Digest = now.Digest
 		}
 		if a.Digest == now.Digest && a.ImageVolumes == nil {
-			a.ImageVolumes, a.ImageCheck = now.ImageVolumes, now.ImageCheck
+			a.ImageVolumes, a.ImagePlatforms, a.ImageCheck = now.ImageVolumes, now.ImagePlatforms, now.ImageCheck
 		}
 		if a.Spec.Equal(now.Spec) {
 			if a.Rollout.SwitchesToRecreate(o) {
@@ -216,6 +216,11 @@ func (s *Scheduler) prepareUpdate(ctx context.Context, a app.App, o app.RolloutO
 				a.Rollout.Strategy = app.Recreate
 			}
 			return a, app.StoreChange{}, nil
+		}
+		if o.Strategy == app.Recreate { // it would stop the old instances for nothing
+			if err := a.CheckPlatform(s.Cells()); err != nil {
+				return now, app.StoreChange{}, err
+			}
 		}
 		return s.newRevision(now, a, o, "update")
 	}

@@ -33,3 +33,43 @@ func (s *Scheduler) PruneImages(unused time.Duration, buildCache bool) {
 	}
 	s.changed.Notify()
 }
+
+// AddImagePlatforms sets app.Spec.ImagePlatforms in the apps, revisions, tasks and schedules that version 0.1.0 has
+// stored. platformsOf returns nil if it doesn't know them. It must be called before Run.
+func (s *Scheduler) AddImagePlatforms(platformsOf func(image, digest string) []string) error {
+	s.writeMu.Lock()
+	defer s.writeMu.Unlock()
+	add := func(a *app.App) bool {
+		if a.Digest == "" || len(a.ImagePlatforms) > 0 {
+			return false
+		}
+		a.ImagePlatforms = platformsOf(a.Image, a.Digest)
+		return len(a.ImagePlatforms) > 0
+	}
+	s.mu.Lock()
+	apps, revisions := maps.Clone(s.apps), maps.Clone(s.revisions)
+	tasks, schedules := maps.Clone(s.tasks.byName), maps.Clone(s.tasks.schedules)
+	s.mu.Unlock()
+	var c app.StoreChange
+	for _, a := range apps {
+		if add(&a) {
+			c.PutApps = append(c.PutApps, a)
+		}
+	}
+	for _, r := range revisions {
+		if add(&r.App) {
+			c.PutRevisions = append(c.PutRevisions, r)
+		}
+	}
+	for _, t := range tasks {
+		if t.State != app.Completed && add(&t.App) {
+			c.PutTasks = append(c.PutTasks, t)
+		}
+	}
+	for _, x := range schedules {
+		if add(&x.Task.App) {
+			c.PutSchedules = append(c.PutSchedules, x)
+		}
+	}
+	return s.write(c)
+}

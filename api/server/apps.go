@@ -120,6 +120,7 @@ func newApp() app.App {
 func withAppDefaults(a app.App) app.App {
 	a = a.WithDefaults()
 	a.AppStatus, a.Digest, a.ImageVolumes, a.ImageCheck = app.AppStatus{}, "", nil, nil
+	a.ImagePlatforms = nil
 	return a
 }
 

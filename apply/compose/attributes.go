@@ -21,8 +21,8 @@ const converted = `
 	secrets secrets.* secrets.*.name secrets.*.file secrets.*.environment secrets.*.external secrets.*.external.name
 	configs configs.* configs.*.name configs.*.file configs.*.environment configs.*.content configs.*.external configs.*.external.name
 	services services.*
-	.image .build .build.context .build.dockerfile .build.dockerfile_inline .build.args .build.args.* .build.target .build.no_cache
-	.build.secrets .build.secrets.[].source .build.secrets.[].target
+	.image .platform .build .build.context .build.dockerfile .build.dockerfile_inline .build.args .build.args.* .build.target
+	.build.no_cache .build.secrets .build.secrets.[].source .build.secrets.[].target
 	.command .entrypoint .environment .environment.* .env_file .env_file.[].path .env_file.[].required .env_file.[].format .extends
 	.extends.file .extends.service
 	.ports .ports.[].target .ports.[].published .ports.[].protocol .ports.[].host_ip .expose
@@ -73,7 +73,7 @@ var differences = []difference{
 		"volumes.*.labels secrets.*.labels configs.*.labels .volumes.[].volume.labels", "",
 		"there is no Docker in which programs such as Traefik could find them; each app has its own route"},
 	{".build.labels .build.tags", "", "the image is only known by its name in the cluster"},
-	{".build.platforms", "", "the image is built for the platform of the cell"},
+	{".build.platforms", "", "the image is built for the platforms of the cells that may run it"},
 	{".build.secrets.[].uid .build.secrets.[].gid .build.secrets.[].mode",
 		"", "write uid, gid and mode into the RUN --mount of the Dockerfile"},
 	{".build.extra_hosts .build.shm_size .build.ulimits", "default", "build steps have the network and the limits of the build"},
@@ -163,11 +163,6 @@ func judge(f loader.UnsupportedAttribute) (note, refusal string) {
 	switch {
 	case f.Path.Matches("services.*.umask"):
 		return judgeUmask(value)
-	case f.Path.Matches("services.*.platform"):
-		if strings.HasPrefix(value, "linux/amd64") {
-			return "", ""
-		}
-		return "cells run the variant of the image for their own platform", ""
 	case f.Path.Matches("services.*.storage_opt.size"): // the specification names no options
 		return "", ""
 	case f.Path.Matches("services.*.pid") && strings.Contains(value, ":"):

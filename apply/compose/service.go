@@ -44,6 +44,7 @@ func (c converter) spec() manifest.Spec {
 		Scale: app.Scale{Instances: 1}, Routing: app.Routing{Aliases: c.aliases(), Networks: c.networks(), Addresses: c.addresses()},
 	}
 	a.StopBefore = stopBefore(s, c.project.Services)
+	a.PlacementRules.Platform = s.Platform
 	if s.StopGracePeriod != nil {
 		a.StopGrace = app.Duration(*s.StopGracePeriod)
 	}

@@ -15,6 +15,7 @@ import (
 	"os/signal"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"strconv"
 	"strings"
 	"syscall"
@@ -104,7 +105,7 @@ func creatorArgs(b app.Build) ([]string, error) {
 	name := localRegistry + "/" + strings.TrimPrefix(b.Image, app.ClusterImagePrefix)
 	repo, _, _ := strings.Cut(strings.TrimPrefix(b.Image, app.ClusterImagePrefix), ":")
 	args := []string{"-app=/workspace", "-layers=/layers", "-platform=/platform", "-report=/layers/report.toml", "-cache-image=" +
-		localRegistry + "/" + repo + ":" + cacheTag}
+		localRegistry + "/" + repo + ":" + cacheTag + cacheSuffix(runtime.GOARCH)}
 	run, err := runImage()
 	if err != nil {
 		return nil, err
@@ -119,6 +120,14 @@ func creatorArgs(b app.Build) ([]string, error) {
 		args = append(args, "-skip-restore")
 	}
 	return append(args, name), nil
+}
+
+// cacheSuffix gives each architecture a cache of its own, because cached layers contain programs.
+func cacheSuffix(arch string) string {
+	if arch == "amd64" { // as in version 0.1.0
+		return ""
+	}
+	return "-" + arch
 }
 
 // writeLifecycleFiles creates the directories and files that the lifecycle reads.

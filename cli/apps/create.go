@@ -93,7 +93,7 @@ and 'apply'.`,
 			}
 		}
 		if buildDir != "" {
-			if a.Image, err = images.BuildForApp(st, cmd, a.Name, buildDir, builder); err != nil {
+			if a.Image, err = images.BuildForApp(st, cmd, a, buildDir, builder); err != nil {
 				return err
 			}
 		}

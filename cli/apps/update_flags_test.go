@@ -99,7 +99,7 @@ func TestEveryFlagOfCreateChangesAnApp(t *testing.T) {
 		"init": {"false", "Init process"}, "no-network": {"false", "Network"},
 		"stdin-open": {"false", "Open input"}, "tty": {"false", "Terminal"},
 		"cpus": {"0.5", "CPU reserved"}, "require": {"gpu", "Rules"}, "prefer": {"disk=ssd", "Rules"},
-		"zone": {"z1", "Rules"}, "avoid": {"db", "Rules"}, "one-per-cell": {"true", "Rules"},
+		"platform": {"linux/arm64", "Rules"}, "zone": {"z1", "Rules"}, "avoid": {"db", "Rules"}, "one-per-cell": {"true", "Rules"},
 	}
 	var f cmdutil.AppFlags
 	cmd := &cobra.Command{}
@@ -229,7 +229,7 @@ func TestDifferencesCoverAllFields(t *testing.T) {
 	unasked := map[string]bool{
 		"Name": true, "Env": true, "Digest": true, "SecretVersions": true, "Revision": true, "Stopped": true, "DisabledBy": true,
 		"Rollout": true, "CreatedAt": true, "Address": true, "HostLabel": true, "ProjectHosts": true,
-		"RouterPorts": true, "ImageVolumes": true, "ImageCheck": true, "Unproven": true,
+		"RouterPorts": true, "ImageVolumes": true, "ImagePlatforms": true, "ImageCheck": true, "Unproven": true,
 	}
 	for _, f := range reflect.VisibleFields(reflect.TypeFor[app.App]()) {
 		if f.Anonymous || unasked[f.Name] {

@@ -36,7 +36,7 @@ func cellsTable(cells []api.CellStatus, bars bool) *cmdutil.Table {
 	var t cmdutil.Table
 	allows := slices.ContainsFunc(cells, func(c api.CellStatus) bool { return hostAccessText(c.Cell) != "" })
 	last := []any{}
-	head := []string{"Cell", "Zone", "State", "Memory", "Disk", "Containers", "Running/Claimed", "Address", "Version"}
+	head := []string{"Cell", "Zone", "State", "Memory", "Disk", "Containers", "Running/Claimed", "Address", "Platform", "Version"}
 	if allows {
 		head = append(head, "Apps may use")
 	}
@@ -51,7 +51,7 @@ func cellsTable(cells []api.CellStatus, bars bool) *cmdutil.Table {
 		}
 		t.Row(append([]any{cmdutil.Styled(c.ID, cmdutil.Bold), c.Zone, cellState(c.Cell), memory, usageText(c.Used.DiskMB, c.Capacity.DiskMB),
 			fmt.Sprintf("%d/%d", c.Used.Containers, c.Capacity.Containers),
-			fmt.Sprintf("%d/%d", c.Running, c.Claimed), cellAddress(c.Cell), c.Version}, last...)...)
+			fmt.Sprintf("%d/%d", c.Running, c.Claimed), cellAddress(c.Cell), cmdutil.OrDash(c.Platform), c.Version}, last...)...)
 	}
 	return &t
 }

@@ -29,6 +29,8 @@ type buildFlags struct {
 	builder string
 	packs   []string
 	timeout time.Duration
+
+	platforms []string
 }
 
 func (f *buildFlags) register(cmd *cobra.Command) {
@@ -44,6 +46,8 @@ func (f *buildFlags) register(cmd *cobra.Command) {
 		"set the variable `NAME=VALUE` for buildpacks; NAME alone copies it from your environment; may be repeated")
 	fl.StringArrayVar(&f.secrets, "secret", nil,
 		"let RUN --mount=type=secret,id=ID use one of the project's secrets: `NAME[:ID]`; may be repeated")
+	fl.StringSliceVar(&f.platforms, "platform", nil,
+		"build for `PLATFORMS`, such as linux/amd64,linux/arm64 (default: the cells' platforms)")
 	fl.BoolVar(&f.noCache, "no-cache", false, "ignore the build cache")
 	fl.VarP(&f.memory, "memory-mb", "m", "memory limit of the build, in MiB or with a unit, such as 512M (default: 1G, or what fits)")
 	fl.VarP(&f.disk, "disk-mb", "d", "disk limit of the build, in MiB or with a unit, such as 10G (default: 8G, or what fits)")
@@ -122,7 +126,7 @@ A build is a task that runs unprivileged in its own container: 'tasks --builds' 
 		if err != nil {
 			return err
 		}
-		made, err := st.Engine(b).Build(cmd.Context(), r, dir)
+		made, err := st.Engine(b).Build(cmd.Context(), r, dir, apply.BuildTarget{Platforms: f.platforms})
 		if err != nil {
 			return err
 		}
@@ -138,11 +142,11 @@ A build is a task that runs unprivileged in its own container: 'tasks --builds' 
 
 // BuildForApp builds the image of an app from a directory, with the defaults of the
 // build command, and returns its name.
-func BuildForApp(st *cmdutil.Streams, cmd *cobra.Command, name, dir, builder string) (string, error) {
+func BuildForApp(st *cmdutil.Streams, cmd *cobra.Command, a app.App, dir, builder string) (string, error) {
 	var f buildFlags
 	f.register(&cobra.Command{})
 	f.builder = builder
-	r, err := f.request(cmd, name, dir, name)
+	r, err := f.request(cmd, a.Name, dir, a.Name)
 	if err != nil {
 		return "", err
 	}
@@ -150,6 +154,6 @@ func BuildForApp(st *cmdutil.Streams, cmd *cobra.Command, name, dir, builder str
 	if err != nil {
 		return "", err
 	}
-	made, err := st.Engine(b).Build(cmd.Context(), r, dir)
+	made, err := st.Engine(b).Build(cmd.Context(), r, dir, apply.BuildTarget{Apps: []app.App{a}})
 	return made.Image, err
 }

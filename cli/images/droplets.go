@@ -12,6 +12,7 @@ import (
 
 	"lattice/api/client"
 	"lattice/app"
+	"lattice/apply"
 	"lattice/cli/cmdutil"
 	"lattice/registry/archive"
 )
@@ -71,7 +72,7 @@ select a Paketo buildpack.`,
 		if err != nil {
 			return err
 		}
-		if _, err := st.Engine(b).Build(cmd.Context(), r, dir); err != nil {
+		if _, err := st.Engine(b).Build(cmd.Context(), r, dir, apply.BuildTarget{Platforms: f.platforms}); err != nil {
 			return err
 		}
 		st.Success(args[0], "Build completed")

@@ -29,7 +29,7 @@ type taskFlags struct {
 func (f *taskFlags) register(cmd *cobra.Command) {
 	fl := cmd.Flags()
 	f.app.RegisterFields(fl, strings.Fields(`memory-mb disk-mb cpu-weight working-dir user cpus require prefer zone avoid one-per-cell
-		global volume secret config-file device host-network network-of privileged stop-grace`)...)
+		platform global volume secret config-file device host-network network-of privileged stop-grace`)...)
 	for _, name := range []string{"one-per-cell", "global"} {
 		fl.Lookup(name).Hidden = true // a task has one instance
 	}

@@ -40,7 +40,7 @@ func (f Input) cellStatus(c app.Cell, here []app.Instance) []string {
 	lines := []string{}
 	if c.State != "" {
 		lines = append(lines, fmt.Sprintf("%s at %s, zone %s, lattice %s",
-			c.State, orUnknown(c.Address), orUnknown(c.Zone), orUnknown(c.Version)),
+			c.State, orUnknown(c.Address), orUnknown(c.Zone), strings.TrimSuffix(orUnknown(c.Version)+" on "+c.Platform, " on ")),
 			fmt.Sprintf("%d of %d MiB of memory, %d of %d MiB of disk and %d of %d containers are reserved",
 				c.Used.MemoryMB, c.Capacity.MemoryMB, c.Used.DiskMB, c.Capacity.DiskMB, c.Used.Containers, c.Capacity.Containers))
 	}

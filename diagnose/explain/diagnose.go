@@ -232,7 +232,20 @@ func (ac appContext) suggestRoom() []Suggestion {
 	if ac.instance.Cause == app.CauseVolume {
 		return ac.suggestVolumes()
 	}
+	if ac.instance.Cause == app.CausePlatform {
+		return ac.suggestPlatform()
+	}
 	return append(append(ac.suggestCells(), ac.suggestSmaller()...), addCell)
+}
+
+// suggestPlatform suggests what to do if no cell has a platform on which the app may run.
+func (ac appContext) suggestPlatform() []Suggestion {
+	a := ac.status.App
+	next := []Suggestion{{ac.command("cells"), "shows the platform of each cell"}}
+	if a.PlacementRules.Platform != "" {
+		next = append(next, Suggestion{ac.command("update %s --platform ''", a.Name), "allows every platform that its image is built for"})
+	}
+	return append(next, Suggestion{ac.command("update %s --image IMAGE", a.Name), "uses an image that is built for one of them"}, addCell)
 }
 
 var addCell = Suggestion{

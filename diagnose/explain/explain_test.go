@@ -63,6 +63,8 @@ func TestSummaries(t *testing.T) {
 		"none wanted": {with(web(), func(a *app.App) { a.Instances = 0 }), nil, true, "web is scaled to 0", "ltc scale web 1"},
 		"no cell": {web(app.Instance{State: app.Unclaimed, Reason: "no cell has joined yet", Cause: app.CauseRoom}),
 			nil, false, "no cell has joined", "lattice cell --join"},
+		"no platform": {web(app.Instance{State: app.Unclaimed, Reason: "its image only runs on linux/arm64", Cause: app.CausePlatform}),
+			[]app.Cell{alive}, false, "no cell can run web/0: its image only runs on", "ltc update web --image"},
 		"no room": {
 			web(app.Instance{State: app.Unclaimed, Reason: "needs 256 MiB memory; c1 has 100 MiB memory free", Cause: app.CauseRoom}),
 			[]app.Cell{alive}, false, "no cell can run web/0: needs 256 MiB", "ltc update web -m 100M",

@@ -93,6 +93,19 @@ func (s appsAPI) Update(ctx context.Context, a app.App, o app.RolloutOptions, pu
 	return a, err
 }
 
+// DryRunCreate also considers the platforms of the image.
+func (s appsAPI) DryRunCreate(ctx context.Context, a app.App) (app.DryRun, error) {
+	return s.Scheduler.DryRunCreate(ctx, s.b.images.WithPlatforms(ctx, a))
+}
+
+// DryRunUpdate also considers the platforms of a new image.
+func (s appsAPI) DryRunUpdate(ctx context.Context, a app.App, o app.RolloutOptions) (app.DryRun, error) {
+	if now, err := s.Scheduler.Status(a.Name); err == nil && a.Image != now.App.Image {
+		a = s.b.images.WithPlatforms(ctx, a)
+	}
+	return s.Scheduler.DryRunUpdate(ctx, a, o)
+}
+
 // Remove also deletes the app's registry logins.
 func (s appsAPI) Remove(ctx context.Context, name string, volumes bool) error {
 	err := s.Scheduler.Remove(ctx, name, volumes)
@@ -120,7 +133,13 @@ func (s tasksAPI) CreateTask(ctx context.Context, t app.Task) (app.Task, error) 
 		return t, err
 	}
 	t.App, t.Restricted = spec, app.RightsFromContext(ctx).Restricted
-	if t, err = s.Scheduler.CreateTask(ctx, t); err != nil {
+	if t.Build != nil { // its user is waiting
+		err = t.App.CheckPlatform(s.Cells())
+	}
+	if err == nil {
+		t, err = s.Scheduler.CreateTask(ctx, t)
+	}
+	if err != nil {
 		undo()
 		return t, err
 	}

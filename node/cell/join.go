@@ -121,6 +121,7 @@ func (c *Cell) openGossip(j auth.CredentialsFile) (*cluster.Cluster, error) {
 func Meta(c config.CellConfig, version string) cluster.Meta {
 	return cluster.Meta{
 		Cell: c.ID, Zone: c.Zone, Labels: c.Labels, Version: version, Router: c.Router != nil, AllowsPrivileged: c.AllowPrivileged,
+		Platform: c.Platform,
 		Capacity: app.Resources{MemoryMB: c.MemoryMB, DiskMB: c.DiskMB, Containers: c.MaxContainers, CPUMilli: 1000 * c.CPUs},
 	}
 }

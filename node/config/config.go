@@ -71,6 +71,7 @@ const SSHOff = "off"
 type CellConfig struct {
 	Common
 	ID              string
+	Platform        string // of this binary, such as linux/arm64; not a setting
 	Zone            string
 	Labels          map[string]string
 	MemoryMB        int // MiB available to instances; never 0

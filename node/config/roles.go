@@ -137,6 +137,7 @@ func (r *reader) cell(common Common) CellConfig {
 	c := CellConfig{
 		Common:        common,
 		ID:            r.text("cell-id"),
+		Platform:      "linux/" + runtime.GOARCH,
 		Zone:          r.text("zone"),
 		Labels:        r.labels(),
 		MemoryMB:      r.number("memory-mb", math.MaxInt32),

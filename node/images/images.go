@@ -30,14 +30,19 @@ type Images struct {
 }
 
 // Open opens the registry. It sets cfg.Peers and cfg.InUse itself.
-func Open(cfg registry.Config, sched *scheduler.Scheduler, bundled map[string]func() (io.ReadCloser, error)) (m *Images, err error) {
-	m = &Images{upstreams: cfg.Upstreams, sched: sched, bundled: bundled, log: cfg.Log}
-	cfg.Peers, cfg.InUse = m.layerPeers, m.imagesInUse
-	if m.Registry, err = registry.Open(cfg); err != nil {
+func Open(cfg registry.Config, sched *scheduler.Scheduler, bundled map[string]func() (io.ReadCloser, error)) (im *Images, err error) {
+	im = &Images{upstreams: cfg.Upstreams, sched: sched, bundled: bundled, log: cfg.Log}
+	cfg.Peers, cfg.InUse = im.layerPeers, im.imagesInUse
+	if im.Registry, err = registry.Open(cfg); err != nil {
 		return nil, err
 	}
-	m.deleteUnusedLogins()
-	return m, nil
+	im.deleteUnusedLogins()
+	if err := sched.AddImagePlatforms(func(image, digest string) []string {
+		return im.Registry.StoredImagePlatforms(context.Background(), image, digest)
+	}); err != nil {
+		im.log.Warn("can't record the platforms of older apps' images, retrying at the next start", "err", err)
+	}
+	return im, nil
 }
 
 // imagesInUse returns the names of the apps, tasks and schedules that use each
@@ -95,7 +100,7 @@ func (im *Images) UseFiles(ctx context.Context, a app.App) error {
 	return nil
 }
 
-// Pin sets the digest of an app's image, so that all instances run the
+// Pin sets the digest and the platforms of an app's image, so that all instances run the
 // same one. It also checks that the app's files are there. If the request has a registry login, it is stored for the owner.
 // undo deletes it again, for use when the app can't be created.
 func (im *Images) Pin(ctx context.Context, owner string, a app.App) (_ app.App, undo func(), err error) {
@@ -108,13 +113,10 @@ func (im *Images) Pin(ctx context.Context, owner string, a app.App) (_ app.App, 
 		if as.Username != "" {
 			return a, undo, app.Invalid("image %s is bundled with lattice and needs no login", a.Image)
 		}
-		a.Digest = ""
+		a.Digest, a.ImagePlatforms = "", nil // each cell has its own
 		return a, undo, nil
 	}
-	if err = im.checkImageAllowed(a.Image); err != nil {
-		return a, undo, err
-	}
-	if a.Digest, err = im.Registry.Resolve(ctx, a.Image, owner, as); err != nil || as.Username == "" {
+	if a.Digest, a.ImagePlatforms, err = im.resolve(ctx, owner, a.Image); err != nil || as.Username == "" {
 		return a, undo, err
 	}
 	back, err := im.upstreams.SetLogin(owner, a.Image, as)
@@ -123,6 +125,32 @@ func (im *Images) Pin(ctx context.Context, owner string, a app.App) (_ app.App, 
 			im.log.Warn("can't delete an unused registry login", "app", a.Name, "err", err)
 		}
 	}, err
+}
+
+// resolve returns the digest and the platforms of an image that isn't bundled.
+func (im *Images) resolve(ctx context.Context, owner, image string) (digest string, platforms []string, err error) {
+	if err = im.checkImageAllowed(image); err != nil {
+		return "", nil, err
+	}
+	as := app.PullCredentialsFromContext(ctx)
+	if digest, err = im.Registry.Resolve(ctx, image, owner, as); err == nil {
+		platforms, err = im.Registry.ImagePlatforms(ctx, image, digest, owner, as)
+	}
+	return digest, platforms, err
+}
+
+// dryRunTimeout is how long a dry run waits for a registry.
+const dryRunTimeout = 5 * time.Second
+
+// WithPlatforms adds the platforms of a's image for a dry run. It adds none if the image can't be read: it may be one
+// that is still to be built.
+func (im *Images) WithPlatforms(ctx context.Context, a app.App) app.App {
+	if _, bundled := im.bundled[strings.TrimSuffix(a.Image, ":latest")]; !bundled {
+		ctx, cancel := context.WithTimeout(ctx, dryRunTimeout)
+		defer cancel()
+		_, a.ImagePlatforms, _ = im.resolve(ctx, OwnerApp+a.Name, a.Image)
+	}
+	return a
 }
 
 // checkImageAllowed returns an error if an image needs a feature that is

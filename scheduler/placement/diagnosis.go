@@ -15,7 +15,7 @@ func (p *Planner) explainUnplaceable(spec *app.App) rejection {
 		return rejection{app.CauseTurn, fmt.Sprintf("waits for its turn: %s starting, and no more may at the same time",
 			plural(p.capacity.starting, "instance is", "instances are"))}
 	}
-	key := reasonKey{need: spec.Resources()}
+	key := reasonKey{need: spec.Resources(), platforms: spec.PlatformKey()}
 	if spec.HasConstraints() || len(p.capacity.unfitFor) > 0 {
 		key.spec = spec
 	}
@@ -30,8 +30,9 @@ func (p *Planner) explainUnplaceable(spec *app.App) rejection {
 
 // A reasonKey identifies instances that are rejected for the same reason within a plan.
 type reasonKey struct {
-	need app.Resources
-	spec *app.App // nil if the app has no constraints
+	need      app.Resources
+	platforms string
+	spec      *app.App // nil if the app has no constraints
 }
 
 // A rejection is the reason why no cell was found. The zero rejection means that there
@@ -50,6 +51,9 @@ type diagnosis struct {
 	order     []string        // the keys of excluded, as they were found
 	available []*cellCapacity // cells that are not ruled out
 
+	otherPlatform int    // number of cells that are ruled out by their platform
+	platformNeed  string // why, if there are any
+
 	startLimited int // of these, cells with room that have startLimit instances starting
 	startLimit   int
 }
@@ -61,6 +65,11 @@ func (cc *clusterCapacity) diagnose(spec *app.App, cells []*cellCapacity) *diagn
 	for _, cell := range cells {
 		why := ""
 		switch {
+		case !spec.RunsOn(cell.Platform):
+			why = "is " + cell.Platform + "|are " + cell.Platform
+			if s.otherPlatform++; s.otherPlatform == 1 {
+				s.platformNeed = spec.PlatformNeed()
+			}
 		case cell.State == app.CellSuspect:
 			why = "does not answer|do not answer"
 		case cell.State == app.CellDead:
@@ -113,6 +122,9 @@ func (d *diagnosis) cause() app.Cause {
 	if d.throttled() {
 		return app.CauseTurn
 	}
+	if d.otherPlatform > 0 && d.otherPlatform == d.cells {
+		return app.CausePlatform
+	}
 	return app.CauseRoom
 }
 
@@ -127,7 +139,13 @@ func (d *diagnosis) String() string {
 		return fmt.Sprintf("waits for its turn: %s room, but %s starting on each already",
 			plural(d.startLimited, "cell has", "cells have"), plural(d.startLimit, "instance is", "instances are"))
 	}
-	parts := []string{d.requirements()}
+	var parts []string
+	if d.otherPlatform > 0 {
+		parts = append(parts, d.platformNeed)
+	}
+	if d.otherPlatform < d.cells {
+		parts = append(parts, d.requirements())
+	}
 	for _, k := range resourceKinds() {
 		parts = append(parts, d.shortage(k)...)
 	}

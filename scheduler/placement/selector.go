@@ -156,6 +156,7 @@ func (c *cellSelector) candidatesFor(spec *app.App, tasks bool) *candidateCells 
 	if r := spec.PlacementRules; len(r.Require)+len(r.Prefer)+len(r.Zones) > 0 {
 		key = fmt.Sprint(key, r.Require, r.Prefer, r.Zones) // maps are printed in order
 	}
+	key += "[" + spec.PlatformKey() + "]"
 	if spec.NeedsPrivilegedCell() {
 		key += "p"
 	}

@@ -42,6 +42,7 @@ type CellGroup struct {
 	DiskMB     int               `json:"disk_mb,omitempty"`    // defaults to 10 times the memory
 	CPUs       int               `json:"cpus,omitempty"`       // defaults to one for each 4 GiB
 	Containers int               `json:"containers,omitempty"` // defaults to 250
+	Platform   string            `json:"platform,omitempty"`   // defaults to linux/amd64
 	Labels     map[string]string `json:"labels,omitempty"`
 	Running    []AppGroup        `json:"running,omitempty"` // what each cell runs already
 }
@@ -62,6 +63,7 @@ type Rules struct {
 	Require    map[string]string `json:"require,omitempty"`
 	Prefer     map[string]string `json:"prefer,omitempty"`
 	Zones      []string          `json:"zones,omitempty"`
+	Platform   string            `json:"platform,omitempty"`
 	Avoid      []string          `json:"avoid,omitempty"`
 	OnePerCell bool              `json:"one_per_cell,omitempty"`
 }
@@ -168,6 +170,7 @@ func (c CellGroup) expand() []app.Cell {
 		}
 		all = append(all, app.Cell{
 			ID: numbered(cmp.Or(c.Name, "cell"), i, c.Count), Zone: zone, Labels: c.Labels, State: app.CellAlive,
+			Platform: app.NormalizePlatform(cmp.Or(c.Platform, "linux/amd64")),
 			Capacity: app.Resources{
 				MemoryMB: c.MemoryMB, DiskMB: cmp.Or(c.DiskMB, 10*c.MemoryMB), Containers: cmp.Or(c.Containers, 250),
 				CPUMilli: 1000 * cmp.Or(c.CPUs, max(1, c.MemoryMB/mbPerCPU)),
@@ -179,6 +182,7 @@ func (c CellGroup) expand() []app.Cell {
 
 // expand returns the apps of the group. name is used if the group has none.
 func (a AppGroup) expand(name string) []app.App {
+	a.Rules.Platform = app.NormalizePlatform(a.Rules.Platform)
 	var all []app.App
 	for i := range max(1, a.Count) {
 		all = append(all, app.App{

@@ -121,7 +121,10 @@ func newCluster(t testing.TB) (*Cluster, *pflag.FlagSet) {
 }
 
 func (c *Cluster) newHost(m *machine) *host {
-	return &host{t: c.t, machine: m, programs: &c.programs, images: map[string]cells.Image{}, containers: map[string]*container{}}
+	return &host{
+		t: c.t, machine: m, programs: &c.programs, buildPort: porttest.Reserve(c.t),
+		images: map[string]cells.Image{}, containers: map[string]*container{},
+	}
 }
 
 func (c *Cluster) startBrain(run func(ctx context.Context, ready func(brain.Ready)) error) {
@@ -266,6 +269,13 @@ func (c *Cluster) Program(name string, p Program) { c.programs.Store(name, p) }
 // `lattice cell`, such as --router.
 func (c *Cluster) AddCell(id string, flags ...string) *Node {
 	c.t.Helper()
+	return c.AddCellOn("linux/amd64", id, flags...)
+}
+
+// AddCellOn is AddCell for a machine of a platform, such as linux/arm64. If that is empty, the cell
+// doesn't report one, as in version 0.1.0.
+func (c *Cluster) AddCellOn(platform, id string, flags ...string) *Node {
+	c.t.Helper()
 	token, err := c.CreateJoinToken(c.t.Context(), api.JoinTokenRequest{Uses: 10}) // a cell joins again if the response is late
 	if err != nil {
 		c.t.Fatal(err)
@@ -283,7 +293,7 @@ func (c *Cluster) AddCell(id string, flags ...string) *Node {
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	cfg.ProbeInterval = probeInterval
+	cfg.ProbeInterval, cfg.Platform, n.host.platform = probeInterval, platform, platform
 	n.run = func(ctx context.Context, ready func()) error {
 		return cell.Run(ctx, cfg, n.host.open, nil, "test", c.output.logger(id), func(cell.Ready) { ready() })
 	}

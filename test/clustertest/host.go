@@ -1,6 +1,7 @@
 package clustertest
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -19,6 +20,7 @@ import (
 	"time"
 
 	"github.com/google/go-containerregistry/pkg/name"
+	v1 "github.com/google/go-containerregistry/pkg/v1"
 	"github.com/google/go-containerregistry/pkg/v1/remote"
 
 	"lattice/app"
@@ -37,9 +39,11 @@ import (
 // on this machine.
 type host struct {
 	exectest.Local
-	t        testing.TB
-	machine  *machine
-	programs *sync.Map // Program by name
+	t         testing.TB
+	machine   *machine
+	platform  string    // whose variant of an image it pulls; defaults to linux/amd64
+	buildPort int       // stands for app.BuildPort, which only root can open
+	programs  *sync.Map // Program by name
 
 	mu         sync.Mutex // guards what follows
 	logs       string     // directory
@@ -96,7 +100,9 @@ func (h *host) Pull(ctx context.Context, ref string, _ func(app.PullProgress)) (
 	if err != nil {
 		return img, fmt.Errorf("%w: %w", cells.ErrImage, err)
 	}
-	found, err := remote.Image(from, remote.WithContext(ctx), remote.WithTransport(via))
+	_, arch, _ := strings.Cut(cmp.Or(h.platform, "linux/amd64"), "/")
+	found, err := remote.Image(from, remote.WithContext(ctx), remote.WithTransport(via),
+		remote.WithPlatform(v1.Platform{OS: "linux", Architecture: arch}))
 	if err != nil {
 		return img, fmt.Errorf("%w: %w", cells.ErrImage, err)
 	}
@@ -132,7 +138,8 @@ func (h *host) Start(_ context.Context, s cells.Spec) error {
 	}
 	alive, kill := context.WithCancel(context.Background())
 	running, stop := context.WithCancel(alive)
-	p := &Process{Spec: s, Killed: alive.Done(), Stopped: running.Done(), machine: h.machine, log: log}
+	p := &Process{Spec: s, Platform: h.platform, Killed: alive.Done(), Stopped: running.Done(), machine: h.machine, log: log}
+	p.buildPort = h.buildPort
 	c := &container{spec: s, process: p, started: time.Now(), stop: stop, kill: kill, done: make(chan struct{})}
 	h.containers[s.GUID] = c
 	go func() {
@@ -256,8 +263,13 @@ func (*host) Resume(context.Context, string) error { return nil }
 
 func (*host) KeepVolume(context.Context, string, string, string) error { return nil }
 
-// ReadFile implements cells.Runtime: a container has no files.
-func (*host) ReadFile(context.Context, string, string, int64) ([]byte, error) {
+// ReadFile returns what Process.WriteFile has written.
+func (h *host) ReadFile(_ context.Context, guid, path string, _ int64) ([]byte, error) {
+	if c := h.find(guid); c != nil {
+		if data, ok := c.process.files.Load(path); ok {
+			return data.([]byte), nil
+		}
+	}
 	return nil, app.ErrNotFound
 }
 
@@ -320,7 +332,9 @@ func (h *host) NetNS(_ context.Context, guid string) (cells.NetNS, error) {
 
 // Dial connects to a port of the container.
 func (h *host) Dial(ctx context.Context, in cells.NetNS, host string, port int) (net.Conn, error) {
-	if host != "localhost" {
+	if port == app.BuildPort {
+		port = h.buildPort
+	} else if host != "localhost" {
 		return nil, errors.New("a container reaches only itself")
 	}
 	var ip [4]byte

@@ -1,8 +1,11 @@
 package clustertest
 
 import (
+	"bytes"
 	"context"
+	"encoding/json"
 	"fmt"
+	"io"
 	"net"
 	"net/http"
 	"net/netip"
@@ -24,11 +27,14 @@ type Program func(*Process) int
 // A Process is a running Program.
 type Process struct {
 	cells.Spec
-	Stopped <-chan struct{} // closed by the stop signal
-	Killed  <-chan struct{} // closed by SIGKILL
+	Platform string          // of its cell, if that reports one
+	Stopped  <-chan struct{} // closed by the stop signal
+	Killed   <-chan struct{} // closed by SIGKILL
 
-	machine *machine
-	log     *logship.Writer
+	machine   *machine
+	log       *logship.Writer
+	buildPort int
+	files     sync.Map // []byte by path
 
 	mu      sync.Mutex // guards what follows
 	closers []func() error
@@ -49,6 +55,36 @@ func (p *Process) Getenv(name string) string {
 		}
 	}
 	return ""
+}
+
+// WriteFile writes a file in the container, such as the result of a task.
+func (p *Process) WriteFile(path string, data []byte) { p.files.Store(path, data) }
+
+// ReceiveBuild does what a builder does first: it waits for its configuration and the source, which it discards.
+func (p *Process) ReceiveBuild() (config app.BuilderConfig, err error) {
+	ln, err := net.Listen("tcp", net.JoinHostPort(p.Lease.IP.String(), strconv.Itoa(p.buildPort)))
+	if err != nil {
+		return config, err
+	}
+	defer ln.Close()
+	go func() {
+		<-p.Stopped
+		ln.Close()
+	}()
+	conn, err := ln.Accept()
+	if err != nil {
+		return config, err
+	}
+	defer conn.Close()
+	data, err := io.ReadAll(conn)
+	if err == nil {
+		line, _, _ := bytes.Cut(data, []byte("\n"))
+		err = json.Unmarshal(line, &config)
+	}
+	if err == nil {
+		_, err = io.WriteString(conn, "ok\n")
+	}
+	return config, err
 }
 
 // Serve serves HTTP on ports of the container until the process ends; without any, on all.

@@ -23,7 +23,7 @@ export function Cells() {
                 <div class="vhead g-cells" role="row">
                   <span role="columnheader">Cell</span>
                   <span role="columnheader">State</span>
-                  <span class="mid" role="columnheader">Zone</span>
+                  <span class="mid" role="columnheader">Zone and platform</span>
                   <span class="mid" role="columnheader">Memory taken</span>
                   <span class="wide" role="columnheader">CPU in use</span>
                   <span class="mid right" role="columnheader">Instances</span>
@@ -46,7 +46,7 @@ function Row({ c, o }) {
       <a class="appname" href=${'/cells/' + encodeURIComponent(spec.id)}>${spec.id}</a>
     </span>
     <span role="cell"><${CellState} spec=${spec} /></span>
-    <span role="cell" class="mid muted">${spec.zone}</span>
+    <span role="cell" class="mid muted">${spec.zone}<br /><span class="small">${spec.platform}</span></span>
     <span role="cell" class="mid">
       <${Bar}
         label=${'Memory taken on ' + spec.id}
@@ -80,6 +80,7 @@ export function Cell({ id }) {
       sub=${html`<span class="row">
         <${CellState} spec=${spec} />
         <span>zone ${spec.zone}, ${spec.address}, lattice ${spec.version}</span>
+        ${spec.platform && html`<span class="tag" title="Only images for this platform run here">${spec.platform}</span>`}
         ${spec.router && html`<span class="tag" title="This cell also routes requests">router</span>`}
         ${spec.allows_privileged && html`<span class="tag warn">allows privileged apps</span>`}
         ${labels.map(([k, v]) => html`<span class="tag">${k}=${v}</span>`)}

@@ -1,0 +1,98 @@
+package app
+
+import (
+	"slices"
+	"strings"
+)
+
+// A platform is an operating system and a processor architecture, written as OS/ARCH[/VARIANT], such as linux/arm64.
+var platformSyntax = lazyRegexp(`^[a-z0-9_]{1,16}/[a-z0-9_]{1,16}(/[a-z0-9.]{1,8})?$`)
+
+// IsPlatform reports whether s has the form OS/ARCH[/VARIANT].
+func IsPlatform(s string) bool { return platformSyntax().MatchString(s) }
+
+// NormalizePlatform returns the usual spelling of a platform, so that equal platforms are equal strings:
+// linux/aarch64, linux/arm64/v8 and arm64 all become linux/arm64. It returns "" for "".
+func NormalizePlatform(s string) string {
+	if s == "" {
+		return ""
+	}
+	system, arch, ok := strings.Cut(strings.ToLower(s), "/")
+	if !ok {
+		system, arch = "linux", system
+	}
+	arch, variant, _ := strings.Cut(arch, "/")
+	baseline := []string{""} // variants that every processor of the architecture has
+	switch arch {
+	case "amd64", "x86_64", "x86-64":
+		arch, baseline = "amd64", append(baseline, "v1")
+	case "arm64", "aarch64":
+		arch, baseline = "arm64", append(baseline, "8", "v8", "v8.0")
+	case "i386":
+		arch = "386"
+	}
+	if slices.Contains(baseline, variant) {
+		return system + "/" + arch
+	}
+	return system + "/" + arch + "/" + variant
+}
+
+// UnmetPlatform begins the constraint that App.UnmetConstraint returns for a cell of the wrong platform.
+const UnmetPlatform = "platform "
+
+// RunsOn reports whether the image and the rules of a allow the platform of a cell. What isn't known is allowed:
+// cells of version 0.1.0 report no platform.
+func (a *App) RunsOn(platform string) bool {
+	wanted := a.PlacementRules.Platform
+	return platform == "" || (wanted == "" || wanted == platform) && a.imageRunsOn(platform)
+}
+
+// imageRunsOn accepts 32-bit images on amd64, but not on arm64, where many processors can't run them.
+func (a *App) imageRunsOn(platform string) bool {
+	has := func(p string) bool { return slices.Contains(a.ImagePlatforms, p) }
+	return len(a.ImagePlatforms) == 0 || has(platform) || platform == "linux/amd64" && has("linux/386")
+}
+
+// PlatformKey is equal for apps that run on the same platforms for the same reasons. It is empty if they run on all.
+func (a *App) PlatformKey() string {
+	if a.PlacementRules.Platform == "" {
+		return strings.Join(a.ImagePlatforms, " or ")
+	}
+	return a.PlacementRules.Platform + ";" + strings.Join(a.ImagePlatforms, " or ")
+}
+
+// PlatformNeed says what limits a to some platforms: "its image only runs on linux/arm64".
+func (a *App) PlatformNeed() string {
+	image, wanted := "its image only runs on "+strings.Join(a.ImagePlatforms, " or "), a.PlacementRules.Platform
+	switch {
+	case wanted == "":
+		return image
+	case a.imageRunsOn(wanted):
+		return "it asks for " + wanted
+	}
+	return "it asks for " + wanted + ", but " + image
+}
+
+// CheckPlatform returns an ErrInvalid if some cells are alive, and a can't run on the platform of any of them.
+func (a *App) CheckPlatform(cells []Cell) error {
+	var have []string
+	for _, c := range cells {
+		switch {
+		case c.State != CellAlive:
+		case a.RunsOn(c.Platform):
+			return nil
+		default:
+			have = append(have, c.Platform)
+		}
+	}
+	if len(have) == 0 {
+		return nil
+	}
+	return Invalid("no cell can run %s: %s; the cells are %s", a.Name, a.PlatformNeed(), strings.Join(sortedUnique(have), " and "))
+}
+
+func (p *problems) platform(s string) {
+	if s != "" && !IsPlatform(NormalizePlatform(s)) {
+		p.add("invalid platform %s: use one such as linux/amd64 or linux/arm64", quote(s))
+	}
+}

@@ -1,0 +1,135 @@
+package apply
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"lattice/app"
+	"lattice/registry/archive"
+)
+
+// A BuildTarget says where a new image must run. The zero value means on every cell.
+type BuildTarget struct {
+	Platforms []string  // exactly these: the build fails unless it succeeds for each
+	Apps      []app.App // without Platforms: on the cells that these apps may use
+}
+
+// platformTag, followed by the architecture, tags the latest part of a multi-platform image.
+const platformTag = "lattice-build-"
+
+// platforms returns the platforms to build for, in order. It returns nil if any cell will do, because all have the same
+// platform, or if that can't be told, because some run version 0.1.0.
+func (t BuildTarget) platforms(cells []app.Cell) []string {
+	var all, needed []string
+	for _, p := range t.Platforms {
+		needed = append(needed, app.NormalizePlatform(p))
+	}
+	if len(needed) > 0 {
+		return slices.Compact(slices.Sorted(slices.Values(needed)))
+	}
+	for _, c := range cells {
+		if c.Platform == "" && c.State == app.CellAlive {
+			return nil
+		}
+		if c.Platform != "" && !slices.Contains(all, c.Platform) {
+			all = append(all, c.Platform)
+		}
+	}
+	if len(all) < 2 {
+		return nil
+	}
+	for _, a := range t.Apps {
+		had := len(needed)
+		for _, c := range cells {
+			if c.Platform != "" && a.UnmetConstraint(c) == "" {
+				needed = append(needed, c.Platform)
+			}
+		}
+		if len(needed) == had { // its cell is still to come
+			needed = append(needed, all...)
+		}
+	}
+	if len(needed) == 0 {
+		needed = all
+	}
+	return slices.Compact(slices.Sorted(slices.Values(needed)))
+}
+
+// Build builds an image from a directory, and passes the output to Progress. If ctx ends, it cancels the build.
+//
+// Nothing is emulated: in a mixed cluster, a cell of each platform builds its part, and an index joins the parts. A platform
+// that fails is left out with a warning, unless target names it, so that adding a cell doesn't break builds that worked.
+func (e *Engine) Build(ctx context.Context, r app.BuildRequest, dir string, target BuildTarget) (made app.BuildResult, err error) {
+	src, err := openSource(dir, r.Build)
+	if err != nil {
+		return made, err
+	}
+	who, err := e.Brain.Session(ctx)
+	if err != nil {
+		return made, err
+	}
+	repo := strings.TrimPrefix(r.Image, app.ClusterImagePrefix)
+	r.Image = app.ClusterImagePrefix + RepoFor(repo, who.Projects, cmp.Or(r.Project, app.DefaultProject))
+	cells, err := e.cells(ctx)
+	if err != nil {
+		return made, err
+	}
+	platforms := target.platforms(cells)
+	if len(platforms) > 1 {
+		return e.buildEach(ctx, r, src, platforms, len(target.Platforms) > 0)
+	}
+	r.Platform = strings.Join(platforms, "")
+	return e.buildOne(ctx, r, src)
+}
+
+// buildEach builds a multi-platform image.
+func (e *Engine) buildEach(
+	ctx context.Context, r app.BuildRequest, src *buildSource, platforms []string, required bool,
+) (made app.BuildResult, err error) {
+	var digests []string
+	failed := map[string]error{}
+	for _, p := range platforms {
+		e.Progress.Info("Building %s for %s.", r.Image, p)
+		part := r
+		part.Platform = p
+		part.Image = untagged(r.Image) + ":" + platformTag + strings.ReplaceAll(strings.TrimPrefix(p, "linux/"), "/", "-")
+		result, partErr := e.buildOne(ctx, part, src)
+		if partErr != nil && (required || ctx.Err() != nil) {
+			return made, partErr
+		}
+		if failed[p], err = partErr, cmp.Or(err, partErr); partErr == nil {
+			digests = append(digests, result.Digest)
+		}
+	}
+	if len(digests) == 0 {
+		return made, err
+	}
+	to := Registry(e.Brain)
+	to.Repo, made.Image = strings.TrimPrefix(r.Image, app.ClusterImagePrefix), r.Image
+	var built []string
+	if made.Digest, built, err = archive.PushIndex(ctx, to, digests); err != nil {
+		return app.BuildResult{}, fmt.Errorf("build %s: %w", r.Image, err)
+	}
+	for _, p := range platforms {
+		if !slices.Contains(built, p) {
+			e.Progress.Warn("%s won't run on %s cells: %v", r.Image, p, cmp.Or(failed[p], errors.New("its base image is for another platform")))
+		}
+	}
+	return made, nil
+}
+
+// cells returns the cells of the cluster.
+func (e *Engine) cells(ctx context.Context) (cells []app.Cell, err error) {
+	all, err := e.Brain.Cells(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("list the cells: %w", err)
+	}
+	for _, c := range all {
+		cells = append(cells, c.Cell)
+	}
+	return cells, nil
+}
