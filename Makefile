@@ -280,13 +280,19 @@ screenshots: test-deps build ## take a screenshot of every page of the dashboard
 
 # Debian starts what it installs: the test starts a libvirtd of its own where
 # none runs, and ends it.
-VAGRANT_PACKAGES := libvirt-daemon-system libvirt-clients qemu-system-x86 qemu-utils dnsmasq-base openssh-client
+VAGRANT_PACKAGES := libvirt-daemon-system libvirt-clients qemu-system-x86 qemu-utils dnsmasq-base openssh-client jq
 
 .PHONY: vagrant-test
-vagrant-test: test-long-deps build ## vagrant up on real virtual machines, without KVM; takes a quarter of an hour
+vagrant-test: test-long-deps build ## three virtual machines without KVM: install, upgrade, reboot and power cuts
 	@for p in $(VAGRANT_PACKAGES); do dpkg -s $$p >/dev/null 2>&1 && continue; \
 	  apt-get update -qq && RUNLEVEL=1 DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends $(VAGRANT_PACKAGES) || exit 1; break; done
 	vagrant/test.sh $(CURDIR)/build/vagrant
+
+.PHONY: arm-test
+arm-test: build build/dist/lattice-linux-arm64 ## an emulated arm64 cell joins a brain, passes ltc test, and builds and runs apps
+	@$(call apt,qemu-system-arm busybox-static cpio kmod e2fsprogs iproute2 curl jq)
+	test/arm/machine.sh $(CACHE)/machine-arm64-1
+	test/arm/test.sh bin/lattice build/dist/lattice-linux-arm64/lattice $(CACHE)/machine-arm64-1
 
 MINUTES ?= 10
 

@@ -1,6 +1,7 @@
 #!/bin/bash
-# What `make vagrant-test` does: `vagrant up` for a brain and a cell on real
-# virtual machines without KVM, the sample app, an upgrade, `vagrant destroy`.
+# What `make vagrant-test` does: `vagrant up` for a brain and two cells on real
+# virtual machines without KVM, apps on both cells, an upgrade, a reboot, power
+# cuts, `vagrant destroy`.
 # test.sh DIRECTORY keeps the box there and all else for the time of the test.
 # It starts a libvirtd where none runs, and leaves nothing behind but the box.
 set -euo pipefail
@@ -8,13 +9,22 @@ cd "$(dirname "$0")"
 mkdir -p "$1"
 work=$(realpath "$1")
 export VAGRANT_HOME=$work/home VAGRANT_DOTFILE_PATH=$work/state VAGRANT_DEFAULT_PROVIDER=libvirt VAGRANT_CHECKPOINT_DISABLE=1
-export LATTICE_CELLS=1 LATTICE_MEMORY=768 LATTICE_IP=192.168.57.10 LATTICE_DOMAIN=lattice.test LATTICE_BOX=lattice-test
+export LATTICE_CELLS=2 LATTICE_MEMORY=768 LATTICE_IP=192.168.57.10 LATTICE_DOMAIN=lattice.test LATTICE_BOX=lattice-test
 export LATTICE_CLI_HOME=$work/cli LATTICE_TEST_BOX=$work/box
 bin=$(realpath "${LATTICE_BINARY:-../bin/lattice}")
 export LATTICE_BINARY=$work/lattice
 
 began=$SECONDS
 step() { printf '\n=== %s (%d s)\n' "$*" $((SECONDS - began)); }
+fail() { echo "FAILED: $*"; exit 1; }
+# eventually COMMAND... repeats a command until it succeeds. Emulated machines take minutes to boot.
+eventually() {
+	local end=$((SECONDS + 600))
+	until "$@" 2>"$work/last-attempt.log"; do
+		[ $SECONDS -lt $end ] || fail "still not true after 10 minutes: $*"
+		sleep 5
+	done
+}
 pids=()
 domains=$work/domains
 
@@ -24,9 +34,9 @@ finish() {
 	if [ $code -ne 0 ]; then
 		virsh list --all
 		tail -n 20 "$work"/*.log
-		"$work/lattice" explain hello
+		for name in hello db client; do "$work/lattice" explain $name; done
 		"$work/lattice" events -n 40
-		vagrant ssh cell-1 -c 'sudo journalctl -u lattice -n 60 --no-pager -o short-precise'
+		for name in brain cell-1 cell-2; do vagrant ssh $name -c 'sudo journalctl -u lattice -n 40 --no-pager -o short-precise'; done
 	fi
 	step "clean up"
 	vagrant destroy -f >/dev/null
@@ -77,14 +87,31 @@ ltc cells
 ltc create hello lattice/hello --timeout 10m
 ask() { curl -sS -m 30 --fail --resolve "hello.lattice.test:80:$LATTICE_IP" http://hello.lattice.test/index; }
 ask
-step "an instance on each machine, reached by the kernel's WireGuard"
-vagrant ssh cell-1 -c 'ip -o link show type wireguard' | grep UP
+
+step "an instance on each cell"
+cells_of() { ltc status "$1" -o json | jq -r '[.instances[] | select(.state == "RUNNING") | .cell] | sort | join(" ")'; }
+runs_on() { [ "$(cells_of "$1")" = "$2" ]; }
+answers() { [ "$(ask)" = "$1" ]; }
 ltc scale hello 2 --timeout 10m
-for index in 0 1; do
-	for _ in $(seq 20); do [ "$(ask)" = $index ] && continue 2; done
-	echo "instance $index doesn't answer"
-	exit 1
-done
+runs_on hello "cell-1 cell-2" || fail "hello runs on $(cells_of hello)"
+eventually answers 0
+eventually answers 1
+
+step "an app reads from one on the other cell, over the kernel's WireGuard"
+with_busybox=(lattice/hello --config-file "$(command -v busybox):/bin/busybox:0755" --user root --memory-mb 32 --timeout 10m)
+ltc create db "${with_busybox[@]}" --volume data:/data -- /bin/busybox httpd -f -p 8080 -h /data
+ltc create client "${with_busybox[@]}" --avoid db
+db_cell=$(cells_of db)
+# write_data replaces a file of 1 MiB in the volume, and read_data fetches it from the other app.
+write_data() { sum=$(ltc exec db -- /bin/busybox sh -c 'dd if=/dev/urandom of=/data/file bs=64k count=16 && sync && md5sum </data/file'); }
+read_data() { [ "$(ltc exec client -- /bin/busybox sh -c 'timeout 60 wget -qO- http://db:8080/file | md5sum')" = "$sum" ]; }
+on() { vagrant ssh --no-tty "$1" -c "$2"; }
+tunnel_bytes() { on "$db_cell" 'ip -json -stats link show type wireguard' | jq '[.[].stats64.tx.bytes] | add'; }
+write_data
+sent=$(tunnel_bytes)
+eventually read_data
+[ $(($(tunnel_bytes) - sent)) -ge 1048576 ] || fail "the file didn't go through a WireGuard interface"
+
 step "vagrant provision with a newer binary, under load"
 before=$(ltc status hello -o json | grep guid)
 failed=$work/failed.log
@@ -97,5 +124,34 @@ vagrant provision
 kill $load
 [ "$before" = "$(ltc status hello -o json | grep guid)" ] || { echo "the containers are others now"; exit 1; }
 [ ! -s "$failed" ] || { echo "requests failed:"; cat "$failed"; exit 1; }
+
+step "a reboot of $db_cell, which has the volume"
+boot_id() { on "$db_cell" 'cat /proc/sys/kernel/random/boot_id'; }
+first_boot=$(boot_id)
+rebooted() { now=$(boot_id) && [ "$now" != "$first_boot" ]; }
+on "$db_cell" 'sudo systemd-run --quiet --on-active=1 --timer-property=AccuracySec=1s systemctl reboot'
+eventually rebooted
+eventually read_data
+eventually answers 0
+eventually answers 1
+
+other_cell=$(cells_of client)
+step "a power cut on $other_cell: its instances move"
+ltc scale hello 3 --timeout 10m
+[[ $(cells_of hello) == *$other_cell* ]] || fail "hello only runs on $(cells_of hello)"
+virsh -q destroy "lattice-test_$other_cell"
+eventually runs_on hello "$db_cell $db_cell $db_cell"
+for index in 0 1 2; do eventually answers $index; done
+
+step "a power cut on the other machines, right after changes"
+write_data
+ltc create late lattice/hello --memory-mb 32 --no-wait
+for name in brain "$db_cell"; do virsh -q destroy "lattice-test_$name"; done
+for name in cell-1 cell-2 brain; do virsh -q start "lattice-test_$name"; done
+eventually read_data
+for index in 0 1 2; do eventually answers $index; done
+eventually curl -sS -m 30 --fail --resolve "late.lattice.test:80:$LATTICE_IP" http://late.lattice.test/index
+ltc cells
+
 step "vagrant destroy"
 vagrant destroy -f

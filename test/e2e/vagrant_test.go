@@ -38,7 +38,7 @@ func TestVagrantfile(t *testing.T) {
 
 func TestScriptsAreClean(t *testing.T) {
 	var scripts []string
-	for _, pattern := range []string{"../../deploy/*.sh", "../../vagrant/*.sh"} {
+	for _, pattern := range []string{"../../deploy/*.sh", "../../vagrant/*.sh", "../arm/*.sh"} {
 		found, _ := filepath.Glob(pattern)
 		scripts = append(scripts, found...)
 	}
