@@ -156,7 +156,10 @@ func TestPlannedBackupsDontWaitForOtherProjects(t *testing.T) {
 	c.AddCell("a")
 	c.Program("keeper", keeper)
 	c.Program("stubborn", func(p *clustertest.Process) int { // so that its backup, which stops it first, doesn't end
-		<-p.Killed
+		select {
+		case <-p.Killed:
+		case <-t.Context().Done(): // else the cell would wait for it when the test ends
+		}
 		return 0
 	})
 	for _, name := range []string{"stubborn", "keeper"} {
