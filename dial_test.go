@@ -36,7 +36,7 @@ func mayDial() map[string]string {
 		"cells/builder":                   "runs in a container",
 		"cells/helper":                    "runs in a container",
 		"node/brain/api_doctor.go":        "to the brain's own router",
-		"node/config/detect.go":           "sends nothing",
+		"node/address":                    "sends nothing",
 		"store/volumebackup":              "to the storage that the brain was started with",
 		"test/bench":                      "for tests",
 		"test/clustertest":                "for tests",

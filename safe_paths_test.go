@@ -54,7 +54,7 @@ func trustedPaths() map[string]string {
 			cells/helper cells/builder cells/buildcontext/oom.go cells/buildcontext/source.go:WriteResult`,
 
 		"uses the host's configuration, /proc and /sys": `
-			node/config diagnose/doctor node/firewall node/install node/run node/systemd internal/sockets cells/network cells/netd/...
+			node/address node/config diagnose/doctor node/firewall node/install node/run node/systemd internal/sockets cells/network cells/netd/...
 			router/certs router/error_pages.go
 			cells/containerd/cgroup.go cells/containerd/user_namespace.go cells/containerd/container_files.go:readHostFile
 			cells/containerd/listeners.go:processes cells/containerd/spec.go:swapAccounting cells/containerd/rootfs.go:openRoot

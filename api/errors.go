@@ -13,6 +13,10 @@ import (
 // the expected CA.
 var ErrUntrusted = errors.New("certificate not trusted")
 
+// ErrClock is returned when the server's certificate is signed by the expected CA, but isn't valid by the client's
+// clock. It also matches app.ErrUnavailable, because it passes when the clock is corrected.
+var ErrClock = fmt.Errorf("wrong clock: %w", app.ErrUnavailable)
+
 // Errors of the HTTP layer. Each also matches a more general error of
 // package app.
 var (

@@ -68,6 +68,7 @@ type fakeBackend struct {
 type enrollment interface {
 	Join(r api.JoinRequest) (api.JoinResponse, error)
 	RenewCertificate(cell string, csr []byte) ([]byte, error)
+	RenewExpiredCertificate(cell string, r api.LateRenewal) ([]byte, error)
 	Membership(cell string) (api.Membership, error)
 	ConfirmKeyring(cell string, revision uint64)
 	RevokeCell(cell string) (api.CellRevocation, error)

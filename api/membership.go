@@ -56,6 +56,16 @@ type CertificateRenewal struct {
 	Certificate string `json:"certificate,omitempty"` // in the response
 }
 
+// A LateRenewal asks for a new certificate without a valid one. The cell proves with a signature that it has the
+// key of its last certificate.
+type LateRenewal struct {
+	Certificate string `json:"certificate"` // the last one (PEM)
+	CSR         string `json:"csr"`         // certificate signing request for a new key (PEM)
+	Signature   []byte `json:"signature"`   // ECDSA with SHA-256, of "lattice late renewal", a newline and the CSR; in base64
+
+	RemoteAddr string `json:"-"` // IP address of the cell, set by the server
+}
+
 // A CellRevocation is the result of revoking a cell.
 type CellRevocation struct {
 	Cell   string   `json:"cell"`

@@ -36,6 +36,11 @@ func (f *fakeEnrollment) RenewCertificate(cell string, csr []byte) ([]byte, erro
 	return []byte("fresh"), nil
 }
 
+func (f *fakeEnrollment) RenewExpiredCertificate(cell string, r api.LateRenewal) ([]byte, error) {
+	f.record(cell, r.CSR)
+	return []byte("fresh"), nil
+}
+
 func (f *fakeEnrollment) Membership(cell string) (api.Membership, error) {
 	f.record(cell)
 	return membership(), nil

@@ -3016,6 +3016,38 @@ paths:
         "409": {$ref: '#/components/responses/Conflict'}
         "422": {$ref: '#/components/responses/UnprocessableEntity'}
         default: {$ref: '#/components/responses/Error'}
+  /cells/{id}/late-renewal:
+    post:
+      tags: [cell-protocol]
+      operationId: renewExpiredCertificate
+      summary: Renew a cell's expired certificate, with a signature by its key
+      description: Needs no authentication.
+      x-role: public
+      security: []
+      parameters:
+        - name: id
+          in: path
+          required: true
+          description: The cell's ID.
+          schema: {type: string}
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/LateRenewal'}
+      responses:
+        "200":
+          description: The new certificate.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/CertificateRenewal'}
+        "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthorized'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "404": {$ref: '#/components/responses/NotFound'}
+        "409": {$ref: '#/components/responses/Conflict'}
+        "422": {$ref: '#/components/responses/UnprocessableEntity'}
+        default: {$ref: '#/components/responses/Error'}
   /cells/{id}/membership:
     get:
       tags: [cell-protocol]
@@ -4913,6 +4945,20 @@ components:
           description: the keyring's revision.
           type: integer
           format: int64
+    LateRenewal:
+      description: A LateRenewal asks for a new certificate without a valid one. The cell proves with a signature that it has the key of its last certificate.
+      type: object
+      properties:
+        certificate:
+          description: the last one (PEM).
+          type: string
+        csr:
+          description: certificate signing request for a new key (PEM).
+          type: string
+        signature:
+          description: ECDSA with SHA-256, of "lattice late renewal", a newline and the CSR; in base64.
+          type: [string, "null"]
+          contentEncoding: base64
     LatestMetrics:
       description: LatestMetrics has the newest point of every app and cell.
       type: object

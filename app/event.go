@@ -90,6 +90,7 @@ const (
 	EventCellDraining  = "cell.draining"
 	EventCellUndrained = "cell.undrained"
 	EventCellRevoked   = "cell.revoked"
+	EventCellRenewed   = "cell.renewed" // it got a new certificate although its last one wasn't valid; Message: from where
 
 	EventVolumeCreated = "volume.created" // Message: which volume
 	EventVolumeMoved   = "volume.moved"   // now on another cell

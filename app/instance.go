@@ -110,6 +110,7 @@ type Instance struct {
 
 	// Only known on its cell:
 	DNS           []string `json:"-"` // ContainerOptions.DNS
+	DNSSearch     []string `json:"-"` // ContainerOptions.DNSSearch
 	Routing       *Routing `json:"-"` // of the app when the instance was created, or of the task; must not be modified
 	SharesNetwork bool     `json:"-"` // IP belongs to an instance of another app, see Spec.NetworkOf
 }

@@ -88,7 +88,7 @@ func (a *AppsCA) Certificate(name string) (*tls.Certificate, error) {
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if cert := a.byParent[parent]; cert != nil && time.Until(cert.Leaf.NotAfter) > serverLife/3 {
+	if cert := a.byParent[parent]; isFresh(cert) {
 		return cert, nil
 	}
 	cert, err := a.ca.issue(parent, []string{parent, "*." + parent}, nil)

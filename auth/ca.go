@@ -55,7 +55,7 @@ type CA struct {
 }
 
 // OpenCA returns the CA stored in dir as ca.crt and ca.key, and creates it if
-// there is none (P-256, valid for 20 years). Only the owner can read the files
+// there is none (P-256, valid from 1970 to at least 2100). Only the owner can read the files
 // and dir. An existing CA is never replaced: every client would need a new
 // token.
 func OpenCA(dir string) (*CA, error) {
@@ -146,6 +146,11 @@ func makeCA(dir, base string, t *x509.Certificate) error {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		return err
+	}
+	// A CA can't be replaced, so it must stay valid if the clock is wrong now and is corrected later.
+	t.NotBefore = time.Unix(0, 0)
+	if end := time.Date(2100, 1, 1, 0, 0, 0, 0, time.UTC); t.NotAfter.Before(end) {
+		t.NotAfter = end
 	}
 	t.IsCA, t.BasicConstraintsValid, t.MaxPathLenZero = true, true, true
 	t.KeyUsage = x509.KeyUsageCertSign | x509.KeyUsageCRLSign

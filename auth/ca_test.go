@@ -66,7 +66,9 @@ func TestCAIsNeverReplaced(t *testing.T) {
 
 func TestClientPinsCA(t *testing.T) {
 	ours, other := openCA(t, t.TempDir()), openCA(t, t.TempDir())
-	ln, err := tls.Listen("tcp", "127.0.0.1:0", ours.TLSConfig([]string{"box.lan"}, []net.IP{net.IPv4(127, 0, 0, 1)}))
+	ln, err := tls.Listen("tcp", "127.0.0.1:0", ours.TLSConfig(func() ([]string, []net.IP) {
+		return []string{"box.lan"}, []net.IP{net.IPv4(127, 0, 0, 1)}
+	}))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -107,7 +109,7 @@ func TestClientPinsCA(t *testing.T) {
 func TestServerCertificateRenewsItself(t *testing.T) {
 	ca := openCA(t, t.TempDir())
 	synctest.Test(t, func(t *testing.T) {
-		cfg := ca.TLSConfig(nil, nil)
+		cfg := ca.TLSConfig(func() ([]string, []net.IP) { return nil, nil })
 		serial := func() string {
 			cert, err := cfg.GetCertificate(nil)
 			if err != nil {

@@ -10,9 +10,9 @@ import (
 	"lattice/app"
 )
 
-// keepExpiredCell is how long a cell is kept after its certificate expired, so
-// that it can be refused with the reason.
-const keepExpiredCell = 30 * 24 * time.Hour
+// maxKeptCells is how many enrollments there can be before those that can no longer be renewed are deleted. Time
+// alone deletes none: a clock that is years ahead for a moment would remove every cell from the cluster.
+const maxKeptCells = 1000
 
 // An enrollment is the membership of a cell in the cluster. It begins when the
 // cell joins. All certificates issued under it refer to it, so that they can be
@@ -22,14 +22,28 @@ type enrollment struct {
 	At      time.Time `json:"at"`
 	Until   time.Time `json:"until"` // when the latest certificate expires
 	Revoked time.Time `json:"revoked_at,omitzero"`
+
+	// Certificates that expired before Superseded can't be renewed late, because the cell has shown a later one.
+	Superseded time.Time `json:"superseded,omitzero"`
 }
 
 // allowed returns the enrollment of the cell. If it has ended, or the cell has
 // none or a newer one than join, the error is app.ErrUnauthorized and gives the
 // reason.
 func (st *state) allowed(id, join string, now time.Time) (enrollment, error) {
+	a, err := st.enrolled(id, join)
+	if err == nil && !now.Before(a.Until) {
+		err = app.Unauthorized("the certificate of the cell %s expired on %s, and the brain's clock says %s",
+			id, formatTime(a.Until), formatTime(now))
+	}
+	return a, err
+}
+
+const again = "to rejoin, it needs a new token from `lattice token` on the brain"
+
+// enrolled is allowed, except that the cell's certificate may have expired.
+func (st *state) enrolled(id, join string) (enrollment, error) {
 	a, known := st.Cells[id]
-	const again = "to rejoin, it needs a new token from `lattice token` on the brain"
 	switch {
 	case !known:
 		return a, app.Unauthorized("the cell %s is not in this cluster: %s", id, again)
@@ -38,8 +52,6 @@ func (st *state) allowed(id, join string, now time.Time) (enrollment, error) {
 	case a.Join != join:
 		return a, app.Unauthorized(
 			"another machine has joined as cell %s: stop one of them, or start this one with another --cell-id and a new token", id)
-	case !now.Before(a.Until):
-		return a, app.Unauthorized("the certificate of the cell %s expired on %s: %s", id, formatTime(a.Until), again)
 	}
 	return a, nil
 }
@@ -48,10 +60,13 @@ func (st *state) allowed(id, join string, now time.Time) (enrollment, error) {
 func (s *Secrets) Allowed(id string) bool {
 	st := s.state.Load()
 	_, err := st.allowed(id, st.Cells[id].Join, time.Now())
+	if err != nil {
+		s.endSession(id)
+	}
 	return err == nil
 }
 
-// CellCount returns how many cells have joined, including those that were revoked or have expired lately.
+// CellCount returns how many cells have joined, including those that were revoked or have expired.
 func (s *Secrets) CellCount() int { return len(s.state.Load().Cells) }
 
 // Cell authenticates a cell by its certificate, which must already be verified
@@ -103,11 +118,12 @@ func (s *Secrets) Renew(ca *CA, cell string, csr []byte, ttl time.Duration) ([]b
 		return nil, err
 	}
 	err = s.update(func(st *state) error {
-		a, err := st.allowed(cell, join, time.Now())
+		now := time.Now().UTC()
+		a, err := st.allowed(cell, join, now)
 		if err != nil {
 			return err
 		}
-		a.Until = until
+		a.Until, a.Superseded = until, now
 		st.Cells[cell] = a
 		return nil
 	})

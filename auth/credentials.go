@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"lattice/api"
 	"lattice/internal/atomicfile"
@@ -18,8 +17,9 @@ type CredentialsFile struct {
 	URL         string `json:"url"`
 	CAHash      string `json:"ca_hash"` // hexadecimal
 	Cell        string `json:"cell"`
-	Certificate string `json:"certificate"` // PEM
-	Key         string `json:"key"`         // PEM; not a Secret, which would be written masked
+	Certificate string `json:"certificate"`     // PEM
+	Key         string `json:"key"`             // PEM; not a Secret, which would be written masked
+	Brain       string `json:"brain,omitempty"` // its gossip address when URL last worked; empty: the first of Gossip
 	api.Membership
 }
 
@@ -100,8 +100,6 @@ func (c *Credentials) UnusableReason(cell, ca string) string {
 		return fmt.Sprintf("this cell joined as %s, but is now configured as %s", j.Cell, cell)
 	case ca != "" && j.CAHash != ca:
 		return "the token belongs to another cluster than the one this cell has joined"
-	case time.Now().After(cert.Leaf.NotAfter):
-		return "this cell's certificate expired on " + cert.Leaf.NotAfter.Format(time.RFC1123)
 	}
 	return ""
 }

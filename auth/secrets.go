@@ -184,7 +184,9 @@ func (st *state) clone() state {
 // prune deletes tokens and cells that ended long ago.
 func (st *state) prune(now time.Time) {
 	st.Tokens = pruneTokens(st.Tokens, now)
-	maps.DeleteFunc(st.Cells, func(_ string, a enrollment) bool { return now.After(a.Until.Add(keepExpiredCell)) })
+	if len(st.Cells) > maxKeptCells {
+		maps.DeleteFunc(st.Cells, func(_ string, a enrollment) bool { return now.After(a.Until.Add(LateRenewalPeriod)) })
+	}
 }
 
 // String returns a mask.
@@ -234,6 +236,16 @@ func (s *Secrets) cellContext(id, join string) (context.Context, error) {
 		s.sessions[id] = v
 	}
 	return v.ctx, nil
+}
+
+// endSession cancels the context of a cell if it is no longer allowed. Timers don't notice when the clock jumps past
+// the end of a certificate, and a cell that counts as gone must not be told to stop its instances.
+func (s *Secrets) endSession(id string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.sessions[id] != nil {
+		s.cancelRevoked()
+	}
 }
 
 // cancelExpired is called when a certificate may have expired.

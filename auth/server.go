@@ -9,13 +9,13 @@ import (
 	"time"
 )
 
-// TLSConfig returns the configuration of a server with these names and
-// addresses. It requires TLS 1.3. The certificate is issued at the first
-// connection and renewed after two thirds of its lifetime, without a restart.
+// TLSConfig returns the configuration of a server whose current names and
+// addresses names returns. It requires TLS 1.3. The certificate is issued at the first
+// connection, and again when they change and after two thirds of its lifetime.
 // Client certificates are optional and must be issued by this CA; call
 // Secrets.Cell to check whether their cell is still allowed.
-func (ca *CA) TLSConfig(names []string, ips []net.IP) *tls.Config {
-	s := &serverCertificate{ca: ca, names: slices.Clone(names), ips: slices.Clone(ips)}
+func (ca *CA) TLSConfig(names func() ([]string, []net.IP)) *tls.Config {
+	s := &serverCertificate{ca: ca, current: names}
 	clients := x509.NewCertPool()
 	clients.AddCert(ca.cert)
 	return &tls.Config{
@@ -28,24 +28,32 @@ func (ca *CA) TLSConfig(names []string, ips []net.IP) *tls.Config {
 }
 
 type serverCertificate struct {
-	ca    *CA
-	names []string
-	ips   []net.IP
+	ca      *CA
+	current func() ([]string, []net.IP)
 
-	mu   sync.Mutex // guards what follows
-	cert *tls.Certificate
+	mu    sync.Mutex // guards what follows
+	cert  *tls.Certificate
+	names []string // for which cert was issued
+	ips   []net.IP
 }
 
 func (s *serverCertificate) get(*tls.ClientHelloInfo) (*tls.Certificate, error) {
+	names, ips := s.current()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.cert != nil && time.Until(s.cert.Leaf.NotAfter) > serverLife/3 {
+	if isFresh(s.cert) && slices.Equal(names, s.names) && slices.EqualFunc(ips, s.ips, net.IP.Equal) {
 		return s.cert, nil
 	}
-	fresh, err := s.ca.Server(s.names, s.ips)
+	fresh, err := s.ca.Server(names, ips)
 	if err != nil {
 		return nil, err
 	}
-	s.cert = &fresh
+	s.cert, s.names, s.ips = &fresh, names, ips
 	return s.cert, nil
+}
+
+// isFresh reports whether a server certificate, which may be nil, needs no renewal. One that isn't valid yet was
+// issued before the clock was corrected.
+func isFresh(cert *tls.Certificate) bool {
+	return cert != nil && time.Until(cert.Leaf.NotAfter) > serverLife/3 && !time.Now().Before(cert.Leaf.NotBefore)
 }

@@ -65,13 +65,16 @@ type Config struct {
 type Cluster struct {
 	log       *slog.Logger
 	name      string
-	list      *memberlist.Memberlist
+	config    *memberlist.Config // each list has a copy
+	transport *limitedTransport
+	list      atomic.Pointer[list]
 	keys      *memberlist.Keyring
-	addr      string
+	addr      atomic.Pointer[netip.AddrPort]
 	table     *memberTable
 	peersFile peersFile
 
 	probeInterval time.Duration
+	mayBeTwin     atomic.Bool // Join reached nobody, so another node may have this one's name
 
 	meta    *atomic.Pointer[[]byte] // this node's, encoded
 	metaMu  sync.Mutex              // held while meta is being sent, so that an older one can't overtake it
@@ -96,42 +99,55 @@ func New(cfg Config) (*Cluster, error) {
 	}
 	c := &Cluster{
 		log: cfg.Log, name: cfg.Name, keys: ml.Keyring, peersFile: peersFile(cfg.PeersFile), probeInterval: ml.ProbeInterval,
-		meta: new(atomic.Pointer[[]byte]), current: cfg.Meta, closed: make(chan struct{}),
+		meta: new(atomic.Pointer[[]byte]), current: cfg.Meta, closed: make(chan struct{}), config: ml,
 	}
 	c.table = newMemberTable(cfg.Name, c.peersFile.load(cfg.Log))
 	c.meta.Store(&encoded)
-	d := &delegate{meta: c.meta, table: c.table, log: cfg.Log}
-	ml.Delegate, ml.Events, ml.Ping, ml.Conflict = d, d, d, d
 	ml.Logger = log.New(newLogWriter(cfg.Log, c.table.setSuspect), "", 0)
-	if ml.Transport, err = newTransport(ml); err == nil {
-		c.list, err = memberlist.Create(ml)
+	if c.transport, err = newTransport(ml); err == nil {
+		if err = c.openList(ml.AdvertiseAddr); err != nil {
+			err = errors.Join(err, c.transport.Shutdown())
+		}
 	}
 	if err != nil {
 		return nil, fmt.Errorf("gossip on %s: %w", cfg.Bind, err)
 	}
-	c.addr = c.list.LocalNode().Address()
 	return c, nil
 }
 
-// Addr returns the "ip:port" at which other nodes reach this one.
-func (c *Cluster) Addr() string { return c.addr }
+// Addr returns the "ip:port" at which other nodes reach this one. Changed announces a new one.
+func (c *Cluster) Addr() string { return c.addr.Load().String() }
+
+// Host returns the IP address of Addr.
+func (c *Cluster) Host() netip.Addr { return c.addr.Load().Addr() }
+
+// Peers returns the "host:port" of up to 32 other nodes, including those that are gone.
+func (c *Cluster) Peers() []string { return c.table.peers() }
 
 // Run maintains the membership until ctx is done: it looks for lost nodes,
 // rechecks suspects and saves peers. It then leaves the cluster, which takes at
-// most two seconds, and closes the port. It also returns when Close is called.
+// most two seconds, and closes the port. It also returns when Close is called,
+// and with app.ErrExists if it finds a node with the same name that Join couldn't reach.
 func (c *Cluster) Run(ctx context.Context) error {
 	ctx, stop := context.WithCancel(ctx)
 	var loops sync.WaitGroup
-	loops.Go(func() { c.rejoinLost(ctx) })
+	twin := make(chan error, 1)
+	loops.Go(func() {
+		if err := c.rejoinLost(ctx); err != nil {
+			twin <- err
+		}
+	})
+	var err error
 	loops.Go(func() { c.recheckSuspects(ctx) })
 	loops.Go(func() { c.watchMembers(ctx) })
 	select {
 	case <-ctx.Done():
 		c.leave()
+	case err = <-twin: // without leaving, which the others would take for the twin's
 	case <-c.closed:
 	}
 	stop()
-	err := c.Close()
+	err = errors.Join(err, c.Close())
 	loops.Wait()
 	return err
 }
@@ -144,7 +160,7 @@ func (c *Cluster) Close() error {
 		return nil
 	}
 	close(c.closed)
-	if err := c.list.Shutdown(); err != nil {
+	if err := errors.Join(c.transport.Shutdown(), c.list.Load().Shutdown()); err != nil { // the list must read until the end
 		return fmt.Errorf("stop gossip: %w", err)
 	}
 	return nil
@@ -159,22 +175,30 @@ func (c *Cluster) isClosed() bool {
 	}
 }
 
-// leave announces in the meta that this node is leaving, because memberlist
-// reports nodes that left and nodes that died in the same way.
+// leave leaves the cluster, unless the node is closed or a move has failed.
 func (c *Cluster) leave() {
 	c.closeMu.Lock()
 	defer c.closeMu.Unlock()
-	if c.isClosed() {
-		return
+	if !c.isClosed() && !c.list.Load().replaced.Load() {
+		c.announceLeave()
 	}
-	c.metaMu.Lock()
-	m := c.current
-	c.metaMu.Unlock()
+}
+
+// announceLeave announces in the meta that this node is leaving, because memberlist
+// reports nodes that left and nodes that died in the same way. The caller must hold c.closeMu.
+func (c *Cluster) announceLeave() {
+	m := c.currentMeta()
 	m.leaving = true
 	err := c.updateMeta(m, leaveTimeout)
-	if err := errors.Join(err, c.list.Leave(leaveTimeout)); err != nil {
+	if err := errors.Join(err, c.list.Load().Leave(leaveTimeout)); err != nil {
 		c.log.Warn("can't announce that this node is leaving, the others will detect it", "err", err)
 	}
+}
+
+func (c *Cluster) currentMeta() Meta {
+	c.metaMu.Lock()
+	defer c.metaMu.Unlock()
+	return c.current
 }
 
 // updateMeta makes m the meta of this node and sends it to the others. It
@@ -189,7 +213,7 @@ func (c *Cluster) updateMeta(m Meta, timeout time.Duration) error {
 	defer c.metaMu.Unlock()
 	c.current = m
 	c.meta.Store(&b)
-	if err := c.list.UpdateNode(timeout); err != nil {
+	if err := c.list.Load().UpdateNode(timeout); err != nil {
 		c.log.Debug("meta has not reached enough nodes yet", "err", err)
 	}
 	return nil

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"log/slog"
 	"maps"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -324,4 +325,60 @@ func (b *buffer) String() string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.text.String()
+}
+
+func TestNodeMovesWithoutBeingTakenForDead(t *testing.T) {
+	t.Parallel()
+	const patient = time.Minute // so that only the move itself can change what the nodes know
+	var nodes []*node
+	for _, name := range []string{"a", "b", "off"} {
+		n := start(t, cluster.Config{
+			Name: name, Bind: ":0", Advertise: "127.0.0.1", Meta: cluster.Meta{API: "127.0.0.1:7443"}, ProbeInterval: patient,
+		})
+		if nodes = append(nodes, n); name != "a" {
+			must(t, n.ask(nodes[0].Addr()))
+		}
+	}
+	a, b := nodes[0], nodes[1]
+	for _, to := range []string{"127.0.0.2", "127.0.0.3", "127.0.0.1"} {
+		must(t, b.Move(t.Context(), netip.MustParseAddr(to)))
+		if b.Host().String() != to {
+			t.Fatalf("b is at %v, want %s", b.Host(), to)
+		}
+		a.wait(t, "b at "+to, func() bool {
+			if m, gone := a.gone("b"); gone && !m.Left {
+				t.Fatalf("b counts as dead on its way to %s", to)
+			}
+			m, _ := a.sees("b")
+			return m.Address == b.Addr() && m.Meta.API == to+":7443"
+		})
+	}
+	b.wait(t, "everybody", func() bool { return len(b.Members()) == 3 })
+
+	// Nobody would ever probe nodes that the new list hasn't heard of.
+	must(t, errors.Join(a.Close(), nodes[2].Close()))
+	must(t, b.Move(t.Context(), netip.MustParseAddr("127.0.0.4")))
+	if got := b.Members(); len(got) != 1 {
+		t.Errorf("after all others have crashed, b sees %v", got)
+	}
+}
+
+func TestTwinThatStartedAloneEndsAtItsFirstContact(t *testing.T) {
+	t.Parallel()
+	nodes := together(t, 2)
+	twin, err := cluster.New(cluster.Config{Name: "b", Bind: "127.0.0.1:0", Keys: keys(1), Label: "test", Log: logFor(t)})
+	must(t, err)
+	defer twin.Close()
+	if twin.Join(t.Context(), []string{"127.0.0.1:1"}) == nil {
+		t.Fatal("joined at a closed port")
+	}
+	twin.AddSeeds([]string{nodes[0].Addr()})
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	if err := twin.Run(ctx); !errors.Is(err, app.ErrExists) {
+		t.Errorf("got %v, want app.ErrExists", err)
+	}
+	if m, _ := nodes[0].sees("b"); m.Address != nodes[1].Addr() {
+		t.Errorf("a sees b as %+v, want it at %s", m, nodes[1].Addr())
+	}
 }

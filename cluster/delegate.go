@@ -18,6 +18,7 @@ type delegate struct {
 	meta  *atomic.Pointer[[]byte]
 	table *memberTable
 	log   *slog.Logger
+	muted atomic.Bool // see list.replaced
 }
 
 var (
@@ -32,6 +33,9 @@ func (d *delegate) NodeMeta(int) []byte { return *d.meta.Load() }
 
 // NotifyJoin records a node that is new or has returned.
 func (d *delegate) NotifyJoin(n *memberlist.Node) {
+	if d.muted.Load() {
+		return
+	}
 	meta, err := decodeMeta(n.Meta)
 	if err != nil { // maybe of a newer version; it still counts as a member
 		d.log.Warn("invalid meta of a node", "host", n.Name, "err", err)
@@ -43,7 +47,11 @@ func (d *delegate) NotifyJoin(n *memberlist.Node) {
 func (d *delegate) NotifyUpdate(n *memberlist.Node) { d.NotifyJoin(n) }
 
 // NotifyLeave records that a node left or died.
-func (d *delegate) NotifyLeave(n *memberlist.Node) { d.table.setGone(n.Name) }
+func (d *delegate) NotifyLeave(n *memberlist.Node) {
+	if !d.muted.Load() {
+		d.table.setGone(n.Name)
+	}
+}
 
 // NotifyPingComplete records that a node answered a probe.
 func (d *delegate) NotifyPingComplete(n *memberlist.Node, _ time.Duration, _ []byte) {

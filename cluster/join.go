@@ -24,8 +24,20 @@ const maxDials = 8
 func (c *Cluster) Join(ctx context.Context, addrs []string) error {
 	c.table.addJoinAddrs(addrs)
 	if err := c.joinAny(ctx, addrs); err != nil {
+		c.mayBeTwin.Store(true)
 		return err
 	}
+	return c.checkTwin()
+}
+
+// AddSeeds adds addresses ("host:port") to try whenever this node has no contact with others.
+func (c *Cluster) AddSeeds(addrs []string) {
+	c.table.addJoinAddrs(addrs)
+	c.table.rejoinNow.Notify()
+}
+
+// checkTwin returns app.ErrExists if the other nodes know this one's name at another address, where a node answers.
+func (c *Cluster) checkTwin() error {
 	if twin := c.table.takeConflict(); twin != "" && c.ping(c.name, twin) {
 		return fmt.Errorf("a node named %q is already running at %s; give this one another name: %w", c.name, twin, app.ErrExists)
 	}
@@ -36,7 +48,7 @@ func (c *Cluster) Join(ctx context.Context, addrs []string) error {
 // answers.
 func (c *Cluster) joinAny(ctx context.Context, addrs []string) error {
 	found, err := resolve(ctx, addrs)
-	found = slices.DeleteFunc(found, func(a string) bool { return a == c.addr })
+	found = slices.DeleteFunc(found, func(a string) bool { return a == c.Addr() })
 	errs := make([]error, len(found))
 	slots := make(chan struct{}, maxDials)
 	var dials sync.WaitGroup
@@ -45,7 +57,7 @@ func (c *Cluster) joinAny(ctx context.Context, addrs []string) error {
 			slots <- struct{}{}
 			defer func() { <-slots }()
 			if errs[i] = ctx.Err(); errs[i] == nil {
-				_, errs[i] = c.list.Join([]string{a})
+				_, errs[i] = c.list.Load().Join([]string{a})
 			}
 		})
 	}
@@ -84,14 +96,13 @@ func (c *Cluster) ping(name, addr string) bool {
 	if err != nil || c.isSelf(ap) {
 		return false
 	}
-	_, err = c.list.Ping(name, net.UDPAddrFromAddrPort(ap))
+	_, err = c.list.Load().Ping(name, net.UDPAddrFromAddrPort(ap))
 	return err == nil
 }
 
 // isSelf reports whether addr is an address of this node.
 func (c *Cluster) isSelf(addr netip.AddrPort) bool {
-	_, port, err := splitHostPort(c.addr)
-	if err != nil || int(addr.Port()) != port {
+	if addr.Port() != c.addr.Load().Port() {
 		return false
 	}
 	locals, err := net.InterfaceAddrs()

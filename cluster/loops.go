@@ -4,6 +4,7 @@ import (
 	"context"
 	"math"
 	"math/rand/v2"
+	"net"
 	"slices"
 	"time"
 
@@ -18,16 +19,19 @@ const (
 
 // rejoinLost tries to reach lost nodes until ctx is done. memberlist itself
 // gives up on a dead node after 30 seconds, so the two halves of a partitioned
-// network would never merge again.
-func (c *Cluster) rejoinLost(ctx context.Context) {
+// network would never merge again. The error is that of checkLateTwin.
+func (c *Cluster) rejoinLost(ctx context.Context) error {
 	pause := rejoinInterval
 	for {
 		select {
 		case <-ctx.Done():
-			return
+			return nil
 		case <-c.table.rejoinNow:
 			pause = rejoinInterval
 		case <-time.After(backoff.Jitter(pause)):
+		}
+		if err := c.checkLateTwin(); err != nil {
+			return err
 		}
 		addrs := c.rejoinTargets()
 		if len(addrs) == 0 {
@@ -40,6 +44,20 @@ func (c *Cluster) rejoinLost(ctx context.Context) {
 		}
 		pause = rejoinInterval
 	}
+}
+
+// checkLateTwin is checkTwin for the first contact of a node that started without any. It waits while the node has only
+// a loopback address and the others don't, because a twin's answer couldn't reach it.
+func (c *Cluster) checkLateTwin() error {
+	if !c.mayBeTwin.Load() {
+		return nil
+	}
+	reaches := func(m Member) bool { return !c.Host().IsLoopback() || net.ParseIP(m.Host).IsLoopback() }
+	if !slices.ContainsFunc(c.table.others(), reaches) {
+		return nil
+	}
+	c.mayBeTwin.Store(false)
+	return c.checkTwin()
 }
 
 // rejoinTargets returns the addresses to try now: the addresses of nodes that moved; if

@@ -127,15 +127,12 @@ func (t *memberTable) setState(name string, from, to app.CellState, after time.D
 	t.changed.Notify()
 }
 
-// addJoinAddrs remembers addresses given to Join.
+// addJoinAddrs remembers addresses given to Join, the latest first.
 func (t *memberTable) addJoinAddrs(addrs []string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for _, a := range addrs {
-		if !slices.Contains(t.joinAddrs, a) && len(t.joinAddrs) < maxJoinAddrs {
-			t.joinAddrs = append(t.joinAddrs, a)
-		}
-	}
+	t.joinAddrs = unique(slices.Concat(addrs, t.joinAddrs))
+	t.joinAddrs = t.joinAddrs[:min(len(t.joinAddrs), maxJoinAddrs)]
 }
 
 // members returns the members that are present, sorted by name.

@@ -66,7 +66,7 @@ type Config struct {
 // The client uses HTTP/1.1 instead of HTTP/2, so that each stream has its
 // own connection and a slow or broken stream doesn't affect others.
 type Client struct {
-	base              string
+	link              atomic.Pointer[link]
 	token             string
 	http              *http.Client
 	timeout           time.Duration
@@ -87,7 +87,8 @@ func New(cfg Config) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &Client{base: base, token: cfg.Token, timeout: cfg.Timeout, streamIdleTimeout: cfg.StreamIdleTimeout}
+	c := &Client{token: cfg.Token, timeout: cfg.Timeout, streamIdleTimeout: cfg.StreamIdleTimeout}
+	c.link.Store(newLink(base))
 	c.opening.PerKey = 32
 	if c.timeout == 0 {
 		c.timeout = 30 * time.Second
@@ -99,16 +100,12 @@ func New(cfg Config) (*Client, error) {
 		c.http = &http.Client{Transport: cfg.Transport}
 		return c, nil
 	}
-	dialer := &net.Dialer{
-		Timeout:         5 * time.Second,
-		KeepAliveConfig: net.KeepAliveConfig{Enable: true, Idle: 15 * time.Second, Interval: 5 * time.Second, Count: 3},
-	}
 	protocols := new(http.Protocols)
 	protocols.SetHTTP1(true)
 	c.http = &http.Client{
 		Transport: &http.Transport{
 			Proxy:               http.ProxyFromEnvironment,
-			DialContext:         dialer.DialContext,
+			DialContext:         c.dial,
 			TLSClientConfig:     trust,
 			TLSHandshakeTimeout: 10 * time.Second,
 			Protocols:           protocols,
@@ -172,7 +169,7 @@ func (c *Client) callBytes(ctx context.Context, method, path, kind string, body 
 		return nil
 	}
 	if err := json.Unmarshal(b, out); err != nil {
-		return fmt.Errorf("decode the response from %s: %w", c.base, err)
+		return fmt.Errorf("decode the response from %s: %w", c.URL(), err)
 	}
 	return nil
 }
@@ -187,7 +184,7 @@ func (c *Client) do(ctx context.Context, method, path, kind string, body []byte)
 
 // doStreaming is do with a body of any length.
 func (c *Client) doStreaming(ctx context.Context, method, path, kind string, body io.Reader) (*http.Response, error) {
-	req, err := http.NewRequestWithContext(ctx, method, c.base+"/api/v1"+path, body)
+	req, err := http.NewRequestWithContext(ctx, method, c.URL()+"/api/v1"+path, body)
 	if err != nil {
 		return nil, fmt.Errorf("create request: %w", err)
 	}
@@ -231,7 +228,7 @@ func (c *Client) responseError(resp *http.Response) error {
 		return body.Error.Err()
 	}
 	return api.Errorf(app.ErrUnavailable, "unexpected response %[2]q from %[1]s: check that this is the address of the brain's API",
-		c.base, resp.Status)
+		c.URL(), resp.Status)
 }
 
 // networkError turns an error of the HTTP client into a message for users.
@@ -245,33 +242,36 @@ func (c *Client) networkError(ctx context.Context, err error) error {
 	}
 	var name *net.DNSError
 	var alert *net.OpError
+	var clock *clockError
 	switch {
+	case errors.As(err, &clock):
+		return &api.Error{Message: fmt.Sprintf("can't connect to the brain at %s: %v", c.URL(), clock), Kinds: []error{api.ErrClock}}
 	// crypto/tls has no type for this error
 	case errors.As(err, &alert) && alert.Op == "remote error" && strings.Contains(alert.Error(), "certificate"):
 		return &api.Error{
-			Message: fmt.Sprintf("the brain at %s rejected the client certificate (%v)", c.base, alert.Err),
+			Message: fmt.Sprintf("the brain at %s rejected the client certificate (%v)", c.URL(), alert.Err),
 			Kinds:   []error{app.ErrUnauthorized, err},
 		}
 	case isUntrusted(err):
 		return &api.Error{
 			Message: fmt.Sprintf(
 				"the brain at %s has an unexpected certificate: either it was reinstalled, or someone is intercepting the connection (%v)",
-				c.base, err),
+				c.URL(), err),
 			Kinds: []error{api.ErrUntrusted, err},
 		}
 	case errors.As(err, &name):
-		return &api.Error{Message: fmt.Sprintf("can't resolve the address of the brain at %s: check its name (%v)", c.base, err), Kinds: []error{
+		return &api.Error{Message: fmt.Sprintf("can't resolve the address of the brain at %s: check its name (%v)", c.URL(), err), Kinds: []error{
 			app.ErrUnavailable, err,
 		}}
 	}
 	return &api.Error{
-		Message: fmt.Sprintf("can't reach the brain at %s: check that it is running (%v)", c.base, err), Kinds: []error{app.ErrUnavailable, err},
+		Message: fmt.Sprintf("can't reach the brain at %s: check that it is running (%v)", c.URL(), err), Kinds: []error{app.ErrUnavailable, err},
 	}
 }
 
 // timeoutError is the cause of requests that exceed the timeout.
 func (c *Client) timeoutError() error {
-	return api.Errorf(app.ErrUnavailable, "the brain at %s did not respond within %s: it may be overloaded or unreachable", c.base, c.timeout)
+	return api.Errorf(app.ErrUnavailable, "the brain at %s did not respond within %s: it may be overloaded or unreachable", c.URL(), c.timeout)
 }
 
 func getJSON[T any](ctx context.Context, c *Client, path string) (T, error) {

@@ -72,7 +72,7 @@ func registryPath(host string) string { return "/registries/" + url.PathEscape(h
 // RegistryEndpoint returns the base URL of the brain's image registry and a
 // transport that trusts its certificate.
 func (c *Client) RegistryEndpoint() (base *url.URL, via http.RoundTripper) {
-	base, err := url.Parse(c.base)
+	base, err := url.Parse(c.URL())
 	if err != nil { // New has parsed it already
 		panic(err)
 	}

@@ -21,6 +21,13 @@ func (c *Client) RenewCertificate(ctx context.Context, cell string, csr []byte) 
 	return []byte(out.Certificate), err
 }
 
+// RenewExpiredCertificate is RenewCertificate for a cell whose certificate the brain no longer accepts. The client
+// must not present that certificate.
+func (c *Client) RenewExpiredCertificate(ctx context.Context, cell string, r api.LateRenewal) ([]byte, error) {
+	out, err := call[api.CertificateRenewal](ctx, c, http.MethodPost, cellPath(cell)+"/late-renewal", r)
+	return []byte(out.Certificate), err
+}
+
 // WatchMembership calls fn with the cell's membership data, at once and
 // after every change, like WatchApp.
 func (c *Client) WatchMembership(ctx context.Context, cell string, fn func(api.Membership) error) error {

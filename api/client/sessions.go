@@ -58,7 +58,7 @@ func (c *Client) dialSession(ctx context.Context, path string) (app.SessionConn,
 		defer resp.Body.Close()
 		refused = c.responseError(resp)
 	}}
-	conn, _, err := websocket.Dial(ctx, c.base+"/api/v1"+path, &websocket.DialOptions{
+	conn, _, err := websocket.Dial(ctx, c.URL()+"/api/v1"+path, &websocket.DialOptions{
 		HTTPClient: &client, HTTPHeader: header, CompressionMode: websocket.CompressionDisabled,
 	})
 	switch {

@@ -123,7 +123,7 @@ type idleTimeoutReader struct {
 
 func (c *Client) limitIdle(r io.Reader, cancel context.CancelCauseFunc) *idleTimeoutReader {
 	timer := time.AfterFunc(c.streamIdleTimeout, func() {
-		cancel(api.Errorf(app.ErrUnavailable, "lost the connection to the brain at %s: no data for %s", c.base, c.streamIdleTimeout))
+		cancel(api.Errorf(app.ErrUnavailable, "lost the connection to the brain at %s: no data for %s", c.URL(), c.streamIdleTimeout))
 	})
 	return &idleTimeoutReader{r, timer, c.streamIdleTimeout}
 }

@@ -61,7 +61,7 @@ func (c *Client) DownloadCLI(ctx context.Context, goos, goarch string, open func
 	defer resp.Body.Close()
 	sum := strings.Trim(resp.Header.Get("ETag"), `"`)
 	if len(sum) != 64 || resp.ContentLength <= 0 {
-		return api.Errorf(app.ErrUnavailable, "unexpected response from %s: check that this is the address of the brain's API", c.base)
+		return api.Errorf(app.ErrUnavailable, "unexpected response from %s: check that this is the address of the brain's API", c.URL())
 	}
 	to, err := open(resp.ContentLength, sum)
 	if err != nil || to == nil {

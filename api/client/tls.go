@@ -2,12 +2,15 @@ package client
 
 import (
 	"crypto/sha256"
-	"crypto/subtle"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/hex"
+	"encoding/pem"
 	"errors"
+	"fmt"
+	"slices"
 	"strings"
+	"time"
 
 	"lattice/api"
 	"lattice/app"
@@ -19,23 +22,41 @@ func tlsConfig(cfg Config) (*tls.Config, error) {
 	if cfg.Certificate != nil {
 		t.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return cfg.Certificate(), nil }
 	}
+	var roots func(chain []*x509.Certificate) []*x509.Certificate
 	switch {
 	case cfg.CA != "":
-		t.ServerName = api.ServerName
-		t.RootCAs = x509.NewCertPool()
-		if !t.RootCAs.AppendCertsFromPEM([]byte(cfg.CA)) {
+		all := parseCertificates(cfg.CA)
+		if len(all) == 0 {
 			return nil, app.Invalid("the CA contains no certificate: use PEM, starting with -----BEGIN CERTIFICATE-----")
 		}
+		roots = func([]*x509.Certificate) []*x509.Certificate { return all }
 	case cfg.CAHash != "":
 		hash, err := parseHash(cfg.CAHash)
 		if err != nil {
 			return nil, err
 		}
-		t.ServerName = api.ServerName
-		t.InsecureSkipVerify = true // verifyByHash replaces the standard verification
-		t.VerifyConnection = func(cs tls.ConnectionState) error { return verifyByHash(cs.PeerCertificates, hash) }
+		roots = func(chain []*x509.Certificate) []*x509.Certificate {
+			return slices.DeleteFunc(slices.Clone(chain), func(c *x509.Certificate) bool { return !c.IsCA || sha256.Sum256(c.Raw) != hash })
+		}
+	default:
+		return t, nil
+	}
+	t.ServerName = api.ServerName
+	t.InsecureSkipVerify = true // verify replaces the standard verification
+	t.VerifyConnection = func(cs tls.ConnectionState) error {
+		return verify(cs.PeerCertificates, roots(cs.PeerCertificates), time.Now())
 	}
 	return t, nil
+}
+
+// parseCertificates returns the valid certificates in PEM text.
+func parseCertificates(text string) (all []*x509.Certificate) {
+	for block, rest := pem.Decode([]byte(text)); block != nil; block, rest = pem.Decode(rest) {
+		if cert, err := x509.ParseCertificate(block.Bytes); err == nil {
+			all = append(all, cert)
+		}
+	}
+	return all
 }
 
 // parseHash parses a SHA-256 in hex, optionally with a "sha256:" prefix and
@@ -49,29 +70,55 @@ func parseHash(text string) ([sha256.Size]byte, error) {
 	return [sha256.Size]byte(b), nil
 }
 
-// verifyByHash accepts a certificate chain, leaf first, that contains the CA
-// with the given hash and is signed by it.
-func verifyByHash(chain []*x509.Certificate, hash [sha256.Size]byte) error {
-	opts := x509.VerifyOptions{DNSName: api.ServerName, Roots: x509.NewCertPool(), Intermediates: x509.NewCertPool()}
-	found := false
-	for _, cert := range chain {
-		sum := sha256.Sum256(cert.Raw)
-		if subtle.ConstantTimeCompare(sum[:], hash[:]) == 1 && cert.IsCA {
-			opts.Roots.AddCert(cert)
-			found = true
-		} else {
-			opts.Intermediates.AddCert(cert)
-		}
-	}
-	if !found {
+// verify accepts a certificate chain, leaf first, that is signed by one of roots. If only its dates are wrong, the
+// error is a *clockError.
+func verify(chain, roots []*x509.Certificate, now time.Time) error {
+	if len(roots) == 0 {
 		return &tls.CertificateVerificationError{
 			UnverifiedCertificates: chain, Err: errors.New("the server's certificate chain doesn't contain the CA with the expected hash"),
 		}
 	}
-	if _, err := chain[0].Verify(opts); err != nil {
-		return &tls.CertificateVerificationError{UnverifiedCertificates: chain, Err: err}
+	opts := x509.VerifyOptions{DNSName: api.ServerName, Roots: x509.NewCertPool(), Intermediates: x509.NewCertPool(), CurrentTime: now}
+	for _, cert := range roots {
+		opts.Roots.AddCert(cert)
 	}
-	return nil
+	for _, cert := range chain[1:] {
+		opts.Intermediates.AddCert(cert)
+	}
+	leaf := chain[0]
+	_, err := leaf.Verify(opts)
+	if err == nil {
+		return nil
+	}
+	for _, root := range roots {
+		if leaf.CheckSignatureFrom(root) != nil || leaf.VerifyHostname(api.ServerName) != nil {
+			continue
+		}
+		for _, cert := range []*x509.Certificate{leaf, root} {
+			if now.Before(cert.NotBefore) || now.After(cert.NotAfter) {
+				return &clockError{now, cert}
+			}
+		}
+	}
+	return &tls.CertificateVerificationError{UnverifiedCertificates: chain, Err: err}
+}
+
+// A clockError says that a genuine certificate of the brain isn't valid now. A brain keeps its certificate valid
+// by its own clock, so one of the two clocks is wrong.
+type clockError struct {
+	now  time.Time
+	cert *x509.Certificate
+}
+
+func (e *clockError) Error() string {
+	way := "ahead of"
+	if e.now.Before(e.cert.NotBefore) {
+		way = "behind"
+	}
+	day := func(t time.Time) string { return t.UTC().Format(time.DateOnly) }
+	return fmt.Sprintf("this machine's clock is far %s the brain's: it says %s, and the brain's certificate is valid from %s to %s; "+
+		"correct the clock that is wrong, for example with `timedatectl set-ntp true`",
+		way, day(e.now), day(e.cert.NotBefore), day(e.cert.NotAfter))
 }
 
 // isUntrusted reports whether err is a failed verification of the server's

@@ -23,6 +23,9 @@ type Enrollment interface {
 	// request.
 	RenewCertificate(cell string, csr []byte) ([]byte, error)
 
+	// RenewExpiredCertificate is RenewCertificate for a caller that is not authenticated, except by r.
+	RenewExpiredCertificate(cell string, r api.LateRenewal) ([]byte, error)
+
 	// Membership returns the current cluster membership data for a cell.
 	// ConfirmKeyring records that the cell uses the gossip keyring of a
 	// revision.
@@ -70,6 +73,17 @@ func (s *server) renewCertificate(c *gin.Context) {
 		return
 	}
 	cert, err := s.cfg.Enrollment.RenewCertificate(c.Param("id"), []byte(r.CSR))
+	s.respond(c, http.StatusOK, api.CertificateRenewal{Certificate: string(cert)}, err)
+}
+
+func (s *server) renewExpiredCertificate(c *gin.Context) {
+	var r api.LateRenewal
+	if err := readLenient(c, &r); err != nil {
+		s.respondError(c, err)
+		return
+	}
+	r.RemoteAddr, _, _ = net.SplitHostPort(c.Request.RemoteAddr)
+	cert, err := s.cfg.Enrollment.RenewExpiredCertificate(c.Param("id"), r)
 	s.respond(c, http.StatusOK, api.CertificateRenewal{Certificate: string(cert)}, err)
 }
 

@@ -214,6 +214,8 @@ var operations = map[string][]operation{
 		{"POST /join", "joinCell", "Join the cluster", api.JoinRequest{}, ok(api.JoinResponse{}, "The cell's credentials.")},
 		{"POST /cells/:id/certificate", "renewCertificate", "Renew a cell's certificate",
 			api.CertificateRenewal{}, ok(api.CertificateRenewal{}, "The new certificate.")},
+		{"POST /cells/:id/late-renewal", "renewExpiredCertificate", "Renew a cell's expired certificate, with a signature by its key",
+			api.LateRenewal{}, ok(api.CertificateRenewal{}, "The new certificate.")},
 		{"GET /cells/:id/membership", "watchMembership", "Watch gossip keys and members",
 			nil, lines(api.Membership{}, "A stream with the membership, at once and after every change.")},
 		{"POST /cells/:id/ring", "confirmKeyring", "Confirm a gossip keyring",

@@ -38,7 +38,8 @@ func TestEveryPathChecksRole(t *testing.T) {
 	forCells := []string{"/work", "/report", "/routing", "/cells/:id/router", "/apps-certificate", "/cells/:id/logs",
 		"/log-cursors", "/membership", "/ring", "/certificate", "/sessions", "/sessions/:session", "/cells/:id/secrets/:secret"}
 	for _, r := range routes {
-		if r.Path == "/api/v1/ping" || r.Path == "/api/v1/openapi.yaml" || r.Method+" "+r.Path == "POST /api/v1/session" {
+		if r.Path == "/api/v1/ping" || r.Path == "/api/v1/openapi.yaml" || r.Method+" "+r.Path == "POST /api/v1/session" ||
+			r.Path == "/api/v1/cells/:id/late-renewal" {
 			continue
 		}
 		right := "Bearer " + user

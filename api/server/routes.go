@@ -160,6 +160,7 @@ func (s *server) routes() []route {
 
 		{http.MethodPost, v1 + "/join", RoleJoin, allProjects, s.joinCell},
 		{http.MethodPost, v1 + "/cells/:id/certificate", RoleCell, allProjects, s.renewCertificate},
+		{http.MethodPost, v1 + "/cells/:id/late-renewal", rolePublic, allProjects, s.renewExpiredCertificate}, // the body is signed
 		{http.MethodGet, v1 + "/cells/:id/membership", RoleCell, allProjects, s.watchMembership},
 		{http.MethodPost, v1 + "/cells/:id/ring", RoleCell, allProjects, s.confirmKeyring},
 		{http.MethodGet, v1 + "/cells/:id/routing", RoleCell, allProjects, s.watchRoutes},

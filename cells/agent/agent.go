@@ -36,9 +36,9 @@ type Brain interface {
 // Config configures an Agent. Fields described as "optional" may be nil, all
 // others are required.
 type Config struct {
-	ID      string // cell ID
-	Host    string // address where other machines reach the host ports
-	Dir     string // directory for the agent's instance records
+	ID      string        // cell ID
+	Host    func() string // returns the address where other machines reach the host ports; nil: none
+	Dir     string        // directory for the agent's instance records
 	Runtime cells.Runtime
 	Network cells.Network
 	Brain   Brain

@@ -39,7 +39,7 @@ func (in *instance) reserveNetwork(ctx context.Context, guid string, ports []int
 	if !a.HostNetwork {
 		return cfg.Network.Reserve(guid, a.Name, ports)
 	}
-	ip, err := netip.ParseAddr(cfg.Host)
+	ip, err := netip.ParseAddr(in.agent.host())
 	if err != nil {
 		return cells.Lease{}, err
 	}

@@ -53,8 +53,8 @@ func newInstance(a *Agent, rec record) *instance {
 	as, now := rec.Assignment, time.Now()
 	in := &instance{agent: a, rec: rec, retryAt: now.Add(remainingDelay(rec.RetryAt, now)), status: app.Instance{
 		ID: as.ID, App: as.App.Name, Index: as.Index, Revision: as.App.Revision, GUID: rec.GUID, Cell: a.cfg.ID,
-		State: app.Claimed, Since: now.UTC(), Crashes: rec.Crashes, Reason: rec.Reason, Cause: rec.Cause, RetryAt: rec.RetryAt, Host: a.cfg.Host,
-		MemoryMB: as.App.MemoryMB, DiskMB: as.App.DiskMB, DNS: as.App.DNS, Routing: new(as.App.Routing),
+		State: app.Claimed, Since: now.UTC(), Crashes: rec.Crashes, Reason: rec.Reason, Cause: rec.Cause, RetryAt: rec.RetryAt,
+		MemoryMB: as.App.MemoryMB, DiskMB: as.App.DiskMB, DNS: as.App.DNS, DNSSearch: as.App.DNSSearch, Routing: new(as.App.Routing),
 	}}
 	in.setAddresses(rec.Lease)
 	switch run := rec.Run; {
@@ -209,7 +209,7 @@ func (in *instance) start(ctx context.Context) error {
 		return fmt.Errorf("allocate an address for the instance: %w", err)
 	}
 	if err := in.persistAndStart(ctx, a, img, runtimeInfo{
-		guid: guid, host: cfg.Host, domain: in.agent.clusterDomain(), index: in.rec.Assignment.Index,
+		guid: guid, host: in.agent.host(), domain: in.agent.clusterDomain(), index: in.rec.Assignment.Index,
 		lease: lease, mounts: mounts, hostMounts: hostFiles, files: files, secrets: secrets, services: services,
 		nameserver: in.agent.nameserver(a), private: cfg.PrivateNetwork.Contains(lease.IP),
 	}); err != nil {

@@ -91,6 +91,14 @@ func (a *Agent) awaitReport(ctx context.Context) {
 	}
 }
 
+// host returns the current address of the machine, or "".
+func (a *Agent) host() string {
+	if a.cfg.Host == nil {
+		return ""
+	}
+	return a.cfg.Host()
+}
+
 // hostStatus returns the state of the host.
 func (a *Agent) hostStatus() *app.HostStatus {
 	if a.cfg.HostStatus == nil {
@@ -125,10 +133,14 @@ func (a *Agent) Movable() (n, bound int) {
 // Instances returns the status of all instances on the cell, sorted by app and
 // index.
 func (a *Agent) Instances() []app.Instance {
+	host := a.host()
 	a.mu.Lock()
 	views := make([]app.Instance, 0, len(a.instances))
 	for _, in := range a.instances {
 		v := in.snapshot()
+		if v.Host = host; v.IP != "" && in.assignment().App.HostNetwork {
+			v.IP = host // its lease has the address that the machine had when it started
+		}
 		if ip, err := netip.ParseAddr(v.IP); err == nil && !a.cfg.PrivateNetwork.HasHostPorts(ip) {
 			v.Ports = slices.Clone(v.Ports)
 			for i := range v.Ports {

@@ -39,23 +39,9 @@ func (r *Runtime) writeEtcFiles(s cells.Spec, uidBase uint32) error {
 	if s.Lease.NetworkOf != "" {
 		return r.linkEtcFiles(s)
 	}
-	resolv := "nameserver " + s.Nameserver.String() + "\noptions ndots:0\n"
-	if s.Lease.HostNetwork {
-		text, err := readHostFile("/etc/resolv.conf")
-		if err != nil {
-			return fmt.Errorf("read the host's resolv.conf: %w", err)
-		}
-		resolv = strings.TrimSuffix(string(text), "\n") + "\n" // a line may follow
-	} else if !s.Nameserver.IsValid() {
-		if resolv, err = hostResolvConf(); err != nil {
-			return err
-		}
-	}
-	if len(s.DNS) > 0 && (s.Lease.HostNetwork || !s.Nameserver.IsValid()) { // otherwise our own server asks them
-		resolv = "nameserver " + strings.Join(s.DNS, "\nnameserver ") + "\n"
-	}
-	if len(s.DNSSearch) > 0 {
-		resolv += "search " + strings.Join(s.DNSSearch, " ") + "\n" // the last such line counts
+	resolv, err := resolvConf(dir, s)
+	if err != nil {
+		return err
 	}
 	name := hostname(s)
 	ip := s.Lease.IP

@@ -29,6 +29,7 @@ type forwarder struct {
 	mu      sync.Mutex // guards what follows
 	file    os.FileInfo
 	servers []upstream // of file
+	domains []string   // its search domains
 }
 
 // forward returns the host's answer to a question, or nil if the asker has too
@@ -112,9 +113,10 @@ func (f *forwarder) resolvers(t *table) []upstream {
 	if err == nil && f.file != nil && os.SameFile(file, f.file) && file.ModTime().Equal(f.file.ModTime()) && file.Size() == f.file.Size() {
 		return f.servers
 	}
-	f.file, f.servers = file, nil
+	f.file, f.servers, f.domains = file, nil, nil
 	both := []string{"udp", "tcp"}
 	if c, err := dns.ClientConfigFromFile(path); err == nil {
+		f.domains = searchDomains(c.Search)
 		for _, s := range c.Servers[:min(len(c.Servers), maxServers)] {
 			if s != t.self.String() { // otherwise we would ask ourselves
 				f.servers = append(f.servers, upstream{net.JoinHostPort(s, "53"), both})

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -159,7 +160,7 @@ func (s *nameServer) quickAnswer(from netip.Addr, packet []byte) []byte {
 		return nil
 	}
 	reply, ours := t.answer(from, q)
-	if !ours || reply == nil {
+	if !ours || reply == nil || s.forwarder.searchNames(t, from, q, reply, ours) != nil {
 		return nil
 	}
 	reply.Truncate(sizeLimit(q, false))
@@ -181,6 +182,9 @@ func (s *nameServer) ServeDNS(w dns.ResponseWriter, q *dns.Msg) {
 	}
 	if reply == nil {
 		return
+	}
+	if names := s.forwarder.searchNames(t, from, q, reply, ours); names != nil {
+		reply = cmp.Or(s.forwarder.search(t, from, q, names), reply)
 	}
 	reply.Truncate(sizeLimit(q, overTCP))
 	_ = w.WriteMsg(reply) // the asker will ask again

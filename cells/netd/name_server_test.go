@@ -279,7 +279,7 @@ func TestContainersFindNames(t *testing.T) {
 }
 
 // serveDNS is a resolver on the machine that knows one address, and has a long
-// answer for names that begin with "many".
+// answer for names that begin with "many". Of those that begin with "nas" or "db", it only knows those in lan.
 func (m machine) serveDNS(at, ip string) {
 	m.t.Helper()
 	handler := dns.HandlerFunc(func(w dns.ResponseWriter, q *dns.Msg) {
@@ -287,6 +287,9 @@ func (m machine) serveDNS(at, ip string) {
 		n := 1
 		if strings.HasPrefix(q.Question[0].Name, "many") {
 			n = 200
+		}
+		if name := q.Question[0].Name; (strings.HasPrefix(name, "nas") || strings.HasPrefix(name, "db")) && !strings.HasSuffix(name, ".lan.") {
+			n, r.Rcode = 0, dns.RcodeNameError
 		}
 		for i := range n {
 			head := dns.RR_Header{Name: q.Question[0].Name, Rrtype: q.Question[0].Qtype, Class: dns.ClassINET}
@@ -365,6 +368,43 @@ func TestForwardsToTheHostsResolver(t *testing.T) {
 	}
 	if n := len(strings.Fields(box.lookup(programs["glibc"], "many.example.com"))); n != 200 {
 		t.Errorf("found %d addresses, want 200, by TCP", n)
+	}
+}
+
+func TestSearchesTheHostsDomains(t *testing.T) {
+	programs := lookups(t)
+	cell := newMachine(t, "")
+	cell.serveDNS("127.0.0.1:53", "198.51.100.1")
+	c, self := twoProjects(), netip.MustParseAddr("10.210.1.2")
+	c.ResolvConf = filepath.Join(t.TempDir(), "resolv.conf")
+	process := cell.start(c)
+	box := cell.addContainer(self.String())
+	for _, test := range []struct{ search, name, want string }{
+		{"search .", "nas", ""},
+		{"search example.com lan", "nas", "198.51.100.1"},
+		{"domain lan.", "nas.attic", "198.51.100.1"},
+		{"search lan", "db", "10.210.200.1"},         // apps come first
+		{"search lan", "db.wiki", ""},                // also those that it may not see
+		{"search lan", "nas.x.lattice.internal", ""}, // ours
+		{"search example.com", "nas", ""},
+	} {
+		writeFile(t, c.ResolvConf+".new", "nameserver 127.0.0.1\n"+test.search+"\n")
+		check(t, os.Rename(c.ResolvConf+".new", c.ResolvConf))
+		for program, args := range programs {
+			if got := box.lookup(args, test.name); got != test.want {
+				t.Errorf("with %q, %s finds %s at %q, want %q", test.search, program, test.name, got, test.want)
+			}
+		}
+	}
+	writeFile(t, c.ResolvConf, "nameserver 127.0.0.1\nsearch lan\n")
+	ownSearch, noEgress := c, c
+	ownSearch.OwnSearch, noEgress.NoEgress = map[netip.Addr]bool{self: true}, map[string]bool{"task": true}
+	for with, c := range map[string]control.Config{"its own search domains": ownSearch, "no egress": noEgress} {
+		_, err := process.Apply(t.Context(), c)
+		check(t, err)
+		if got := box.lookup(programs["glibc"], "nas"); got != "" {
+			t.Errorf("a container with %s finds %q", with, got)
+		}
 	}
 }
 

@@ -89,7 +89,7 @@ func HintFor(err error, name string) string {
 		return "set the brain to connect to: " + name + " target URL --token-file FILE --ca FILE"
 	case errors.Is(err, api.ErrUntrusted):
 		return "pass the CA certificate of the brain: " + name + " target URL --ca FILE"
-	case errors.Is(err, app.ErrForbidden): // the message says what to do
+	case errors.Is(err, app.ErrForbidden), errors.Is(err, api.ErrClock): // the message says what to do
 		return ""
 	case errors.Is(err, app.ErrUnauthorized):
 		return "pass a valid token: " + name + " target URL --token-file FILE"

@@ -279,7 +279,7 @@ func (i *installCmd) printSummary(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		to := cmdutil.Target{URL: r.API, Token: r.Token, CA: r.CA, Domain: r.Domain}
+		to := cmdutil.Target{URL: r.LocalAPI, Token: r.Token, CA: r.CA, Domain: r.Domain}
 		b, err := cmdutil.Dial(to)
 		if err != nil {
 			return err

@@ -134,7 +134,8 @@ func (in ClusterInput) checkCellHosts() []app.Finding {
 			continue
 		}
 		if v == nil {
-			fs = append(fs, unknown("host of "+c.ID, "has not reported its state since the brain started"))
+			fs = append(fs, unknown("host of "+c.ID,
+				"has not reported its state since the brain started: if that lasts, check its log and its clock"))
 			continue
 		}
 		found := []app.Finding{
@@ -165,7 +166,7 @@ func (in ClusterInput) checkCertificate(c app.Cell) app.Finding {
 	case ends.IsZero():
 		return unknown(check, "its expiry date is unknown")
 	case ends.Before(in.Now):
-		return broken(check, "on its machine, with a new token: lattice cell --join ADDRESS --token-file FILE",
+		return broken(check, "check its clock, and its log for why it can't renew the certificate",
 			"it expired on %s", ends.Format(time.DateTime))
 	}
 	return ok(check, "it is valid until %s", ends.Format(time.DateTime))

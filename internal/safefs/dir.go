@@ -10,12 +10,14 @@
 package safefs
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"syscall"
 	"time"
 )
 
@@ -171,6 +173,29 @@ func (d *Dir) WriteFile(name string, content io.Reader) error {
 }
 
 // pathError replaces the path in err, which os.Root gives relative to the directory.
+// Overwrite replaces the content of a regular file in place, so that those who have it open or mounted see the change.
+func (d *Dir) Overwrite(name string, content []byte) error {
+	checked, err := d.Open(name)
+	if err != nil {
+		return err
+	}
+	defer checked.Close()
+	f, err := d.root.OpenFile(name, os.O_WRONLY|syscall.O_NONBLOCK, 0)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	want, err1 := checked.Stat()
+	got, err2 := f.Stat()
+	if err := errors.Join(err1, err2); err != nil || !os.SameFile(want, got) {
+		return pathError("overwrite", d.Path(name), cmp.Or(err, fs.ErrNotExist))
+	}
+	if _, err := f.Write(content); err != nil {
+		return err
+	}
+	return f.Truncate(int64(len(content)))
+}
+
 func pathError(op, path string, err error) error {
 	if inner, ok := errors.AsType[*fs.PathError](err); ok {
 		err = inner.Err

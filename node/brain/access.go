@@ -33,11 +33,13 @@ func Access(c config.BrainConfig) (Ready, error) {
 	if err != nil {
 		return Ready{}, err
 	}
+	local := host
 	if ip := net.ParseIP(host); ip == nil || ip.IsUnspecified() {
-		host = c.Advertise
+		host, local = c.Advertise, "127.0.0.1"
 	}
 	return Ready{
-		API: "https://" + net.JoinHostPort(host, port), CA: string(ca.PEM()), Token: string(secrets.Admin()),
+		LocalAPI: "https://" + net.JoinHostPort(local, port),
+		API:      "https://" + net.JoinHostPort(host, port), CA: string(ca.PEM()), Token: string(secrets.Admin()),
 		Domain: c.Domain, Address: joinAddress(c.Advertise, port), DataDir: c.DataDir,
 	}, nil
 }
@@ -59,7 +61,7 @@ func (b *brain) readyInfo(ctx context.Context) Ready {
 		Roles: "brain", API: "https://" + b.apiAddress(), CA: string(b.ca.PEM()),
 		Token:  string(b.secrets.Admin()),
 		Domain: b.cfg.Domain, RouterURL: b.ingress.HTTPURL(b.cfg.Domain), Note: b.ingress.Note,
-		Address: joinAddress(b.cfg.Advertise, strconv.Itoa(run.Port(b.apiLn))), DataDir: b.cfg.DataDir,
+		Address: joinAddress(b.members.Host().String(), strconv.Itoa(run.Port(b.apiLn))), DataDir: b.cfg.DataDir,
 		CloudFoundry: b.cfg.CloudFoundry, Firewall: b.firewall.Wait(ctx),
 	}
 }

@@ -2,6 +2,7 @@ package brain
 
 import (
 	"context"
+	"crypto/x509"
 	"encoding/hex"
 	"fmt"
 	"time"
@@ -73,6 +74,27 @@ func (b *brain) checkCellID(id, addr string) error {
 
 func (t trustAPI) RenewCertificate(cell string, csr []byte) ([]byte, error) {
 	return t.b.secrets.Renew(t.b.ca, cell, csr, t.b.cfg.CertificateLife)
+}
+
+// RenewExpiredCertificate always renews that of the cell in this process, whose key was never on a disk.
+func (t trustAPI) RenewExpiredCertificate(cell string, r api.LateRenewal) ([]byte, error) {
+	b := t.b
+	var last *x509.Certificate
+	cert, err := b.secrets.RenewLate(b.ca, cell, r, b.cfg.CertificateLife, func(shown *x509.Certificate) error {
+		if last = shown; cell == b.localCell {
+			return nil
+		}
+		if err := auth.CheckLateRenewal(last, b.cfg.RenewExpired, time.Now()); err != nil {
+			return err
+		}
+		return b.checkCellID(cell, r.RemoteAddr)
+	})
+	if err != nil {
+		return nil, err
+	}
+	b.journal.Emit(app.Event{Kind: app.EventCellRenewed, Cell: cell, Index: app.NoIndex, Message: fmt.Sprintf(
+		"from %s, with the key of a certificate whose end date is %s UTC", r.RemoteAddr, last.NotAfter.UTC().Format(time.DateTime))})
+	return cert, nil
 }
 
 func (t trustAPI) Membership(cell string) (api.Membership, error) {

@@ -1,6 +1,7 @@
 package brain
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"encoding/hex"
@@ -36,6 +37,7 @@ import (
 	"lattice/logs"
 	"lattice/logs/drain"
 	"lattice/logs/failures"
+	"lattice/node/address"
 	"lattice/node/cell"
 	"lattice/node/config"
 	"lattice/node/firewall"
@@ -132,11 +134,9 @@ const (
 // openBrain opens the files and ports of a brain, so that errors show up
 // immediately.
 func openBrain(cfg config.BrainConfig, localCell, version string, log *slog.Logger) (_ *brain, err error) {
-	node := localCell
-	if node == "" {
-		if node, err = nodeName(); err != nil {
-			return nil, err
-		}
+	node, err := nodeName(cfg.DataDir, localCell, log)
+	if err != nil {
+		return nil, err
 	}
 	failed, log := failures.Watch(log)
 	b := &brain{failures: failed, ingress: ingress.New(cfg.Router, localCell, log), node: node,
@@ -324,13 +324,23 @@ func (b *brain) openGossip(local *config.CellConfig) (*cluster.Cluster, error) {
 	return b.members, err
 }
 
-// nodeName returns the name of a brain without a cell among the nodes.
-func nodeName() (string, error) {
-	host, err := os.Hostname()
-	if err != nil {
-		return "", fmt.Errorf("get the name of this host: %w", err)
+// nodeName returns the name of a brain among the nodes, and stores it for later starts. It is the ID of the cell in
+// its process, if it has one.
+func nodeName(dataDir, localCell string, log *slog.Logger) (string, error) {
+	names := config.ReadNames(dataDir)
+	if localCell != "" {
+		names.Cell = localCell
+	} else if names.Brain == "" {
+		host, err := os.Hostname()
+		if err != nil {
+			return "", fmt.Errorf("get the name of this host: %w", err)
+		}
+		names.Brain = "brain-" + host
 	}
-	return "brain-" + host, nil
+	if err := names.Save(dataDir); err != nil { // a full disk must not keep the brain down
+		log.Warn("can't save this node's name, so it will change with the host name", "err", err)
+	}
+	return cmp.Or(localCell, names.Brain), nil
 }
 
 // addParts adds the brain's parts to g, each after the ones it needs.
@@ -344,6 +354,9 @@ func (b *brain) addParts(g *run.Group, members *cluster.Cluster) {
 	b.presence = b.newPresence(members)
 	g.Add("presence", b.presence.Run)
 	g.Add("cells", b.watchMembership)
+	if b.cfg.FollowAddress {
+		g.Add("address", func(ctx context.Context) error { return address.Follow(ctx, members, b.log) })
+	}
 	b.keys = &auth.KeyRotator{Secrets: b.secrets, SetKeys: members.SetKeys, Cells: b.cells, Local: b.localCell, Log: b.log}
 	g.Add("gossip keys", b.keys.Run)
 	g.Add("ports", func(ctx context.Context) error {
@@ -407,7 +420,7 @@ func (b *brain) serveAPI(ctx context.Context) error {
 	conns := server.NewConnLimiter(b.secrets.CellCount)
 	srv := &http.Server{
 		Handler:           conns.Handler(b.admitCells(handler)),
-		TLSConfig:         b.ca.TLSConfig(serverNames(), serverIPs(b.cfg.Advertise)),
+		TLSConfig:         b.ca.TLSConfig(b.serverNames),
 		ReadHeaderTimeout: 10 * time.Second,
 		IdleTimeout:       2 * time.Minute,
 		MaxHeaderBytes:    32 << 10,
@@ -453,20 +466,12 @@ func (b *brain) waitForCell(ctx context.Context, id string) bool {
 	}
 }
 
-// serverNames and serverIPs are the names and addresses in the API's
+// serverNames returns the names and addresses in the API's
 // certificate for browsers. Our own clients expect auth.ServerName.
-func serverNames() []string {
+func (b *brain) serverNames() ([]string, []net.IP) {
 	names := []string{"localhost"}
 	if host, err := os.Hostname(); err == nil {
 		names = append(names, strings.ToLower(host))
 	}
-	return names
-}
-
-func serverIPs(advertise string) []net.IP {
-	ips := []net.IP{net.IPv4(127, 0, 0, 1), net.IPv6loopback}
-	if ip := net.ParseIP(advertise); ip != nil {
-		ips = append(ips, ip)
-	}
-	return ips
+	return names, []net.IP{net.IPv4(127, 0, 0, 1), net.IPv6loopback, b.members.Host().AsSlice()}
 }

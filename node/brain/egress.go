@@ -21,7 +21,7 @@ func (b *brain) perimeter() (app.Perimeter, error) {
 	if err != nil {
 		return app.Perimeter{}, fmt.Errorf("list the addresses of the brain's machine: %w", err)
 	}
-	hosts, ports := []string{b.cfg.Advertise}, []int{app.TunnelPort}
+	hosts, ports := []string{b.members.Host().String()}, []int{app.TunnelPort}
 	for _, a := range own {
 		if n, ok := a.(*net.IPNet); ok {
 			hosts = append(hosts, n.IP.String())

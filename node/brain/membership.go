@@ -9,8 +9,11 @@ import (
 	"lattice/cluster"
 )
 
-// allowed reports whether the cell is enrolled and not revoked.
-func (b *brain) allowed(cell string) bool { return b.secrets.Allowed(cell) }
+// allowed reports whether the cell is enrolled and not revoked. The one in this process stays while it renews its
+// certificate after a jump of the clock.
+func (b *brain) allowed(cell string) bool {
+	return cell == b.localCell && cell != "" || b.secrets.Allowed(cell)
+}
 
 // cells returns the allowed cells of the cluster, and a channel that is closed when they change.
 func (b *brain) cells() ([]app.Cell, <-chan struct{}) {

@@ -87,5 +87,5 @@ func (b *brain) machineName() string {
 	if strings.HasSuffix("."+b.cfg.Domain, ".localhost") {
 		return "localhost"
 	}
-	return b.cfg.Advertise
+	return b.members.Host().String()
 }

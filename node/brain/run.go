@@ -25,6 +25,7 @@ import (
 type Ready struct {
 	Roles     string // "brain" or "brain and cell"
 	API       string // URL
+	LocalAPI  string // URL for clients on this machine, which works at any address of it; only set by Access
 	CA        string // certificate in PEM
 	Token     string // admin token; a secret
 	Domain    string

@@ -55,10 +55,6 @@ func (b *brain) followTunnel(ctx context.Context) error {
 // updateTunnel applies the current state of the private network if it differs from
 // applied, and returns the state of the tunnel.
 func (b *brain) updateTunnel(ctx context.Context, applied *control.Config) (status control.Status, err error) {
-	ip, err := netip.ParseAddr(b.cfg.Advertise)
-	if err != nil {
-		return status, fmt.Errorf("the brain's address must be an IP address: %w", err)
-	}
 	if status, err = b.netd.Status(ctx); err != nil {
 		return status, err // others needn't know of it
 	}
@@ -66,7 +62,7 @@ func (b *brain) updateTunnel(ctx context.Context, applied *control.Config) (stat
 	if err != nil {
 		return status, err
 	}
-	b.sched.JoinNetwork(b.node, app.Tunnel{Endpoint: netip.AddrPortFrom(ip, app.TunnelPort), PublicKey: key})
+	b.sched.JoinNetwork(b.node, app.Tunnel{Endpoint: netip.AddrPortFrom(b.members.Host(), app.TunnelPort), PublicKey: key})
 	n := b.sched.NodeNetwork(b.node)
 	if n == nil {
 		return status, nil // not yet

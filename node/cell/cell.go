@@ -21,6 +21,7 @@ import (
 	"lattice/internal/atomicfile"
 	"lattice/internal/diskspace"
 	"lattice/internal/keyfile"
+	"lattice/internal/notify"
 	"lattice/internal/sockets"
 	"lattice/logs/failures"
 	"lattice/node/config"
@@ -45,6 +46,7 @@ type Cell struct {
 	openHost    OpenHost
 	disk        *diskspace.Keeper
 	credentials *auth.Credentials
+	rejected    notify.Signal  // the brain has rejected the certificate
 	net         Network        // nil until Open
 	netd        routesync.Netd // nil: the host has none
 	devices     hostDevices
@@ -56,13 +58,15 @@ type Cell struct {
 	routes      *routesync.Sync
 	firewall    *firewall.Keeper // may be nil
 
-	appArmorProblem func() error // see Host
+	appArmorProblem func() error                // see Host
+	followResolvers func(context.Context) error // the same
+	startNote       string                      // for Ready.Note
 }
 
 // New returns a cell, which must then be opened with Open and connected to its
 // brain with Connect.
 func New(cfg config.CellConfig, host OpenHost, disk *diskspace.Keeper, version string, log *slog.Logger) *Cell {
-	c := &Cell{cfg: cfg, openHost: host, disk: disk, version: version}
+	c := &Cell{cfg: cfg, openHost: host, disk: disk, version: version, rejected: notify.NewSignal()}
 	c.failures, c.log = failures.Watch(log)
 	return c
 }
@@ -80,7 +84,7 @@ func (c *Cell) Open(ctx context.Context) error {
 		return err
 	}
 	c.runtime, c.net, c.netd, c.devices.list = host.Runtime, host.Network, host.Netd, host.Devices
-	c.appArmorProblem = host.AppArmorProblem
+	c.appArmorProblem, c.followResolvers = host.AppArmorProblem, host.FollowResolvers
 	if c.volumes, err = volumes.Open(c.dir("volumes"), c.cfg.StateDir); err != nil {
 		return err
 	}
@@ -137,8 +141,8 @@ func (c *Cell) Connect(s *auth.Credentials, members *cluster.Cluster) (err error
 		return err
 	}
 	c.agent = agent.New(agent.Config{
-		ID: c.cfg.ID, Host: c.cfg.Advertise, Dir: c.dir("instances"), Runtime: c.runtime, Network: c.net, Volumes: c.volumes,
-		SecretDir: c.dir("secrets"), SecretKey: key, Problems: c.problems,
+		ID: c.cfg.ID, Dir: c.dir("instances"), Runtime: c.runtime, Network: c.net, Volumes: c.volumes,
+		SecretDir: c.dir("secrets"), SecretKey: key, Problems: c.problems, Host: func() string { return members.Host().String() },
 		Brain: c.client, LogEvent: c.events.Event, LastLogSeq: c.lastLogSeq, HostStatus: c.hostStatus, HostResources: c.hostResources,
 		Images: c.runtime, ImageAge: c.cfg.ImageAge, Disk: c.disk,
 		OnChange: c.routes.InstancesChanged.Notify, PrivateNetwork: c.routes.Network, Log: c.log.With("part", "agent"),
@@ -186,6 +190,10 @@ func (c *Cell) AddParts(g *run.Group) {
 	g.Add("network", c.repairNetwork)
 	g.Add("network rules", c.net.KeepTable)
 	g.Add("certificate", c.renewCertificate)
+	g.Add("new addresses", c.applyAddresses)
+	if c.followResolvers != nil {
+		g.Add("resolvers", c.followResolvers)
+	}
 	if c.layersLn != nil {
 		g.Add("layers", c.serveLayers)
 	}

@@ -33,6 +33,9 @@ type Host struct {
 
 	// AppArmorProblem returns why containers get no profile although the host has AppArmor. It may be nil.
 	AppArmorProblem func() error
+
+	// FollowResolvers gives running containers the changes of the host's resolv.conf until ctx is done. It may be nil.
+	FollowResolvers func(ctx context.Context) error
 }
 
 // A Runtime runs containers, and commands in them. It stores images and serves
@@ -91,9 +94,10 @@ func Containerd(
 	if err != nil {
 		return Host{}, errors.Join(err, net.Close())
 	}
-	return Host{Runtime: rt, Network: net, Devices: containerd.Devices, AppArmorProblem: rt.AppArmorProblem, Netd: &control.Process{
-		Program: filepath.Join(bin, "lattice-netd"), Dir: netdDir(cfg.Common), Log: log.With("part", "private network"),
-	}}, nil
+	return Host{
+		Runtime: rt, Network: net, Devices: containerd.Devices, AppArmorProblem: rt.AppArmorProblem, FollowResolvers: rt.FollowResolvers,
+		Netd: &control.Process{Program: filepath.Join(bin, "lattice-netd"), Dir: netdDir(cfg.Common), Log: log.With("part", "private network")},
+	}, nil
 }
 
 // installationID identifies this installation among others on the same host, by

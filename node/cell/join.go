@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"lattice/api"
@@ -16,6 +17,7 @@ import (
 	"lattice/cells/network"
 	"lattice/cluster"
 	"lattice/internal/backoff"
+	"lattice/node/address"
 	"lattice/node/config"
 )
 
@@ -51,26 +53,53 @@ func (c *Cell) join(ctx context.Context) (*auth.Credentials, error) {
 	return s, c.joinWithToken(ctx, s, auth.CredentialsFile{URL: "https://" + c.cfg.Join, CAHash: ca, Cell: c.cfg.ID}, token.Secret)
 }
 
-// rejoin gets the current membership from the brain. If the brain can't be
-// reached, the stored one is used.
+// rejoin gets the current membership from the brain, at the configured address or else where it was last. If the
+// brain can't be reached, the stored one is used.
 func (c *Cell) rejoin(ctx context.Context, s *auth.Credentials) error {
-	j := s.Get()
+	urls := []string{s.Get().URL}
 	if c.cfg.Join != "" {
-		j.URL = "https://" + c.cfg.Join
+		urls = slices.Compact([]string{"https://" + c.cfg.Join, urls[0]})
 	}
-	err := fetchMembership(ctx, s, &j)
-	switch {
-	case err == nil:
-		return s.Update(func(now *auth.CredentialsFile) { *now = j })
+	switch err := c.findBrain(ctx, s, urls); {
 	case errors.Is(err, app.ErrUnavailable):
 		c.log.Warn("the brain can't be reached, using its last known state", "err", err)
-		return nil
+		if errors.Is(err, api.ErrClock) {
+			c.startNote = "The cell gets no work yet, because it " + err.Error() + "."
+		}
+	case err != nil:
+		return fmt.Errorf("join the cluster: %w", err)
 	}
-	return fmt.Errorf("join the cluster: %w", err)
+	return nil
+}
+
+// findBrain stores the first of urls at which the brain answers, with the current membership. If the brain
+// rejects the cell's certificate, it is renewed if possible.
+func (c *Cell) findBrain(ctx context.Context, s *auth.Credentials, urls []string) (err error) {
+	for _, url := range urls {
+		j := s.Get()
+		j.URL = url
+		failed := fetchMembership(ctx, s, &j)
+		if errors.Is(failed, app.ErrUnauthorized) {
+			if failed = c.renewLate(ctx, s, url, failed); failed == nil {
+				failed = fetchMembership(ctx, s, &j)
+			}
+		}
+		switch {
+		case failed == nil:
+			return s.Update(func(now *auth.CredentialsFile) {
+				now.URL, now.Brain, now.Membership = url, brainOf(j.Membership), j.Membership
+			})
+		case !errors.Is(failed, app.ErrUnavailable) && !errors.Is(failed, api.ErrUntrusted):
+			return failed
+		case err == nil, errors.Is(failed, api.ErrClock), errors.Is(err, api.ErrUntrusted): // a stranger may have an old address
+			err = failed
+		}
+	}
+	return err
 }
 
 // joinWithToken joins with a join token. It retries while the brain can't be
-// reached.
+// reached, but not while a clock is wrong: somebody has to be told.
 func (c *Cell) joinWithToken(ctx context.Context, s *auth.Credentials, j auth.CredentialsFile, token auth.Secret) error {
 	client, err := client.New(client.Config{URL: j.URL, Token: string(token), CAHash: j.CAHash, Timeout: joinTimeout})
 	if err != nil {
@@ -86,8 +115,9 @@ func (c *Cell) joinWithToken(ctx context.Context, s *auth.Credentials, j auth.Cr
 		switch {
 		case err == nil:
 			j.Certificate, j.Key, j.Membership = reply.Certificate, string(key), reply.Membership
+			j.Brain = brainOf(j.Membership)
 			return s.Update(func(now *auth.CredentialsFile) { *now = j })
-		case !errors.Is(err, app.ErrUnavailable):
+		case !errors.Is(err, app.ErrUnavailable), errors.Is(err, api.ErrClock):
 			return fmt.Errorf("join the cluster: %w", err)
 		}
 		c.log.Warn("the brain can't be reached, retrying", "err", err)
@@ -99,9 +129,13 @@ func (c *Cell) joinWithToken(ctx context.Context, s *auth.Credentials, j auth.Cr
 
 // openGossip opens the cluster membership of a cell that has joined.
 func (c *Cell) openGossip(j auth.CredentialsFile) (*cluster.Cluster, error) {
+	advertise := c.cfg.Advertise
+	if c.cfg.FollowAddress { // the cell may have waited for its network
+		advertise = address.Detect().String()
+	}
 	members, err := cluster.New(cluster.Config{
 		Name: c.cfg.ID, Bind: c.cfg.Gossip, ProbeInterval: c.cfg.ProbeInterval,
-		Advertise: c.cfg.Advertise, PeersFile: filepath.Join(c.cfg.DataDir, "peers.json"),
+		Advertise: advertise, PeersFile: filepath.Join(c.cfg.DataDir, "peers.json"),
 		Keys: j.Keyring.Keys, Label: j.Cluster, Meta: Meta(c.cfg, c.version), Log: c.log.With("part", "gossip"),
 	})
 	if err != nil {
@@ -109,7 +143,7 @@ func (c *Cell) openGossip(j auth.CredentialsFile) (*cluster.Cluster, error) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
-	if err := members.Join(ctx, j.Gossip); errors.Is(err, app.ErrExists) {
+	if err := members.Join(ctx, c.seeds(j)); errors.Is(err, app.ErrExists) {
 		return nil, errors.Join(err, members.Close())
 	} else if err != nil {
 		c.log.Warn("no other node can be reached yet, retrying", "err", err)

@@ -1,11 +1,14 @@
 package cell
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"strings"
 	"time"
 
 	"lattice/api"
+	"lattice/api/client"
 	"lattice/app"
 	"lattice/auth"
 	"lattice/cluster"
@@ -13,7 +16,7 @@ import (
 )
 
 const (
-	renewCheckInterval = time.Hour              // longest sleep, as timers are late on a machine that was suspended
+	renewCheckInterval = 10 * time.Second       // longest sleep, as timers miss a suspended machine's sleep and jumps of the clock
 	minRenewRetry      = 200 * time.Millisecond // shortest pause between attempts
 	maxRenewRetry      = time.Minute            // longest pause
 
@@ -21,36 +24,67 @@ const (
 	maxMembershipRetry = 3 * time.Second        // longest pause
 )
 
-// renewCertificate renews the cell's certificate after two thirds of its
-// lifetime, until ctx is done.
+// renewCertificate renews the cell's certificate after two thirds of its lifetime, and when it isn't valid by
+// this machine's clock or for the brain, until ctx is done.
 func (c *Cell) renewCertificate(ctx context.Context) error {
 	for {
 		cert := c.credentials.Certificate().Leaf
-		left := time.Until(auth.RenewAt(cert))
-		if left > 0 {
-			if !backoff.Sleep(ctx, min(left, renewCheckInterval)) {
+		if left := time.Until(auth.RenewAt(cert)); left > 0 && time.Now().After(cert.NotBefore) {
+			select {
+			case <-ctx.Done():
 				return nil
+			case <-time.After(min(left, renewCheckInterval)):
+				continue
+			case <-c.rejected:
 			}
-			continue
 		}
 		err := c.requestCertificate(ctx)
+		if errors.Is(err, app.ErrUnauthorized) {
+			err = c.renewLate(ctx, c.credentials, c.client.URL(), err)
+		}
 		switch {
 		case ctx.Err() != nil:
 			return nil
 		case err == nil:
 			c.log.Info("certificate renewed", "until", c.credentials.Certificate().Leaf.NotAfter)
-		case time.Now().After(cert.NotAfter):
-			c.log.Error("this cell's certificate has expired: restart it with a new join token", "err", err)
+		case errors.Is(err, app.ErrUnauthorized):
+			c.log.Error("the brain rejects this cell; its instances keep running without routes until `lattice down`", "err", err)
 		default:
 			c.log.Warn("can't renew the certificate, retrying", "err", err, "until", cert.NotAfter)
 		}
 		// Also wait after a success: with a wrong clock, the next renewal could
 		// be due immediately.
 		wait := min(max(cert.NotAfter.Sub(auth.RenewAt(cert))/10, minRenewRetry), maxRenewRetry)
+		if errors.Is(err, app.ErrUnavailable) { // the cell may be without a valid one until the brain is back
+			wait = min(wait, renewCheckInterval)
+		}
 		if !backoff.Sleep(ctx, backoff.Jitter(wait)) {
 			return nil
 		}
 	}
+}
+
+// renewLate gets and stores a new certificate after the brain at url has rejected the current one with the error
+// rejected. A brain that is too old for that leaves it at this error.
+func (c *Cell) renewLate(ctx context.Context, s *auth.Credentials, url string, rejected error) error {
+	brain, err := client.New(client.Config{URL: url, CAHash: s.Get().CAHash, Timeout: joinTimeout})
+	if err != nil {
+		return err
+	}
+	defer brain.Close()
+	request, key, err := auth.NewLateRenewal(s.Certificate())
+	if err != nil {
+		return err
+	}
+	cert, err := brain.RenewExpiredCertificate(ctx, c.cfg.ID, request)
+	if errors.Is(err, app.ErrUnauthorized) && strings.HasPrefix(err.Error(), "missing token") { // how 0.1.0 answers unknown paths
+		return rejected
+	}
+	if err != nil {
+		return err
+	}
+	c.log.Info("the certificate was no longer valid, and the brain has replaced it")
+	return s.Update(func(j *auth.CredentialsFile) { j.Certificate, j.Key = string(cert), string(key) })
 }
 
 // requestCertificate requests and stores a new certificate.
@@ -69,19 +103,21 @@ func (c *Cell) requestCertificate(ctx context.Context) error {
 // followMembership applies changes of the membership, such as new gossip keys,
 // until ctx is done.
 func (c *Cell) followMembership(ctx context.Context, members *cluster.Cluster) error {
-	retry, out := backoff.Backoff{First: membershipRetry, Longest: maxMembershipRetry}, false
+	retry, wrongClock := backoff.Backoff{First: membershipRetry, Longest: maxMembershipRetry}, false
 	for {
 		err := c.client.WatchMembership(ctx, c.cfg.ID, func(m api.Membership) error {
 			retry.Reset()
-			out = false
+			wrongClock = false
 			return c.applyMembership(ctx, members, m)
 		})
 		switch {
 		case ctx.Err() != nil:
 			return nil
-		case errors.Is(err, app.ErrUnauthorized) && !out:
-			c.log.Error("this cell was removed from the cluster; its instances keep running without routes until `lattice down`", "err", err)
-			out = true
+		case errors.Is(err, app.ErrUnauthorized):
+			c.rejected.Notify()
+		case errors.Is(err, api.ErrClock) && !wrongClock:
+			c.log.Error("a clock is wrong; this cell's instances keep running, and it reconnects when the clock is corrected", "err", err)
+			wrongClock = true
 		default:
 			c.log.Debug("lost the membership stream of the brain", "err", err)
 		}
@@ -97,7 +133,9 @@ func (c *Cell) applyMembership(ctx context.Context, members *cluster.Cluster, m 
 	if err := members.SetKeys(m.Keyring.Keys); err != nil {
 		return err
 	}
-	if err := c.credentials.Update(func(j *auth.CredentialsFile) { j.Membership = m }); err != nil {
+	members.AddSeeds(m.Gossip) // this machine and the others may all have new addresses
+	err := c.credentials.Update(func(j *auth.CredentialsFile) { j.Brain, j.Membership = cmp.Or(j.Brain, brainOf(j.Membership)), m })
+	if err != nil {
 		return err
 	}
 	return c.client.ConfirmKeyring(ctx, c.cfg.ID, m.Keyring.Revision)

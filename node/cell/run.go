@@ -8,10 +8,12 @@ package cell
 import (
 	"context"
 	"log/slog"
+	"strings"
 
 	"lattice/app"
 	"lattice/internal/diskspace"
 	"lattice/logs/debuglog"
+	"lattice/node/address"
 	"lattice/node/config"
 	"lattice/node/ports"
 	"lattice/node/run"
@@ -22,7 +24,7 @@ import (
 type Ready struct {
 	ID       string
 	Router   bool   // the cell also runs a router
-	Note     string // notes about ports for the user, or ""
+	Note     string // notes about ports and clocks for the user, or ""
 	DataDir  string
 	Firewall app.Firewall
 	Service  bool // started by systemd, so that output goes to the journal
@@ -66,12 +68,16 @@ func Run(
 	g := &run.Group{Log: log}
 	g.Add("memory", run.TrimMemory)
 	g.Add("gossip", members.Run)
+	if cfg.FollowAddress {
+		g.Add("address", func(ctx context.Context) error { return address.Follow(ctx, members, log) })
+	}
 	if err := c.Connect(credentials, members); err != nil {
 		return err
 	}
 	c.UseFirewall(fw.Open(cfg.Common, log))
 	g.Add("firewalls", c.firewall.Run)
 	g.Add("membership", func(ctx context.Context) error { return c.followMembership(ctx, members) })
+	g.Add("address of the brain", c.followBrain)
 	g.Add("ports", c.watchNode)
 	g.Add("disk space", c.disk.Run)
 	c.AddParts(g)
@@ -82,6 +88,7 @@ func Run(
 		if r.Router {
 			r.Note = c.routes.Ingress.Note
 		}
+		r.Note = strings.TrimSpace(r.Note + "\n" + c.startNote)
 		ready(r)
 		if err := systemd.Ready(); err != nil {
 			log.Error("can't notify systemd that lattice is ready", "err", err)

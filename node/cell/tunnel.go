@@ -7,6 +7,7 @@ import (
 
 	"lattice/cells/containerd"
 	"lattice/cells/netd/control"
+	"lattice/node/address"
 	"lattice/node/config"
 	"lattice/node/routesync"
 )
@@ -29,4 +30,4 @@ func StopNetd(ctx context.Context, c config.Common) error { return control.Stop(
 func netdDir(c config.Common) string { return filepath.Join(c.StateDir, "netd") }
 
 // TunnelName returns the name of the tunnel's interface on this machine.
-func TunnelName(c config.Common) string { return "lwg-" + installationID(c) }
+func TunnelName(c config.Common) string { return address.TunnelPrefix + installationID(c) }

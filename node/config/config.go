@@ -20,12 +20,14 @@ import (
 type Common struct {
 	DataDir   string        // absolute path; survives a reboot
 	StateDir  string        // absolute path for sockets and other state that is lost on reboot
-	Advertise string        // IP address at which other nodes reach this one
+	Advertise string        // IP address at which other nodes reach this one at the start
 	Gossip    string        // "ip:port" to gossip on; without an IP, all interfaces
 	ImageAge  time.Duration // unused images are deleted after this time
 	ImageDisk int           // disk usage in percent above which they are deleted earlier
 	LogLevel  slog.Level
 	LogFormat string // "text" or "json"
+
+	FollowAddress bool // Advertise was detected, and changes with the address of the machine
 
 	ProbeInterval time.Duration // cluster.Config.ProbeInterval; only tests set it
 
@@ -44,6 +46,7 @@ type BrainConfig struct {
 	Network netip.Prefix // range of the private network; zero: choose one at the first start
 
 	CertificateLife time.Duration // lifetime of cell certificates
+	RenewExpired    bool          // cells can renew a certificate for a year after it has expired
 
 	Pack             bool // fill one cell after the other instead of spreading evenly
 	MaxStarts        int  // instances that may be starting at the same time; 0: no limit
@@ -79,7 +82,7 @@ type CellConfig struct {
 	CPUs            int // cores available to instances; never 0
 	MaxContainers   int
 	Join            string // "host:port" of the brain's API; empty with Up, or if the cell has already joined
-	Token           Secret // join token; empty if Join is
+	Token           Secret // join token; empty if Join is, and optional if the cell has already joined
 	TokenIsFromFile bool
 
 	AllowPrivileged  bool     // accept privileged apps, which have full access to the host

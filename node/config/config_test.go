@@ -375,3 +375,19 @@ func TestEvacuation(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 }
+
+func TestCellKeepsItsID(t *testing.T) {
+	dir := t.TempDir()
+	err1 := config.Names{Cell: "laptop"}.Save(dir)
+	err2 := os.Mkdir(filepath.Join(dir, "cell"), 0o700)
+	err3 := os.WriteFile(filepath.Join(dir, "cell", "join.json"), []byte(`{"cell": "old-name"}`), 0o600)
+	up, err4 := config.Up(parsed(t, config.AddUpFlags, "--data-dir", dir), "")
+	joined, err5 := config.Cell(parsed(t, config.AddCellFlags, "--data-dir", dir, "--join", "brain"), "") // needs no token
+	chosen, err6 := config.Cell(parsed(t, config.AddCellFlags, "--data-dir", dir, "--cell-id", "chosen"), "")
+	if err := errors.Join(err1, err2, err3, err4, err5, err6); err != nil {
+		t.Fatal(err)
+	}
+	if got := [3]string{up.Cell.ID, joined.ID, chosen.ID}; got != [3]string{"laptop", "old-name", "chosen"} {
+		t.Errorf("got the IDs %v", got)
+	}
+}

@@ -1,59 +1,41 @@
 package config
 
 import (
-	"net"
-	"net/netip"
 	"os"
 	"path/filepath"
 	"strings"
+
+	"lattice/internal/atomicfile"
 )
 
-const loopback = "127.0.0.1"
-
-// hostAddress returns the address of the default route's interface, else the
-// first address that doesn't belong to a loopback or bridge, else 127.0.0.1.
-func hostAddress() string {
-	// Connecting a UDP socket sends nothing, but selects the route and its
-	// address.
-	if conn, err := net.Dial("udp4", "192.0.2.1:9"); err == nil {
-		defer conn.Close()
-		if a, ok := conn.LocalAddr().(*net.UDPAddr); ok && !a.IP.IsLoopback() {
-			return a.IP.String()
-		}
-	}
-	interfaces, err := net.Interfaces()
-	if err != nil {
-		return loopback
-	}
-	for _, i := range interfaces {
-		if i.Flags&net.FlagLoopback != 0 || i.Flags&net.FlagUp == 0 || isBridge(i.Name) {
-			continue
-		}
-		if ip := firstAddress(i); ip != "" {
-			return ip
-		}
-	}
-	return loopback
+// Names are those under which a machine has started before. They stay when it gets another host name, because
+// volumes and subnets belong to them.
+type Names struct {
+	Cell  string `json:"cell,omitempty"`  // ID of the cell in a brain's process
+	Brain string `json:"brain,omitempty"` // among the nodes, of a brain without a cell
 }
 
-func firstAddress(i net.Interface) string {
-	addrs, err := i.Addrs()
-	if err != nil {
-		return ""
-	}
-	for _, a := range addrs {
-		if p, err := netip.ParsePrefix(a.String()); err == nil && p.Addr().IsGlobalUnicast() {
-			return p.Addr().String()
-		}
-	}
-	return ""
+// ReadNames returns the names in a data directory. Those that are unknown or can't be read are empty.
+func ReadNames(dataDir string) (n Names) {
+	_ = atomicfile.ReadJSON(filepath.Join(dataDir, "names.json"), &n) // the host name takes their place
+	return n
 }
 
-// isBridge reports whether an interface is a bridge, such as the bridges of container
-// networks: its address is not the host's.
-func isBridge(name string) bool {
-	_, err := os.Stat(filepath.Join("/sys/class/net", name, "bridge"))
-	return err == nil
+// Save stores the names in a data directory, unless they are there.
+func (n Names) Save(dataDir string) error {
+	if n == ReadNames(dataDir) {
+		return nil
+	}
+	return atomicfile.WriteJSON(filepath.Join(dataDir, "names.json"), n)
+}
+
+// joinedID returns the ID with which the cell in a data directory has joined a brain elsewhere, or "".
+func joinedID(dataDir string) string {
+	var credentials struct {
+		Cell string `json:"cell"`
+	}
+	_ = atomicfile.ReadJSON(filepath.Join(dataDir, "cell", "join.json"), &credentials) // the cell reports that when it starts
+	return credentials.Cell
 }
 
 // hostID returns a cell ID made from the host's short name.

@@ -52,7 +52,7 @@ func mainOptions() []option {
 		{key: "data-dir", roles: roleAll, defaultValue: "/var/lib/lattice", usage: "`directory` for persistent data"},
 		{key: "state-dir", roles: roleAll, defaultValue: "", defaultText: "/run/lattice/HASH, with a hash of the data directory",
 			usage: "`directory` for sockets and other state that is lost on reboot"},
-		{key: "advertise", roles: roleAll, defaultValue: "", defaultText: "the address of the default route's interface",
+		{key: "advertise", roles: roleAll, defaultValue: "", defaultText: "the current address of the default route's interface",
 			usage: "`IP` address that other nodes use to reach this one"},
 		{key: "gossip", roles: roleAll, defaultValue: ":7946", usage: "gossip with other nodes on `[IP]:PORT`, over TCP and UDP"},
 
@@ -64,6 +64,8 @@ func mainOptions() []option {
 			usage: "accept ssh, scp and sftp into containers on `[IP]:PORT`, or off"},
 		{key: "certificate-life", roles: roleBrain | roleUp, defaultValue: "720h",
 			usage: "`lifetime` of cell certificates, which are renewed when a third of it is left"},
+		{key: "renew-expired", roles: roleBrain | roleUp, defaultValue: true,
+			usage: "let cells renew a certificate that expired less than a year ago, without a new join token"},
 		{key: "placement", roles: roleBrain | roleUp, defaultValue: "spread", usage: "placement `strategy`: " +
 			"spread (use all cells evenly) or pack (fill one cell after the other); instances of the same app are always spread"},
 		{key: "max-starts", roles: roleBrain | roleUp, defaultValue: 0, defaultText: "no limit",
@@ -99,7 +101,7 @@ func mainOptions() []option {
 		{key: "token-file", roles: roleCell, defaultValue: "", usage: "`file` that contains the join token"},
 
 		{key: "cell-id", roles: roleCell | roleUp, defaultValue: "",
-			defaultText: "the host's short name", usage: "`name` of this cell, unique in the cluster"},
+			defaultText: "the one it had before, or the host's short name", usage: "`name` of this cell, unique in the cluster"},
 		{key: "zone", roles: roleCell | roleUp, defaultValue: "z1",
 			usage: "`name` of this cell's failure zone; instances are spread across zones"},
 		{key: "label", roles: roleCell | roleUp, defaultValue: []string(nil),

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/node/address"
 )
 
 const (
@@ -54,7 +55,7 @@ func (r *reader) common() Common {
 	if c.StateDir = stateDir(cmp.Or(given, "/run/lattice"), c.DataDir); given == "" {
 		r.setDetected("state-dir", c.StateDir)
 	}
-	c.Advertise = r.advertise(c.Gossip)
+	c.Advertise, c.FollowAddress = r.advertise(c.Gossip)
 	c.ImageAge = r.duration("image-age", time.Minute, maxImageAge)
 	if c.ImageDisk = r.number("image-disk", 100); c.ImageDisk == 0 {
 		r.invalid("image-disk", "must be a percentage from 1 to 100")
@@ -78,6 +79,8 @@ func (r *reader) brain(common Common) BrainConfig {
 		Router: r.router(),
 
 		CertificateLife: r.duration("certificate-life", minCertificateLife, maxCertificateLife),
+
+		RenewExpired: r.boolean("renew-expired"),
 
 		MaxStarts:        r.number("max-starts", maxInFlight),
 		MaxStartsPerCell: r.number("max-starts-per-cell", maxInFlight),
@@ -160,7 +163,11 @@ func (r *reader) cell(common Common) CellConfig {
 		r.requireDistinctPorts("layers", c.Layers, "gossip", c.Gossip)
 	}
 	if c.ID == "" {
-		c.ID = hostID()
+		before := joinedID(common.DataDir)
+		if r.role == roleUp {
+			before = ReadNames(common.DataDir).Cell
+		}
+		c.ID = cmp.Or(before, hostID())
 		r.setDetected("cell-id", c.ID)
 	}
 	if !isID(c.ID) {
@@ -231,7 +238,7 @@ func (r *reader) join(c *CellConfig) {
 		r.invalid("token", "token and token-file are mutually exclusive; remove one of them")
 	case path != "":
 		c.Token, c.TokenIsFromFile = r.tokenFile(path), true
-	case c.Token == "" && c.Join != "":
+	case c.Token == "" && c.Join != "" && joinedID(c.DataDir) == "":
 		r.invalid("token", "a cell needs a join token to join; set --token-file FILE, LATTICE_TOKEN or --token TOKEN")
 	}
 	if c.Join == "" && (c.Token != "" || path != "") {
@@ -267,22 +274,22 @@ func readHead(path string, n int64) ([]byte, error) {
 }
 
 // advertise returns the address announced to other nodes: the configured one,
-// else the one that gossip is bound to, else the address of the default route.
-func (r *reader) advertise(gossip string) string {
+// else the one that gossip is bound to, else the address of the default route. Only the last can change.
+func (r *reader) advertise(gossip string) (ip string, follow bool) {
 	if s := r.text("advertise"); s != "" {
 		if ip, err := netip.ParseAddr(s); err != nil || ip.IsUnspecified() {
 			r.invalid("advertise", "%q is not the IP address of an interface", s)
 		}
-		return s
+		return s, false
 	}
-	ip := hostAddress()
+	ip, follow = address.Detect().String(), true
 	if host, _, err := net.SplitHostPort(gossip); err == nil {
 		if bound, err := netip.ParseAddr(host); err == nil && !bound.IsUnspecified() {
-			ip = host
+			ip, follow = host, false
 		}
 	}
 	r.setDetected("advertise", ip)
-	return ip
+	return ip, follow
 }
 
 func (r *reader) dir(key string) string {

@@ -14,7 +14,10 @@ func (p Plan) config() string {
 		"# Apply changes with `systemctl restart lattice`; apps keep running.\n")
 	settings := p.Settings
 	if p.Join != nil {
-		settings = append(settings[:len(settings):len(settings)], Setting{"join", p.Join.Brain}, Setting{"token-file", TokenFile})
+		settings = append(settings[:len(settings):len(settings)], Setting{"join", p.Join.Brain})
+		if p.Join.Token != "" { // a cell that has joined needs none for the brain's new address
+			settings = append(settings, Setting{"token-file", TokenFile})
+		}
 	}
 	for _, s := range settings {
 		fmt.Fprintf(&b, "%s: %s\n", s.Key, strconv.Quote(s.Value)) // also valid in YAML

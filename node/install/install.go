@@ -166,7 +166,7 @@ func (p Plan) writeFiles(say func(string, ...any)) (wrote []string, err error) {
 	changed, e = installSymlink(symlinkPath, filepath.Base(Binary))
 	note(symlinkPath, changed, e)
 	files := p.Files()
-	if p.Join != nil {
+	if p.Join != nil && p.Join.Token != "" {
 		files = append(files, File{Path: TokenFile, Mode: 0o600, Text: p.Join.Token + "\n"})
 	}
 	for _, f := range files {

@@ -6,12 +6,10 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
-	"net"
 	"net/netip"
 	"reflect"
 	"slices"
 	"strconv"
-	"strings"
 	"sync"
 	"time"
 
@@ -51,7 +49,6 @@ type PrivateNetwork struct {
 	netd       Netd // nil: there is no name server and no tunnel
 	log        *slog.Logger
 	id         string // of the cell
-	advertise  string
 	tunnelName string // of the network interface
 	keys       *control.Keys
 	logEvent   func(stream, name string, index int, source, text string) // set before run
@@ -69,7 +66,7 @@ type PrivateNetwork struct {
 
 func newPrivateNetwork(c Config, routes *Sync) *PrivateNetwork {
 	return &PrivateNetwork{
-		net: c.Network, netd: c.Netd, log: c.Log.With("part", "private network"), id: c.ID, advertise: c.Advertise,
+		net: c.Network, netd: c.Netd, log: c.Log.With("part", "private network"), id: c.ID,
 		tunnelName: c.TunnelName, keys: control.NewKeys(c.KeyFile), changed: notify.NewSignal(), routes: routes,
 	}
 }
@@ -134,8 +131,7 @@ func (p *PrivateNetwork) Nameserver() netip.Addr {
 
 // Tunnel implements agent.PrivateNetwork.
 func (p *PrivateNetwork) Tunnel() app.Tunnel {
-	ip, err := netip.ParseAddr(p.advertise)
-	if p.netd == nil || p.cell() == nil || err != nil {
+	if p.netd == nil || p.cell() == nil {
 		return app.Tunnel{}
 	}
 	key, err := p.keys.Announced()
@@ -144,7 +140,7 @@ func (p *PrivateNetwork) Tunnel() app.Tunnel {
 		return app.Tunnel{}
 	}
 	return app.Tunnel{
-		Endpoint: netip.AddrPortFrom(ip, app.TunnelPort), PublicKey: key,
+		Endpoint: netip.AddrPortFrom(p.members.Host(), app.TunnelPort), PublicKey: key,
 		Blocked: p.net.ForwardBlocked(),
 	}
 }
@@ -163,6 +159,9 @@ func (p *PrivateNetwork) SetNode(n app.Node) {
 	p.node = n
 	p.changed.Notify()
 }
+
+// BrainMoved applies a new address of the brain.
+func (p *PrivateNetwork) BrainMoved() { p.changed.Notify() }
 
 // run applies all changes until ctx is done.
 func (p *PrivateNetwork) run(ctx context.Context) error {
@@ -236,10 +235,13 @@ func (p *PrivateNetwork) config(member app.CellNetwork) control.Config {
 			n.Services = append(n.Services, s)
 		}
 	}
-	local, servers := map[netip.Addr]string{}, map[netip.Addr][]string{}
+	local, servers, ownSearch := map[netip.Addr]string{}, map[netip.Addr][]string{}, map[netip.Addr]bool{}
 	for _, in := range here {
 		if ip, err := netip.ParseAddr(in.IP); err == nil && !in.SharesNetwork {
 			local[ip] = app.ClientName(in.App)
+			if len(in.DNSSearch) > 0 {
+				ownSearch[ip] = true
+			}
 			if len(in.DNS) > 0 {
 				project := app.ProjectOf(in.App)
 				for _, server := range in.DNS {
@@ -255,7 +257,7 @@ func (p *PrivateNetwork) config(member app.CellNetwork) control.Config {
 	delete(hosts, "")
 	return control.Config{
 		PrivateNetwork: n, Containers: local, Servers: servers, Domains: []string{routes.domain}, Hosts: forAll, ProjectHosts: hosts,
-		Router:    p.routerAddress(routes),
+		Router: p.routerAddress(routes), OwnSearch: ownSearch,
 		Interface: p.tunnelName, Port: app.TunnelPort,
 	}
 }
@@ -367,19 +369,13 @@ func (p *PrivateNetwork) nodes(routes *Sync) []netip.Addr {
 // routerAddress returns where apps reach the routes of the cluster: on this cell
 // if it has a router, else on the brain.
 func (p *PrivateNetwork) routerAddress(routes *Sync) netip.Addr {
-	host := p.advertise
 	if routes.Ingress == nil && routes.client != nil {
 		brain, _ := routes.client.RegistryEndpoint()
-		host = brain.Host
+		if ip, err := netip.ParseAddr(brain.Hostname()); err == nil && !ip.IsLoopback() {
+			return ip
+		}
 	}
-	if name, _, err := net.SplitHostPort(host); err == nil {
-		host = name
-	}
-	ip, err := netip.ParseAddr(strings.Trim(host, "[]"))
-	if err != nil || ip.IsLoopback() {
-		ip, _ = netip.ParseAddr(p.advertise)
-	}
-	return ip
+	return p.members.Host()
 }
 
 // serviceOf returns an app as others reach it. subnets holds the subnets of the other

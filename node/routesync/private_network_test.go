@@ -88,7 +88,7 @@ func TestJoinAfterRestart(t *testing.T) {
 	}
 	net := &recordingNetwork{}
 	rs := &Sync{id: "a", client: brain, apps: map[string]app.RouteConfig{}, tableChanged: notify.NewSignal(), reportDue: notify.NewSignal()}
-	p := &PrivateNetwork{net: net, id: "a", advertise: "192.0.2.1", changed: notify.NewSignal(), members: members, routes: rs}
+	p := &PrivateNetwork{net: net, id: "a", changed: notify.NewSignal(), members: members, routes: rs}
 	rs.Network = p
 	on := func(cell, ip string) app.Instance {
 		return app.Instance{ID: cell + ip, App: "db.shop", Cell: cell, State: app.Running, IP: ip}

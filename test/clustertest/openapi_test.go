@@ -308,7 +308,18 @@ func (a *apiTour) cellProtocol(node *clustertest.Node) {
 	a.as(cell, 0, `POST /cells/a/certificate `+encoded(api.CertificateRenewal{CSR: newCSR(t, "a")}))
 
 	token := decoded[api.NewJoinToken](t, a.do(`POST /tokens {"ttl": "1h", "uses": 2}`))
-	a.as(caller{a.c.Client, token.Token}, 0, `POST /join `+encoded(api.JoinRequest{Cell: "spare", CSR: newCSR(t, "spare")}))
+	csr, key, err1 := auth.NewRequest("spare")
+	joined := decoded[api.JoinResponse](t,
+		a.as(caller{a.c.Client, token.Token}, 0, `POST /join `+encoded(api.JoinRequest{Cell: "spare", CSR: string(csr)})))
+	last, err2 := auth.KeyPair([]byte(joined.Certificate), key)
+	if err1 != nil || err2 != nil {
+		t.Fatal(err1, err2)
+	}
+	renewal, _, err1 := auth.NewLateRenewal(last)
+	if err1 != nil {
+		t.Fatal(err1)
+	}
+	a.as(caller{a.c.Client, ""}, 0, `POST /cells/spare/late-renewal `+encoded(renewal))
 	a.do(`DELETE /tokens/` + token.ID)
 	a.do(`POST /cells/spare/revoke`)
 }

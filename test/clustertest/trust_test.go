@@ -2,10 +2,12 @@ package clustertest_test
 
 import (
 	"errors"
+	"path/filepath"
 	"testing"
 	"time"
 
 	"lattice/api"
+	"lattice/api/client"
 	"lattice/app"
 	"lattice/auth"
 	"lattice/test/clustertest"
@@ -107,4 +109,40 @@ func TestCertificateRenewal(t *testing.T) {
 	a.Disconnect() // so that the cell has to log in again
 	a.Reconnect()
 	c.Create("web", 1, app.Spec{})
+}
+
+func TestCellReturnsAfterItsCertificateHasExpired(t *testing.T) {
+	t.Parallel()
+	c := clustertest.New(t, "--certificate-life", "6s")
+	stopped, cutOff := c.AddCell("stopped"), c.AddCell("cut-off")
+	stopped.Stop()
+	cutOff.Disconnect()
+	began := time.Now()
+	c.Wait("the certificates have expired", func() bool { return time.Since(began) > 7*time.Second })
+
+	expired, err := auth.OpenCredentials(filepath.Join(stopped.DataDir, "cell", "join.json"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	thief, err := client.New(client.Config{URL: c.Ready.API, CA: c.Ready.CA, Certificate: expired.Certificate})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer thief.Close()
+
+	cutOff.Reconnect()
+	stopped.Start()
+	for _, id := range []string{"stopped", "cut-off"} {
+		c.WaitAlive(id)
+		c.Wait("there is an event about "+id, func() (found bool) {
+			err := c.Events(t.Context(), app.EventQuery{Kind: app.EventCellRenewed, Cell: id, Limit: -1}, false, func(app.Event) error {
+				found = true
+				return nil
+			})
+			return err == nil && found
+		})
+	}
+	if thief.SendReport(t.Context(), app.CellReport{Cell: "stopped"}) == nil {
+		t.Error("the expired certificate is good for a report")
+	}
 }

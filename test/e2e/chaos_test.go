@@ -71,7 +71,9 @@ func TestChaos(t *testing.T) {
 		c.cells = append(c.cells, l.host(name))
 	}
 	brain.ltc("create", "web", "lattice/hello", "-i", fmt.Sprint(c.want))
-	c.load = brain.load("web", 50)
+	local := *brain
+	local.addr = "127.0.0.1" // the brain's other address changes
+	c.load = local.load("web", 50)
 	for end := time.Now().Add(time.Duration(minutes * float64(time.Minute))); time.Now().Before(end) && len(c.broken) == 0; {
 		all := c.catalogue()
 		c.inject(all[c.r.IntN(len(all))])
@@ -101,6 +103,8 @@ func (c *chaos) catalogue() []fault {
 		{"flushed rules", func() (func(app.Instance) bool, func()) { return none, c.flush(victim) }},
 		{"cell stalls", func() (func(app.Instance) bool, func()) { return none, c.stall(victim, 2*long) }},
 		{"brain stalls", func() (func(app.Instance) bool, func()) { return none, c.stall(c.brain, long) }},
+		{"cell's new address", func() (func(app.Instance) bool, func()) { return none, c.renumber(victim) }},
+		{"brain's new address", func() (func(app.Instance) bool, func()) { return none, c.renumber(c.brain) }},
 		{"app crashes", c.crash},
 		{"scale", c.scale},
 		{"rolling update", c.update},
@@ -143,6 +147,18 @@ func (c *chaos) unplug(h *host, away time.Duration) func() {
 		time.Sleep(away)
 		c.run("ip", "-n", h.ns, "link", "set", "eth0", "up")
 		c.run("ip", "-n", h.ns, "route", "replace", "default", "via", "10.99.0.254")
+	}
+}
+
+// renumber gives a host an address that no other has, which another may have had before.
+func (c *chaos) renumber(h *host) func() {
+	addr := h.addr
+	for slices.ContainsFunc(c.hosts, func(other *host) bool { return other.addr == addr }) {
+		addr = fmt.Sprint("10.99.0.", 1+c.r.IntN(20))
+	}
+	h.setAddress(addr)
+	return func() {
+		eventually(c.t, healLimit, "the cells are at their addresses", func() string { return c.brain.atTheirAddresses(c.cells...) })
 	}
 }
 

@@ -273,11 +273,20 @@ func TestCertificatesAreRenewedWithoutAGap(t *testing.T) {
 		t.Errorf("revoke of the brain's own cell: %d %s", code, errs)
 	}
 
-	// A cell that was away for longer needs a token.
-	cp.kill()
-	end := c1.identity().cert.Leaf.NotAfter
-	eventually(t, 30*time.Second, "the certificate runs out", func() string { return either(time.Now().After(end), "not yet") })
-	c1.refused("certificate expired on", "--zone", "z1")
+	// A cell that was away for longer renews its certificate, unless the admin has turned that off.
+	expire := func() {
+		cp.kill()
+		end := c1.identity().cert.Leaf.NotAfter
+		eventually(t, 30*time.Second, "the certificate runs out", func() string { return either(time.Since(end) > time.Second, "not yet") })
+	}
+	expire()
+	cp = c1.start("cell")
+	c1.waitReady(cp)
+	brain.waitCells(20*time.Second, "brain", "c1")
+	bp.stop()
+	brain.up("--certificate-life", "9s", "--renew-expired=false")
+	expire()
+	c1.refused("--renew-expired=false", "--zone", "z1")
 	_, token = brain.newToken()
 	c1.waitReady(c1.start("cell", "--join", brain.addr, "--token", token))
 	brain.waitCells(20*time.Second, "brain", "c1")
@@ -305,7 +314,7 @@ func TestARevokedCellIsOutWithinSeconds(t *testing.T) {
 	if code, body := old.ask(brain, "", "POST", "/cells/c2/report", `{"cell":"c2"}`); code != 401 || !strings.Contains(body, "was removed") {
 		t.Errorf("a report with the revoked certificate: %d %s", code, body)
 	}
-	c2.waitLog(procs["c2"], 10*time.Second, "this cell was removed from the cluster")
+	c2.waitLog(procs["c2"], 10*time.Second, "the cell c2 was removed from the cluster")
 	eventually(t, 20*time.Second, "c1 and c2 don't gossip any more", func() string {
 		if procs["c1"].count("msg=\"node died\"")+procs["c1"].count("msg=\"node left\"") == 0 {
 			return "c1 has not lost c2"

@@ -24,6 +24,8 @@ type Config struct {
 
 	// Servers are asked by containers that have their own, for names outside of the cluster.
 	Servers map[netip.Addr][]string
+	// OwnSearch has the containers with search domains of their own, which replace the host's.
+	OwnSearch map[netip.Addr]bool
 
 	NoNames bool       // no name server: the machine has no containers
 	Domains []string   // host names below them resolve to Router

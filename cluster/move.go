@@ -1,0 +1,97 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+	"sync/atomic"
+
+	"github.com/hashicorp/memberlist"
+)
+
+// A list is the memberlist of one address of this node. memberlist can't change the address of a running node, so
+// Move replaces the list.
+type list struct {
+	*memberlist.Memberlist
+	replaced *atomic.Bool // its news no longer count: its timers keep firing after Shutdown
+}
+
+// openList starts a memberlist that advertises host, or memberlist's own choice if that is empty.
+func (c *Cluster) openList(host string) error {
+	cfg, d := *c.config, &delegate{meta: c.meta, table: c.table, log: c.log}
+	cfg.AdvertiseAddr, cfg.Transport = host, borrowedTransport{c.transport}
+	cfg.Delegate, cfg.Events, cfg.Ping, cfg.Conflict = d, d, d, d
+	ml, err := memberlist.Create(&cfg)
+	if err != nil {
+		return err
+	}
+	c.list.Store(&list{ml, &d.muted})
+	c.addr.Store(new(netip.MustParseAddrPort(ml.LocalNode().Address())))
+	return nil
+}
+
+// Move changes the IP address at which other nodes reach this one, and in its Meta.API. To the others, it looks
+// like a quick restart: the node leaves and returns. Move blocks for up to a few seconds, and does nothing
+// after Close. After an error, the node is no member until Move succeeds.
+func (c *Cluster) Move(ctx context.Context, to netip.Addr) error {
+	if err := c.replaceList(to); err != nil {
+		return fmt.Errorf("gossip at %s: %w", to, err)
+	}
+	c.rejoinAfterMove(ctx)
+	m := c.currentMeta()
+	m.leaving = false
+	return c.updateMeta(m, leaveTimeout)
+}
+
+func (c *Cluster) replaceList(to netip.Addr) error {
+	c.closeMu.Lock()
+	defer c.closeMu.Unlock()
+	if c.isClosed() {
+		return nil
+	}
+	m := c.currentMeta()
+	m.leaving = true // until it has rejoined: the news that it left may reach a node after the news that it is back
+	if _, port, err := net.SplitHostPort(m.API); err == nil {
+		m.API = net.JoinHostPort(to.String(), port)
+	}
+	encoded, err := m.encode()
+	if err != nil {
+		return err
+	}
+	if old := c.list.Load(); !old.replaced.Swap(true) { // answers to its probes go to the old address
+		c.announceLeave() // the others only accept a new address for a node that is gone
+		if err := old.Shutdown(); err != nil {
+			return err
+		}
+	}
+	c.metaMu.Lock()
+	defer c.metaMu.Unlock()
+	c.current = m
+	c.meta.Store(&encoded)
+	if err := c.openList(to.String()); err != nil {
+		return err
+	}
+	c.table.changed.Notify() // now that Addr returns the new address
+	return nil
+}
+
+// rejoinAfterMove introduces the new list to the other nodes. Those that it doesn't hear of count as dead, because
+// it would never probe them.
+func (c *Cluster) rejoinAfterMove(ctx context.Context) {
+	if err := c.joinAny(ctx, c.table.peers()); err != nil {
+		c.log.Debug("no node answers at the new address yet", "err", err)
+	}
+	for _, m := range c.table.others() {
+		if !slices.ContainsFunc(c.list.Load().Members(), func(n *memberlist.Node) bool { return n.Name == m.Name }) {
+			c.table.setGone(m.Name)
+		}
+	}
+}
+
+// A borrowedTransport stays open when its list shuts down, so that no other program can take the port during a move.
+type borrowedTransport struct{ *limitedTransport }
+
+// Shutdown implements memberlist.Transport.
+func (borrowedTransport) Shutdown() error { return nil }

@@ -1,0 +1,114 @@
+package cell
+
+import (
+	"cmp"
+	"context"
+	"net"
+	"net/url"
+	"slices"
+	"time"
+
+	"lattice/api"
+	"lattice/auth"
+	"lattice/cluster"
+)
+
+// findBrainRetry is the pause between attempts to reach a brain that has moved.
+const findBrainRetry = 2 * time.Second
+
+// applyAddresses tells the brain and the cell's own routes about each new address of this machine, until ctx is done.
+func (c *Cell) applyAddresses(ctx context.Context) error {
+	for known := c.members.Host(); ; {
+		changed := c.members.Changed()
+		if now := c.members.Host(); now != known {
+			known = now
+			if brain, _ := c.client.RegistryEndpoint(); !net.ParseIP(brain.Hostname()).IsLoopback() {
+				if err := c.client.Reconnect(c.client.URL()); err != nil {
+					return err
+				}
+			}
+			c.agent.ReportSoon()
+			c.routes.InstancesChanged.Notify()
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-changed:
+		}
+	}
+}
+
+// followBrain connects to the brain at its new address whenever gossip has one, until ctx is done. Any member
+// can claim to be a brain, but only the real one has a certificate of the cluster's CA.
+func (c *Cell) followBrain(ctx context.Context) error {
+	for failed := false; ; {
+		changed := c.members.Changed()
+		var retry <-chan time.Time
+		if urls := movedBrain(c.credentials.Get(), c.members.Members()); len(urls) > 0 {
+			err := c.connectAt(ctx, urls)
+			if err != nil && !failed && ctx.Err() == nil {
+				c.log.Warn("can't reach the brain at its new address, retrying", "err", err)
+			}
+			failed, retry = err != nil, time.After(findBrainRetry)
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-changed:
+		case <-retry:
+		}
+	}
+}
+
+// connectAt moves the cell's connections to the first of urls at which the brain answers, if the brain has moved.
+func (c *Cell) connectAt(ctx context.Context, urls []string) error {
+	before := c.credentials.Get()
+	if err := c.findBrain(ctx, c.credentials, urls); err != nil {
+		return err
+	}
+	now := c.credentials.Get()
+	if now.URL == before.URL && now.Brain == before.Brain {
+		return nil // gossip is out of date
+	}
+	c.log.Info("the brain has a new address", "addr", now.URL)
+	defer c.routes.Network.BrainMoved()
+	return c.client.Reconnect(now.URL)
+}
+
+// movedBrain returns where to look for the brain, or nil if it still gossips where it did when j.URL last worked.
+// A URL with a name or another address than the brain's own, such as that of a proxy, is kept if it still works.
+func movedBrain(j auth.CredentialsFile, members []cluster.Member) (urls []string) {
+	last := cmp.Or(j.Brain, brainOf(j.Membership))
+	for _, m := range members {
+		switch {
+		case m.Meta.API == "":
+		case m.Address == last:
+			return nil
+		default:
+			urls = append(urls, "https://"+m.Meta.API)
+		}
+	}
+	host, _, _ := net.SplitHostPort(last)
+	if u, err := url.Parse(j.URL); len(urls) > 0 && err == nil && u.Hostname() != host {
+		urls = slices.Insert(urls, 0, j.URL)
+	}
+	return urls
+}
+
+// brainOf returns the gossip address of the brain, which lists itself first.
+func brainOf(m api.Membership) string {
+	if len(m.Gossip) == 0 {
+		return ""
+	}
+	return m.Gossip[0]
+}
+
+// seeds returns where to join the gossip. If the brain wasn't found at the host of --join, it may be there later.
+func (c *Cell) seeds(j auth.CredentialsFile) []string {
+	host, _, err := net.SplitHostPort(c.cfg.Join)
+	_, port, noBrain := net.SplitHostPort(brainOf(j.Membership))
+	if err != nil || noBrain != nil || j.URL == "https://"+c.cfg.Join {
+		return j.Gossip
+	}
+	return append(slices.Clone(j.Gossip), net.JoinHostPort(host, port))
+}
