@@ -1,6 +1,7 @@
 package serve
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -13,6 +14,7 @@ import (
 	"lattice/app"
 	"lattice/cli/cmdutil"
 	"lattice/internal/atomicfile"
+	"lattice/internal/diskspace"
 	"lattice/node/backup"
 	"lattice/node/config"
 	"lattice/node/install"
@@ -107,13 +109,17 @@ passphrase separately: you can't restore the backup without it. The file is in a
 		if err != nil {
 			return cmdutil.Fail(cmdutil.ExitFile, err)
 		}
-		encrypted, err := backup.Encrypt(out, passphrase)
+		encrypted, err := backup.Encrypt(backup.LeaveRoom(out, filepath.Dir(args[0])), passphrase)
 		if err == nil {
 			_, err = backup.Write(cmd.Context(), cfg.Brain, cmdutil.CurrentVersion(), !noImages, encrypted)
-			err = errors.Join(err, encrypted.Close())
+			err = cmp.Or(err, encrypted.Close())
 		}
-		if err = errors.Join(err, out.Sync(), out.Close(), atomicfile.SyncDir(filepath.Dir(args[0]))); err != nil {
-			return errors.Join(fmt.Errorf("back up: %w", err), os.Remove(args[0]))
+		if err = cmp.Or(err, out.Sync(), out.Close(), atomicfile.SyncDir(filepath.Dir(args[0]))); err != nil {
+			err = errors.Join(fmt.Errorf("back up: %w", err), os.Remove(args[0]))
+			if errors.Is(err, diskspace.ErrFull) {
+				return &cmdutil.Failure{Code: cmdutil.ExitFile, Err: err, Hint: "choose a file on another disk, or add --without-images"}
+			}
+			return err
 		}
 		st.Success(args[0], "Backup saved to %s. Keep the passphrase somewhere else: you can't restore the backup without it.", args[0])
 		return nil
@@ -149,6 +155,11 @@ backup show up in '` + st.Program + ` list --strays'; '` + st.Program + ` adopt'
 			return cmdutil.Fail(cmdutil.ExitFile, err)
 		}
 		defer in.Close()
+		if info, err := in.Stat(); err == nil { // unpacked, it is at least as large
+			if err := backup.CheckRoom(cfg.Brain.DataDir, info.Size()); err != nil {
+				return cmdutil.Fail(cmdutil.ExitFile, fmt.Errorf("restore to %s: %w; free up space there", cfg.Brain.DataDir, err))
+			}
+		}
 		content, err := backup.Decrypt(in, func() (string, error) {
 			return readPassphrase(st, passphraseFile, func() (string, error) { return st.PromptPassword("Passphrase: ") })
 		})

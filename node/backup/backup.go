@@ -4,6 +4,7 @@ package backup
 import (
 	"archive/tar"
 	"bytes"
+	"cmp"
 	"compress/gzip"
 	"context"
 	"encoding/json"
@@ -75,7 +76,7 @@ func Write(ctx context.Context, cfg config.BrainConfig, version string, pushed b
 	if err == nil {
 		err = addImages(ctx, t, dir, pushed)
 	}
-	return label, errors.Join(err, t.Close(), z.Close())
+	return label, cmp.Or(err, t.Close(), z.Close())
 }
 
 // storeSnapshot returns a copy of the store, from the brain if it is running

@@ -50,8 +50,8 @@ func Restore(cfg config.Common, r io.Reader, replace bool) (RestoreResult, error
 	if err == nil && !replace {
 		return RestoreResult{}, fmt.Errorf("a brain with data in %s %w", dir, app.ErrExists)
 	}
-	fresh, err := os.MkdirTemp(cfg.DataDir, ".restore-") // 0700
-	if err != nil {
+	fresh := filepath.Join(cfg.DataDir, ".restore") // a restore that was interrupted has left one behind
+	if err := errors.Join(os.RemoveAll(fresh), os.Mkdir(fresh, 0o700)); err != nil {
 		return RestoreResult{}, err
 	}
 	defer os.RemoveAll(fresh)
@@ -100,6 +100,7 @@ func extract(r io.Reader, dir string) (Info, error) {
 	if err != nil {
 		return Info{}, err
 	}
+	space := room{dir: dir}
 	for range maxBackupFiles {
 		h, err := t.Next()
 		switch {
@@ -109,6 +110,9 @@ func extract(r io.Reader, dir string) (Info, error) {
 			return Info{}, fmt.Errorf("it is damaged or incomplete: %w", err)
 		case h.Typeflag != tar.TypeReg || !filepath.IsLocal(h.Name):
 			return Info{}, app.Invalid("it contains %q, which is never part of a backup", h.Name)
+		}
+		if err := space.take(h.Size); err != nil {
+			return Info{}, err
 		}
 		if err := extractFile(t, filepath.Join(dir, filepath.FromSlash(h.Name))); err != nil {
 			return Info{}, err
