@@ -3,9 +3,11 @@ package registry_test
 import (
 	"errors"
 	"net/http"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/google/go-containerregistry/pkg/name"
 	v1 "github.com/google/go-containerregistry/pkg/v1"
@@ -108,5 +110,26 @@ func TestALayerThatAPushHasFoundIsKept(t *testing.T) {
 	b.send(t, http.MethodHead, "/v2/shop/web/blobs/"+digest.FromString("base").String(), nil)
 	if _, err := b.Prune(t.Context(), registry.PruneOptions{}); err != nil || b.blob(t, "base").Code != http.StatusOK {
 		t.Errorf("got %v, and %d for the layer", err, b.blob(t, "base").Code)
+	}
+}
+
+func TestUnfinishedUploadsAreDeleted(t *testing.T) {
+	dir := t.TempDir()
+	b := newBrain(t, dir)
+	uploads := func() []string {
+		files, _ := filepath.Glob(filepath.Join(b.dir, "*/docker/registry/v2/repositories/shop/web/_uploads/*/data"))
+		return files
+	}
+	b.startUpload(t)
+	old := time.Now().Add(-time.Hour)
+	if err := os.Chtimes(uploads()[0], old, old); err != nil {
+		t.Fatal(err)
+	}
+	b.startUpload(t)
+	if _, err := b.Prune(t.Context(), registry.PruneOptions{}); err != nil || len(uploads()) != 1 {
+		t.Errorf("got %v and %q, want only the recent upload", err, uploads())
+	}
+	if b = newBrain(t, dir); len(uploads()) != 0 {
+		t.Errorf("after a restart: got %q", uploads())
 	}
 }

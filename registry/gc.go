@@ -85,7 +85,7 @@ func (p pushedPart) isRecent() bool { return time.Since(p.at) < maxPushTime }
 
 // sweep deletes abandoned uploads and the blobs that no manifest names, except blobs of pushes that may be in progress.
 func (r *Registry) sweep(ctx context.Context) error {
-	r.uploads.expireAll()
+	r.deleteUploads(uploadIdleTime)
 	// The library gives up at a repository without a directory for layers, and any user can make one.
 	err := r.store.(distribution.RepositoryEnumerator).Enumerate(ctx, func(repo string) error {
 		return os.MkdirAll(filepath.Join(r.cfg.Dir, reposDir, repo, "_layers"), 0o777)

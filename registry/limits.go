@@ -3,6 +3,7 @@ package registry
 import (
 	"context"
 	"fmt"
+	"io/fs"
 	"net/http"
 	"net/url"
 	"os"
@@ -112,13 +113,22 @@ func (t *uploadTable) started(owner string, u *upload, dir string) {
 	}
 }
 
-// expireAll deletes the uploads that were abandoned.
-func (t *uploadTable) expireAll() {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for owner, all := range t.byOwner {
-		t.byOwner[owner] = slices.DeleteFunc(all, (*upload).expire)
-	}
+// deleteUploads deletes the unfinished uploads of all users that haven't grown for a while. The library keeps them for a day.
+func (r *Registry) deleteUploads(idle time.Duration) {
+	_ = filepath.WalkDir(filepath.Join(r.cfg.Dir, reposDir), func(dir string, d fs.DirEntry, err error) error {
+		switch {
+		case err != nil || !d.IsDir():
+			return nil
+		case d.Name() == "_layers" || d.Name() == "_manifests":
+			return fs.SkipDir
+		case filepath.Base(filepath.Dir(dir)) != "_uploads": // no name of a repository begins with an underscore
+			return nil
+		}
+		if info, err := os.Stat(filepath.Join(dir, "data")); err == nil && time.Since(info.ModTime()) >= idle {
+			_ = os.RemoveAll(dir) // otherwise it expires
+		}
+		return fs.SkipDir
+	})
 }
 
 // expire deletes an upload that was abandoned, and reports whether it is gone.

@@ -127,6 +127,7 @@ func Open(cfg Config) (*Registry, error) {
 	r.requests.PerKey, r.lookups.PerKey, r.transfers.PerKey, r.openUploads.PerKey = maxRequests, maxLookups, maxDownloads, 1
 	r.addCleaners()
 	r.baseCtx, r.stop = context.WithCancel(context.Background())
+	r.deleteUploads(0)                  // only the process that has started an upload can continue it
 	err = os.RemoveAll(r.incomingDir()) // incomplete downloads of a process that was killed
 	if err == nil {
 		err = atomicfile.MkdirAll(r.incomingDir(), 0o700)
