@@ -58,7 +58,7 @@ func trustedPaths() map[string]string {
 			router/certs router/error_pages.go
 			cells/containerd/cgroup.go cells/containerd/user_namespace.go cells/containerd/container_files.go:readHostFile
 			cells/containerd/listeners.go:processes cells/containerd/spec.go:swapAccounting cells/containerd/rootfs.go:openRoot
-			cells/containerd/start.go:chownOutput cells/containerd/devices.go:withoutNeedlessIDMaps
+			cells/containerd/start.go:chownOutput cells/containerd/devices.go:withoutNeedlessIDMaps cells/containerd/usage.go:memoryUsage
 			cells/volumes/nfs.go:kernelHasNFS cells/volumes/nfs.go:isMount`,
 
 		"keeps files under names of its own, in directories that no container has": `

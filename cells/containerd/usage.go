@@ -5,6 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"os"
+	"strconv"
+	"strings"
 	"time"
 
 	"lattice/app"
@@ -25,19 +28,37 @@ func (r *Runtime) Usage(_ context.Context, guid string) (cells.Usage, error) {
 	return cells.Usage{MemoryBytes: mem, CPU: cpu}, nil
 }
 
-// memoryUsage excludes what the kernel can drop immediately: file pages that
-// were not used recently.
+// memoryUsage excludes the page cache, except for files that processes have mapped. Without a memory limit, the cache
+// grows until the machine is full, and the kernel gives it up for others.
 func (r *Runtime) memoryUsage(guid string) (int64, error) {
-	current, inactive := "memory.usage_in_bytes", "total_inactive_file"
+	current := "memory.usage_in_bytes"
 	if cgroupV2() {
-		current, inactive = "memory.current", "inactive_file"
+		current = "memory.current"
 	}
 	used, err := cgroupNumber(r.cgroupFile(guid, "memory", current))
 	if err != nil {
 		return 0, err
 	}
-	drop, err := cgroupField(r.cgroupFile(guid, "memory", "memory.stat"), inactive)
-	return max(0, used-drop), err
+	stat, err := os.ReadFile(r.cgroupFile(guid, "memory", "memory.stat"))
+	return max(0, used-spareCache(string(stat))), err
+}
+
+// spareCache returns the bytes of page cache that a cgroup can do without, given its memory.stat of cgroup v1 or v2.
+func spareCache(stat string) int64 {
+	var inactive, active, mapped int64
+	for line := range strings.Lines(stat) { // in v1, the totals come last
+		key, value, _ := strings.Cut(strings.TrimSpace(line), " ")
+		n, _ := strconv.ParseInt(value, 10, 64)
+		switch strings.TrimPrefix(key, "total_") {
+		case "inactive_file":
+			inactive = n
+		case "active_file":
+			active = n
+		case "mapped_file", "file_mapped":
+			mapped = n
+		}
+	}
+	return inactive + max(0, active-mapped)
 }
 
 func (r *Runtime) cpuTime(guid string) (time.Duration, error) {
