@@ -82,7 +82,10 @@ func withClockSkew(v *app.HostStatus, now time.Time) *app.HostStatus {
 	if !w.At.IsZero() {
 		w.ClockSkew = app.Duration(w.At.Sub(now).Round(500 * time.Millisecond))
 	}
-	w.At, w.DiskFreeMB, w.InodesFree = time.Time{}, w.DiskFreeMB/100*100, w.InodesFree/1000*1000
+	w.At, w.InodesFree = time.Time{}, w.InodesFree/1000*1000
+	if w.DiskFreeMB > 100 { // less must not look like none
+		w.DiskFreeMB = w.DiskFreeMB / 100 * 100
+	}
 	return &w
 }
 

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/internal/diskspace"
 )
 
 // A HostConfig describes what lattice uses, or would use, on a host.
@@ -69,6 +70,8 @@ func Disk(check, where string, freeMB, totalMB int, files int64) app.Finding {
 		return broken(check, fix, "%s has %d of %d MiB free", where, freeMB, totalMB)
 	case files >= 0 && files < 1000:
 		return broken(check, fix, "%s has room for only %d more files (inodes)", where, files)
+	case diskspace.Space{Free: int64(freeMB), Total: int64(totalMB)}.Room() <= 0:
+		return warning(check, fix, "%s has only %d of %d MiB free, so pushes, pulls, builds and backups are refused", where, freeMB, totalMB)
 	case freeMB < diskWarningMB:
 		return warning(check, fix, "%s has only %d of %d MiB free", where, freeMB, totalMB)
 	case files >= 0 && files < inodesWarning:

@@ -147,8 +147,11 @@ func (ac appContext) diagnoseCrash(name string, logs Suggestion) (string, []Sugg
 		return fmt.Sprintf("%s can't start: %s", name, in.Reason), []Suggestion{
 			update("-- COMMAND ARGS…", "uses another command"), update("--image-command", "uses the command of the image")}
 	case app.CauseCellDisk:
-		return verdict, []Suggestion{{"free up disk space on " + in.Cell, "it then restarts by itself"}, {ac.command("cell drain %s", in.Cell),
-			"moves its instances to other cells in the meantime"}}
+		next := []Suggestion{{"free up disk space on " + in.Cell, "it then restarts by itself"}}
+		if slices.ContainsFunc(ac.Cells, func(c app.Cell) bool { return c.ID != in.Cell && c.State == app.CellAlive && !c.Draining }) {
+			next = append(next, Suggestion{ac.command("cell drain %s", in.Cell), "moves its instances to other cells in the meantime"})
+		}
+		return verdict, next
 	case app.CauseMemory:
 		return verdict, []Suggestion{update(fmt.Sprintf("-m %dM", max(2*a.MemoryMB, app.DefaultMemoryMB)), "raises its memory limit"), logs}
 	case app.CauseDisk:

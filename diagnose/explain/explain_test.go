@@ -106,7 +106,7 @@ func TestSummaries(t *testing.T) {
 		"memory": {web(crashed("ran out of memory: it may use 256 MiB (exit code 137)", app.CauseMemory)),
 			nil, false, "ran out of memory", "ltc update web -m 512M"},
 		"full disk": {web(crashed("the disk of cell c1 is full: free some space there", app.CauseCellDisk)),
-			nil, false, "disk of cell c1 is full", "ltc cell drain c1"},
+			[]app.Cell{alive, cell("c2", app.CellAlive, 100)}, false, "disk of cell c1 is full", "ltc cell drain c1"},
 		"port never opened": {web(crashed("not healthy within 1m0s: port 8080 does not answer", app.CauseStartTimeout)),
 			nil, false, "not healthy within", "ltc update web -p PORT"},
 		"starting": {
