@@ -37,6 +37,7 @@ the most trouble, unless you name one with INDEX.`,
 	}
 	out := cmdutil.FormatFlag(cmd)
 	cmd.RunE = cmdutil.WithClient(func(ctx context.Context, b *client.Client, args []string) error {
+		st.AdviseOn(st.FullName(args[0]))
 		s, err := (&explainer{st, b, explain.Input{Program: st.Program, Now: time.Now()}}).explain(ctx, args[0])
 		if err != nil {
 			return fmt.Errorf("explain %s: %w", args[0], err)

@@ -19,11 +19,33 @@ import (
 // LATTICE_PROJECT or the target, in that order. It is "" if none was chosen; such names are then in
 // app.DefaultProject. It may be a pattern.
 func (st *Streams) CurrentProject() string {
-	if p := cmp.Or(st.Project, os.Getenv("LATTICE_PROJECT")); p != "" {
+	if st.Project != "" {
+		return st.Project
+	}
+	return usualProject()
+}
+
+// usualProject is the current project of a command without --project.
+func usualProject() string {
+	if p := os.Getenv("LATTICE_PROJECT"); p != "" {
 		return p
 	}
 	t, _ := CurrentTarget() // the command itself reports the error
 	return t.Project
+}
+
+// AdviseOn prepares st.Program for advice about some unique names. Those in the default project have no suffix, so
+// without --project, a command that the user copies would act on a namesake in the usual project.
+func (st *Streams) AdviseOn(names ...string) {
+	const flag = " --project " + app.DefaultProject
+	elsewhere := func(name string) bool {
+		name, _, _ = strings.Cut(name, "/")
+		return app.ProjectOf(name) != app.DefaultProject
+	}
+	about := len(names) > 0 && !slices.ContainsFunc(names, elsewhere) || len(names) == 0 && st.Project == app.DefaultProject
+	if about && cmp.Or(usualProject(), app.DefaultProject) != app.DefaultProject {
+		st.Program = strings.TrimSuffix(st.Program, flag) + flag
+	}
 }
 
 // FullName returns the unique name of what the user calls typed: an app, a task, a schedule, a log drain or
@@ -82,6 +104,7 @@ func ResolveNames(st *Streams, cmd *cobra.Command) {
 		if err != nil {
 			return err
 		}
+		st.AdviseOn(names...)
 		err = run(cmd, args)
 		if errors.Is(err, app.ErrNotFound) {
 			for _, name := range names {
