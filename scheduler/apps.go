@@ -210,17 +210,18 @@ func (s *Scheduler) prepareUpdate(ctx context.Context, a app.App, o app.RolloutO
 		if a.Digest == now.Digest && a.ImageVolumes == nil {
 			a.ImageVolumes, a.ImagePlatforms, a.ImageCheck = now.ImageVolumes, now.ImagePlatforms, now.ImageCheck
 		}
-		if a.Spec.Equal(now.Spec) {
-			if a.Rollout.SwitchesToRecreate(o) {
+		same, switches := a.Spec.Equal(now.Spec), a.Rollout.SwitchesToRecreate(o)
+		if o.Strategy == app.Recreate && (!same || switches) { // it would stop the old instances for nothing
+			if err := a.CheckPlatform(s.Cells()); err != nil {
+				return now, app.StoreChange{}, err
+			}
+		}
+		if same {
+			if switches {
 				a.Rollout = new(*a.Rollout)
 				a.Rollout.Strategy = app.Recreate
 			}
 			return a, app.StoreChange{}, nil
-		}
-		if o.Strategy == app.Recreate { // it would stop the old instances for nothing
-			if err := a.CheckPlatform(s.Cells()); err != nil {
-				return now, app.StoreChange{}, err
-			}
 		}
 		return s.newRevision(now, a, o, "update")
 	}

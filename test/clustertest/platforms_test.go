@@ -133,6 +133,9 @@ func TestAppsAndTasksGoWhereTheirImageRuns(t *testing.T) {
 	}
 	c.ok(c.UpdateApp(ctx, next, app.RolloutOptions{}, false))
 	c.Wait("the update says why it waits", func() bool { return strings.Contains(c.Status("amd").Instances[0].Reason, why) })
+	if _, err := c.UpdateApp(ctx, c.Status("amd").App, app.RolloutOptions{Strategy: app.Recreate}, false); !errors.Is(err, app.ErrInvalid) {
+		t.Errorf("recreate while the update waits: got %v", err)
+	}
 	c.wantGreetings("amd", amd64)
 	c.ok(c.Rollback(ctx, "amd", 0))
 
