@@ -246,7 +246,7 @@ func (ac appContext) suggestPlatform() []Suggestion {
 	a := ac.status.App
 	next := []Suggestion{{ac.command("cells"), "shows the platform of each cell"}}
 	if a.PlacementRules.Platform != "" {
-		next = append(next, Suggestion{ac.command("update %s --platform ''", a.Name), "allows every platform that its image is built for"})
+		next = append(next, Suggestion{ac.command(`update %s --platform ""`, a.Name), "allows every platform that its image is built for"})
 	}
 	return append(next, Suggestion{ac.command("update %s --image IMAGE", a.Name), "uses an image that is built for one of them"}, addCell)
 }
