@@ -4,9 +4,9 @@ import (
 	"encoding/binary"
 	"fmt"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"time"
+	"unsafe"
 
 	"golang.org/x/sys/unix"
 )
@@ -80,8 +80,8 @@ func tcpInfo(attributes []byte) (info unix.TCPInfo) {
 			break
 		}
 		if kind == infoAttribute {
-			padded := slices.Concat(attributes[unix.SizeofRtAttr:size], make([]byte, unix.SizeofTCPInfo))
-			_, _ = binary.Decode(padded, binary.NativeEndian, &info) // it is long enough
+			// binary.Decode would skip the padding in the struct, and so shift most fields by two bytes.
+			copy(unsafe.Slice((*byte)(unsafe.Pointer(&info)), unsafe.Sizeof(info)), attributes[unix.SizeofRtAttr:size])
 			break
 		}
 		attributes = attributes[min((size+3)&^3, len(attributes)):]

@@ -13,6 +13,7 @@ func TestAcceptedKnowsWhoWasLast(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer ln.Close()
+	began := time.Now()
 	// c and s are a byte from the client or the server, a dot is a pause, and F is more than the client takes.
 	for script, want := range map[string]Connection{
 		"": {}, "c": {Unanswered: true}, "s": {}, "c.s": {}, "cs": {}, "cscs": {}, "c.s.c": {Unanswered: true},
@@ -49,6 +50,9 @@ func TestAcceptedKnowsWhoWasLast(t *testing.T) {
 			}
 			if got := all[i]; got.Unanswered != want.Unanswered || got.Sending != want.Sending || got.SinceReceived < tieAge {
 				t.Errorf("%q: got %+v, want %+v", script, got, want)
+			}
+			if got, most := all[i], time.Since(began)+time.Second; max(got.SinceSent, got.SinceReceived) > most {
+				t.Errorf("%q: got %+v, but it is less than %v old", script, got, most)
 			}
 		}()
 	}

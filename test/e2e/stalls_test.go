@@ -141,7 +141,7 @@ func TestOnlyWhatIsGoneIsCut(t *testing.T) {
 	t.Logf("a client that only reads was reset after %v", time.Since(began).Round(time.Millisecond))
 }
 
-// An update waits for a slow request from another cell, but not for an idle connection.
+// An update waits for a slow request or response from another cell, but not for an idle connection.
 func TestUpdateWaitsForOtherApps(t *testing.T) {
 	t.Parallel()
 	brain, _, _ := twoApps(t, "--drain-timeout", "10m")
@@ -150,6 +150,14 @@ func TestUpdateWaitsForOtherApps(t *testing.T) {
 	brain.ltc("update", "db", "-e", "NEW=1")
 	busy.expect("slept 12", "during the update")
 	idle.expect("", "after the update")
+
+	pausing := brain.call("web", "db")
+	fmt.Fprint(pausing.in, "0\n2\n2\n2\n2\n") // from the first answer on, the last bytes are the server's
+	pausing.expect("slept 0", "before the second update")
+	brain.ltc("update", "db", "-e", "NEW=2")
+	for range 4 {
+		pausing.expect("slept 2", "in a response with pauses")
+	}
 	if out := brain.ltc("events"); strings.Contains(out, app.EventInstanceCut) {
 		t.Errorf("something was cut:\n%s", out)
 	}
