@@ -35,6 +35,13 @@ type Membership struct {
 	CA      string   `json:"ca,omitempty"` // of the cluster (PEM)
 	Gossip  []string `json:"gossip"`       // host:port of members to contact
 	Keyring Keyring  `json:"ring"`
+	Holder  Holder   `json:"holder,omitzero"` // of the cell's ID
+}
+
+// A Holder is the machine that the brain currently takes for a cell. Copies of the cell's disk have the same certificate.
+type Holder struct {
+	Address string `json:"address"`        // IP address; empty if the cell is neither alive nor slow
+	Slow    bool   `json:"slow,omitempty"` // Lattice runs there, but doesn't respond
 }
 
 // A Keyring has the encryption keys for gossip (AES-256). The first key

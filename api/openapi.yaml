@@ -4648,6 +4648,17 @@ components:
           description: names of the fields to remove.
           type: array
           items: {type: string}
+    Holder:
+      description: A Holder is the machine that the brain currently takes for a cell. Copies of the cell's disk have the same certificate.
+      type: object
+      required: [address]
+      properties:
+        address:
+          description: IP address; empty if the cell is neither alive nor slow.
+          type: string
+        slow:
+          description: Lattice runs there, but doesn't respond.
+          type: boolean
     HostResources:
       description: HostResources are what a cell lets apps use of its host.
       type: object
@@ -4884,6 +4895,9 @@ components:
           type: [array, "null"]
           items: {type: string}
         ring: {$ref: '#/components/schemas/Keyring'}
+        holder:
+          description: of the cell's ID.
+          $ref: '#/components/schemas/Holder'
     JoinTokenRequest:
       description: A JoinTokenRequest creates a join token.
       type: object
@@ -5605,6 +5619,9 @@ components:
           type: [array, "null"]
           items: {type: string}
         ring: {$ref: '#/components/schemas/Keyring'}
+        holder:
+          description: of the cell's ID.
+          $ref: '#/components/schemas/Holder'
     MetricsPoint:
       description: 'A MetricsPoint has the metrics of one interval: CPU in percent of a core, memory in bytes, requests per second, their median and 95th percentile latency in milliseconds, and failed requests (5xx) per second. Cells have no request metrics.'
       type: array

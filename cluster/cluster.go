@@ -59,6 +59,10 @@ type Config struct {
 
 	// ProbeInterval is how long a node may stall before it is suspect; 0: 500 ms.
 	ProbeInterval time.Duration
+
+	// Holder returns the IP address of the node that keeps this one's name if two have it, or "" if that is unknown.
+	// If it is nil, this node always keeps running.
+	Holder func(context.Context) string
 }
 
 // A Cluster is this node's view of all nodes.
@@ -72,6 +76,7 @@ type Cluster struct {
 	addr      atomic.Pointer[netip.AddrPort]
 	table     *memberTable
 	peersFile peersFile
+	holder    func(context.Context) string
 
 	probeInterval time.Duration
 	mayBeTwin     atomic.Bool // Join reached nobody, so another node may have this one's name
@@ -99,7 +104,7 @@ func New(cfg Config) (*Cluster, error) {
 	}
 	c := &Cluster{
 		log: cfg.Log, name: cfg.Name, keys: ml.Keyring, peersFile: peersFile(cfg.PeersFile), probeInterval: ml.ProbeInterval,
-		meta: new(atomic.Pointer[[]byte]), current: cfg.Meta, closed: make(chan struct{}), config: ml,
+		meta: new(atomic.Pointer[[]byte]), current: cfg.Meta, closed: make(chan struct{}), config: ml, holder: cfg.Holder,
 	}
 	c.table = newMemberTable(cfg.Name, c.peersFile.load(cfg.Log))
 	c.meta.Store(&encoded)
@@ -127,7 +132,7 @@ func (c *Cluster) Peers() []string { return c.table.peers() }
 // Run maintains the membership until ctx is done: it looks for lost nodes,
 // rechecks suspects and saves peers. It then leaves the cluster, which takes at
 // most two seconds, and closes the port. It also returns when Close is called,
-// and with app.ErrExists if it finds a node with the same name that Join couldn't reach.
+// and with a TwinError if it finds a node with the same name that Join couldn't reach, or that has replaced it.
 func (c *Cluster) Run(ctx context.Context) error {
 	ctx, stop := context.WithCancel(ctx)
 	var loops sync.WaitGroup

@@ -36,13 +36,22 @@ func (c *Cluster) AddSeeds(addrs []string) {
 	c.table.rejoinNow.Notify()
 }
 
-// checkTwin returns app.ErrExists if the other nodes know this one's name at another address, where a node answers.
+// checkTwin returns a TwinError if the other nodes know this one's name at another address, where a node answers.
 func (c *Cluster) checkTwin() error {
 	if twin := c.table.takeConflict(); twin != "" && c.ping(c.name, twin) {
-		return fmt.Errorf("a node named %q is already running at %s; give this one another name: %w", c.name, twin, app.ErrExists)
+		return TwinError{c.name, twin}
 	}
 	return nil
 }
+
+// A TwinError says that another node has the name of this one. It is app.ErrExists.
+type TwinError struct{ Name, Address string }
+
+func (e TwinError) Error() string {
+	return fmt.Sprintf("a node named %q is already running at %s", e.Name, e.Address)
+}
+
+func (TwinError) Unwrap() error { return app.ErrExists }
 
 // joinAny exchanges member lists with the nodes at addrs. It fails if none
 // answers.

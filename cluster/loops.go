@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"math"
 	"math/rand/v2"
@@ -19,7 +20,7 @@ const (
 
 // rejoinLost tries to reach lost nodes until ctx is done. memberlist itself
 // gives up on a dead node after 30 seconds, so the two halves of a partitioned
-// network would never merge again. The error is that of checkLateTwin.
+// network would never merge again. The error is a TwinError.
 func (c *Cluster) rejoinLost(ctx context.Context) error {
 	pause := rejoinInterval
 	for {
@@ -30,7 +31,7 @@ func (c *Cluster) rejoinLost(ctx context.Context) error {
 			pause = rejoinInterval
 		case <-time.After(backoff.Jitter(pause)):
 		}
-		if err := c.checkLateTwin(); err != nil {
+		if err := cmp.Or(c.checkLateTwin(), c.checkReplaced(ctx)); err != nil {
 			return err
 		}
 		addrs := c.rejoinTargets()
@@ -58,6 +59,20 @@ func (c *Cluster) checkLateTwin() error {
 	}
 	c.mayBeTwin.Store(false)
 	return c.checkTwin()
+}
+
+// checkReplaced returns a TwinError if another node took this one's name while it was stalled or cut off. Both see
+// the conflict, so Config.Holder decides which one stays.
+func (c *Cluster) checkReplaced(ctx context.Context) error {
+	if c.holder == nil || c.mayBeTwin.Load() {
+		return nil
+	}
+	twin := c.table.takeConflict()
+	host, _, err := net.SplitHostPort(twin)
+	if err == nil && host != c.Host().String() && c.holder(ctx) == host && c.ping(c.name, twin) {
+		return TwinError{c.name, twin}
+	}
+	return nil
 }
 
 // rejoinTargets returns the addresses to try now: the addresses of nodes that moved; if

@@ -57,19 +57,27 @@ func (t trustAPI) Join(r api.JoinRequest) (api.JoinResponse, error) {
 	return api.JoinResponse{Certificate: string(cert), Membership: t.b.membership()}, nil
 }
 
-// checkCellID returns an error if another cell with this ID is alive at another
+// checkCellID returns an error if another cell with this ID is alive or slow at another
 // address: a join token must not allow taking over an existing cell.
 func (b *brain) checkCellID(id, addr string) error {
 	if b.ingress.IsLocal(id) {
 		return app.Invalid("%s is the ID of the cell in the brain's own process: choose another --cell-id", id)
 	}
-	cells, _ := b.cells()
-	for _, c := range cells {
-		if c.ID == id && c.State == app.CellAlive && c.Address != addr {
-			return app.Invalid("a cell %s is already running at %s: choose another --cell-id, or stop the other cell first", id, c.Address)
-		}
+	if at := b.holder(id).Address; at != "" && at != addr {
+		return app.Invalid("a cell %s is already running at %s: choose another --cell-id, or stop the other cell first", id, at)
 	}
 	return nil
+}
+
+// holder returns where a cell is alive or slow, or zero if it is neither.
+func (b *brain) holder(id string) api.Holder {
+	cells, _ := b.cells()
+	for _, c := range cells {
+		if c.ID == id && (c.State == app.CellAlive || c.Slow()) {
+			return api.Holder{Address: c.Address, Slow: c.Slow()}
+		}
+	}
+	return api.Holder{}
 }
 
 func (t trustAPI) RenewCertificate(cell string, csr []byte) ([]byte, error) {
@@ -101,7 +109,9 @@ func (t trustAPI) Membership(cell string) (api.Membership, error) {
 	if !t.b.allowed(cell) {
 		return api.Membership{}, app.Unauthorized("cell %s is no longer in the cluster", cell)
 	}
-	return t.b.membership(), nil
+	m := t.b.membership()
+	m.Holder = t.b.holder(cell)
+	return m, nil
 }
 
 // membership returns the information that a cell needs to take part in the

@@ -68,8 +68,24 @@ func (c *Cell) rejoin(ctx context.Context, s *auth.Credentials) error {
 		}
 	case err != nil:
 		return fmt.Errorf("join the cluster: %w", err)
+	default:
+		if h := s.Get().Holder; h.Slow && h.Address != c.cfg.Advertise { // gossip only finds twins that respond
+			return cluster.TwinError{Name: c.cfg.ID, Address: h.Address}
+		}
 	}
 	return nil
+}
+
+// yieldToTwin returns err, unless it says that another machine has this cell's ID. It then ends the tunnel, whose key
+// the other machine may have too, so that no connections arrive here, and returns an error that says what to do.
+func yieldToTwin(ctx context.Context, cfg config.Common, err error) error {
+	twin, ok := errors.AsType[cluster.TwinError](err)
+	if !ok {
+		return err
+	}
+	const advice = "one of the two machines is probably a copy of the other. If it's that one, run `lattice down` there. " +
+		"If it's this one, `lattice down --delete-data` deletes its volumes and identity, so that it can join as a new cell"
+	return errors.Join(app.Invalid("%v: %s", twin, advice), StopNetd(ctx, cfg))
 }
 
 // findBrain stores the first of urls at which the brain answers, with the current membership. If the brain
@@ -128,8 +144,8 @@ func (c *Cell) joinWithToken(ctx context.Context, s *auth.Credentials, j auth.Cr
 }
 
 // openGossip opens the cluster membership of a cell that has joined.
-func (c *Cell) openGossip(j auth.CredentialsFile) (*cluster.Cluster, error) {
-	advertise := c.cfg.Advertise
+func (c *Cell) openGossip(s *auth.Credentials) (*cluster.Cluster, error) {
+	j, advertise := s.Get(), c.cfg.Advertise
 	if c.cfg.FollowAddress { // the cell may have waited for its network
 		advertise = address.Detect().String()
 	}
@@ -137,6 +153,13 @@ func (c *Cell) openGossip(j auth.CredentialsFile) (*cluster.Cluster, error) {
 		Name: c.cfg.ID, Bind: c.cfg.Gossip, ProbeInterval: c.cfg.ProbeInterval,
 		Advertise: advertise, PeersFile: filepath.Join(c.cfg.DataDir, "peers.json"),
 		Keys: j.Keyring.Keys, Label: j.Cluster, Meta: Meta(c.cfg, c.version), Log: c.log.With("part", "gossip"),
+		Holder: func(ctx context.Context) string {
+			now := s.Get()
+			if fetchMembership(ctx, s, &now) != nil {
+				return "" // gossip reports the conflict again
+			}
+			return now.Holder.Address
+		},
 	})
 	if err != nil {
 		return nil, err

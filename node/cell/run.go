@@ -35,12 +35,13 @@ type Ready struct {
 // unreachable.
 func Run(
 	ctx context.Context, cfg config.CellConfig, host OpenHost, fw OpenFirewall, version string, log *slog.Logger, ready func(Ready),
-) error {
+) (err error) {
 	release, err := run.LockDir(cfg.DataDir)
 	if err != nil {
 		return err
 	}
 	defer release()
+	defer func() { err = yieldToTwin(ctx, cfg.Common, err) }()
 	debug, log := debuglog.New(cfg.ID, log)
 	sockets, err := systemd.Inherit()
 	if err != nil {
@@ -61,7 +62,7 @@ func Run(
 	if err := sockets.CloseUnused(); err != nil {
 		return err
 	}
-	members, err := c.openGossip(credentials.Get())
+	members, err := c.openGossip(credentials)
 	if err != nil {
 		return err
 	}

@@ -121,3 +121,43 @@ func TestNodesFollowTheirAddresses(t *testing.T) {
 	clone.waitLog(late, time.Minute, refusal)
 	works("after the clone was refused")
 }
+
+// Two machines must never both serve a cell's volumes.
+func TestCloneOfAnAbsentCell(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, "brain", "c1", "clone")
+	brain, c1, clone := l.host("brain"), l.host("c1"), l.host("clone")
+	brain.up()
+	token := func() string { return strings.TrimSpace(brain.ltc("token")) }
+	cell := c1.start("cell", "--join", brain.addr, "--token", token())
+	c1.waitReady(cell)
+	shown := func(state string) {
+		t.Helper()
+		eventually(t, time.Minute, "c1 is "+state, func() string {
+			out := brain.ltc("cells")
+			_, row, _ := strings.Cut(out, "\nc1 ")
+			return either(strings.Contains(row, state), out)
+		})
+	}
+	shown("ALIVE")
+
+	resume := cell.stall()
+	defer resume()
+	shown("SLOW")
+	clone.refused("a cell c1 is already running at "+c1.addr, "--join", brain.addr, "--token", token(), "--cell-id", "c1")
+	l.run("cp", filepath.Join(c1.data(), "cell", "join.json"), filepath.Join(clone.data(), "cell"))
+	clone.refused(`a node named "c1" is already running at `+c1.addr, "--cell-id", "c1")
+
+	c1.run("ip", "-n", c1.ns, "link", "set", "eth0", "down")
+	resume()
+	eventually(t, time.Minute, "c1 is gone", func() string {
+		out := brain.ltc("cells")
+		return either(!strings.Contains(out, c1.addr), out)
+	})
+	clone.waitReady(clone.start("cell", "--cell-id", "c1"))
+	shown(clone.addr)
+	c1.run("ip", "-n", c1.ns, "link", "set", "eth0", "up")
+	c1.waitLog(cell, 2*time.Minute, `a node named "c1" is already running at `+clone.addr)
+	shown("ALIVE")
+	shown(clone.addr)
+}
