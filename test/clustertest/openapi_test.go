@@ -233,6 +233,7 @@ func (a *apiTour) tasks() {
 	const spec = `"spec": {"image": "cluster/test", "command": ["sleep"]}`
 	a.do(`POST /tasks {"name": "job", ` + spec + `}`)
 	a.do(`POST /schedules {"name": "yearly", "cron": "0 0 29 2 *", "task": {` + spec + `}}`)
+	a.c.Program(app.HelperProgram, func(p *clustertest.Process) int { <-p.Stopped; return 0 }) // the build runs until it is canceled
 	build := decoded[app.Task](a.t, a.do(`POST /builds {"image": "cluster/built", "builder": "cluster/test"}`))
 	a.do(`POST /tasks/` + build.Name + `/cancel`)
 	a.c.Wait("the task runs", func() bool { return decoded[app.Task](a.t, a.do(`GET /tasks/job`)).State == app.Running })
