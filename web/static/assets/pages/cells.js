@@ -48,11 +48,11 @@ function Row({ c, o }) {
     <span role="cell"><${CellState} spec=${spec} /></span>
     <span role="cell" class="mid muted">${spec.zone}<br /><span class="small">${spec.platform}</span></span>
     <span role="cell" class="mid">
-      <${Bar}
-        label=${'Memory taken on ' + spec.id}
-        value=${spec.used.memory_mb}
-        of=${spec.capacity.memory_mb}
-      /><span class="small muted"> ${bytes(spec.used.memory_mb * 1048576)} of ${mib(spec.capacity.memory_mb)} </span>
+      <${Bar} label=${'Memory taken on ' + spec.id} value=${spec.used.memory_mb} of=${spec.capacity.memory_mb} /><span
+        class="small muted"
+      >
+        ${bytes(spec.used.memory_mb * 1048576)} of ${mib(spec.capacity.memory_mb)}
+      </span>
     </span>
     <span role="cell" class="wide">${percent(cellUsage(c)[1])}</span>
     <span role="cell" class="mid right">${spec.running}${spec.claimed ? ` + ${spec.claimed}` : ''}</span>
