@@ -118,13 +118,13 @@ func TestUnsafeRequestsReuseConnectionsOfSteadyApps(t *testing.T) {
 	t.Cleanup(s.Close)
 	ln, r := serveTable(t, tableFor("web", addr(s)))
 	c := dial(t, ln)
-	_ = c.SetDeadline(time.Now().Add(2 * time.Minute))
 	in := bufio.NewReader(c)
 	send := func(method string, count int) (made int32) {
 		t.Helper()
 		before := conns.Load()
 		go io.WriteString(c, strings.Repeat(method+" / HTTP/1.1\r\nHost: web.lab\r\nContent-Length: 0\r\n\r\n", count))
 		for i := range count {
+			_ = c.SetDeadline(time.Now().Add(time.Minute))
 			if res, err := http.ReadResponse(in, nil); err != nil || res.StatusCode != 200 {
 				t.Fatalf("%s %d: %v, %v", method, i, res, err)
 			}

@@ -305,6 +305,7 @@ func TestCommonRequestAllocatesNothing(t *testing.T) {
 	c := dial(t, ln)
 	request := []byte("GET /a HTTP/1.1\r\nHost: web.lab\r\nUser-Agent: test\r\nAccept: */*\r\n\r\n")
 	in := make([]byte, 4096)
+	c.SetDeadline(time.Now().Add(5 * time.Minute))
 	n := testing.AllocsPerRun(2000, func() {
 		c.Write(request)
 		if n, err := c.Read(in); err != nil || !bytes.HasSuffix(in[:n], []byte("hello")) {
