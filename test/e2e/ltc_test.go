@@ -179,7 +179,10 @@ volumes: {data: {}}
 	}
 	h.write("shop/compose.yaml", web)
 	has(t, h.ltc("volumes"), "data.shop", "IN USE")
-	has(t, h.ltc("apply", "-f", file, "--prune"), "web.shop unchanged.", "api.shop removed.")
+	has(t, h.ltc("apply", "-f", file, "--prune"), "web.shop updated.", "api.shop removed.")
+	if now := h.status("web.shop").App; now.Revision != front.App.Revision || len(now.StopBefore) > 0 {
+		t.Errorf("without depends_on, web must keep its containers and lose its order of stopping: %+v", now)
+	}
 	has(t, h.ltc("volumes", "remove", "data.shop", "--force"), "data.shop removed")
 	h.ltc("status", "mine")
 }
