@@ -17,7 +17,7 @@ import (
 // any.
 func explainError(err error, cell string) string {
 	if isDiskFull(err) {
-		return fmt.Sprintf("the disk of cell %s is full: free up some space, the cell retries automatically: %v", cell, err)
+		return fmt.Sprintf("the disk of cell %s is full: free up some space there: %v", cell, err)
 	}
 	return err.Error()
 }

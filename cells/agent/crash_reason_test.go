@@ -23,12 +23,12 @@ func TestExplainError(t *testing.T) {
 		{errors.New("image processing failed"), "image processing failed", ""},
 		{fmt.Errorf("stopped: %w", &causedError{errors.New("too big"), app.CauseDisk}), "stopped: too big", app.CauseDisk},
 		{fmt.Errorf("save instance: %w", &fs.PathError{Op: "write", Path: "/x", Err: syscall.ENOSPC}),
-			"the disk of cell c1 is full: free up some space, the cell retries automatically: save instance: write /x: no space left on device",
+			"the disk of cell c1 is full: free up some space there: save instance: write /x: no space left on device",
 			app.CauseCellDisk},
 		{fmt.Errorf("%w x: %w", cells.ErrImage, syscall.ENOSPC),
-			"the disk of cell c1 is full: free up some space, the cell retries automatically: image x: no space left on device", app.CauseCellDisk},
+			"the disk of cell c1 is full: free up some space there: image x: no space left on device", app.CauseCellDisk},
 		{errors.New("runc: mkdir /x: no space left on device"),
-			"the disk of cell c1 is full: free up some space, the cell retries automatically: runc: mkdir /x: no space left on device",
+			"the disk of cell c1 is full: free up some space there: runc: mkdir /x: no space left on device",
 			app.CauseCellDisk},
 	} {
 		if got := causeOf(c.err); got != c.cause {

@@ -91,7 +91,8 @@ func (f Input) diagnoseCell(c app.Cell, here []app.Instance) (well bool, verdict
 	}
 	switch {
 	case c.State == app.CellDead:
-		return false, c.ID + " is dead; its instances moved to other cells, unless they need its volumes or lack room", look
+		return false, c.ID + " is dead; its instances moved to other cells, unless they need its volumes or lack room", append(look,
+			Suggestion{"on its machine: lattice down, then lattice cell --detach --join ADDRESS", "if it can't find the brain at a new address"})
 	case c.Slow():
 		return false, fmt.Sprintf("%s is slow: Lattice is running there but not responding; "+
 			"it keeps its instances for another %s and gets no new ones", c.ID, timeUntil(c.SlowUntil, f.Now)), look[:1]
@@ -113,6 +114,9 @@ func (f Input) diagnoseCell(c app.Cell, here []app.Instance) (well bool, verdict
 		}
 		return true, verdict, []Suggestion{{f.command("cell undrain %s", c.ID), "stops draining"}}
 	}
+	if len(c.Unreachable) > 0 {
+		return false, c.ID + " " + cutOffText(c), []Suggestion{f.suggestNetworkTest()}
+	}
 	for _, in := range here {
 		if severity(in, f.Now) >= 2 {
 			return true, fmt.Sprintf("%s is healthy, but %s on it is not",
@@ -120,4 +124,12 @@ func (f Input) diagnoseCell(c app.Cell, here []app.Instance) (well bool, verdict
 		}
 	}
 	return true, c.ID + " is healthy", nil
+}
+
+func cutOffText(c app.Cell) string {
+	return "can't reach apps on " + strings.Join(c.Unreachable, ", ") + " through the private network"
+}
+
+func (f Input) suggestNetworkTest() Suggestion {
+	return Suggestion{f.command("doctor"), "tests the connections between cells, and names the port that firewalls must let through"}
 }

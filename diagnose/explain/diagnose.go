@@ -57,6 +57,11 @@ func (ac appContext) diagnose() (well bool, verdict string, next []Suggestion) {
 			{ac.command("explain %s", a.Name), "explains the instance with the most trouble"},
 		}
 	}
+	for _, other := range ac.status.Instances {
+		if c, _ := ac.cell(other.Cell); len(c.Unreachable) > 0 {
+			return false, fmt.Sprintf("all instances are running, but cell %s %s", c.ID, cutOffText(c)), []Suggestion{ac.suggestNetworkTest()}
+		}
+	}
 	verdict = fmt.Sprintf("healthy: %d of %d instances are running", a.DesiredInstances(), a.DesiredInstances())
 	if e, ok := ac.lastEvent(app.EventInstanceCut); ok && ac.Now.Sub(e.At) < time.Hour {
 		return true, fmt.Sprintf("%s; but %s ago, instance %d was %s", verdict, formatAge(ac.Now.Sub(e.At)), e.Index, e.Message),
