@@ -215,6 +215,16 @@ func TestLostNodeRejoins(t *testing.T) {
 	t.Logf("found the cluster by remembered addresses after %v", took.Round(time.Millisecond))
 }
 
+func TestNodeLooksForAllThatItRemembers(t *testing.T) {
+	t.Parallel()
+	a, b := start(t, cluster.Config{Name: "a"}), start(t, cluster.Config{Name: "b"})
+	file := filepath.Join(t.TempDir(), "peers.json")
+	must(t, os.WriteFile(file, []byte("["+strconv.Quote(b.Addr())+"]"), 0o600))
+	c := start(t, cluster.Config{Name: "c", PeersFile: file})
+	must(t, a.ask(c.Addr())) // a node that doesn't know b finds c first
+	c.wait(t, "a and b", func() bool { return len(c.Members()) == 3 })
+}
+
 func TestJoinRefusals(t *testing.T) {
 	t.Parallel()
 	a := start(t, cluster.Config{Name: "a"})

@@ -23,7 +23,7 @@ const (
 // network would never merge again. The error is a TwinError.
 func (c *Cluster) rejoinLost(ctx context.Context) error {
 	pause := rejoinInterval
-	for {
+	for first := true; ; first = false {
 		select {
 		case <-ctx.Done():
 			return nil
@@ -35,6 +35,9 @@ func (c *Cluster) rejoinLost(ctx context.Context) error {
 			return err
 		}
 		addrs := c.rejoinTargets()
+		if first { // the first contact may not have named all nodes: memberlist leaves out those that it suspects
+			addrs = unique(append(addrs, c.table.missingSeeds()...))
+		}
 		if len(addrs) == 0 {
 			continue
 		}

@@ -174,6 +174,14 @@ func (t *memberTable) peers() []string {
 	return addrs[:min(len(addrs), maxPeers)]
 }
 
+// missingSeeds returns the addresses from an earlier run that no present member has.
+func (t *memberTable) missingSeeds() []string {
+	members := t.members()
+	return slices.DeleteFunc(slices.Clone(t.seeds), func(addr string) bool {
+		return slices.ContainsFunc(members, func(m Member) bool { return m.Address == addr })
+	})
+}
+
 // others returns the present members except this node.
 func (t *memberTable) others() []Member {
 	return slices.DeleteFunc(t.members(), func(m Member) bool { return m.Name == t.self })
