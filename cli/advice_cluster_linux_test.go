@@ -123,6 +123,7 @@ func TestAdviceHelps(t *testing.T) {
 func TestAdviceOnVolumesHelps(t *testing.T) {
 	t.Parallel()
 	c := clustertest.New(t)
+	c.SetTunnels(true)
 	a := c.AddCell("a")
 	u := newUser(t, c)
 	u.run("ltc create db IMAGE -v data:/data; ltc create old IMAGE -v data:/data")

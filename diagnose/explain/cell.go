@@ -2,6 +2,7 @@ package explain
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -114,8 +115,8 @@ func (f Input) diagnoseCell(c app.Cell, here []app.Instance) (well bool, verdict
 		}
 		return true, verdict, []Suggestion{{f.command("cell undrain %s", c.ID), "stops draining"}}
 	}
-	if len(c.Unreachable) > 0 {
-		return false, c.ID + " " + cutOffText(c), []Suggestion{f.suggestNetworkTest()}
+	if why := f.cutOff(c); why != "" {
+		return false, why, []Suggestion{f.suggestNetworkTest()}
 	}
 	for _, in := range here {
 		if severity(in, f.Now) >= 2 {
@@ -126,8 +127,13 @@ func (f Input) diagnoseCell(c app.Cell, here []app.Instance) (well bool, verdict
 	return true, c.ID + " is healthy", nil
 }
 
-func cutOffText(c app.Cell) string {
-	return "can't reach apps on " + strings.Join(c.Unreachable, ", ") + " through the private network"
+// cutOff says which cells c can't reach, or returns "". A brain without a cell doesn't count: its router uses host ports instead.
+func (f Input) cutOff(c app.Cell) string {
+	others := slices.DeleteFunc(slices.Clone(c.Unreachable), func(id string) bool { _, isCell := f.cell(id); return !isCell })
+	if len(others) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("cell %s can't reach apps on %s through the private network", c.ID, strings.Join(others, ", "))
 }
 
 func (f Input) suggestNetworkTest() Suggestion {

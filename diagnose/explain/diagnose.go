@@ -58,8 +58,8 @@ func (ac appContext) diagnose() (well bool, verdict string, next []Suggestion) {
 		}
 	}
 	for _, other := range ac.status.Instances {
-		if c, _ := ac.cell(other.Cell); len(c.Unreachable) > 0 {
-			return false, fmt.Sprintf("all instances are running, but cell %s %s", c.ID, cutOffText(c)), []Suggestion{ac.suggestNetworkTest()}
+		if c, _ := ac.cell(other.Cell); ac.cutOff(c) != "" {
+			return false, "all instances are running, but " + ac.cutOff(c), []Suggestion{ac.suggestNetworkTest()}
 		}
 	}
 	verdict = fmt.Sprintf("healthy: %d of %d instances are running", a.DesiredInstances(), a.DesiredInstances())

@@ -63,8 +63,8 @@ func TestSummaries(t *testing.T) {
 		"none wanted": {with(web(), func(a *app.App) { a.Instances = 0 }), nil, true, "web is scaled to 0", "ltc scale web 1"},
 		"no cell": {web(app.Instance{State: app.Unclaimed, Reason: "no cell has joined yet", Cause: app.CauseRoom}),
 			nil, false, "no cell has joined", "lattice cell --join"},
-		"cut off": {web(up), []app.Cell{{ID: "c1", State: app.CellAlive, Unreachable: []string{"c2"}}},
-			false, "cell c1 can't reach apps on c2", "ltc doctor"},
+		"cut off": {web(up), []app.Cell{{ID: "c1", State: app.CellAlive, Unreachable: []string{"brain", "c2"}}, {ID: "c2"}},
+			false, "cell c1 can't reach apps on c2 through", "ltc doctor"},
 		"no platform": {web(app.Instance{State: app.Unclaimed, Reason: "its image only runs on linux/arm64", Cause: app.CausePlatform}),
 			[]app.Cell{alive}, false, "no cell can run web/0: its image only runs on", "ltc update web --image"},
 		"no room": {
