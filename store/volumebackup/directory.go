@@ -1,6 +1,7 @@
 package volumebackup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -28,7 +29,7 @@ func openDirectory(dir string) (files, error) {
 func (f directory) put(ctx context.Context, name string, r io.Reader) error {
 	path := filepath.Join(string(f), name)
 	if _, err := os.Lstat(path); !errors.Is(err, fs.ErrNotExist) {
-		return errors.Join(err, fs.ErrExist)
+		return cmp.Or(err, fs.ErrExist)
 	}
 	return atomicfile.Write(path, 0o600, func(w io.Writer) error {
 		_, err := io.Copy(w, r)
