@@ -11,6 +11,8 @@ import (
 	"github.com/chromedp/chromedp"
 	"github.com/google/go-containerregistry/pkg/name"
 	"github.com/google/go-containerregistry/pkg/v1/tarball"
+
+	"lattice/app"
 )
 
 // TestDashboard is what somebody does in a browser, on a real cluster.
@@ -64,8 +66,20 @@ func useDashboard(t *testing.T, inspect func(*browser)) {
 		b.busy(brain)
 		b.pictures(dir)
 	}
+	b.failingSchedule(brain)
 	b.mustHaveNoErrors()
 	b.viewer(brain)
+}
+
+func (b *browser) failingSchedule(brain *host) {
+	b.t.Helper()
+	brain.ltc("schedule", "broken", "@every 2s", "lattice/hello", "--", "/nothing")
+	eventually(b.t, time.Minute, "the schedule fails", func() string {
+		return either(len(query[[]app.Problem](brain, "/problems")) > 0, "there is no problem")
+	})
+	b.open("/")
+	b.see("run the schedule broken")
+	brain.ltc("unschedule", "broken")
 }
 
 func (b *browser) createSample() {
