@@ -2,30 +2,15 @@ package cells
 
 import (
 	"context"
-	"errors"
 	"io"
 
-	"golang.org/x/sys/unix"
-
 	"lattice/app"
-	"lattice/internal/safefs"
 )
 
 // VolumeContent returns the directory from which files are moved to a new volume,
 // given the volume's own, whose name ends with .ID.
 func VolumeContent(dir string) string {
 	return besideVolume(dir, ".content-")
-}
-
-// SyncVolume writes everything on the file system of dir to the disk.
-func SyncVolume(dir string) error {
-	return safefs.In(dir, func(d *safefs.Dir) error {
-		f, err := d.File()
-		if err != nil {
-			return err
-		}
-		return errors.Join(unix.Syncfs(int(f.Fd())), f.Close())
-	})
 }
 
 // Volumes manages storage that outlives containers. Methods may be called

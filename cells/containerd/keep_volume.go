@@ -56,7 +56,7 @@ func stageImageVolume(ctx context.Context, volume *safefs.Dir, path string) erro
 		return err
 	}
 	defer from.Close()
-	if err := errors.Join(chownTree(ctx, from, 0), cells.SyncVolume(path)); err != nil {
+	if err := errors.Join(chownTree(ctx, from, 0), safefs.SyncFS(path)); err != nil {
 		return err
 	}
 	if err := os.Rename(path, cells.VolumeContent(volume.Path("."))); !errors.Is(err, unix.EXDEV) {

@@ -120,7 +120,7 @@ func stageContent(volume, content *safefs.Dir) error {
 			err = safefs.In(volumes.Path(temp), func(to *safefs.Dir) error { return tarball.Copy(to, content) })
 		}
 		if err == nil {
-			err = cells.SyncVolume(parent)
+			err = safefs.SyncFS(parent)
 		}
 		if err == nil {
 			err = volumes.Rename(temp, name)
@@ -168,7 +168,7 @@ func moveContent(dir *safefs.Dir) error {
 	}
 	owner := st.Sys().(*syscall.Stat_t)
 	return errors.Join(dir.Lchown(".", int(owner.Uid), int(owner.Gid)),
-		dir.Chmod(".", st.Mode()), setVolumeBase(dir, 0), safefs.RemoveAll(staged), cells.SyncVolume(dir.Path(".")))
+		dir.Chmod(".", st.Mode()), setVolumeBase(dir, 0), safefs.RemoveAll(staged), safefs.SyncFS(dir.Path(".")))
 }
 
 // chownTree moves the owners of a volume's files to the IDs with the given base.

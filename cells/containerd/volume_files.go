@@ -41,7 +41,7 @@ func (r *Runtime) copyFiles(ctx context.Context, root *safefs.Dir, m cells.Mount
 	if err != nil {
 		return fmt.Errorf("copy files to it: %w", err)
 	}
-	if err := cells.SyncVolume(m.Dir); err != nil {
+	if err := safefs.SyncFS(m.Dir); err != nil {
 		return err
 	}
 	after.Digest = m.Files
@@ -126,7 +126,7 @@ func writeFiles(open func() (io.ReadCloser, error), volume *safefs.Dir, wanted m
 		return nil
 	})
 	if err == nil {
-		err = cells.SyncVolume(volume.Path("."))
+		err = safefs.SyncFS(volume.Path("."))
 	}
 	if err != nil {
 		return err

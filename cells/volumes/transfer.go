@@ -100,7 +100,7 @@ func (v *Volumes) Unpack(ctx context.Context, id string, k app.VolumeKey, r io.R
 	if err != nil {
 		return errors.Join(fmt.Errorf("write volume %s: %w", k, err), root.RemoveAll(temp), cells.RemoveVolumeFiles(dir))
 	}
-	return cells.SyncVolume(v.dir)
+	return safefs.SyncFS(v.dir)
 }
 
 // An archive begins with the volume's cells.VolumeFiles, if it has any, in a frame that
@@ -153,5 +153,5 @@ func (v *Volumes) unpack(ctx context.Context, dir string, r io.Reader) error {
 	if err := tarball.Extract(v.Disk.Reader(ctx, z, v.dir), dir, tarball.Options{KeepOwners: true, Exact: true}); err != nil {
 		return err
 	}
-	return cells.SyncVolume(dir)
+	return safefs.SyncFS(dir)
 }

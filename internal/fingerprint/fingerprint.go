@@ -9,8 +9,6 @@ import (
 	"fmt"
 	"hash/fnv"
 
-	"golang.org/x/sys/unix"
-
 	"lattice/internal/safefs"
 )
 
@@ -35,17 +33,9 @@ func Of(ctx context.Context, dir string) (string, error) {
 	return fmt.Sprintf("%d-%016x", files, sum), err
 }
 
-// AfterSync is Of, but first waits until dir is on the disk. It syncs the whole file system, which is much faster than
-// syncing thousands of files one by one.
+// AfterSync is Of, but first waits until the file system of dir is on the disk.
 func AfterSync(ctx context.Context, dir string) (string, error) {
-	err := safefs.In(dir, func(d *safefs.Dir) error {
-		f, err := d.File()
-		if err != nil {
-			return err
-		}
-		return errors.Join(unix.Syncfs(int(f.Fd())), f.Close())
-	})
-	if err != nil {
+	if err := safefs.SyncFS(dir); err != nil {
 		return "", fmt.Errorf("sync %s: %w", dir, err)
 	}
 	return Of(ctx, dir)
