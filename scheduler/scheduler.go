@@ -435,60 +435,6 @@ func (s *Scheduler) applyPlacements(c app.StoreChange) {
 	}
 }
 
-// An unplacedInstance is an instance that has been unplaceable for the same cause since some time.
-type unplacedInstance struct {
-	app.Unplaceable
-	since time.Time
-}
-
-// recordPlan keeps the results of a plan that are not written to the store: which
-// instances and tasks are unplaceable, and which instances are draining.
-func (s *Scheduler) recordPlan(unplaceable []app.Unplaceable, draining []app.Placement) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.emitUnplaceable(unplaceable, time.Now())
-	instances, tasks := make(map[instanceKey]unplacedInstance, len(unplaceable)), map[string]string{}
-	for _, r := range unplaceable {
-		if r.Task != "" {
-			tasks[r.Task] = r.Reason
-			s.emitTaskUnplaceable(r)
-			continue
-		}
-		key, since := instanceKey{r.App, r.Index}, time.Now().UTC()
-		if was, ok := s.unplaceable[key]; ok && was.Cause == r.Cause {
-			since = was.since
-		}
-		instances[key] = unplacedInstance{r, since}
-	}
-	still := make(map[string]drainingInstance, len(draining))
-	for _, p := range draining {
-		d, ok := s.draining[p.ID]
-		if !ok {
-			d.since = time.Now()
-		}
-		still[p.ID] = d
-	}
-	s.markDraining(still)
-	if !maps.Equal(instances, s.unplaceable) || !maps.Equal(still, s.draining) || !maps.Equal(tasks, s.tasks.unplaceable) {
-		publishDifferences(s, changes.App, s.unplaceable, instances, func(k instanceKey) string { return k.app })
-		publishDifferences(s, changes.Task, s.tasks.unplaceable, tasks, func(name string) string { return name })
-		s.unplaceable, s.draining, s.tasks.unplaceable = instances, still, tasks
-		s.changed.Notify()
-	}
-}
-
-// markDraining marks the apps of instances that start or end draining as changed. The
-// caller holds s.mu.
-func (s *Scheduler) markDraining(now map[string]drainingInstance) {
-	for _, pair := range [][2]map[string]drainingInstance{{now, s.draining}, {s.draining, now}} {
-		for id := range pair[0] {
-			if _, both := pair[1][id]; !both {
-				s.markAppChanged(s.placements.get(id).App)
-			}
-		}
-	}
-}
-
 // notifyCell wakes a cell because its desired state has changed. The caller holds s.mu.
 func (s *Scheduler) notifyCell(cell string) {
 	s.markCellChanged(cell)
