@@ -188,7 +188,7 @@ func (d *Deployment) resolve(a, have app.App, state State) app.App {
 			d.Notes = append(d.Notes, note)
 		}
 	}
-	// In Compose files, the platform is often that of the author's laptop. An app that has it keeps it while its cell is away.
+	// A Compose file often names the platform of its author's laptop. An app that has it keeps it while its cell is away.
 	wanted := a.PlacementRules.Platform
 	if a.AppliedFrom != "" && wanted != have.PlacementRules.Platform && a.CheckPlatform(state.Cells) != nil {
 		a.PlacementRules.Platform = ""

@@ -118,7 +118,7 @@ func (d *disk) Delete(ctx context.Context, name string) error {
 	return atomicfile.SyncDir(filepath.Dir(d.file(name)))
 }
 
-// GetContent gets over damaged links. Most of them only repeat the name of their directory; that of a tag is lost.
+// GetContent tolerates damaged links. Most of them only repeat their directory's name, but a tag's link is lost.
 func (d *disk) GetContent(ctx context.Context, name string) ([]byte, error) {
 	content, err := d.StorageDriver.GetContent(ctx, name)
 	if err != nil || path.Base(name) != "link" || digest.Digest(content).Validate() == nil {

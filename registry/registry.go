@@ -112,7 +112,7 @@ func Open(cfg Config) (*Registry, error) {
 		}},
 	}}
 	c.Log.AccessLog.Disabled = true
-	c.Validation.Manifests.Indexes.Platforms = "none" // for an image of many platforms only those of the cells are downloaded
+	c.Validation.Manifests.Indexes.Platforms = "none" // of a multi-platform image, only the cells' platforms are downloaded
 	c.Catalog.MaxEntries = 1000
 	ns, err := storage.NewRegistry(context.Background(), disk, storage.EnableDelete)
 	if err != nil {

@@ -92,7 +92,7 @@ func (n *Network) connect(l cells.Lease, pid int) error {
 	return n.addLink(n.linkName(l.IP), l.IP, ns)
 }
 
-// addLink connects a network namespace to the host. name is that of the host's end.
+// addLink connects a network namespace to the host. name is the interface on the host's side.
 func (n *Network) addLink(name string, ip netip.Addr, ns *os.File) error {
 	in, err := netlinkIn(ns)
 	if err != nil {

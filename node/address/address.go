@@ -25,7 +25,7 @@ type network struct {
 }
 
 // choose returns the address that a machine should advertise after last. A machine keeps an address that still
-// leads to other nodes, for example when a VPN takes over the default route, and also while it has no network.
+// reaches other nodes, for example when a VPN takes over the default route, and also while it has no network.
 func choose(last netip.Addr, n network) netip.Addr {
 	switch {
 	case slices.Contains(n.toPeers, last):

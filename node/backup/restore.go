@@ -111,7 +111,7 @@ func extract(r io.Reader, dir string) (Info, error) {
 		case h.Typeflag != tar.TypeReg || !filepath.IsLocal(h.Name):
 			return Info{}, app.Invalid("it contains %q, which is never part of a backup", h.Name)
 		}
-		if err := space.take(h.Size); err != nil {
+		if err := space.reserve(h.Size); err != nil {
 			return Info{}, err
 		}
 		if err := extractFile(t, filepath.Join(dir, filepath.FromSlash(h.Name))); err != nil {

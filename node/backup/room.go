@@ -12,7 +12,7 @@ import (
 const smallBackup = 16 << 20
 
 // CheckRoom returns a diskspace.ErrFull if a backup of so many bytes doesn't fit on the disk of dir.
-func CheckRoom(dir string, bytes int64) error { return (&room{dir: dir}).take(bytes) }
+func CheckRoom(dir string, bytes int64) error { return (&room{dir: dir}).reserve(bytes) }
 
 // LeaveRoom returns w for a backup that is written to dir. It fails with a diskspace.ErrFull when there is no more room.
 func LeaveRoom(w io.Writer, dir string) io.Writer { return &roomWriter{w, room{dir: dir}} }
@@ -23,8 +23,8 @@ type room struct {
 	taken int64
 }
 
-// take returns a diskspace.ErrFull unless n more bytes fit.
-func (r *room) take(n int64) error {
+// reserve returns a diskspace.ErrFull unless n more bytes fit.
+func (r *room) reserve(n int64) error {
 	if r.taken += n; r.taken <= smallBackup {
 		return nil
 	}
@@ -37,7 +37,7 @@ type roomWriter struct {
 }
 
 func (w *roomWriter) Write(p []byte) (int, error) {
-	if err := w.take(int64(len(p))); err != nil {
+	if err := w.reserve(int64(len(p))); err != nil {
 		return 0, err
 	}
 	return w.w.Write(p)

@@ -84,7 +84,7 @@ func (t trustAPI) RenewCertificate(cell string, csr []byte) ([]byte, error) {
 	return t.b.secrets.Renew(t.b.ca, cell, csr, t.b.cfg.CertificateLife)
 }
 
-// RenewExpiredCertificate always renews that of the cell in this process, whose key was never on a disk.
+// RenewExpiredCertificate always renews the local cell's certificate, because its key was never on a disk.
 func (t trustAPI) RenewExpiredCertificate(cell string, r api.LateRenewal) ([]byte, error) {
 	b := t.b
 	var last *x509.Certificate

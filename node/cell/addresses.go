@@ -76,7 +76,7 @@ func (c *Cell) connectAt(ctx context.Context, urls []string) error {
 }
 
 // movedBrain returns where to look for the brain, or nil if it still gossips where it did when j.URL last worked.
-// A URL with a name or another address than the brain's own, such as that of a proxy, is kept if it still works.
+// A URL with a name or another address than the brain's own, such as a proxy's, is kept if it still works.
 func movedBrain(j auth.CredentialsFile, members []cluster.Member) (urls []string) {
 	last := cmp.Or(j.Brain, brainOf(j.Membership))
 	for _, m := range members {

@@ -33,7 +33,7 @@ type host struct {
 
 	// The rest is set in each call of allow.
 	uplink    string                // interface of the default route
-	links     map[netip.Addr]string // interface that leads to each other member
+	links     map[netip.Addr]string // the outgoing interface for each other member
 	ufw       bool                  // ufw has our exceptions
 	firewalld string                // zone of the uplink; empty unless firewalld has our exceptions
 }
@@ -135,7 +135,7 @@ func filterTables(chains []*nftables.Chain) (tables []tableInfo) {
 	return tables
 }
 
-// findLinks looks up the interfaces that lead to other machines, and returns the members without this one.
+// findLinks looks up the outgoing interfaces for other machines, and returns the members without this one.
 func (h *host) findLinks(members []netip.Addr) []netip.Addr {
 	route := func(to netip.Addr) (link string, local bool) {
 		routes, err := netlink.RouteGet(to.AsSlice())
