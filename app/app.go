@@ -169,6 +169,10 @@ type Scale struct {
 
 	Restart RestartPolicy `json:"restart,omitempty"`
 
+	// SleepAfter is how long the app must be idle before it sleeps; 0: as its project says, which by default is never.
+	SleepAfter Duration  `json:"sleep_after,omitzero"`
+	SleepMode  SleepMode `json:"sleep_mode,omitempty"` // freeze, stop or never; empty: as its project says, or else freeze
+
 	// AutoRestoreData rolls volumes back to their snapshots, unasked, if a failed update has changed them.
 	AutoRestoreData bool `json:"auto_restore_data,omitempty"`
 

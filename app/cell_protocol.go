@@ -23,6 +23,8 @@ type Assignment struct {
 	// Suspended says why a kept container must not run for now, such as that its volume is being backed up. Its process is
 	// stopped, and started again when this is empty.
 	Suspended string `json:"suspended,omitempty"`
+
+	Sleep *SleepOrder `json:"sleep,omitempty"` // nil: it never sleeps
 }
 
 // CellDesiredState is everything that a cell should run. The cell reconciles

@@ -153,6 +153,10 @@ func Fields() []Field {
 
 		{Name: "Restart", Label: "Restart", Zero: "always", Flag: "restart",
 			Help: "restart `POLICY` for instances that exit: always, on-failure, on-failure:N (at most N times in a row), or no"},
+		{Name: "SleepAfter", Label: "Sleep after", Zero: "as its project says", Flag: "sleep-after",
+			Help: "let the app sleep when it has been idle for `DURATION`; the next request wakes it (default: the project's setting, or never)"},
+		{Name: "SleepMode", Label: "Sleep mode", Zero: "as its project says", Flag: "sleep-mode",
+			Help: "`MODE` of sleep: freeze, stop (for cells without swap), or never (default: the project's setting, or freeze)"},
 		{Name: "StartTimeout", Label: "Start timeout", Flag: "start-timeout", Help: "give an instance `DURATION` to become healthy"},
 		{Name: "AutoRestoreData", Label: "Auto-restore data", Flag: "auto-restore-data",
 			Help: "if a failed update has changed volumes that have snapshots, roll them back without asking"},

@@ -108,6 +108,8 @@ type Instance struct {
 	// PausedFor says why its cell has paused it for a moment, such as "a backup". Requests wait meanwhile, and it isn't checked.
 	PausedFor string `json:"paused_for,omitempty"`
 
+	Sleep *SleepStatus `json:"sleep,omitempty"` // nil unless it is Running, and its app sleeps when idle
+
 	HookFailure string `json:"hook_failure,omitempty"` // why a hook of Spec.PostStart has failed; the container keeps running
 
 	// OpenRequests are what a Draining instance waits for, until DrainUntil at most.

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// StateText returns the state as lists show it, which may also be STRAY, STOPPING, DRAINING, UNREADY or FAILED, and for
-// a Compose service CREATED, PAUSED or STOPPED.
+// StateText returns the state as lists show it, which may also be STRAY, STOPPING, DRAINING, SLEEPING, UNREADY or FAILED, and
+// for a Compose service CREATED, PAUSED or STOPPED.
 func (in Instance) StateText() string {
 	switch {
 	case in.Stray:
@@ -18,6 +18,8 @@ func (in Instance) StateText() string {
 		return "DRAINING"
 	case in.Paused, in.PausedFor != "":
 		return "PAUSED"
+	case in.Asleep():
+		return "SLEEPING"
 	case in.Halted() && in.Exits == 0:
 		return "CREATED"
 	case in.Halted():

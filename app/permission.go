@@ -66,6 +66,10 @@ type Project struct {
 
 	Follow Follow `json:"follow,omitzero"` // for its apps that have no such settings of their own
 
+	// SleepAfter and SleepMode are for its apps that don't set their own, see Scale.
+	SleepAfter Duration  `json:"sleep_after,omitzero"`
+	SleepMode  SleepMode `json:"sleep_mode,omitempty"` // freeze, stop or never; empty: freeze
+
 	Usage QuotaUsage `json:"usage,omitzero"` // only in the list of projects; never stored
 }
 
@@ -88,8 +92,10 @@ func (p Project) Validate() error {
 	if p.SharedQuota.IsSet() != (p.SharedQuota.Name != "") || p.SharedQuota.Volumes != nil || p.SharedQuota.VolumeMB != nil {
 		return Invalid("a shared quota needs a name, and a limit for memory or instances")
 	}
+	var sleep problems
+	sleep.sleep(p.SleepAfter, p.SleepMode)
 	if err := cmp.Or(p.Quota.validate(), p.SharedQuota.validate(), p.VolumeSettings.Validate(), p.validateRepositories(),
-		p.Follow.Validate()); err != nil {
+		p.Follow.Validate(), sleep.err()); err != nil {
 		return err
 	}
 	if p.Follow.HostAccess {

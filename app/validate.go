@@ -56,6 +56,7 @@ func (a App) Validate() error {
 	p.configFiles(a)
 	p.containerOptions(a)
 	p.restart(a.Restart)
+	p.sleep(a.SleepAfter, a.SleepMode)
 	p.stopBefore(a.StopBefore)
 	p.follow(a.Follow)
 	p.contradictions(a)
@@ -74,6 +75,9 @@ func (p *problems) contradictions(a App) {
 	}
 	if (a.Isolated || a.NoEgress) && (a.HostNetwork || a.NetworkOf != "") {
 		p.add("isolated and no_egress only work for an app with its own network: remove them, or host_network or network_of")
+	}
+	if a.HostNetwork && a.SleepAfter != 0 {
+		p.add("an app in the network of its cell can't sleep, because nothing would wake it: remove sleep_after or host_network")
 	}
 	if a.Privileged && len(a.CapDrop) > 0 {
 		p.add("a privileged app has all capabilities: remove cap_drop or privileged")

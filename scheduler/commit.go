@@ -55,6 +55,7 @@ func (s *Scheduler) applyCommitted(c app.StoreChange) {
 		delete(s.index.globalApps, name)
 		delete(s.index.autoRemoved, name)
 		delete(s.index.unprovenApps, name)
+		s.indexSleeper(name)
 		s.markAppChanged(name)
 		maps.DeleteFunc(s.revisions, func(k app.RevisionKey, _ app.Revision) bool { return k.App == name })
 		maps.DeleteFunc(s.specs, func(k app.RevisionKey, _ *app.App) bool { return k.App == name })
@@ -66,6 +67,7 @@ func (s *Scheduler) applyCommitted(c app.StoreChange) {
 	for _, a := range c.PutApps {
 		onlyProven := s.index.unprovenApps[a.Name] && !a.Unproven && reflect.DeepEqual(proven(s.apps[a.Name]), a)
 		s.apps[a.Name] = a
+		s.indexSleeper(a.Name)
 		if s.concernsFollower(a.Name) {
 			s.followChanged.Notify()
 		}
@@ -116,9 +118,16 @@ func (s *Scheduler) applyCommitted(c app.StoreChange) {
 				s.notifyCell(cell)
 			}
 		}
+		before := s.projects[p.Name]
 		s.projects[p.Name] = p
+		if before.SleepAfter != p.SleepAfter || before.SleepMode != p.SleepMode {
+			for name := range s.apps {
+				s.indexSleeper(name)
+			}
+		}
 		s.followChanged.Notify()
 	}
+	s.notifySleepGroups()
 	s.changed.Notify()
 }
 

@@ -27,6 +27,9 @@ type index struct {
 	unprovenApps    map[string]bool      // apps with AppStatus.Unproven
 	nextProvenCheck map[string]time.Time // when to check those again, unless they change
 
+	sleepers           map[string]map[string]app.SleepPolicy // apps that sleep when idle, by app.SleepGroup and name
+	changedSleepGroups map[string]bool                       // see notifySleepGroups
+
 	// Not yet known to the planner:
 
 	changedApps    map[string]bool // apps with a new spec, placements or reports
@@ -80,7 +83,7 @@ type reportKey struct{ cell, id string }
 func newIndex() index {
 	return index{placementsByApp: map[string]placementSet{}, placementsByCell: map[string]placementSet{},
 		reportedByApp: map[string]map[reportKey]*app.Instance{}, globalApps: map[string]bool{}, unprovenApps: map[string]bool{},
-		autoRemoved:     map[string]bool{},
+		autoRemoved: map[string]bool{}, sleepers: map[string]map[string]app.SleepPolicy{}, changedSleepGroups: map[string]bool{},
 		nextProvenCheck: map[string]time.Time{}, changedApps: map[string]bool{},
 		changedCells: map[string]bool{}, usageByCell: map[string]cellUsage{}}
 }
@@ -146,6 +149,9 @@ func (s *Scheduler) applyReport(before, after app.CellReport) (matters bool) {
 				s.index.completedApps = append(s.index.completedApps, is.App)
 			}
 		default:
+			if was.KeepsGroupAwake() != is.KeepsGroupAwake() {
+				s.markSleeperChanged(is.App)
+			}
 			s.publishDifference(was, is)
 			s.noticeMemory(after.Cell, is, was.CountedMemoryMB())
 		}
@@ -162,6 +168,7 @@ func (s *Scheduler) applyReport(before, after app.CellReport) (matters bool) {
 	if matters {
 		s.markCellChanged(after.Cell)
 	}
+	s.notifySleepGroups()
 	return matters
 }
 
@@ -250,6 +257,7 @@ func (s *Scheduler) reportedInstance(p app.Placement) (app.Instance, bool) {
 func (s *Scheduler) markAppChanged(name string) {
 	s.index.changedApps[name] = true
 	delete(s.index.nextProvenCheck, name)
+	s.markSleeperChanged(name)
 	s.publishRoutes(name)
 }
 

@@ -325,6 +325,7 @@ func (s *Scheduler) DesiredState(cell string) (app.CellDesiredState, error) {
 			w.Assignments = append(w.Assignments, as)
 		}
 	}
+	s.addSleepOrders(cell, w.Assignments)
 	s.addDefaultEgress(cell, w)
 	return w, nil
 }
