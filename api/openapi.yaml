@@ -5220,6 +5220,13 @@ components:
           type: string
           examples: [1m30s]
         restart: {$ref: '#/components/schemas/RestartPolicy'}
+        sleep_after:
+          description: '`sleep_after` is how long the app must be idle before it sleeps; 0: as its project says, which by default is never.'
+          type: string
+          examples: [1m30s]
+        sleep_mode:
+          description: 'freeze, stop or never; empty: as its project says, or else freeze.'
+          $ref: '#/components/schemas/SleepMode'
         auto_restore_data:
           description: '`auto_restore_data` rolls volumes back to their snapshots, unasked, if a failed update has changed them.'
           type: boolean
@@ -5275,6 +5282,10 @@ components:
         no_egress:
           description: '`no_egress` keeps the app from connecting to anything outside of the private network, whatever its project may.'
           type: boolean
+        sleep_paths:
+          description: '`sleep_paths` are paths for which routers answer GET and HEAD themselves while the app has a healthy instance, so that monitors neither wake it nor keep it awake.'
+          type: array
+          items: {type: string}
         set:
           description: '`set` names the set of apps managed by one `ltc apply`. A later apply of the same set may delete apps that are missing from its files. Empty: never pruned.'
           type: string
@@ -5379,6 +5390,9 @@ components:
         suspended:
           description: '`suspended` says why a kept container must not run for now, such as that its volume is being backed up. Its process is stopped, and started again when this is empty.'
           type: string
+        sleep:
+          description: 'omitted: it never sleeps.'
+          $ref: '#/components/schemas/SleepOrder'
     Attempt:
       description: An Attempt is one run of a task on a cell.
       type: object
@@ -5462,6 +5476,9 @@ components:
           description: host:port where the router connects.
           type: string
         protocol: {$ref: '#/components/schemas/Transport'}
+        stops_when_idle:
+          description: connecting to it may take as long as a start.
+          type: boolean
     BackendStatus:
       description: A BackendStatus is the current state of a Backend in one or more routers.
       type: object
@@ -5482,6 +5499,9 @@ components:
           description: host:port where the router connects.
           type: string
         protocol: {$ref: '#/components/schemas/Transport'}
+        stops_when_idle:
+          description: connecting to it may take as long as a start.
+          type: boolean
         in_flight:
           description: open requests and connections.
           type: integer
@@ -6753,6 +6773,15 @@ components:
         log_refused:
           description: refused TCP and UDP connections are in the apps' logs.
           type: boolean
+    Elsewhere:
+      description: |-
+        Elsewhere is the state of a group's instances on other cells. Empty: there are none.
+
+        - `idle`: all are idle or asleep.
+        - `busy`: one keeps the group awake.
+        - `unknown`: a cell hasn't reported: what sleeps goes on sleeping, and the rest stays awake.
+      type: string
+      enum: [idle, busy, unknown, ""]
     ErrorBody:
       description: ErrorBody is the JSON form of an error, as a response body or as the last line of a stream.
       type: object
@@ -7292,6 +7321,9 @@ components:
         paused_for:
           description: '`paused_for` says why its cell has paused it for a moment, such as "a backup". Requests wait meanwhile, and it isn''t checked.'
           type: string
+        sleep:
+          description: nil unless it is Running, and its app sleeps when idle.
+          $ref: '#/components/schemas/SleepStatus'
         hook_failure:
           description: why a hook of `App.post_start` has failed; the container keeps running.
           type: string
@@ -7754,6 +7786,13 @@ components:
           type: string
           examples: [1m30s]
         restart: {$ref: '#/components/schemas/RestartPolicy'}
+        sleep_after:
+          description: '`sleep_after` is how long the app must be idle before it sleeps; 0: as its project says, which by default is never.'
+          type: string
+          examples: [1m30s]
+        sleep_mode:
+          description: 'freeze, stop or never; empty: as its project says, or else freeze.'
+          $ref: '#/components/schemas/SleepMode'
         auto_restore_data:
           description: '`auto_restore_data` rolls volumes back to their snapshots, unasked, if a failed update has changed them.'
           type: boolean
@@ -7809,6 +7848,10 @@ components:
         no_egress:
           description: '`no_egress` keeps the app from connecting to anything outside of the private network, whatever its project may.'
           type: boolean
+        sleep_paths:
+          description: '`sleep_paths` are paths for which routers answer GET and HEAD themselves while the app has a healthy instance, so that monitors neither wake it nor keep it awake.'
+          type: array
+          items: {type: string}
         set:
           description: '`set` names the set of apps managed by one `ltc apply`. A later apply of the same set may delete apps that are missing from its files. Empty: never pruned.'
           type: string
@@ -8759,6 +8802,13 @@ components:
         follow:
           description: for its apps that have no such settings of their own.
           $ref: '#/components/schemas/Follow'
+        sleep_after:
+          description: '`sleep_after` and `sleep_mode` are for its apps that don''t set their own.'
+          type: string
+          examples: [1m30s]
+        sleep_mode:
+          description: 'freeze, stop or never; empty: freeze.'
+          $ref: '#/components/schemas/SleepMode'
         usage:
           description: only in the list of projects; never stored.
           $ref: '#/components/schemas/QuotaUsage'
@@ -9387,6 +9437,10 @@ components:
         access:
           description: As in `App`.
           $ref: '#/components/schemas/AccessRules'
+        sleep_paths:
+          description: As in `App`.
+          type: array
+          items: {type: string}
         router_ports:
           description: see AppStatus.
           type: object
@@ -9447,6 +9501,9 @@ components:
           type: boolean
         not_listening:
           description: As in `Instance`.
+          type: boolean
+        stops_when_idle:
+          description: see Instance.StopsWhenIdle.
           type: boolean
         ip:
           description: As in `Instance`.
@@ -10128,6 +10185,79 @@ components:
         user:
           description: who added it; set by the brain.
           type: string
+    SleepMode:
+      description: |-
+        A SleepMode says what happens to an idle app. Empty: what its project says, or else `freeze`.
+
+        - `freeze`: its processes are frozen, and later moved to swap if the cell has some.
+        - `stop`: its container is stopped, and started again at the same address.
+        - `never`: it stays awake, whatever its project says.
+      type: string
+      enum: [freeze, stop, never, ""]
+    SleepOrder:
+      description: A SleepOrder tells a cell when an instance may sleep. The cell judges the instances of the group that it runs itself.
+      type: object
+      properties:
+        after:
+          description: without use from outside of its group.
+          type: string
+          examples: [1m30s]
+        stop:
+          description: '`stop`, and not `freeze`.'
+          type: boolean
+        group:
+          description: unique names of the apps that sleep together, in order, including this one.
+          type: [array, "null"]
+          items: {type: string}
+        elsewhere: {$ref: '#/components/schemas/Elsewhere'}
+        busy:
+          description: 'with `busy`: APP/INDEX of an instance that isn''t idle.'
+          type: string
+    SleepState:
+      description: |-
+        A SleepState is how far an instance is from sleeping.
+
+        - `awake`: it is starting or in use, or was used less than SleepPolicy.After ago.
+        - `idle`: it would sleep, but something else keeps it awake.
+        - `asleep`
+      type: string
+      enum: [awake, idle, asleep, ""]
+    SleepStatus:
+      description: A SleepStatus is what a cell reports about an instance with a SleepOrder. A sleeping instance is Running, and keeps its address and its routes. Reports share the value, so it's replaced and never changed.
+      type: object
+      properties:
+        after:
+          description: without use from outside of its group.
+          type: string
+          examples: [1m30s]
+        stop:
+          description: '`stop`, and not `freeze`.'
+          type: boolean
+        state: {$ref: '#/components/schemas/SleepState'}
+        since:
+          description: 'when it last fell asleep or woke; zero: it has never slept.'
+          type: string
+          format: date-time
+        woken_by:
+          description: '`woken_by` and `used_by` are nouns such as "a request through a router" or "a connection from api.shop". what ended its last sleep.'
+          type: string
+        used_by:
+          description: 'its last use; empty: none since it was started, or since Lattice was.'
+          type: string
+        used_at:
+          description: the time from which `after` counts; may be as old as the last report.
+          type: string
+          format: date-time
+        kept_awake_by:
+          description: '`kept_awake_by` is set while it''s `idle`, or something is open. It is a clause such as "web.shop/0 is in use" or "a session is open".'
+          type: string
+        swapped:
+          description: it is asleep, and its memory was moved to swap.
+          type: boolean
+        awake_bytes:
+          description: '`Instance.memory_bytes` when it last fell asleep.'
+          type: integer
+          format: int64
     Snapshot:
       description: A Snapshot is the read-only content of a volume at one moment.
       type: object

@@ -212,6 +212,10 @@ type Routing struct {
 
 	// NoEgress keeps the app from connecting to anything outside of the private network, whatever its project may.
 	NoEgress bool `json:"no_egress,omitempty"`
+
+	// SleepPaths are paths for which routers answer GET and HEAD themselves while the app has a healthy instance, so that
+	// monitors neither wake it nor keep it awake.
+	SleepPaths []string `json:"sleep_paths,omitempty"`
 }
 
 // An AppStatus is the part of an App that the brain sets.

@@ -22,7 +22,7 @@ func (a App) WithDefaults() App {
 	a.Origin.Files, a.Origin.Labels = slices.Clone(a.Origin.Files), maps.Clone(a.Origin.Labels)
 	a.Origin.DependsOn = slices.Clone(a.Origin.DependsOn)
 	a.Ports = slices.Clone(a.Ports)
-	a.StopBefore = sortedUnique(a.StopBefore)
+	a.StopBefore, a.SleepPaths = sortedUnique(a.StopBefore), sortedUnique(a.SleepPaths)
 	a.Routes = slices.Clone(a.Routes)
 	a.Access.BasicAuth = slices.Clone(a.Access.BasicAuth)
 	a.PortRoutes = slices.Clone(a.PortRoutes)

@@ -157,6 +157,8 @@ func Fields() []Field {
 			Help: "let the app sleep when it has been idle for `DURATION`; the next request wakes it (default: the project's setting, or never)"},
 		{Name: "SleepMode", Label: "Sleep mode", Zero: "as its project says", Flag: "sleep-mode",
 			Help: "`MODE` of sleep: freeze, stop (for cells without swap), or never (default: the project's setting, or freeze)"},
+		{Name: "SleepPaths", Label: "Sleep paths", Flag: "sleep-path",
+			Help: "let the router answer GET and HEAD for `PATH` itself, so that uptime checks don't wake the app" + many},
 		{Name: "StartTimeout", Label: "Start timeout", Flag: "start-timeout", Help: "give an instance `DURATION` to become healthy"},
 		{Name: "AutoRestoreData", Label: "Auto-restore data", Flag: "auto-restore-data",
 			Help: "if a failed update has changed volumes that have snapshots, roll them back without asking"},

@@ -31,6 +31,8 @@ type Backend struct {
 	Port     int       `json:"port"`     // of the container
 	Addr     string    `json:"address"`  // host:port where the router connects
 	Protocol Transport `json:"protocol,omitempty"`
+
+	StopsWhenIdle bool `json:"stops_when_idle,omitempty"` // connecting to it may take as long as a start
 }
 
 // A BackendStatus is the current state of a Backend in one or more routers.

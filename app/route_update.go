@@ -49,7 +49,8 @@ type RouteConfig struct {
 
 	PortsClosed bool `json:"ports_closed,omitempty"` // Status.PortsClosed
 
-	Access AccessRules `json:"access,omitzero"`
+	Access     AccessRules `json:"access,omitzero"`
+	SleepPaths []string    `json:"sleep_paths,omitempty"`
 
 	RouterPorts  map[int]time.Time `json:"router_ports,omitempty"`  // see AppStatus
 	ChosenPorts  []PortRoute       `json:"chosen_ports,omitempty"`  // see AppStatus
@@ -75,6 +76,8 @@ type RouteInstance struct {
 	Stray        bool         `json:"stray,omitempty"`
 	NotListening bool         `json:"not_listening,omitempty"`
 
+	StopsWhenIdle bool `json:"stops_when_idle,omitempty"` // see Instance.StopsWhenIdle
+
 	IP    string        `json:"ip,omitempty"`
 	Host  string        `json:"host,omitempty"`
 	Ports []PortMapping `json:"ports,omitempty"`
@@ -85,16 +88,20 @@ func (in *Instance) ForRoutes() RouteInstance {
 	return RouteInstance{
 		ID: in.ID, App: in.App, Index: in.Index, Revision: in.Revision, GUID: in.GUID, Cell: in.Cell,
 		State: in.State, Since: in.Since, Unready: in.Unready, Draining: in.Draining, Stopping: in.Stopping, Stray: in.Stray,
-		Health: in.Health, NotListening: in.NotListening, IP: in.IP, Host: in.Host, Ports: in.Ports,
+		Health: in.Health, NotListening: in.NotListening, IP: in.IP, Host: in.Host, Ports: in.Ports, StopsWhenIdle: in.StopsWhenIdle(),
 	}
 }
 
 // Instance is the inverse of Instance.ForRoutes.
 func (in RouteInstance) Instance() Instance {
+	var sleep *SleepStatus
+	if in.StopsWhenIdle {
+		sleep = &SleepStatus{SleepPolicy: SleepPolicy{Stop: true}}
+	}
 	return Instance{
 		ID: in.ID, App: in.App, Index: in.Index, Revision: in.Revision, GUID: in.GUID, Cell: in.Cell,
 		State: in.State, Since: in.Since, Unready: in.Unready, Draining: in.Draining, Stopping: in.Stopping, Stray: in.Stray,
-		Health: in.Health, NotListening: in.NotListening, IP: in.IP, Host: in.Host, Ports: in.Ports,
+		Health: in.Health, NotListening: in.NotListening, IP: in.IP, Host: in.Host, Ports: in.Ports, Sleep: sleep,
 	}
 }
 
@@ -108,7 +115,7 @@ func (s Status) RouteConfig() RouteConfig {
 	r.Isolated, r.NoEgress, r.Access = s.App.Isolated, s.App.NoEgress, s.App.Access
 	r.Compose, r.Names, r.NoAddress = s.App.Compose, s.serviceNames(), s.App.HostNetwork || s.App.NetworkOf != "" || s.App.NoNetwork
 	r.ProjectHosts, r.PortRoutes, r.ProcessOf = s.App.ProjectHosts, s.App.PortRoutes, s.App.ProcessOf
-	r.ChosenPorts, r.PortsClosed = s.App.ChosenPorts, s.PortsClosed
+	r.ChosenPorts, r.PortsClosed, r.SleepPaths = s.App.ChosenPorts, s.PortsClosed, s.App.SleepPaths
 	r.Instances = slices.Grow(r.Instances, len(s.Instances))
 	for _, in := range s.Instances {
 		if in.Cell != "" {
@@ -124,7 +131,7 @@ func (in *Instance) SameRoutes(other *Instance) bool {
 		in.Revision == other.Revision && in.GUID == other.GUID && in.Cell == other.Cell &&
 		in.State == other.State && in.Since.Equal(other.Since) && in.Unready == other.Unready &&
 		in.Draining == other.Draining && in.Stopping == other.Stopping && in.Stray == other.Stray &&
-		in.Health == other.Health && in.NotListening == other.NotListening &&
+		in.Health == other.Health && in.NotListening == other.NotListening && in.StopsWhenIdle() == other.StopsWhenIdle() &&
 		in.IP == other.IP && in.Host == other.Host && slices.Equal(in.Ports, other.Ports)
 }
 
@@ -140,7 +147,7 @@ func (r RouteConfig) Status() Status {
 			Routing: Routing{
 				Routes: r.Routes, NoRoutes: r.NoRoutes, PortRoutes: slices.Concat(r.TCPRoutes, r.PortRoutes), Aliases: r.Aliases,
 				Addresses: r.Addresses, Clients: r.Clients, Networks: r.Networks, Isolated: r.Isolated, NoEgress: r.NoEgress,
-				ProcessOf: r.ProcessOf,
+				ProcessOf: r.ProcessOf, SleepPaths: r.SleepPaths,
 			},
 			AppStatus: AppStatus{
 				Stopped: r.Stopped, HostLabel: r.HostLabel, ProjectHosts: r.ProjectHosts, RouterPorts: r.RouterPorts, Address: r.Address,

@@ -11,6 +11,9 @@ const (
 	MaxSleepAfter = 30 * 24 * time.Hour
 )
 
+// MaxSleepPaths limits Routing.SleepPaths, which routers compare with each request.
+const MaxSleepPaths = 16
+
 // A SleepMode says what happens to an idle app. Empty: what its project says, or else SleepFreeze.
 type SleepMode string
 
@@ -98,6 +101,10 @@ type SleepStatus struct {
 // Asleep reports whether the instance is sleeping.
 func (in *Instance) Asleep() bool { return in.Sleep != nil && in.Sleep.State == SleepAsleep }
 
+// StopsWhenIdle reports whether the instance may be stopped, so that its cell answers no connection until it has started
+// again. That doesn't change when it falls asleep or wakes.
+func (in *Instance) StopsWhenIdle() bool { return in.Sleep != nil && in.Sleep.Stop }
+
 // KeepsGroupAwake reports whether the other instances of its SleepGroup must stay awake for the instance. Those that have
 // ended, or that a user has paused, don't need them.
 func (in *Instance) KeepsGroupAwake() bool {
@@ -114,5 +121,15 @@ func (p *problems) sleep(after Duration, mode SleepMode) {
 	case "", SleepFreeze, SleepStop, SleepNever:
 	default:
 		p.add("unknown sleep mode %s: use freeze, stop or never", quote(string(mode)))
+	}
+}
+
+func (p *problems) sleepPaths(paths []string) {
+	if len(paths) > MaxSleepPaths {
+		p.add("too many sleep paths: %d (maximum %d)", len(paths), MaxSleepPaths)
+		return
+	}
+	for _, path := range paths {
+		p.path("a sleep path", path, " #?")
 	}
 }

@@ -57,6 +57,7 @@ func (a App) Validate() error {
 	p.containerOptions(a)
 	p.restart(a.Restart)
 	p.sleep(a.SleepAfter, a.SleepMode)
+	p.sleepPaths(a.SleepPaths)
 	p.stopBefore(a.StopBefore)
 	p.follow(a.Follow)
 	p.contradictions(a)

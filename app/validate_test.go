@@ -75,6 +75,8 @@ func TestValidateInvalid(t *testing.T) {
 		{func(a *app.App) { a.Command = []string{""} }, "empty word"},
 		{func(a *app.App) { a.Args = []string{"a", "b\x00"} }, "NUL"},
 		{func(a *app.App) { a.Aliases = []string{"db", "My DB"} }, "invalid alias \"My DB\""},
+		{func(a *app.App) { a.SleepPaths = []string{"/up", "health"} }, "a sleep path is \"health\": it must start with /"},
+		{func(a *app.App) { a.SleepPaths = []string{"/up?x"} }, "a sleep path is \"/up?x\": it can't contain"},
 		{func(a *app.App) { a.Clients = []string{"blog", "db.blog", "a.b.c"} }, "invalid client \"a.b.c\""},
 		{func(a *app.App) { a.Networks = []string{"proxy", "Shop_a.b-c", "a b"} }, "invalid network \"a b\""},
 		{func(a *app.App) { a.Networks = []string{"host"} }, "special meaning in Docker"},

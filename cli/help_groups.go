@@ -50,7 +50,7 @@ var appOptions = []group{
 	{title: "Resources", names: "disk-mb cpus cpu-limit cpu-weight shm-size pids-limit ulimit device"},
 	{title: "Placement", names: "global zone platform require prefer avoid one-per-cell"},
 	{title: "Network", names: "network ip hostname add-host dns dns-search network-of host-network no-network"},
-	{title: "Sleeping", names: "sleep-after sleep-mode"},
+	{title: "Sleeping", names: "sleep-after sleep-mode sleep-path"},
 	{title: "Starting and stopping", names: "working-dir init tty stdin-open restart start-timeout drain-timeout stop-signal stop-grace " +
 		"stop-before"},
 	{title: "Security", names: "user group-add cap-add cap-drop apparmor sysctl privileged"},

@@ -29,6 +29,7 @@ type AccessEntry struct {
 // an entry for the access log to be completed, or nil if the request isn't logged.
 func (req *Request) Finish() *AccessEntry {
 	req.Done()
+	req.Unhold()
 	r, took := req.Router, req.Router.Now()-req.Arrived
 	if !req.Complete {
 		r.counters.aborted.Add(1)

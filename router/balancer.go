@@ -149,12 +149,13 @@ type BalancePolicy struct {
 // An Assignment is how a request or a connection gets an instance, and another one if
 // that can't be reached. pick must be called first, and done at the end.
 type Assignment struct {
-	balancer *Balancer
-	balance  *BalancePolicy // nil: round robin over all instances
-	Arrived  time.Duration  // since Balancer.startedAt
-	turn     uint64         // for round robin
-	hashKey  string         // for consistent hashing
-	sticky   string         // value of the sticky cookie
+	balancer    *Balancer
+	balance     *BalancePolicy // nil: round robin over all instances
+	Arrived     time.Duration  // since Balancer.startedAt
+	waitedUntil time.Duration  // for an instance that stops when idle; 0: it had none
+	turn        uint64         // for round robin
+	hashKey     string         // for consistent hashing
+	sticky      string         // value of the sticky cookie
 
 	Tried    []*Upstream  // initially backed by triedBuf
 	triedBuf [2]*Upstream // saves an allocation
@@ -198,9 +199,9 @@ func (a *Assignment) Pick(from []*Upstream) bool {
 // canRetry reports whether the policy allows another attempt.
 func (a *Assignment) canRetry(now time.Duration) bool {
 	if p := a.balance; p != nil {
-		return now-a.Arrived <= p.RetryWindow && (p.MaxRetries < 0 || len(a.Tried) <= p.MaxRetries)
+		return a.Age(now) <= p.RetryWindow && (p.MaxRetries < 0 || len(a.Tried) <= p.MaxRetries)
 	}
-	return now-a.Arrived <= DefaultRetryWindow
+	return a.Age(now) <= DefaultRetryWindow
 }
 
 // assign returns false if up has reached its connection limit.

@@ -81,7 +81,9 @@ func readErrorPage(path string) (string, error) {
 // SetErrorPage sets the error page of a response: the route's page, or else the one configured for the
 // router. There is none if the client doesn't accept HTML.
 func (req *Request) SetErrorPage(errResp *ErrorResponse, accept []string, id string) {
-	errResp.html = req.Router.errorPage(req.route, errResp, accept, id)
+	if errResp.Cause != "" {
+		errResp.html = req.Router.errorPage(req.route, errResp, accept, id)
+	}
 }
 
 func (r *Router) errorPage(route *Route, errResp *ErrorResponse, accept []string, id string) string {

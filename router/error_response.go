@@ -8,7 +8,7 @@ import (
 // An ErrorResponse is a response of the router itself.
 type ErrorResponse struct {
 	Status  int
-	Cause   string // for X-Cf-RouterError
+	Cause   string // for X-Cf-RouterError; empty: it's no error, but the answer for a sleep path
 	Message string // explains the error to the user
 
 	Awaited bool // an instance is starting: the request can wait for it, see Request.Hold
@@ -54,7 +54,9 @@ func (e *ErrorResponse) EachHeader(f func(name, value string)) {
 	}
 	f("X-Content-Type-Options", "nosniff")
 	f("Cache-Control", "no-store") // a 404 would be cacheable by default
-	f("X-Cf-Routererror", e.Cause)
+	if e.Cause != "" {
+		f("X-Cf-Routererror", e.Cause)
+	}
 	if e.Status == http.StatusServiceUnavailable {
 		f("Retry-After", "1")
 	}

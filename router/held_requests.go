@@ -23,21 +23,27 @@ func (h *heldRequests) add(requests int64, size int, projects int64) bool {
 	return count <= projects*maxHeld && bytes <= projects*maxHeldBytes
 }
 
-// Hold reports whether the request, which has a route, may wait while size bytes are kept in memory. If so,
-// Unhold must be called with the same size.
+// Hold reports whether the request may wait, or go on waiting, while size bytes are kept in memory. If so,
+// Unhold or Finish must be called.
 func (req *Request) Hold(size int) bool {
-	req.heldIn = req.route.budget
+	if req.heldIn != nil || req.route == nil {
+		return req.heldIn != nil
+	}
+	req.heldIn, req.heldSize = req.route.budget, size
 	inProject, inAll := req.heldIn.held.add(1, size, 1), req.Router.held.add(1, size, heldProjects)
 	if !inProject || !inAll {
-		req.Unhold(size)
+		req.Unhold()
 	}
 	return inProject && inAll
 }
 
-// Unhold is called when the request no longer waits.
-func (req *Request) Unhold(size int) {
-	req.heldIn.held.add(-1, size, 1)
-	req.Router.held.add(-1, size, heldProjects)
+// Unhold is called when the request no longer waits. It does nothing if it isn't held.
+func (req *Request) Unhold() {
+	if req.heldIn != nil {
+		req.heldIn.held.add(-1, req.heldSize, 1)
+		req.Router.held.add(-1, req.heldSize, heldProjects)
+		req.heldIn = nil
+	}
 }
 
 // HeldRequests returns the number of requests that wait.

@@ -3,6 +3,7 @@ package router
 import (
 	"net/http"
 	"net/netip"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -20,10 +21,11 @@ type Request struct {
 	table     *Table
 	route     *Route
 	guards    []*Route       // other routes whose access rules apply, too; see path_guards.go
-	heldIn    *projectBudget // see Hold
-	Policy    *Policy        // of route; nil: it has no options
-	IsHTTPS   bool           // the client uses HTTPS; only set if there is a policy
-	upstreams []*Upstream    // instances the request may go to; never empty
+	heldIn    *projectBudget // see Hold; nil: it isn't held
+	heldSize  int
+	Policy    *Policy     // of route; nil: it has no options
+	IsHTTPS   bool        // the client uses HTTPS; only set if there is a policy
+	upstreams []*Upstream // instances the request may go to; never empty
 
 	Status   int  // of the response
 	Complete bool // the response was sent completely
@@ -36,6 +38,7 @@ func (r *Router) NewRequest(arrived time.Duration) Request {
 
 // A Target is the part of a request that determines its route.
 type Target struct {
+	Method        string
 	HTTPS         bool       // the client uses TLS
 	Local         netip.Addr // of this machine, to which the client has connected
 	Host          string     // Host header, with or without a port
@@ -109,9 +112,12 @@ func findInstance(backends []*app.Backend, want string) int {
 	return -1
 }
 
-// AssignInstance assigns the request to its first instance. It returns an error
-// response if all instances have reached their connection limit.
+// AssignInstance assigns the request to its first instance. It returns the router's own response
+// instead if the request is for a sleep path, or all instances have reached their connection limit.
 func (req *Request) AssignInstance() *ErrorResponse {
+	if t := &req.target; slices.Contains(req.route.sleepPaths, t.Path) && (t.Method == "GET" || t.Method == "HEAD") {
+		return &ErrorResponse{Status: http.StatusOK, Message: "OK"}
+	}
 	req.turn = req.route.nextTurn.Add(1) - 1
 	if !req.Pick(req.upstreams) {
 		return connectionLimitReached()

@@ -44,11 +44,12 @@ type Route struct {
 	Apps     []string       // names of the apps with this route, sorted
 	Backends []*app.Backend // sorted by app and index; empty: no instance is healthy
 
-	awaited   bool           // without Backends: requests wait for the first one
-	Policy    *Policy        // nil: the route has no options
-	nextTurn  *atomic.Uint64 // for round robin; shared with later versions of the route
-	upstreams atomic.Pointer[[]*Upstream]
-	budget    *projectBudget // set when the table is put into service
+	awaited    bool           // without Backends: requests wait for the first one
+	sleepPaths []string       // of all Apps, see app.Routing
+	Policy     *Policy        // nil: the route has no options
+	nextTurn   *atomic.Uint64 // for round robin; shared with later versions of the route
+	upstreams  atomic.Pointer[[]*Upstream]
+	budget     *projectBudget // set when the table is put into service
 }
 
 // newTable returns an empty table.

@@ -115,7 +115,7 @@ func (b *TableBuilder) updateRoutes(name string, before, after []appRoute) {
 	for i := range after {
 		old := findAppRoute(before, after[i].host, after[i].path)
 		if old == nil || old.awaited != after[i].awaited || old.reserved != after[i].reserved ||
-			!reflect.DeepEqual(old.options, after[i].options) ||
+			!reflect.DeepEqual(old.options, after[i].options) || !slices.Equal(old.sleepPaths, after[i].sleepPaths) ||
 			!slices.EqualFunc(old.backends, after[i].backends, func(a, b *app.Backend) bool { return *a == *b }) {
 			b.rebuildRoute(after[i].host, after[i].path, name)
 		}
@@ -194,6 +194,10 @@ func (b *TableBuilder) fingerprint(s *app.Status) uint64 {
 	f.flag(s.Awaited)
 	f.flag(s.App.Stopped)
 	f.flag(s.PortsClosed)
+	f.number(len(s.App.SleepPaths))
+	for _, path := range s.App.SleepPaths {
+		f.text(path)
+	}
 	f.number(len(s.App.Routes))
 	for _, r := range s.App.Routes {
 		f.text(r.Host)
@@ -241,7 +245,7 @@ func (f *fingerprinter) options(o *app.RouteOptions) {
 
 func (f *fingerprinter) instance(in *app.Instance) {
 	f.flag(in.State == app.Running)
-	for _, b := range []bool{in.Unready, in.Health != "", in.NotListening, in.Draining, in.Stopping, in.Stray} {
+	for _, b := range []bool{in.Unready, in.Health != "", in.NotListening, in.Draining, in.Stopping, in.Stray, in.StopsWhenIdle()} {
 		f.flag(b)
 	}
 	for _, s := range []string{in.ID, in.App, in.GUID, in.Cell, in.IP, in.Host} {

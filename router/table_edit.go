@@ -119,12 +119,14 @@ type appRoute struct {
 	since      time.Time // see hostRule
 	awaited    bool      // Status.Awaited
 	reserved   bool      // it serves nothing, see reserveHosts
+	sleepPaths []string
 }
 
 // addApp adds an app to the route. See mergeOptions for which options apply.
 func (r *Route) addApp(name string, ar *appRoute) {
 	r.Apps = append(r.Apps, name)
 	r.Backends = append(r.Backends, ar.backends...)
+	r.sleepPaths = append(r.sleepPaths, ar.sleepPaths...)
 	r.awaited = r.awaited || ar.awaited
 	if r.Policy == nil {
 		r.Policy = newPolicy(ar.options)

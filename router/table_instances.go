@@ -18,6 +18,10 @@ func appRoutes(s *app.Status, domain string, ports Ports, local func(cell string
 		rules = append(hosts, rules...)
 	}
 	routes := make([]appRoute, 0, len(rules))
+	var sleepPaths []string
+	if slices.ContainsFunc(s.Instances, func(in app.Instance) bool { return in.State == app.Running && !in.Unready }) {
+		sleepPaths = s.App.SleepPaths // otherwise an unhealthy Compose service, which still gets requests, answers for itself
+	}
 	byPort := map[int][]*app.Backend{}
 	for _, rule := range rules {
 		rule.options = s.App.Access.Apply(rule.options)
@@ -28,7 +32,7 @@ func appRoutes(s *app.Status, domain string, ports Ports, local func(cell string
 		}
 		at := slices.IndexFunc(routes, func(ar appRoute) bool { return ar.host == rule.host && ar.path == rule.path })
 		if at < 0 {
-			routes = append(routes, appRoute{rule.host, rule.path, rule.options, backends, rule.since, s.Awaited, false})
+			routes = append(routes, appRoute{rule.host, rule.path, rule.options, backends, rule.since, s.Awaited, false, sleepPaths})
 			continue
 		}
 		if !isPortHost(rule.host) { // there, a port that is open to all stays so
@@ -62,7 +66,7 @@ func UDPBackends(instances []app.Instance, port int, local func(cell string) boo
 	var all []*app.Backend
 	for _, in := range routableInstances(instances, app.UDP) {
 		if ip, err := netip.ParseAddr(in.IP); err == nil && (local(in.Cell) || !slices.ContainsFunc(in.Ports, hasHostPort)) {
-			all = append(all, &app.Backend{App: in.App, Index: in.Index, Instance: InstanceID(in),
+			all = append(all, &app.Backend{App: in.App, Index: in.Index, Instance: InstanceID(in), StopsWhenIdle: in.StopsWhenIdle(),
 				Port: port, Protocol: app.UDP, Addr: netip.AddrPortFrom(ip, uint16(port)).String()})
 		}
 	}
@@ -134,7 +138,7 @@ func newBackend(in *app.Instance, port int, local func(cell string) bool) *app.B
 		return nil
 	}
 	p := in.Ports[at]
-	b := &app.Backend{App: in.App, Index: in.Index, Instance: InstanceID(in), Port: p.Container}
+	b := &app.Backend{App: in.App, Index: in.Index, Instance: InstanceID(in), Port: p.Container, StopsWhenIdle: in.StopsWhenIdle()}
 	switch {
 	case in.IP != "" && (p.Host == 0 || local(in.Cell)):
 		b.Addr = net.JoinHostPort(in.IP, strconv.Itoa(p.Container))

@@ -90,7 +90,7 @@ func TestEveryFlagOfCreateChangesAnApp(t *testing.T) {
 		"follow": {"1.x", "Follow"}, "no-follow": {"true", "Follow"}, "follow-window": {"02:00-04:00", "Follow"},
 		"follow-interval": {"1h", "Follow"}, "follow-notify": {"true", "Follow"}, "follow-host-access": {"true", "Follow"},
 		"stop-before": {"db", "Stop before"}, "drain-timeout": {"7s", "Drain timeout"},
-		"sleep-after": {"10m", "Sleep after"}, "sleep-mode": {"stop", "Sleep mode"},
+		"sleep-after": {"10m", "Sleep after"}, "sleep-mode": {"stop", "Sleep mode"}, "sleep-path": {"/up", "Sleep paths"},
 		"http-route": {"c", "Routes"}, "route-option": {"sticky=at", "Routes"}, "tcp-route": {"5433", "TCP routes"},
 		"udp-route": {"54", "UDP routes"}, "no-routes": {"true", "Routes"}, "network": {"", "Networks"}, "ip": {"172.20.0.4", "Addresses"},
 		"env-file": {"", ""}, // as env

@@ -24,6 +24,8 @@ func (f *AppFlags) registerField(fl *pflag.FlagSet, field app.Field) {
 		fl.StringVarP(p, name, short, *p, help)
 	case *app.RestartPolicy:
 		fl.StringVarP((*string)(p), name, short, string(*p), help)
+	case *app.SleepMode:
+		fl.StringVarP((*string)(p), name, short, string(*p), help)
 	case *bool:
 		fl.BoolVarP(p, name, short, *p, help)
 	case **bool:

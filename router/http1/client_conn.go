@@ -184,13 +184,18 @@ func (l *eventLoop) startRequest(c *clientConn) (more bool) {
 		return false
 	}
 	c.consumed = c.req.Size
+	l.routeOrHold(c)
+	return false
+}
+
+// routeOrHold finds the route of the request and continues with it, or holds it if the app gets an instance soon.
+func (l *eventLoop) routeOrHold(c *clientConn) {
 	errResp := c.routeRequest()
 	if errResp != nil && errResp.Awaited && c.proxyReq.Hold(cap(c.buf)) {
 		c.setPhase(phaseHeld, l.now)
-		return false
+		return
 	}
 	l.checkRequest(c, errResp)
-	return false
 }
 
 // retryHeld continues with a request that is held, if there is an instance now or it has waited
@@ -200,7 +205,7 @@ func (l *eventLoop) retryHeld(c *clientConn) {
 	if errResp != nil && errResp.Awaited && l.now-c.phaseStart < router.HoldTimeout {
 		return
 	}
-	c.proxyReq.Unhold(cap(c.buf))
+	c.proxyReq.Unhold()
 	c.phaseStart, c.proxyReq.Arrived = l.now, l.now
 	l.checkRequest(c, errResp)
 }
@@ -222,7 +227,9 @@ func (l *eventLoop) checkRequest(c *clientConn, errResp *router.ErrorResponse) {
 		l.handOff(c)
 		return
 	}
-	l.router.CountRequest()
+	if c.proxyReq.Backend == nil { // otherwise it has started over
+		l.router.CountRequest()
+	}
 	if errResp == nil {
 		errResp = c.proxyReq.CheckAccess(c)
 	}

@@ -66,7 +66,7 @@ func (l *eventLoop) abortConn(c *clientConn) {
 	defer l.recoverPanic(c)
 	switch c.phase {
 	case phaseHeld:
-		c.proxyReq.Unhold(cap(c.buf))
+		c.proxyReq.Unhold()
 	case phaseCheckingPassword, phaseConnecting, phaseAwaitingResponse:
 		c.proxyReq.Status = router.StatusClientClosedRequest
 		c.proxyReq.Complete = true // no response was cut off

@@ -208,6 +208,7 @@ func (l *eventLoop) recoverPanic(c *clientConn) {
 	}
 	l.closeUpstream(c)
 	c.proxyReq.Done()
+	c.proxyReq.Unhold()
 	l.closeConn(c)
 }
 

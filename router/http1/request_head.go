@@ -28,7 +28,7 @@ func (c *clientConn) routeRequest() *router.ErrorResponse {
 	target := router.Target{
 		HTTPS: c.server.scheme == "https", Host: unsafeString(c.req.Host), Path: unsafeString(path), RawPath: unsafeString(path),
 	}
-	target.Local = c.local
+	target.Method, target.Local = unsafeString(c.req.Method), c.local
 	if bytes.IndexByte(path, '%') >= 0 {
 		plain, err := url.PathUnescape(string(path))
 		if err != nil {

@@ -79,8 +79,12 @@ func (c *clientConn) overdue(now time.Duration) bool {
 		t = p.Timeouts
 	}
 	idle := t.Idle > 0 && now-c.response.lastActivity > t.Idle
-	age := now - c.proxyReq.Arrived
+	age := c.proxyReq.Age(now)
 	switch c.phase {
+	case phaseConnecting:
+		if c.proxyReq.Backend.StopsWhenIdle {
+			return false
+		}
 	case phaseTunnel:
 		return idle
 	case phaseSendingResponse:

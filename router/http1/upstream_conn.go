@@ -143,6 +143,9 @@ func (l *eventLoop) handleUpstreamEvent(c *clientConn) {
 
 // sendRequest sends the request with the part of the body that is already in the buffer.
 func (l *eventLoop) sendRequest(c *clientConn) {
+	if c.proxyReq.Backend.StopsWhenIdle {
+		c.proxyReq.StopWaiting(l.now)
+	}
 	sock, body := c.upstream, &c.body
 	out := c.appendInstanceHeaders(c.appendRequestHead(l.scratch.out[:0]))
 	if c.req.ContentLength > 0 && !body.expectContinue {
@@ -186,14 +189,28 @@ func (l *eventLoop) attemptFailed(c *clientConn, err error) {
 		l.dialUpstream(c)
 		return
 	}
-	if c.proxyReq.RetryAfter(err, func() bool { return !c.body.partlySent }, c.retryable) {
+	switch req := &c.proxyReq; {
+	case req.StartOver(err):
+		l.routeOrHold(c)
+	case req.StillWaking(err):
+		if req.Hold(cap(c.buf)) {
+			l.dialUpstream(c)
+		} else {
+			l.giveUp(c, router.TooManyWaiting())
+		}
+	case req.RetryAfter(err, func() bool { return !c.body.partlySent }, c.retryable):
 		l.connectUpstream(c)
-		return
+	default:
+		l.giveUp(c, router.UpstreamError(err))
 	}
+}
+
+// giveUp responds to a request that no instance has responded to.
+func (l *eventLoop) giveUp(c *clientConn, errResp *router.ErrorResponse) {
 	if len(c.requestID) == 0 { // for the access log
 		l.scratch.out = c.appendRequestHead(l.scratch.out[:0])[:0]
 	}
-	l.respondError(c, router.UpstreamError(err), c.req.HasBody())
+	l.respondError(c, errResp, c.req.HasBody())
 }
 
 // retryable reports whether it is safe to send the request again although the

@@ -69,7 +69,7 @@ func (r *request) assignOrWait() *router.ErrorResponse {
 	if errResp == nil || !errResp.Awaited || !r.Hold(0) {
 		return errResp
 	}
-	defer r.Unhold(0)
+	defer r.Unhold()
 	timeout := time.NewTimer(router.HoldTimeout)
 	defer timeout.Stop()
 	for errResp != nil && errResp.Awaited {
@@ -100,7 +100,7 @@ func (r *request) assign() *router.ErrorResponse {
 	if strings.Contains(r.in.RequestURI, " ") { // possible in HTTP/2; in the request line of HTTP/1 it would end the target
 		return &router.ErrorResponse{Status: http.StatusBadRequest, Cause: "bad_request", Message: "the request target contains a space"}
 	}
-	target := router.Target{HTTPS: requestScheme(r.in) == "https", Host: r.in.Host, Path: r.in.URL.Path}
+	target := router.Target{Method: r.in.Method, HTTPS: requestScheme(r.in) == "https", Host: r.in.Host, Path: r.in.URL.Path}
 	if local, ok := r.in.Context().Value(http.LocalAddrContextKey).(*net.TCPAddr); ok {
 		target.Local = local.AddrPort().Addr().Unmap().WithZone("")
 	}

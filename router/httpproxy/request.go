@@ -1,6 +1,7 @@
 package httpproxy
 
 import (
+	"errors"
 	"net/http"
 	"net/http/httputil"
 	"net/url"
@@ -135,6 +136,9 @@ func (r *request) handleProxyError(w http.ResponseWriter, _ *http.Request, err e
 		err = os.ErrDeadlineExceeded
 	}
 	errResp := router.UpstreamError(err)
+	if refused, ok := errors.AsType[refusal](err); ok {
+		errResp = refused.response
+	}
 	if r.in.Context().Err() != nil {
 		errResp = &router.ErrorResponse{
 			Status: router.StatusClientClosedRequest, Cause: "client_gone", Message: "the client disconnected before the response",

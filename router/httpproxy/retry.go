@@ -14,7 +14,11 @@ import (
 // proxy.
 func (r *request) RoundTrip(out *http.Request) (*http.Response, error) {
 	for {
-		a := newAttempt(out)
+		a, mayWait := newAttempt(out), r.Backend.StopsWhenIdle
+		if mayWait {
+			r.timers.stop()
+			a.trace.GotConn = r.stopWaiting
+		}
 		if a.body != nil {
 			r.SetKind(router.Upload)
 		}
@@ -23,20 +27,44 @@ func (r *request) RoundTrip(out *http.Request) (*http.Response, error) {
 			r.Connected()
 			return res, nil
 		}
-		if !r.retryAfter(a, err) {
+		if err = r.retryAfter(a, err); err != nil {
 			return nil, err
+		}
+		if mayWait {
+			r.timers.restart()
 		}
 		out = r.readdress(out)
 	}
 }
 
-// retryAfter is called when a failed with err. It assigns the request to
-// another instance if a retry is safe, and reports whether it did.
-func (r *request) retryAfter(a *attempt, err error) bool {
-	if r.in.Context().Err() != nil || r.timers.expired() {
-		return false
+// stopWaiting is called with the connection to an instance that stops when idle.
+func (r *request) stopWaiting(httptrace.GotConnInfo) {
+	r.StopWaiting(r.Router.Now())
+	r.timers.restart()
+}
+
+// A refusal is an error with the response that the client gets for it.
+type refusal struct{ response *router.ErrorResponse }
+
+func (e refusal) Error() string { return e.response.Message }
+
+// retryAfter is called when a failed with err. If a retry is safe, it prepares the next attempt and returns nil.
+func (r *request) retryAfter(a *attempt, err error) error {
+	switch {
+	case r.in.Context().Err() != nil || r.timers.expired():
+		return err
+	case r.LeftAsleep(err) && a.bodyUnread() && r.StartOver(err):
+		if errResp := r.assignOrWait(); errResp != nil {
+			return refusal{errResp}
+		}
+	case r.StillWaking(err) && a.bodyUnread():
+		if !r.Hold(0) {
+			return refusal{router.TooManyWaiting()}
+		}
+	case !r.Request.RetryAfter(err, a.bodyUnread, func() bool { return a.retryable(err) }):
+		return err
 	}
-	return r.Request.RetryAfter(err, a.bodyUnread, func() bool { return a.retryable(err) })
+	return nil
 }
 
 // transportKind returns how to send a. The instance may be about to close an idle connection. If
@@ -65,14 +93,15 @@ func (r *request) useHTTP2(req *http.Request) bool {
 // An attempt is one try to send a request to an instance.
 type attempt struct {
 	req             *http.Request
+	trace           httptrace.ClientTrace
 	body            *attemptBody // nil: no body
 	responseStarted atomic.Bool  // at least one byte was received
 }
 
 func newAttempt(out *http.Request) *attempt {
 	a := &attempt{}
-	trace := &httptrace.ClientTrace{GotFirstResponseByte: func() { a.responseStarted.Store(true) }}
-	a.req = out.WithContext(httptrace.WithClientTrace(out.Context(), trace))
+	a.trace.GotFirstResponseByte = func() { a.responseStarted.Store(true) }
+	a.req = out.WithContext(httptrace.WithClientTrace(out.Context(), &a.trace))
 	if out.Body != nil {
 		a.body = &attemptBody{body: out.Body}
 		a.req.Body = a.body

@@ -51,7 +51,20 @@ func (t *requestTimers) expire() {
 // expired reports whether a timeout has aborted the request.
 func (t *requestTimers) expired() bool { return t != nil && t.timedOut.Load() }
 
+// restart lets the timeouts begin again.
+func (t *requestTimers) restart() {
+	if t != nil && t.headerTimer != nil {
+		t.headerTimer.Reset(t.timeouts.Header)
+	}
+	if t != nil && t.totalTimer != nil {
+		t.totalTimer.Reset(t.timeouts.Total)
+	}
+}
+
 func (t *requestTimers) stop() {
+	if t == nil {
+		return
+	}
 	for _, t := range []*time.Timer{t.headerTimer, t.totalTimer} {
 		if t != nil {
 			t.Stop()

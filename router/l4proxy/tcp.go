@@ -220,6 +220,7 @@ func (p *Proxy) waitForInstance(ctx context.Context, r route) {
 // dialInstance connects to an instance, and tries others if that fails.
 func (p *Proxy) dialInstance(ctx context.Context, r route, c *clientConn) (*net.TCPConn, error) {
 	to, began := &c.assignment, time.Now()
+again:
 	for {
 		p.waitForInstance(ctx, r)
 		to.Done()
@@ -227,6 +228,9 @@ func (p *Proxy) dialInstance(ctx context.Context, r route, c *clientConn) (*net.
 		starting := false
 		for r = p.refreshed(r); ctx.Err() == nil && to.Pick(r.upstreams); r = p.refreshed(r) {
 			conn, err := p.dial(ctx, r, to.Backend, c.peer, int(c.local.Port()))
+			for ctx.Err() == nil && !to.LeftAsleep(err) && to.StillWaking(err) {
+				conn, err = p.dial(ctx, r, to.Backend, c.peer, int(c.local.Port()))
+			}
 			if err == nil && r.ProxyProtocol {
 				if _, err = conn.Write(c.proxyProtocolHeader()); err != nil {
 					conn.Close()
@@ -238,6 +242,11 @@ func (p *Proxy) dialInstance(ctx context.Context, r route, c *clientConn) (*net.
 				to.SetKind(router.Connection)
 				to.Connected()
 				return conn.(*net.TCPConn), nil
+			case to.LeftAsleep(err):
+				if _, ok := p.currentRoute(r); ok {
+					to.Done() // so that its successor needn't wait for this connection
+					continue again
+				}
 			case refused && max(time.Since(r.startedAt), time.Since(began)) < listenTime: // the clock of its cell may be ahead
 				starting = true
 			case refused && r.Size() > 1, ctx.Err() != nil: // apps only use some ports of a range
