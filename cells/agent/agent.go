@@ -47,6 +47,10 @@ type Config struct {
 	Leases Leases      // for volumes with automatic failover. Optional.
 	Gates  cells.Gates // enforces them; required with Leases
 
+	// Freezer and Traffic let idle instances sleep. Optional, but not one without the other.
+	Freezer cells.Freezer
+	Traffic cells.Traffic
+
 	SecretDir string       // directory for the secrets of instances, encrypted with SecretKey
 	SecretKey *keyfile.Key // of this cell only
 
@@ -92,6 +96,8 @@ type PrivateNetwork interface {
 	// HasHostPorts reports whether the ports of a container are open on the host,
 	// too.
 	HasHostPorts(ip netip.Addr) bool
+	// AppAt returns the unique name of the app whose running instance has an address, as a project sees it, or "".
+	AppAt(ip netip.Addr, project string) string
 	// Nameserver is for new containers. Zero means the host's name servers.
 	Nameserver() netip.Addr
 	// Tunnel is how other cells reach this one.
@@ -106,6 +112,7 @@ type noPrivateNetwork struct{}
 func (noPrivateNetwork) Join(context.Context, *app.CellNetwork) {}
 func (noPrivateNetwork) Contains(netip.Addr) bool               { return false }
 func (noPrivateNetwork) HasHostPorts(netip.Addr) bool           { return true }
+func (noPrivateNetwork) AppAt(netip.Addr, string) string        { return "" }
 func (noPrivateNetwork) Nameserver() netip.Addr                 { return netip.Addr{} }
 func (noPrivateNetwork) Tunnel() app.Tunnel                     { return app.Tunnel{} }
 func (noPrivateNetwork) Node() app.Node                         { return app.Node{} }
@@ -122,10 +129,12 @@ type Agent struct {
 	records        recordStore
 	prober         *prober
 	reportInterval atomic.Int64 // time.Duration, as the brain asks for
+	connected      atomic.Bool  // it follows a brain's desired state
 
 	startSlots    chan struct{} // one token per container that is being started
 	retrySlots    chan struct{} // one token per start that is likely to fail, see acquireStartSlot
 	diskScanSlots chan struct{} // one token per container whose files are being counted
+	reclaimSlot   chan struct{} // has a token while a container is moved to swap
 
 	reportNeeded  notify.Signal
 	reported      notify.Broadcast // after each report
@@ -133,10 +142,11 @@ type Agent struct {
 
 	pruneRequests chan app.ImagePrune
 
-	mu           sync.Mutex           // guards the fields below
-	instances    map[string]*instance // by placement ID
-	failedStarts map[string]uint64    // by app: the revision whose last start failed
-	recentImages []string             // images on this cell, most recently used last
+	mu           sync.Mutex             // guards the fields below
+	instances    map[string]*instance   // by placement ID
+	sleepGroups  map[string]*sleepGroup // by app.SleepGroup
+	failedStarts map[string]uint64      // by app: the revision whose last start failed
+	recentImages []string               // images on this cell, most recently used last
 
 	standbyImages  []string // app.CellDesiredState.StandbyImages
 	standbyChanged notify.Broadcast
@@ -173,7 +183,7 @@ func New(cfg Config) *Agent {
 		startSlots: make(chan struct{}, 2*runtime.NumCPU()), retrySlots: make(chan struct{}, 1), diskScanSlots: make(chan struct{}, maxDiskScans),
 		reportNeeded: notify.NewSignal(), pruneRequests: make(chan app.ImagePrune, 1),
 		instances: map[string]*instance{}, failedStarts: map[string]uint64{}, volumeClaims: newVolumeClaims(),
-		leases: leaseEnforcer{restored: make(chan struct{})},
+		leases: leaseEnforcer{restored: make(chan struct{})}, sleepGroups: map[string]*sleepGroup{}, reclaimSlot: make(chan struct{}, 1),
 	}
 }
 
@@ -243,13 +253,15 @@ func (a *Agent) restoreInstances(ctx context.Context) error {
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
+	var restored []*instance
 	for _, rec := range recs {
-		i := slices.IndexFunc(found, func(c cells.Container) bool { return c.GUID == rec.GUID })
-		lost := i < 0 && rec.Container.IsKept() && rec.hasProcess()
+		exists := slices.ContainsFunc(found, func(c cells.Container) bool { return c.GUID == rec.GUID })
+		gone := !exists && !a.keepStoppedLease(ctx, rec)
+		lost := gone && rec.Container.IsKept() && rec.hasProcess()
 		switch {
 		case lost: // its end has yet to be recorded
-			rec.Lease, rec.HealthyAt, rec.Container.Paused = cells.Lease{}, time.Time{}, false
-		case i < 0:
+			rec.Lease, rec.HealthyAt, rec.Container.Paused, rec.Sleep = cells.Lease{}, time.Time{}, false, sleepRecord{}
+		case gone:
 			rec.GUID, rec.HealthyAt, rec.Over = "", time.Time{}, false
 		default:
 			a.restoreVolumeClaims(rec.Assignment)
@@ -257,7 +269,11 @@ func (a *Agent) restoreInstances(ctx context.Context) error {
 		}
 		in := newInstance(a, rec)
 		in.lost = lost
-		in.endEarlierPause(ctx, i >= 0)
+		in.endEarlierPause(ctx, exists)
+		a.joinSleepGroup(in)
+		restored = append(restored, in)
+	}
+	for _, in := range restored { // only now does each know its whole group
 		a.addInstance(ctx, in)
 	}
 	a.changed()
@@ -328,6 +344,7 @@ func (a *Agent) removeInstance(in *instance) {
 	a.mu.Lock()
 	delete(a.instances, in.status.ID)
 	delete(a.failedStarts, in.status.App)
+	a.leaveSleepGroup(in)
 	a.mu.Unlock()
 	a.releaseVolumes(in.status.ID)
 	a.deleteUnusedSecrets()
@@ -344,9 +361,11 @@ func (a *Agent) watchDesiredState(ctx context.Context) {
 			wait.Reset()
 			level = slog.LevelWarn
 			a.reconcile(ctx, w)
+			a.setConnected(true)
 			return nil
 		})
 		if ctx.Err() == nil {
+			a.setConnected(false)
 			a.cfg.Log.Log(ctx, level, "lost connection to the brain, instances keep running", "err", err)
 			level = slog.LevelDebug // the outage may last a while
 			a.changed()             // after a restart the brain needs a full report
@@ -382,6 +401,7 @@ func (a *Agent) reconcile(ctx context.Context, w app.CellDesiredState) {
 		}
 		in := newInstance(a, a.newRecord(w.StoreID, as))
 		in.isNew = true
+		a.joinSleepGroup(in)
 		a.addInstance(ctx, in)
 	}
 	for id, in := range a.instances {

@@ -24,9 +24,9 @@ func (in *instance) updateAssignment(store string, as app.Assignment) {
 		})
 		old = len(now.Volumes) // it claims them when it starts
 	}
-	now.Update = as.Update
+	now.Update, now.Sleep = as.Update, as.Sleep
 	changed := in.rec.Store != store || !reflect.DeepEqual(in.rec.Assignment, now)
-	in.rec.Store, in.rec.Assignment.App, in.rec.Assignment.Volumes = store, now.App, now.Volumes
+	in.rec.Store, in.rec.Assignment.App, in.rec.Assignment.Volumes, in.rec.Assignment.Sleep = store, now.App, now.Volumes, now.Sleep
 	in.rec.Assignment.Ended, in.rec.Assignment.Suspended, in.rec.Assignment.Update = now.Ended, now.Suspended, now.Update
 	in.mu.Unlock()
 	if changed {

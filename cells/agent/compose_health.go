@@ -103,13 +103,18 @@ func (in *instance) listens(ctx context.Context) bool {
 	ports := in.assignment().App.Ports
 	for _, guid := range in.agent.containersInNetwork(in.rec.GUID) {
 		all, _ := in.agent.cfg.Runtime.Listeners(ctx, guid) // updateListeners reports errors
-		if slices.ContainsFunc(all, func(l app.Listener) bool {
-			return l.IsPublic() && (len(ports) == 0 || slices.Contains(ports, int(l.Address.Port())))
-		}) {
+		if hasPublicListener(all, ports) {
 			return true
 		}
 	}
 	return false
+}
+
+// hasPublicListener reports whether others can connect to one of the ports, or to any if there are none.
+func hasPublicListener(all []app.Listener, ports []int) bool {
+	return slices.ContainsFunc(all, func(l app.Listener) bool {
+		return l.IsPublic() && (len(ports) == 0 || slices.Contains(ports, int(l.Address.Port())))
+	})
 }
 
 // containersInNetwork returns a container, and those that use its network.

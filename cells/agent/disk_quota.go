@@ -30,7 +30,7 @@ const (
 func (in *instance) enforceDiskQuota(ctx context.Context) error {
 	a := in.assignment().App
 	warned := false
-	for d := firstDiskScanDelay; backoff.Sleep(ctx, jitter(d)); {
+	for d := firstDiskScanDelay; backoff.Sleep(ctx, jitter(d)) && in.awaitAwake(ctx); {
 		used, took, err := in.scanDisk(ctx)
 		switch {
 		case errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil && a.DiskMB > 0 && !warned:
@@ -68,8 +68,15 @@ func (in *instance) scanDisk(ctx context.Context) (used int64, took time.Duratio
 	return used, time.Since(start), err
 }
 
-// updateUsage updates the instance's memory and CPU usage.
+// updateUsage is measureUsage, unless the instance sleeps.
 func (in *instance) updateUsage(ctx context.Context) {
+	if !in.isAsleep() {
+		in.measureUsage(ctx)
+	}
+}
+
+// measureUsage updates the instance's memory and CPU usage.
+func (in *instance) measureUsage(ctx context.Context) {
 	v := in.snapshot()
 	if v.State != app.Running {
 		return
@@ -84,7 +91,7 @@ func (in *instance) updateUsage(ctx context.Context) {
 	if in.status.GUID != v.GUID {
 		return // it has crashed in the meantime
 	}
-	if !in.lastTime.IsZero() && u.CPU >= in.lastCPU {
+	if !in.lastTime.IsZero() && u.CPU >= in.lastCPU && !in.rec.isAsleep() {
 		in.status.CPUPercent = 100 * float64(u.CPU-in.lastCPU) / float64(now.Sub(in.lastTime))
 	}
 	in.status.MemoryBytes, in.lastCPU, in.lastTime = u.MemoryBytes, u.CPU, now

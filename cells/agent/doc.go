@@ -8,5 +8,6 @@
 // restart of the agent, which then resumes supervising them.
 //
 // Start reading at Agent.Run and instance.run. The restart policy is in
-// restart_policy.go, the schedule of health checks in probe_schedule.go.
+// restart_policy.go, the schedule of health checks in probe_schedule.go. Idle
+// instances sleep, see sleep.go.
 package agent

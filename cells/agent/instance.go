@@ -33,6 +33,8 @@ type instance struct {
 	isNew  bool                    // it has no record on disk yet
 	lost   bool                    // the process of its kept container has ended without a trace
 
+	group *sleepGroup // set before it runs
+
 	visits        chan visit       // received while a kept container has no process
 	recordChanged notify.Broadcast // its assignment, or the state of its kept container
 
@@ -56,6 +58,7 @@ type instance struct {
 	lastTime time.Time
 
 	listenersAt time.Time // when its listeners were last looked at
+	activity    activity
 
 	// For a kept container, see kept.go:
 	interrupt   context.CancelCauseFunc // stops the process that runs or is being started; nil: there is none
@@ -65,11 +68,12 @@ type instance struct {
 
 func newInstance(a *Agent, rec record) *instance {
 	as, now := rec.Assignment, time.Now()
-	in := &instance{agent: a, visits: make(chan visit), rec: rec, retryAt: now.Add(remainingDelay(rec.RetryAt, now)), status: app.Instance{
+	in := &instance{agent: a, visits: make(chan visit), group: &sleepGroup{}, rec: rec, retryAt: now.Add(remainingDelay(rec.RetryAt, now))}
+	in.status = app.Instance{
 		ID: as.ID, App: as.App.Name, Index: as.Index, Revision: as.App.Revision, GUID: rec.GUID, Cell: a.cfg.ID,
 		State: app.Claimed, Since: now.UTC(), Crashes: rec.Crashes, Reason: rec.Reason, Cause: rec.Cause, RetryAt: rec.RetryAt,
 		MemoryMB: as.App.MemoryMB, DiskMB: as.App.DiskMB, DNS: as.App.DNS, DNSSearch: as.App.DNSSearch, Routing: new(as.App.Routing),
-	}}
+	}
 	in.setAddresses(rec.Lease)
 	switch run := rec.Run; {
 	case rec.Ended != nil:
@@ -150,13 +154,29 @@ func (in *instance) isTask() bool { return in.rec.Assignment.Task != nil }
 
 // supervise watches a running container until it ends, and returns why it
 // ended. The container may have been started by an earlier process of this
-// cell.
+// cell. Being stopped to sleep is no end.
 func (in *instance) supervise(ctx context.Context) error {
+	s := &sleeper{instance: in}
+	defer s.close()
+	for {
+		if in.asSleeping().stopped {
+			if err := s.sleepStopped(ctx); err != nil {
+				return err
+			}
+		}
+		if err := in.superviseProcess(ctx, s); !errors.Is(err, errFellAsleep) {
+			return err
+		}
+	}
+}
+
+// superviseProcess is supervise until the container's process ends, or has to be stopped to sleep.
+func (in *instance) superviseProcess(ctx context.Context, s *sleeper) error {
 	ended := make(chan error, 1)
 	waiting, stopWaiting := context.WithCancel(ctx)
 	defer stopWaiting()
 	go func() { ended <- in.waitForExit(waiting) }()
-	watchers := []func(context.Context) error{in.monitorHealth, in.enforceDiskQuota, in.watchNetwork, in.watchVolumes}
+	watchers := []func(context.Context) error{in.monitorHealth, in.enforceDiskQuota, in.watchNetwork, in.watchVolumes, s.watch}
 	unhealthy := make(chan error, len(watchers))
 	watching, stopWatching := context.WithCancel(ctx)
 	defer stopWatching()
@@ -175,7 +195,7 @@ func (in *instance) supervise(ctx context.Context) error {
 		for range watchers[1:] {
 			<-unhealthy
 		}
-		if ctx.Err() == nil {
+		if ctx.Err() == nil && !errors.Is(err, errFellAsleep) {
 			in.logEvent(app.SourceHealth, err.Error())
 			// no new requests while it stops
 			in.updateStatus(func(v *app.Instance) { v.Unready, v.Reason, v.Cause = true, err.Error(), causeOf(err) })
@@ -205,7 +225,7 @@ func (in *instance) recordEnd(end *exitError) {
 	status.State, status.Since, status.Unready, status.Pull = app.Completed, time.Now().UTC(), false, nil
 	status.GUID, status.IP, status.Ports, status.RetryAt = "", "", nil, time.Time{}
 	status.MemoryBytes, status.CPUPercent, status.DiskBytes = 0, 0, 0
-	status.Listeners, status.ClosedPorts = nil, nil
+	status.Listeners, status.ClosedPorts, status.Sleep = nil, nil, nil
 	status.Reason, status.Cause = end.reason, end.cause
 	in.tryPersist(func(r *record) { r.Ended = &status }) // first, so that it isn't started again
 	in.updateStatus(func(v *app.Instance) { *v = status })
@@ -219,6 +239,7 @@ func (in *instance) forgetContainer() {
 	in.mu.Lock()
 	in.rec.GUID = ""
 	in.mu.Unlock()
+	in.group.changed.Notify() // a session may be waiting for it to wake
 	in.agent.releaseVolumes(in.status.ID)
 }
 
@@ -265,6 +286,7 @@ func (in *instance) handleCrash(ctx context.Context, ran bool, cause error) bool
 		r.crashCounter, r.Reason, r.Cause, r.RetryAt = count, reason, kind, retryAt
 		r.GUID, r.Lease, r.HealthyAt, r.Unready = "", cells.Lease{}, time.Time{}, false
 	})
+	in.group.changed.Notify() // a session may be waiting for it to wake
 	return true
 }
 
@@ -277,6 +299,9 @@ func (in *instance) stopAndRemove(life context.Context) {
 	in.updateStatus(func(v *app.Instance) { v.Stopping = true })
 	if in.rec.GUID != "" {
 		if routed {
+			in.freezeMu.Lock()
+			in.wakeToStop() // for the requests that are on their way
+			in.freezeMu.Unlock()
 			backoff.Sleep(life, deregistrationDelay)
 		}
 		in.logEvent(app.SourceCell, "stopping the container")
@@ -379,6 +404,7 @@ func (in *instance) updateStatus(change func(*app.Instance)) {
 	in.mu.Lock()
 	change(&in.status)
 	in.mu.Unlock()
+	in.group.changed.Notify()
 	in.agent.changed()
 }
 
@@ -389,6 +415,8 @@ func (in *instance) snapshot() app.Instance {
 	v := in.status
 	if in.rec.Again { // whatever its health checks still say
 		v.State = app.Claimed
+	} else {
+		v.Sleep = in.describeSleep()
 	}
 	return v
 }

@@ -50,6 +50,7 @@ func (in *instance) changeKept(change func(*record)) {
 	})
 	in.agent.changed()
 	in.recordChanged.Notify()
+	in.group.changed.Notify()
 }
 
 // awaitTurn waits until a process has to be started, or has been started by an earlier process of this cell. It returns a context
@@ -148,7 +149,9 @@ func (in *instance) finishProcess(ctx context.Context, end *processEnd) {
 	}
 	exit, err := in.agent.cfg.Runtime.Wait(ctx, guid)
 	if err != nil {
-		exit.Code, exit.At = app.LostExitCode, time.Now()
+		if exit.Code, exit.At = app.LostExitCode, time.Now(); end.ordered && in.asSleeping().stopped {
+			exit.Code = in.sleepRecord().ExitCode
+		}
 	}
 	end.exit = &app.Exit{Code: exit.Code, At: exit.At.UTC(), OOMKilled: exit.OOMKilled, GUID: guid}
 	if in.lost {
@@ -210,12 +213,20 @@ func (in *instance) followOrders(ctx context.Context) {
 		}
 		in.mu.Unlock()
 		if o.Last > taken {
+			done := func() {}
+			if o.Kill > taken && o.Signal != "SIGKILL" || o.Pause > taken {
+				var err error
+				if done, err = in.keepAwake(ctx, "a signal or a pause"); err != nil {
+					return
+				}
+			}
 			if o.Kill > taken {
 				in.signal(ctx, guid, o.Signal)
 			}
 			if o.Pause > taken || o.Pause == 0 {
 				in.setPaused(ctx, o.Pause > 0)
 			}
+			done()
 			if stopping && o.Timeout != nil { // it may be shorter than the current stop's
 				time.AfterFunc(time.Duration(*o.Timeout), func() { in.signal(ctx, guid, "SIGKILL") })
 			}

@@ -280,6 +280,7 @@ func (in *instance) thawForStop() {
 	if in.ending = u.guid; u.frozen {
 		in.setFrozen(u.guid, "")
 	}
+	in.wakeToStop()
 }
 
 // setFrozen freezes a container because of a volume, or thaws it if that is "". The caller must hold in.freezeMu.
@@ -288,13 +289,14 @@ func (in *instance) setFrozen(guid, volume string) {
 	defer cancel()
 	defer in.agent.leases.changed.Notify()
 	defer in.agent.changed()
+	defer in.group.changed.Notify()
 	do, text := in.agent.cfg.Runtime.Resume, "the container is no longer frozen"
 	if volume != "" {
 		do, text = in.agent.cfg.Runtime.Pause, "the container is frozen: "+noLeaseReason(volume)
 		in.tryPersist(func(r *record) { r.Frozen = guid }) // first, so that the next process of this cell thaws it
 	}
 	var err error
-	if !in.snapshot().Paused { // otherwise a user has paused it, and it stays so
+	if !in.snapshot().Paused && !in.asSleeping().frozen { // otherwise it stays as it is
 		err = do(ctx, guid)
 	}
 	if errors.Is(err, app.ErrNotFound) {

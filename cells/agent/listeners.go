@@ -23,7 +23,7 @@ const (
 // watchListeners keeps the reported listeners of a healthy instance up to date until ctx is done.
 // delay is the time until the first look.
 func (in *instance) watchListeners(ctx context.Context, delay time.Duration) {
-	for ; backoff.Sleep(ctx, delay); delay = min(2*delay, listenersInterval) {
+	for ; backoff.Sleep(ctx, delay) && in.awaitAwake(ctx); delay = min(2*delay, listenersInterval) {
 		in.updateListeners(ctx, 0)
 	}
 }

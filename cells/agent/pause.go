@@ -130,7 +130,7 @@ func showPause(all []*instance, why string) {
 // holds pauseMu, and must call resume in any case.
 func (in *instance) recordPause() error {
 	in.mu.Lock()
-	still := !in.rec.hasProcess() || in.rec.Container.Paused || in.rec.isFrozen()
+	still := !in.rec.hasProcess() || in.rec.Container.Paused || in.rec.isFrozen() || in.rec.sleepsFrozen()
 	in.mu.Unlock()
 	if still {
 		return nil

@@ -73,9 +73,19 @@ func (p *prober) acquireSlot(ctx context.Context, t app.CheckType) (done func(),
 	return func() { timer.Stop(); free() }, nil
 }
 
+// dialProbe opens a TCP connection that doesn't count as a use of the instance.
+func dialProbe(ctx context.Context, address string) (net.Conn, error) {
+	d := net.Dialer{Control: func(_, _ string, c syscall.RawConn) (err error) {
+		closed := c.Control(func(fd uintptr) {
+			err = syscall.SetsockoptInt(int(fd), syscall.IPPROTO_IP, syscall.IP_TTL, cells.ProbeTTL)
+		})
+		return errors.Join(closed, err)
+	}}
+	return d.DialContext(ctx, "tcp", address)
+}
+
 func (p *prober) probeTCP(ctx context.Context, ip netip.Addr, port int) error {
-	var d net.Dialer
-	c, err := d.DialContext(ctx, "tcp", netip.AddrPortFrom(ip, uint16(port)).String())
+	c, err := dialProbe(ctx, netip.AddrPortFrom(ip, uint16(port)).String())
 	if err != nil {
 		return fmt.Errorf("port %d: %s", port, shortError(err))
 	}

@@ -43,6 +43,8 @@ type record struct {
 	Health      app.HealthStatus `json:"health,omitempty"`
 	HookFailure string           `json:"hook_failure,omitempty"`
 
+	Sleep sleepRecord `json:"sleep,omitzero"`
+
 	keptState
 
 	// Encrypted is set only on the disk, for a record with secrets: it is the whole record, and the

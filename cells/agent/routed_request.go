@@ -65,11 +65,8 @@ func (r routedRequest) get(ctx context.Context, address, path string, https bool
 		req.Header.Set("X-Forwarded-Host", host)
 		req.Header.Set("X-Forwarded-Proto", "https")
 	}
-	var d net.Dialer
 	return (&http.Transport{ // one for each request: the host says nothing about the instance
-		DialContext: func(ctx context.Context, network, _ string) (net.Conn, error) {
-			return d.DialContext(ctx, network, address)
-		},
+		DialContext:            func(ctx context.Context, _, _ string) (net.Conn, error) { return dialProbe(ctx, address) },
 		TLSClientConfig:        &tls.Config{InsecureSkipVerify: true}, //nolint:gosec // nobody else has the instance's address
 		Protocols:              protocols,
 		DisableKeepAlives:      true,

@@ -24,6 +24,11 @@ func (in *instance) joinNetwork(ctx context.Context, guid string, ports []int) (
 				return cells.Lease{},
 					fmt.Errorf("%s uses the network of its cell, which this app has to ask for itself: set host_network in place of network_of", owner)
 			}
+			done, err := in.agent.KeepAwake(ctx, l.GUID)
+			if err != nil {
+				return cells.Lease{}, err
+			}
+			done()
 			l = cells.Lease{GUID: guid, App: as.App.Name, IP: l.IP, NetworkOf: l.GUID, Ports: []app.PortMapping{}}
 			for _, port := range ports {
 				l.Ports = append(l.Ports, app.PortMapping{Container: port})

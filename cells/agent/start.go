@@ -21,6 +21,7 @@ func (in *instance) start(ctx context.Context) error {
 	in.updateStatus(func(v *app.Instance) {
 		v.State, v.Since, v.RetryAt, v.Unready = app.Claimed, time.Now().UTC(), time.Time{}, false
 		v.Listeners, v.ClosedPorts, in.listenersAt = nil, nil, time.Time{}
+		in.rec.Sleep, in.activity = sleepRecord{}, activity{sessions: in.activity.sessions}
 	})
 	if err := in.awaitLeaseToStart(ctx); err != nil {
 		return err
@@ -42,13 +43,33 @@ func (in *instance) start(ctx context.Context) error {
 	if p.lease, err = in.reserveNetwork(ctx, p.guid, in.containerPorts(img)); err != nil {
 		return fmt.Errorf("allocate an address for the instance: %w", err)
 	}
-	p.host, p.domain, p.index = in.agent.host(), in.agent.clusterDomain(), in.rec.Assignment.Index
-	p.nameserver, p.private, p.task = in.agent.nameserver(a), cfg.PrivateNetwork.Contains(p.lease.IP), in.isTask()
-	if err := in.persistAndStart(ctx, a, img, p); err != nil {
+	if err := in.persistAndStart(ctx, a, img, in.withCell(a, p)); err != nil {
 		return errors.Join(err, cfg.Network.Release(context.WithoutCancel(ctx), p.guid))
 	}
 	in.logEvent(app.SourceCell, "started the container "+p.guid)
 	return nil
+}
+
+// withCell returns p with what the cell knows about the instance. p must have its lease.
+func (in *instance) withCell(a app.App, p runtimeInfo) runtimeInfo {
+	p.host, p.domain, p.index = in.agent.host(), cmp.Or(in.agent.clusterDomain(), in.rec.Domain), in.rec.Assignment.Index
+	p.nameserver, p.private, p.task = in.agent.nameserver(a), in.agent.cfg.PrivateNetwork.Contains(p.lease.IP), in.isTask()
+	return p
+}
+
+// containerSpec is buildSpec with what depends on the kind of instance.
+func (in *instance) containerSpec(a app.App, img cells.Image, p runtimeInfo) (cells.Spec, error) {
+	s, err := buildSpec(a, img, p)
+	if err != nil {
+		return s, err
+	}
+	if in.isKept() {
+		s.Kept, s.Hostname = in.status.ID, cmp.Or(s.Hostname, composeHostname(a, in.snapshot()))
+	}
+	if s.Build = in.buildKind(); s.Build != "" {
+		s.BuildCache = in.rec.Assignment.Task.Build.CacheName(app.ProjectOf(a.Name))
+	}
+	return s, nil
 }
 
 // prepareFiles pulls the image, and returns it with all that is mounted into the container.
@@ -106,15 +127,9 @@ func (in *instance) containerPorts(img cells.Image) []int {
 // be saved, nothing is started. A task is started even if ctx ends in the
 // meantime, because it would not be started again.
 func (in *instance) persistAndStart(ctx context.Context, a app.App, img cells.Image, p runtimeInfo) error {
-	s, err := buildSpec(a, img, p)
+	s, err := in.containerSpec(a, img, p)
 	if err != nil {
 		return err
-	}
-	if in.isKept() {
-		s.Kept, s.Hostname = in.status.ID, cmp.Or(s.Hostname, composeHostname(a, in.snapshot()))
-	}
-	if s.Build = in.buildKind(); s.Build != "" {
-		s.BuildCache = in.rec.Assignment.Task.Build.CacheName(app.ProjectOf(a.Name))
 	}
 	done, err := in.agent.acquireStartSlot(ctx, func() bool { return in.rec.likelyToFail() || in.agent.lastStartFailed(a) })
 	if err != nil {

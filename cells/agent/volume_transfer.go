@@ -89,11 +89,23 @@ func (in *instance) resume() {
 	in.tryPersist(func(r *record) { r.Paused = false })
 }
 
-// probeOnce runs a health check, unless the container is paused: then it waits.
+// probeOnce runs a health check, unless the container is paused or asleep: then it waits.
 func (in *instance) probeOnce(ctx context.Context, c app.Check) error {
-	in.awaitUnpaused(ctx)
-	in.pauseMu.RLock()
-	defer in.pauseMu.RUnlock()
+	for {
+		in.awaitUnpaused(ctx)
+		if !in.awaitAwake(ctx) {
+			return ctx.Err()
+		}
+		if in.pauseMu.RLock(); !in.isAsleep() {
+			defer in.pauseMu.RUnlock()
+			return in.runProbe(ctx, c)
+		}
+		in.pauseMu.RUnlock()
+	}
+}
+
+// runProbe runs a health check now. The caller must hold in.pauseMu for reading.
+func (in *instance) runProbe(ctx context.Context, c app.Check) error {
 	var as routedRequest
 	if c.Type == app.CheckHTTP {
 		as = newRoutedRequest(in.assignment().App, c, in.rec.Lease, in.rec.Domain)

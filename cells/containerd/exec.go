@@ -150,6 +150,9 @@ func (r *Runtime) killLeftoverExec(ctx context.Context, guid, id string) error {
 	if errdefs.IsNotFound(err) {
 		return nil
 	}
+	if err == nil {
+		err = r.Thaw(guid) // or it couldn't end
+	}
 	if err != nil {
 		return err
 	}

@@ -17,7 +17,10 @@ import (
 // step fails, so that the next call has less to do.
 func (r *Runtime) Remove(ctx context.Context, guid string) error {
 	ctx = r.context(ctx)
-	err := r.deleteTask(ctx, guid)
+	err := r.Thaw(guid)
+	if err == nil {
+		err = r.deleteTask(ctx, guid)
+	}
 	if err != nil {
 		// Keep everything that the process may still be using.
 		return fmt.Errorf("remove container %s: %w", guid, err)

@@ -70,6 +70,9 @@ func (r *Runtime) Stop(ctx context.Context, guid, name string, grace time.Durati
 	if err != nil {
 		return false, app.Invalid("unknown stop signal %q", name)
 	}
+	if err := r.Thaw(guid); err != nil {
+		return false, err
+	}
 	ctx = r.context(ctx)
 	ended, cancel := r.exited(ctx, guid)
 	defer cancel()

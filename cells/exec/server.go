@@ -51,7 +51,13 @@ type Network interface {
 	Listen(ctx context.Context, in cells.NetNS, host string, port int) (net.Listener, error)
 }
 
-// Config configures a Server. All fields are required.
+// Sleepers wakes containers for sessions.
+type Sleepers interface {
+	// KeepAwake returns when the container doesn't sleep, and keeps it awake until done is called. ctx limits the wait.
+	KeepAwake(ctx context.Context, guid string) (done func(), err error)
+}
+
+// Config configures a Server. All fields but Sleepers are required.
 type Config struct {
 	Cell    string
 	Brain   Brain
@@ -64,6 +70,7 @@ type Config struct {
 	Log     *slog.Logger
 
 	Snapshots Snapshots
+	Sleepers  Sleepers
 }
 
 const (
@@ -145,6 +152,15 @@ func (s *Server) serve(life context.Context, w app.PendingSession) {
 }
 
 func (s *Server) handle(ctx context.Context, link app.SessionConn, w app.PendingSession) app.SessionEnd {
+	if w.GUID != "" && s.cfg.Sleepers != nil {
+		waking, cancel := context.WithTimeout(ctx, app.DefaultStartTimeout)
+		defer cancel()
+		done, err := s.cfg.Sleepers.KeepAwake(waking, w.GUID)
+		if err != nil {
+			return app.SessionEnd{Code: app.SessionFailedCode, Reason: "the instance sleeps, and hasn't woken in time: try again"}
+		}
+		defer done()
+	}
 	var err error
 	switch r := w.Request; r.Kind {
 	case app.SessionDial:

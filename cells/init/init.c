@@ -4,6 +4,7 @@
 //	lattice-init [-stdin | -tty] -- COMMAND ARGS…
 //	lattice-init -check -- COMMAND ARGS…
 //	lattice-init -userns OWNER
+//	lattice-init -wake TEXT
 //
 // With -stdin, the app's input never ends; with -tty, it is a terminal.
 //
@@ -16,6 +17,10 @@
 //
 // With -userns, it runs on the host: it enters a new user namespace that belongs to the user ID OWNER,
 // closes its standard error, and waits until its input ends.
+//
+// With -wake, it runs on the host beside a frozen container, and thaws it if Lattice can't: once its input has
+// ended and file 5 is readable or not open, or when it gets SIGTERM, it writes TEXT to file 4. It ends
+// without that as soon as file 3 is readable.
 //
 // It is in C because there is one in each container, and it should cost nothing.
 #define _GNU_SOURCE
@@ -147,7 +152,22 @@ static int hold_user_namespace(uid_t owner) {
 	return close(2) || read(0, &byte, 1) < 0;
 }
 
+static int wake(const char *text) {
+	sigset_t term;
+	sigemptyset(&term);
+	sigaddset(&term, SIGTERM);
+	sigprocmask(SIG_BLOCK, &term, NULL);
+	int has_alarm = fcntl(5, F_GETFD) >= 0;
+	struct pollfd ready[] = {{3, POLLIN, 0}, {signalfd(-1, &term, 0), POLLIN, 0}, {0, POLLIN, 0}};
+	while (poll(ready, 3, -1) < 0 || (!ready[0].revents && !ready[1].revents && ready[2].fd == 0 && has_alarm))
+		if (ready[2].revents)
+			ready[2].fd = 5;
+	return !ready[0].revents && write(4, text, strlen(text)) < 0;
+}
+
 int main(int argc, char **argv) {
+	if (argc == 3 && !strcmp(argv[1], "-wake"))
+		return wake(argv[2]);
 	if (argc == 3 && !strcmp(argv[1], "-userns"))
 		return hold_user_namespace(strtoul(argv[2], NULL, 10));
 	int check = 0, terminal = -1, input[2] = {-1, -1};

@@ -32,6 +32,12 @@ func (n *Network) Attach(ctx context.Context, l cells.Lease, pid int) error {
 	if err != nil {
 		return err
 	}
+	if held := n.heldNamespace(l.GUID); held != nil {
+		if err := n.moveHeldLink(l, held, pid); err != nil {
+			return fmt.Errorf("connect %s: %w", l.GUID, err)
+		}
+		return nil
+	}
 	if err := n.connect(l, pid); err != nil {
 		return fmt.Errorf("connect %s: %w", l.GUID, err)
 	}
@@ -50,7 +56,7 @@ func (n *Network) Release(_ context.Context, guid string) error {
 	n.mu.Lock()
 	h := n.allocations[guid]
 	n.mu.Unlock()
-	if h == nil {
+	if h == nil || n.heldNamespace(guid) != nil {
 		return nil
 	}
 	start := time.Now()
@@ -81,15 +87,24 @@ func (n *Network) detach(h *allocation) error {
 // connect creates a veth pair between the host and the network namespace of
 // pid.
 func (n *Network) connect(l cells.Lease, pid int) error {
-	ns, err := os.Open(fmt.Sprintf("/proc/%d/ns/net", pid))
+	ns, err := n.openNamespace(pid)
 	if err != nil {
-		return fmt.Errorf("open network namespace: %w", err)
+		return err
 	}
 	defer ns.Close()
-	if info, err := ns.Stat(); err != nil || os.SameFile(info, n.hostNetNS) {
-		return errors.Join(err, fmt.Errorf("process %d is not in a separate network namespace", pid))
-	}
 	return n.addLink(n.linkName(l.IP), l.IP, ns)
+}
+
+// openNamespace opens the network namespace of a process, which must not be the host's.
+func (n *Network) openNamespace(pid int) (*os.File, error) {
+	ns, err := os.Open(fmt.Sprintf("/proc/%d/ns/net", pid))
+	if err != nil {
+		return nil, fmt.Errorf("open network namespace: %w", err)
+	}
+	if info, err := ns.Stat(); err != nil || os.SameFile(info, n.hostNetNS) {
+		return nil, errors.Join(err, fmt.Errorf("process %d is not in a separate network namespace", pid), ns.Close())
+	}
+	return ns, nil
 }
 
 // addLink connects a network namespace to the host. name is the interface on the host's side.

@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"net/netip"
+	"os"
 	"slices"
 
 	"lattice/app"
@@ -72,6 +73,7 @@ type allocation struct {
 	proxies  []*proxy // one per port of the lease; nil if the port is closed, or was taken by another program
 	attached bool     // the interface exists and the ports should be published
 	released bool     // its ports stay closed
+	held     *os.File // the network namespace with its link, while it's on hold; see hold.go
 }
 
 // markAttached starts the proxies and marks the container as connected. The

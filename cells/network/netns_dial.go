@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
-	"os"
 	"runtime"
 	"strconv"
 	"time"
@@ -122,14 +121,11 @@ func (n *Network) inNetNS(pid int, fn func() error) error {
 }
 
 func (n *Network) enterNetNS(pid int, fn func() error) error {
-	ns, err := os.Open(fmt.Sprintf("/proc/%d/ns/net", pid))
+	ns, err := n.openNamespace(pid)
 	if err != nil {
-		return fmt.Errorf("open the network namespace of the instance: %w", err)
+		return err
 	}
 	defer ns.Close()
-	if info, err := ns.Stat(); err != nil || os.SameFile(info, n.hostNetNS) {
-		return errors.Join(err, fmt.Errorf("process %d is not in a separate network namespace", pid))
-	}
 	if err := unix.Setns(int(ns.Fd()), unix.CLONE_NEWNET); err != nil {
 		return fmt.Errorf("enter the network namespace of the instance: %w", err)
 	}

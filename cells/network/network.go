@@ -174,6 +174,7 @@ func (n *Network) clearAllocations() {
 	n.mu.Unlock()
 	for _, h := range held {
 		closeProxies(h.proxies)
+		h.held.Close() // fails if there is none
 	}
 }
 

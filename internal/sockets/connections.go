@@ -15,4 +15,6 @@ type Connection struct {
 
 	Unanswered bool // the last data came from the client
 	Sending    bool // the client hasn't acknowledged all data
+
+	ClientClosed bool // the client sends nothing more
 }

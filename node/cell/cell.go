@@ -12,6 +12,7 @@ import (
 	"lattice/api/client"
 	"lattice/app"
 	"lattice/auth"
+	"lattice/cells"
 	"lattice/cells/agent"
 	"lattice/cells/exec"
 	"lattice/cells/grants"
@@ -52,7 +53,9 @@ type Cell struct {
 	devices  hostDevices
 	grants   *grants.Issuer // nil: the host has none
 	volumes  *volumes.Volumes
-	runtime  Runtime // nil until Open
+	runtime  Runtime       // nil until Open
+	freezer  cells.Freezer // nil: the host has none
+	traffic  cells.Traffic // the same
 	agent    *agent.Agent
 	copies   *replication.Replicator
 	leases   *lease.Leases
@@ -87,7 +90,7 @@ func (c *Cell) Open(ctx context.Context) error {
 		return err
 	}
 	c.runtime, c.net, c.netd, c.devices.list = host.Runtime, host.Network, host.Netd, host.Devices
-	c.grants = host.Grants
+	c.grants, c.freezer, c.traffic = host.Grants, host.Freezer, host.Traffic
 	c.appArmorProblem, c.followResolvers = host.AppArmorProblem, host.FollowResolvers
 	if c.volumes, err = volumes.Open(c.dir("volumes"), c.cfg.StateDir); err != nil {
 		return err
@@ -138,7 +141,7 @@ func (c *Cell) Connect(s *auth.Credentials, url string, members *cluster.Cluster
 	}
 	c.openLeases()
 	c.agent = agent.New(agent.Config{
-		Leases: c.leases, Gates: c.net,
+		Leases: c.leases, Gates: c.net, Freezer: c.freezer, Traffic: c.traffic,
 		ID: c.cfg.ID, Dir: c.dir("instances"), Runtime: c.runtime, Network: c.net, Volumes: c.volumes,
 		SecretDir: c.dir("secrets"), SecretKey: key, Problems: c.problems, Host: func() string { return members.Host().String() },
 		Brain: c.client, LogEvent: c.events.Event, LastLogSeq: c.lastLogSeq, HostStatus: c.hostStatus, HostResources: c.hostResources,
@@ -207,7 +210,7 @@ func (c *Cell) AddParts(g *run.Group, accessLog logship.Sink) {
 		Backups: c.backupWorker(),
 		Log:     c.log.With("part", "sessions"),
 
-		Snapshots: c.agent,
+		Snapshots: c.agent, Sleepers: c.agent,
 	}).Run)
 	g.Add("welcome", c.undrainOnStart)
 	g.Add("log shipper", (&logship.Shipper{

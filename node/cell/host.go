@@ -32,6 +32,10 @@ type Host struct {
 	// them. nil: there are none.
 	Devices func() (names, problems []string)
 
+	// Freezer and Traffic let idle instances sleep. If they're nil, none does.
+	Freezer cells.Freezer
+	Traffic cells.Traffic
+
 	Grants *grants.Issuer // nil: directories of Compose projects are always copied
 
 	// AppArmorProblem returns why containers get no profile although the host has AppArmor. It may be nil.
@@ -106,8 +110,8 @@ func Containerd(
 	issuer.CanMapOwners = rt.CanMapOwners
 	return Host{
 		Runtime: rt, Network: net, Devices: containerd.Devices, AppArmorProblem: rt.AppArmorProblem, FollowResolvers: rt.FollowResolvers,
-		Grants: issuer,
-		Netd:   &control.Process{Program: filepath.Join(bin, "lattice-netd"), Dir: netdDir(cfg.Common), Log: log.With("part", "private network")},
+		Grants: issuer, Freezer: rt, Traffic: net,
+		Netd: &control.Process{Program: filepath.Join(bin, "lattice-netd"), Dir: netdDir(cfg.Common), Log: log.With("part", "private network")},
 	}, nil
 }
 

@@ -1,6 +1,7 @@
 package routesync
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -58,9 +59,10 @@ type PrivateNetwork struct {
 	applyMu sync.Mutex // held while a change is put into effect; locked first
 	mu      sync.Mutex // guards what follows; locked last
 	member  *app.CellNetwork
-	node    app.Node // of this process
-	isNew   bool     // Join has not put member into effect
-	noNames bool     // lattice-netd can't answer, for example because another program has its port
+	node    app.Node                     // of this process
+	isNew   bool                         // Join has not put member into effect
+	appAt   func() map[appAddress]string // see AppAt; nil before the first apply
+	noNames bool                         // lattice-netd can't answer, for example because another program has its port
 
 	// Only without a cell:
 	announced app.Tunnel // zero: there is no tunnel
@@ -121,6 +123,37 @@ func (p *PrivateNetwork) Contains(ip netip.Addr) bool {
 func (p *PrivateNetwork) HasHostPorts(ip netip.Addr) bool {
 	n := p.cell()
 	return n == nil || !n.NoHostPorts || !n.Subnet.Contains(ip)
+}
+
+// An appAddress is an address that an app connects from. project is empty unless only that project's apps see it.
+type appAddress struct {
+	ip      netip.Addr
+	project string
+}
+
+// AppAt implements agent.PrivateNetwork.
+func (p *PrivateNetwork) AppAt(ip netip.Addr, project string) string {
+	p.mu.Lock()
+	appAt := p.appAt
+	p.mu.Unlock()
+	if appAt == nil {
+		return ""
+	}
+	return cmp.Or(appAt()[appAddress{ip, project}], appAt()[appAddress{ip: ip}])
+}
+
+// appsByAddress returns the unique names of the services by the addresses that they connect from.
+func appsByAddress(services []cells.Service) map[appAddress]string {
+	all := map[appAddress]string{}
+	for _, s := range services {
+		for _, in := range s.Instances {
+			all[appAddress{ip: in.IP}] = s.App
+		}
+		if ip := s.FixedAddress(); ip.IsValid() {
+			all[appAddress{ip, app.ProjectOf(s.App)}] = s.App
+		}
+	}
+	return all
 }
 
 // Nameserver implements agent.PrivateNetwork.
@@ -268,6 +301,10 @@ func (p *PrivateNetwork) apply(ctx context.Context) error {
 		return nil
 	}
 	c := p.config(*member)
+	services := c.Services
+	p.mu.Lock()
+	p.appAt = sync.OnceValue(func() map[appAddress]string { return appsByAddress(services) }) // only sleeping apps need it
+	p.mu.Unlock()
 	err := p.net.SetPrivateNetwork(ctx, c.PrivateNetwork)
 	p.routes.confirm(version) // also after an error: one cell's trouble must not hold up all updates
 	if err != nil || p.netd == nil {

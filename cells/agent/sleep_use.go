@@ -1,0 +1,205 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"net/netip"
+	"os"
+	"slices"
+	"time"
+
+	"lattice/app"
+	"lattice/cells"
+	"lattice/internal/backoff"
+)
+
+const (
+	// tapPause is the time between two looks at the packets to an instance that is awake, so that a busy one costs little.
+	tapPause = 100 * time.Millisecond
+	// checksDelay is the time from waking to the first check or scan. Until then, the app needs the CPU and the disk more.
+	checksDelay = 500 * time.Millisecond
+)
+
+// use records that something from outside of its group has used the instance. That wakes it. by is a noun.
+func (in *instance) use(by string) {
+	in.mu.Lock()
+	a := &in.activity
+	a.usedAt, a.usedBy = time.Now(), by
+	idle := a.state != "" && a.state != app.SleepAwake || in.rec.isAsleep()
+	in.mu.Unlock()
+	if idle {
+		in.group.changed.Notify()
+	}
+}
+
+// KeepAwake wakes the instance with a container if it sleeps, and returns when the container runs. It stays awake until done is
+// called. The only errors are those of ctx.
+func (a *Agent) KeepAwake(ctx context.Context, guid string) (done func(), err error) {
+	a.mu.Lock()
+	var found *instance
+	for _, in := range a.instances {
+		in.mu.Lock()
+		if in.rec.GUID == guid {
+			found = in
+		}
+		in.mu.Unlock()
+	}
+	a.mu.Unlock()
+	if found == nil {
+		return func() {}, nil
+	}
+	return found.keepAwake(ctx, "a session")
+}
+
+// keepAwake is Agent.KeepAwake. by is a noun.
+func (in *instance) keepAwake(ctx context.Context, by string) (done func(), err error) {
+	count := func(n int) {
+		in.mu.Lock()
+		in.activity.sessions += n
+		in.activity.usedAt, in.activity.usedBy = time.Now(), by
+		in.mu.Unlock()
+		in.group.changed.Notify()
+	}
+	count(1)
+	if in.awaitWaking(ctx); ctx.Err() != nil {
+		count(-1)
+		return nil, ctx.Err()
+	}
+	return func() { count(-1) }, nil
+}
+
+func (in *instance) isAsleep() bool {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	return in.rec.isAsleep()
+}
+
+// awaitWaking returns once the instance doesn't sleep, or ctx is done. It reports whether it had to wait.
+func (in *instance) awaitWaking(ctx context.Context) (waited bool) {
+	for in.isAsleep() && ctx.Err() == nil {
+		if changed := in.group.changed.Changed(); in.isAsleep() {
+			select {
+			case <-changed:
+			case <-ctx.Done():
+			}
+		}
+		waited = true
+	}
+	return waited
+}
+
+// awaitAwake is awaitWaking for checks and scans. It returns false if ctx is done.
+func (in *instance) awaitAwake(ctx context.Context) bool {
+	for in.awaitWaking(ctx) && backoff.Sleep(ctx, checksDelay) {
+	}
+	return ctx.Err() == nil
+}
+
+// readTap records the use of the instance until the tap is closed.
+func (in *instance) readTap(tap cells.Tap) {
+	for {
+		from, lost, err := tap.Read()
+		if errors.Is(err, os.ErrClosed) {
+			return
+		}
+		if err != nil {
+			in.agent.cfg.Log.Warn("can't tell whether an instance is in use", "app", in.status.App, "err", err)
+			time.Sleep(time.Second)
+		}
+		if lost || err != nil {
+			in.use("heavy traffic")
+		}
+		for _, ip := range from {
+			if by, inGroup := in.identify(ip); !inGroup || in.countsAsUse() {
+				in.use(by)
+			}
+		}
+		for pause := time.After(tapPause); pause != nil; {
+			changed := in.group.changed.Changed()
+			if in.isAsleep() {
+				break
+			}
+			select {
+			case <-changed:
+			case <-pause:
+				pause = nil
+			}
+		}
+	}
+}
+
+// countsAsUse records a packet from the instance's own group, and reports whether it shows that the group has woken on another
+// cell. The brain would also say so, but later, and there may be none.
+func (in *instance) countsAsUse() bool {
+	in.mu.Lock()
+	a, order := &in.activity, in.rec.Assignment.Sleep
+	a.peerAt = time.Now()
+	spread := in.rec.isAsleep() && order != nil && order.Elsewhere != ""
+	settled := a.peerAt.After(a.settled)
+	in.mu.Unlock()
+	if spread {
+		in.group.changed.Notify()
+	}
+	return spread && settled
+}
+
+// identify returns a noun for what comes from an address, and whether that is an instance of the same group.
+func (in *instance) identify(ip netip.Addr) (by string, inGroup bool) {
+	as, private := in.assignment(), in.agent.cfg.PrivateNetwork
+	if ip.IsLoopback() || ip.String() == in.snapshot().IP {
+		return "itself", true
+	}
+	name := private.AppAt(ip, app.ProjectOf(as.App.Name))
+	if name == "" && as.Sleep != nil { // the routes don't have it yet
+		others := in.others(as.Sleep)
+		if i := slices.IndexFunc(others, func(v app.Instance) bool { return v.IP == ip.String() }); i >= 0 {
+			name = others[i].App
+		}
+	}
+	switch machine := netip.PrefixFrom(ip, app.CellSubnetBits).Masked().Addr().Next(); {
+	case name != "":
+		return "a connection from " + name, as.Sleep != nil && slices.Contains(as.Sleep.Group, name)
+	case private.Contains(ip) && ip != machine:
+		return "a connection from a task or a starting app at " + ip.String(), false
+	}
+	return "a request or connection through a router", false
+}
+
+// openUse returns a noun for something that uses the instance although it sends nothing, or "".
+func (in *instance) openUse(ctx context.Context) (string, error) {
+	as, guid := in.assignment(), in.rec.GUID
+	if name := in.agent.sharerOutside(guid, as.Sleep); name != "" {
+		return name + ", which uses its network", nil
+	}
+	ns, err := in.agent.cfg.Freezer.NetNS(ctx, guid)
+	if err != nil {
+		return "", err
+	}
+	open, err := in.agent.cfg.Traffic.Accepted(ns)
+	if errors.Is(err, errors.ErrUnsupported) {
+		return "", errors.New("the kernel can't list open connections: it needs CONFIG_INET_TCP_DIAG")
+	}
+	for _, c := range open {
+		if c.ClientClosed && !c.Unanswered && !c.Sending { // such as a port check's
+			continue
+		}
+		if by, inGroup := in.identify(c.Client.Addr()); !inGroup {
+			return by + " that is still open", nil
+		}
+	}
+	return "", err
+}
+
+// sharerOutside returns an app that uses the network of a container, and doesn't sleep with it, or "".
+func (a *Agent) sharerOutside(guid string, order *app.SleepOrder) (name string) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for _, in := range a.instances {
+		in.mu.Lock()
+		if in.rec.Lease.NetworkOf == guid && (order == nil || !slices.Contains(order.Group, in.status.App)) {
+			name = in.status.App
+		}
+		in.mu.Unlock()
+	}
+	return name
+}

@@ -1,0 +1,216 @@
+package containerd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"lattice/cells"
+	"lattice/internal/backoff"
+)
+
+const (
+	freezeTimeout = time.Second // a process that waits for a disk or an NFS server can't be frozen
+	freezeRetry   = time.Millisecond
+)
+
+var _ cells.Freezer = (*Runtime)(nil)
+
+// A freezer is the interface of a cgroup's freezer, in version 1 or 2.
+type freezer struct {
+	control, freeze, thaw string // a file, and what to write to it
+	state, frozen         string // a file, and a line of it once all processes are frozen
+}
+
+func (r *Runtime) freezerOf(guid string) freezer {
+	if cgroupV2() {
+		return freezer{r.cgroupFile(guid, "", "cgroup.freeze"), "1", "0", r.cgroupFile(guid, "", "cgroup.events"), "frozen 1\n"}
+	}
+	state := r.cgroupFile(guid, "freezer", "freezer.state")
+	return freezer{state, "FROZEN", "THAWED", state, "FROZEN\n"}
+}
+
+// Freeze implements cells.Freezer.
+func (r *Runtime) Freeze(ctx context.Context, guid string, alarm *os.File) error {
+	f := r.freezerOf(guid)
+	err := r.startWaker(guid, f, alarm) // first, in case this process is killed
+	ctx, cancel := context.WithTimeoutCause(ctx, freezeTimeout, errors.New("one of its processes is busy in the kernel"))
+	defer cancel()
+	for pause := freezeRetry; err == nil; pause *= 2 {
+		// With version 1, writing again catches the processes that were just being started.
+		if err = writeCgroup(f.control, f.freeze); err == nil && r.IsFrozen(guid) {
+			return nil
+		}
+		if err == nil && !backoff.Sleep(ctx, pause) {
+			err = context.Cause(ctx)
+		}
+	}
+	return errors.Join(fmt.Errorf("freeze container %s: %w", guid, err), r.Thaw(guid))
+}
+
+// IsFrozen implements cells.Freezer.
+func (r *Runtime) IsFrozen(guid string) bool {
+	f := r.freezerOf(guid)
+	state, _ := os.ReadFile(f.state) // without one, there is no container
+	return strings.Contains(string(state), f.frozen)
+}
+
+// Thaw implements cells.Freezer. It leaves a container alone that Pause has frozen.
+func (r *Runtime) Thaw(guid string) error {
+	if _, err := os.Lstat(r.wakerFIFO(guid)); errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	f := r.freezerOf(guid)
+	if err := writeCgroup(f.control, f.thaw); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("thaw container %s: %w", guid, err)
+	}
+	if cgroupV2() { // what is in swap stays there until it's needed
+		if limit, err := cgroupNumber(r.cgroupFile(guid, "", "memory.max")); err == nil && limit > 0 {
+			_ = writeCgroup(r.cgroupFile(guid, "", "memory.swap.max"), "0") // the kernel may lack it
+		}
+	}
+	r.dismissWaker(guid)
+	if err := os.Remove(r.wakerFIFO(guid)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("thaw container %s: %w", guid, err)
+	}
+	return nil
+}
+
+// wakerFIFO returns the path of a FIFO that exists from Freeze to Thaw. Writing to it ends the container's waker.
+func (r *Runtime) wakerFIFO(guid string) string { return filepath.Join(r.cfg.State, "wakers", guid) }
+
+// startWaker starts the process that thaws the container if this one can't, in place of an earlier one; see cells/init.
+func (r *Runtime) startWaker(guid string, f freezer, alarm *os.File) error {
+	path := r.wakerFIFO(guid)
+	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+		return err
+	}
+	control, err := os.OpenFile(f.control, os.O_WRONLY, 0)
+	if err != nil {
+		return err
+	}
+	defer control.Close()
+	_ = os.Remove(path + ".new") // only there after a crash
+	if err := unix.Mkfifo(path+".new", 0o600); err != nil {
+		return err
+	}
+	dismissal, err := os.OpenFile(path+".new", os.O_RDWR, 0)
+	if err != nil {
+		return err
+	}
+	defer dismissal.Close()
+	cmd := exec.Command(filepath.Join(r.cfg.Bin, initName), "-wake", f.thaw)
+	cmd.Dir, cmd.Env, cmd.SysProcAttr = "/", []string{}, &syscall.SysProcAttr{Setsid: true}
+	cmd.ExtraFiles = []*os.File{dismissal, control}
+	if alarm != nil {
+		if alarm, err = duplicate(alarm); err != nil {
+			return err
+		}
+		defer alarm.Close()
+		cmd.ExtraFiles = append(cmd.ExtraFiles, alarm)
+	}
+	if _, err := cmd.StdinPipe(); err != nil { // stays open until it has ended, or this process has
+		return err
+	}
+	if err := cmd.Start(); err != nil {
+		return err
+	}
+	go cmd.Wait()
+	r.dismissWaker(guid)
+	return os.Rename(path+".new", path)
+}
+
+// duplicate returns another handle of f that can be given to a process without making f blocking.
+func duplicate(f *os.File) (other *os.File, err error) {
+	raw, err := f.SyscallConn()
+	if err != nil {
+		return nil, err
+	}
+	closed := raw.Control(func(fd uintptr) {
+		var n int
+		if n, err = unix.FcntlInt(fd, unix.F_DUPFD_CLOEXEC, 0); err == nil {
+			other = os.NewFile(uintptr(n), f.Name())
+		}
+	})
+	return other, errors.Join(closed, err)
+}
+
+func (r *Runtime) dismissWaker(guid string) {
+	if fifo, err := os.OpenFile(r.wakerFIFO(guid), os.O_WRONLY|unix.O_NONBLOCK, 0); err == nil { // otherwise it has ended
+		_, _ = fifo.Write([]byte{0})
+		fifo.Close()
+	}
+}
+
+// Reclaim implements cells.Freezer.
+func (r *Runtime) Reclaim(ctx context.Context, guid string) (swapped bool, err error) {
+	var host unix.Sysinfo_t
+	if err := unix.Sysinfo(&host); err != nil || host.Freeswap == 0 { // dropping its cached files would only make it wake slowly
+		return false, err
+	}
+	file, amount := r.cgroupFile(guid, "memory", "memory.force_empty"), "0"
+	if cgroupV2() {
+		_ = writeCgroup(r.cgroupFile(guid, "", "memory.swap.max"), "max") // without it, swap has no limit
+		used, err := cgroupNumber(r.cgroupFile(guid, "", "memory.current"))
+		if err != nil {
+			return false, fmt.Errorf("reclaim the memory of container %s: %w", guid, err)
+		}
+		file, amount = r.cgroupFile(guid, "", "memory.reclaim"), fmt.Sprint(used)
+	}
+	switch err := writeInterruptibly(ctx, file, amount); {
+	case errors.Is(err, fs.ErrNotExist) && r.IsFrozen(guid): // before Linux 5.19; the kernel swaps it out when it needs the memory
+		return false, nil
+	case err != nil && !errors.Is(err, unix.EAGAIN): // that one means less than all of it, which is usual
+		return false, fmt.Errorf("reclaim the memory of container %s: %w", guid, err)
+	}
+	return true, nil
+}
+
+// writeInterruptibly writes to a cgroup's file, where that takes long. The kernel stops when the thread gets a signal.
+func writeInterruptibly(ctx context.Context, file, text string) error {
+	fd, err := unix.Open(file, unix.O_WRONLY|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return err
+	}
+	defer unix.Close(fd)
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
+	thread, done := unix.Gettid(), make(chan struct{})
+	defer close(done)
+	defer context.AfterFunc(ctx, func() {
+		for { // the first may come before the write
+			_ = unix.Tgkill(unix.Getpid(), thread, unix.SIGURG) // Go's runtime sends it all the time, and ignores it
+			select {
+			case <-done:
+				return
+			case <-time.After(time.Millisecond):
+			}
+		}
+	})()
+	for ctx.Err() == nil {
+		if _, err := unix.Write(fd, []byte(text)); !errors.Is(err, unix.EINTR) {
+			return err
+		}
+	}
+	return ctx.Err()
+}
+
+// writeCgroup writes to a file of a cgroup, which must exist.
+func writeCgroup(file, text string) error {
+	f, err := os.OpenFile(file, os.O_WRONLY, 0)
+	if err != nil {
+		return err
+	}
+	_, err = f.WriteString(text)
+	return errors.Join(err, f.Close())
+}

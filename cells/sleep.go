@@ -1,0 +1,60 @@
+package cells
+
+import (
+	"context"
+	"net/netip"
+	"os"
+	"time"
+
+	"lattice/internal/sockets"
+)
+
+// ProbeTTL is the time to live of the packets of health checks. A Tap ignores them, and a hold lets them pass.
+const ProbeTTL = 8
+
+// A Freezer is the part of a Runtime that lets containers sleep. Unlike Pause and Resume, it starts no program, so
+// thawing takes microseconds. A container that it has frozen must be thawed before Pause, Exec or Signal; Stop and Remove
+// do that themselves.
+type Freezer interface {
+	// Freeze freezes the container's processes. The kernel still accepts connections for them. If this process ends, the
+	// container is thawed as soon as alarm is readable, or at once if that is nil. It may be frozen already. After an
+	// error, it's thawed.
+	Freeze(ctx context.Context, guid string, alarm *os.File) error
+	Thaw(guid string) error // no error if it isn't frozen, or doesn't exist
+	IsFrozen(guid string) bool
+
+	// Reclaim moves the memory of a frozen container to swap, until ctx is done. It returns false if the host has none.
+	Reclaim(ctx context.Context, guid string) (swapped bool, err error)
+
+	NetNS(ctx context.Context, guid string) (NetNS, error)
+}
+
+// Traffic is the part of a Network that tells whether containers are in use, and keeps connections waiting for them.
+type Traffic interface {
+	// Tap watches the packets to a connected container. ports are those on which it's known to listen.
+	Tap(l Lease, ports []int) (Tap, error)
+
+	// Accepted returns the incoming TCP connections of a container.
+	Accepted(in NetNS) ([]sockets.Connection, error)
+
+	// Hold leaves new TCP connections to a lease's address unanswered until EndHold, so that clients keep trying. pid is a
+	// process of the container; 0: it has none, and the lease may be an earlier process's. Meanwhile Release keeps the
+	// lease and its Tap, and Attach connects a new container to them.
+	Hold(l Lease, pid int) error
+	EndHold(guid string) error // no error if there is none
+}
+
+// A Tap sees the packets that ask something of a container: new TCP connections, and data for the ports of servers.
+// Answers to the container's own connections aren't among them.
+type Tap interface {
+	// Read waits for packets, and returns the addresses that have sent some since the last call, each once. lost says that
+	// there were too many to see all. After Close the error is os.ErrClosed.
+	Read() (from []netip.Addr, lost bool, err error)
+
+	// Replay sends the container the connection requests that Read has seen since a time, so that their clients needn't
+	// wait for their next attempt.
+	Replay(since time.Time)
+
+	File() *os.File // is readable while Read has something to return; the Tap owns it
+	Close() error
+}
