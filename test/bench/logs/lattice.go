@@ -148,14 +148,21 @@ func (l *lattice) search(r *result) error {
 	return nil
 }
 
-func (l *lattice) delays(r *result) error {
-	alone, err := l.delay("busy", 10_000)
-	if err := errors.Join(err, l.create("flood", "flood")); err != nil {
+func (l *lattice) delayAlone(r *result) error {
+	ms, err := l.delay("busy", 10_000)
+	if err == nil {
+		r.P99 = lab.Round(lab.Quantile(ms, 0.99))
+	}
+	return err
+}
+
+func (l *lattice) delayBesideFlood(r *result) error {
+	if err := l.create("flood", "flood"); err != nil {
 		return err
 	}
-	beside, err := l.delay("beside-flood", 100)
+	ms, err := l.delay("beside-flood", 100)
 	if err == nil {
-		r.P99, r.BesideFlood = lab.Round(lab.Quantile(alone, 0.99)), lab.Round(lab.Quantile(beside, 1))
+		r.BesideFlood = lab.Round(lab.Quantile(ms, 1))
 	}
 	return err
 }

@@ -20,6 +20,7 @@ var (
 	syslogNG = flag.String("syslog-ng", "build/syslog-ng", "`directory` into which Debian's syslog-ng-core is unpacked")
 	bursts   = flag.Int("bursts", 7, "number of bursts of a million lines; 7 are 1 GB")
 	searches = flag.Int("searches", 50, "number of random pieces of text to search for")
+	flood    = flag.Bool("only-flood", false, "only measure the delay beside an app that writes without end")
 )
 
 type result struct {
@@ -44,6 +45,9 @@ func main() {
 }
 
 func run() (err error) {
+	if *flood {
+		*bursts = 1
+	}
 	hosts, err := lab.New()
 	if err != nil {
 		return err
@@ -57,12 +61,18 @@ func run() (err error) {
 	if err := errors.Join(os.Chmod(hosts.Dir, 0o755), generate(l.shared)); err != nil {
 		return err
 	}
+	var r result
+	if *flood {
+		if err := l.up(&r); err != nil {
+			return err
+		}
+		return l.delayBesideFlood(&r)
+	}
 	best, err := bestPeer(h, hosts.Dir, burstFile(l.shared, 0))
 	if err != nil {
 		return err
 	}
-	var r result
-	for _, step := range []func(*result) error{l.up, l.ship, l.countLost, l.search, l.delays} {
+	for _, step := range []func(*result) error{l.up, l.ship, l.countLost, l.search, l.delayAlone, l.delayBesideFlood} {
 		if err := step(&r); err != nil {
 			return err
 		}
