@@ -28,6 +28,7 @@ func pathFunctions() map[string]*regexp.Regexp {
 		"golang.org/x/sys/unix":               system,
 		"github.com/containerd/continuity/fs": `.*`,
 		module + "internal/atomicfile":        `.*`,
+		module + "internal/diskspace":         `Keep|Remove|RemoveAll`,
 	} {
 		all[pkg] = regexp.MustCompile(`^(` + names + `)$`)
 	}
@@ -68,7 +69,7 @@ func trustedPaths() map[string]string {
 
 		"keeps files under names of its own, in directories that no container has": `
 			internal/atomicfile internal/boltcheck internal/keyfile internal/salvage auth store/volumebackup node/brain node/cell
-			node/backup node/routesync api/downloads logs/drain/set.go node/standby node/history
+			node/backup node/routesync api/downloads logs/drain/set.go node/standby node/history internal/diskspace/remove.go
 			store store/etcd/... cluster events logs registry exec/sshd/old_files.go cloudfoundry/packages.go:receiveBits
 			cells/logship cells/shim cells/volume_files.go cells/agent/record_store.go cells/agent/secrets.go
 			node/deploys/sandbox.go node/state internal/table/import.go node/quorum cells/lease

@@ -10,6 +10,8 @@ import (
 	"slices"
 	"sort"
 	"time"
+
+	"lattice/internal/diskspace"
 )
 
 // fileKind is the extension of a file with blocks.
@@ -160,7 +162,7 @@ func (b *builder) read(path string, e extent, after uint64) error {
 	if err != nil {
 		return err
 	}
-	defer f.Close()
+	defer diskspace.Close(f)
 	b.buf = slices.Grow(b.buf[:0], int(e.size))[:e.size]
 	if _, err := f.ReadAt(b.buf, e.offset); err == io.EOF {
 		return errDamaged

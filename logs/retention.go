@@ -216,9 +216,11 @@ func (s *Store) saveState(a *appLog) {
 			st.Cursors = append(st.Cursors, c.checkpoint)
 		}
 	}
+	path := filepath.Join(a.dir, stateFile)
+	defer diskspace.Keep(path)()
 	data, err := json.Marshal(st)
 	if err == nil {
-		err = atomicfile.WriteFileNoSync(filepath.Join(a.dir, stateFile), data)
+		err = atomicfile.WriteFileNoSync(path, data)
 	}
 	if a.unsaved = err != nil; a.unsaved {
 		s.log.Warn("can't note which log lines were deleted, will retry", "app", a.name, "err", err)
@@ -226,7 +228,7 @@ func (s *Store) saveState(a *appLog) {
 }
 
 func (s *Store) remove(path string) {
-	if err := os.RemoveAll(path); err != nil {
+	if err := diskspace.RemoveAll(path); err != nil {
 		s.log.Error("can't delete old logs", "err", err)
 	}
 }

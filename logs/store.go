@@ -39,7 +39,8 @@ type Store struct {
 	builders sync.Pool
 
 	// mu guards what follows. It's held while one block is written, so that lines
-	// appear in the order of their IDs. Files are read without it.
+	// appear in the order of their IDs. Files are read without it, and the space
+	// of deleted ones is freed in the background.
 	mu        sync.Mutex
 	opened    time.Time // or resumed
 	apps      map[string]*appLog

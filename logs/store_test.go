@@ -260,6 +260,21 @@ func TestSizeLimits(t *testing.T) {
 	}
 }
 
+// While one app's lines wait for the disk, those of all others do.
+func TestAppendDoesNotWaitForDeletedFilesToBeFreed(t *testing.T) {
+	dir := t.TempDir()
+	unfreed := disktest.StallFreeing(t, dir)
+	s := logstest.OpenDir(t, dir, logs.Retention{AppBytes: 1 << 20})
+	for seq := uint64(1); seq < 2500; seq += 100 {
+		add(t, s, noise("loud", seq, seq+99)...)
+	}
+	for _, kind := range []string{".seg", ".head", "state.json"} {
+		if !strings.Contains(fmt.Sprint(unfreed()), kind) {
+			t.Errorf("no %s was left to the background: %v", kind, unfreed())
+		}
+	}
+}
+
 func TestLogsStopGrowingOnAFullDisk(t *testing.T) {
 	dir := disktest.New(t, 100)
 	s := logstest.OpenDir(t, dir, logs.Retention{AppBytes: 16 << 20})

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/internal/diskspace"
 )
 
 // A Reader reads a log, even while it is being written. It keeps no files open
@@ -114,7 +115,7 @@ func (r *Reader) readLines(limit int) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	defer f.Close()
+	defer diskspace.Close(f) // in a flood, the Writer drops the very segment that is being read
 	info, err := f.Stat()
 	if err != nil {
 		return "", err

@@ -105,7 +105,7 @@ func trimDelivered(dir string, delivered uint64) error {
 		kept += segs[n-1].size
 	}
 	for _, s := range segs[:n] {
-		err = cmp.Or(err, os.Remove(segmentPath(dir, s.first)))
+		err = cmp.Or(err, diskspace.Remove(segmentPath(dir, s.first)))
 	}
 	return err
 }
@@ -116,8 +116,8 @@ func removeLog(dir string) error {
 	if err != nil {
 		return err
 	}
-	defer owner.Close()
-	return os.RemoveAll(dir)
+	defer diskspace.Close(owner)
+	return diskspace.RemoveAll(dir)
 }
 
 // truncateAfter replaces all lines after the one with Seq after with a single
@@ -140,12 +140,13 @@ func truncateAfter(dir string, after uint64, why string) (uint64, error) {
 	line := app.AppendLogLine(nil, app.LogLine{Seq: last, At: segs[len(segs)-1].modTime, Stream: app.Platform,
 		Source: app.SourceLog, Text: fmt.Sprintf("%d lines dropped: %s", last-after, why)})
 	stub := segmentPath(dir, after+1)
+	defer diskspace.Keep(stub)()
 	if err := atomicfile.WriteFileNoSync(stub, line); err != nil {
 		return 0, err
 	}
 	for _, s := range segs {
 		if path := segmentPath(dir, s.first); path != stub {
-			if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			if err := diskspace.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 				return 0, err
 			}
 		}

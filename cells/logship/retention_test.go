@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/internal/diskspace/disktest"
 )
 
 func TestRetention(t *testing.T) {
@@ -220,4 +221,41 @@ func TestOnlyDeliveredSegmentsAreTrimmed(t *testing.T) {
 			t.Errorf("delivered up to %d: the log begins at %d, want %d; %v", c.delivered, segs[0].first, c.first, err)
 		}
 	}
+}
+
+// While the shipper waits for the disk, no app's lines are delivered; while a writer does, its app's output is blocked.
+func TestNobodyWaitsForDeletedSegmentsToBeFreed(t *testing.T) {
+	root := t.TempDir()
+	unfreed := disktest.StallFreeing(t, root)
+	list := func() []string {
+		paths, _ := filepath.Glob(filepath.Join(root, "*", "*"))
+		return paths
+	}
+	check := func(what string, do func()) {
+		before := list()
+		do()
+		after, waiting := list(), unfreed()
+		gone := slices.DeleteFunc(before, func(path string) bool { return slices.Contains(after, path) })
+		if len(gone) == 0 || slices.ContainsFunc(gone, func(path string) bool { return !slices.Contains(waiting, path) }) {
+			t.Errorf("%s: deleted %v, and left %v to the background", what, gone, waiting)
+		}
+	}
+	dir := filepath.Join(root, "flood")
+	w, err := Open(dir, ID{"web", 0, "flood"}, 2*deliveredBytes)
+	if err != nil {
+		t.Fatal(err)
+	}
+	flood := func(bytes int) {
+		for range bytes >> 14 {
+			if err := w.Append(time.Now(), app.Stdout, app.SourceApp, strings.Repeat("x", 1<<14)); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	flood(2 * deliveredBytes)
+	check("the log is full", func() { flood(2 * maxSegmentBytes) })
+	w.Close()
+	check("lines are delivered", func() { pruneOnce(t, &Shipper{Root: root, Sink: memory{"flood": {{Seq: w.seq}}}}) })
+	check("the log is truncated", func() { _, _ = truncateAfter(dir, 0, "no room") })
+	check("the log is removed", func() { _ = removeLog(dir) })
 }

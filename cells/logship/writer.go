@@ -295,7 +295,7 @@ func (w *Writer) closeFile() {
 }
 
 func (w *Writer) dropOldest() error {
-	err := os.Remove(segmentPath(w.dir, w.segments[0].first))
+	err := diskspace.Remove(segmentPath(w.dir, w.segments[0].first))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}

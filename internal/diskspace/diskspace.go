@@ -1,5 +1,6 @@
 // Package diskspace keeps a program's own data from filling a disk. The last 5 % of each disk are a reserve for
 // others. Share sizes a cache by its disk, and a Keeper deletes what can be spared before it refuses a write.
+// Remove deletes a file without waiting for the disk.
 package diskspace
 
 import (

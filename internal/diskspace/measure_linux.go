@@ -1,6 +1,7 @@
 package diskspace
 
 import (
+	"io/fs"
 	"syscall"
 
 	"golang.org/x/sys/unix"
@@ -18,3 +19,5 @@ func measure(dir string) (Space, error) {
 	}
 	return s, nil
 }
+
+func isDeleted(info fs.FileInfo) bool { return info.Sys().(*syscall.Stat_t).Nlink == 0 }

@@ -2,6 +2,11 @@
 
 package diskspace
 
-import "errors"
+import (
+	"errors"
+	"io/fs"
+)
 
 func measure(string) (Space, error) { return Space{}, errors.ErrUnsupported }
+
+func isDeleted(fs.FileInfo) bool { return false }
