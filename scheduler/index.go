@@ -153,7 +153,7 @@ func (s *Scheduler) applyReport(before, after app.CellReport) (matters bool) {
 				s.markSleeperChanged(is.App)
 			}
 			s.publishDifference(was, is)
-			s.noticeMemory(after.Cell, is, was.CountedMemoryMB())
+			s.noticeMemory(after.Cell, is, s.countedMemory(was))
 		}
 		putNested(s.index.reportedByApp, is.App, reportKey{after.Cell, is.ID}, is)
 	}
@@ -194,7 +194,7 @@ func (s *Scheduler) internStrings(is, was *app.Instance) {
 func (s *Scheduler) applyUsage(cell string, instances []app.Instance, usage []app.InstanceUsage) {
 	for i, u := range usage {
 		in := &instances[i]
-		counted := in.CountedMemoryMB()
+		counted := s.countedMemory(in)
 		switch {
 		case in.SwapUsage(u) == u:
 		case in.Task != nil:
@@ -206,11 +206,22 @@ func (s *Scheduler) applyUsage(cell string, instances []app.Instance, usage []ap
 	}
 }
 
+// countedMemory is what a plan knows of the memory of an instance, see placement.Instance.
+type countedMemory struct{ usedMB, asleepMB int }
+
+func (s *Scheduler) countedMemory(in *app.Instance) countedMemory {
+	return countedMemory{in.CountedMemoryMB(), s.asleepMB(in)}
+}
+
 // noticeMemory records for the next plan if an instance counts with other memory than before. That's no reason to
-// make a plan: it moves nothing, and instances that wait for room can wait for maxPlanInterval.
-func (s *Scheduler) noticeMemory(cell string, in *app.Instance, beforeMB int) {
-	if in.CountedMemoryMB() == beforeMB {
+// make a plan: it moves nothing, and instances that wait for room can wait for maxPlanInterval. Only falling asleep is.
+func (s *Scheduler) noticeMemory(cell string, in *app.Instance, before countedMemory) {
+	now := s.countedMemory(in)
+	if now == before {
 		return
+	}
+	if before.asleepMB == 0 && now.asleepMB > 0 {
+		s.planRequested.Notify()
 	}
 	if in.Task == nil {
 		s.index.changedApps[in.App] = true

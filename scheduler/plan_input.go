@@ -74,7 +74,7 @@ func (s *Scheduler) observedInstances(name string, now time.Time) (placed []plac
 		mayServe := !heard && p.At.Before(s.started) && now.Sub(s.started) < firstReportTimeout
 		x := placement.Instance{
 			Placement: p, Health: s.health(in, known), Starting: s.isStarting(p, in, known, now),
-			UsedMB: in.CountedMemoryMB(), Crashes: in.Crashes, CrashReason: cmp.Or(in.HookFailure, in.Reason),
+			UsedMB: in.CountedMemoryMB(), AsleepMB: s.asleepMB(&in), Crashes: in.Crashes, CrashReason: cmp.Or(in.HookFailure, in.Reason),
 			NeverReady: in.Cause == app.CauseReadyTimeout || in.HookFailure != "",
 			Kept:       in.IsKept(),
 			Busy:       mayServe || known && in.State == app.Running && (!draining || d.busy(now)),
@@ -89,6 +89,14 @@ func (s *Scheduler) observedInstances(name string, now time.Time) (placed []plac
 		placed = append(placed, x)
 	}
 	return placed, unsteady
+}
+
+// asleepMB returns placement.Instance.AsleepMB.
+func (s *Scheduler) asleepMB(in *app.Instance) int {
+	if !s.cfg.Overcommit {
+		return 0
+	}
+	return in.AsleepMemoryMB()
 }
 
 // stoppingResources returns what is still used on a cell by instances and task attempts

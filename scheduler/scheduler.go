@@ -36,6 +36,7 @@ type Config struct {
 	Domain       string            // of the cluster
 	ReservedHost string            // a full host name that no app may have; empty: none
 	Placement    placement.Options // how to choose cells
+	Overcommit   bool              // sleeping instances count with the memory that they use now, and not with their waking size
 	// RestartGrace is how long after a start of the brain a missing cell counts as suspect
 	// instead of dead, and how long a task waits for its dead cell to return.
 	RestartGrace time.Duration

@@ -254,11 +254,14 @@ func (s *Scheduler) usageOf(cell string) cellUsage {
 			u.reserved.Add(a.Resources().WithoutProcess(), 1)
 			continue
 		}
-		u.reserved.Add(a.Resources(), 1)
 		in, known := s.reportedInstance(p)
+		need := a.Resources()
 		if a.MemoryMB == 0 {
-			u.unlimitedMB += in.CountedMemoryMB()
+			u.unlimitedMB += cmp.Or(s.asleepMB(&in), in.CountedMemoryMB())
+		} else {
+			need.MemoryMB = cmp.Or(s.asleepMB(&in), need.MemoryMB)
 		}
+		u.reserved.Add(need, 1)
 		switch {
 		case !known || in.State == app.Claimed && !in.Stopping:
 			u.instances.Claimed++

@@ -131,6 +131,7 @@ func (b *brain) openLeader(s *store.Store) (_ *leader, err error) {
 		EditedProjects:    l.directory.EditedProjects,
 		DefaultEgress:     l.defaultEgress,
 		Placement:         placement.Options{Pack: cfg.Pack, MaxStarts: cfg.MaxStarts, MaxStartsPerCell: cfg.MaxStartsPerCell},
+		Overcommit:        cfg.Overcommit,
 		OpenRequests:      l.openRequests,
 		FirstTCPPort:      cfg.Router.FirstTCPPort, LastTCPPort: cfg.Router.LastTCPPort,
 		ReservedPorts: l.reservedPorts, RouterPorts: l.routerPorts, PortsInUse: l.portsInUse, LacksAddress: l.lacksAddress,

@@ -19,6 +19,7 @@ func clusterOptions() map[string]func(to, from *BrainConfig) {
 		"max-starts":          func(to, from *BrainConfig) { to.MaxStarts = from.MaxStarts },
 		"max-starts-per-cell": func(to, from *BrainConfig) { to.MaxStartsPerCell = from.MaxStartsPerCell },
 		"rebalance":           func(to, from *BrainConfig) { to.Rebalance = from.Rebalance },
+		"overcommit":          func(to, from *BrainConfig) { to.Overcommit = from.Overcommit },
 		"cloudfoundry":        func(to, from *BrainConfig) { to.CloudFoundry = from.CloudFoundry },
 		"cf-builder":          func(to, from *BrainConfig) { to.CFBuilder = from.CFBuilder },
 		"cf-run-image":        func(to, from *BrainConfig) { to.CFRunImage = from.CFRunImage },

@@ -61,6 +61,7 @@ type BrainConfig struct {
 	MaxStarts        int  // instances that may be starting at the same time; 0: no limit
 	MaxStartsPerCell int  // the same limit for each cell
 	Rebalance        bool // move instances to cells that join
+	Overcommit       bool // sleeping instances count with the memory that they use now
 
 	CloudFoundry     bool   // also serve Cloud Foundry's API
 	CFBuilder        string // image with the buildpacks for cf push, or app.AutoBuilder

@@ -75,6 +75,8 @@ func mainOptions() []option {
 		{key: "max-starts-per-cell", roles: roleBrain | roleUp, defaultValue: maxStartsPerCell,
 			usage: "maximum `number` of instances starting on each cell; 0 means no limit"},
 		{key: "rebalance", roles: roleBrain | roleUp, defaultValue: false, usage: "when a cell joins, move instances to it, one at a time"},
+		{key: "overcommit", roles: roleBrain | roleUp, defaultValue: false,
+			usage: "count sleeping instances with the memory that they use now, so that more fit than could be awake at once"},
 
 		{key: "cloudfoundry", roles: roleBrain | roleUp, defaultValue: true,
 			usage: "also serve Cloud Foundry's API on the API's port, for the cf command line"},

@@ -87,6 +87,7 @@ func (r *reader) brain(common Common) BrainConfig {
 		MaxStarts:        r.number("max-starts", maxInFlight),
 		MaxStartsPerCell: r.number("max-starts-per-cell", maxInFlight),
 		Rebalance:        r.boolean("rebalance"),
+		Overcommit:       r.boolean("overcommit"),
 
 		CloudFoundry:     r.boolean("cloudfoundry"),
 		CFBuilder:        r.text("cf-builder"),

@@ -24,7 +24,7 @@ func (a *appState) resourcesOf(inst *Instance, spec *app.App) app.Resources {
 	if inst.Ended != nil {
 		return need.WithoutProcess()
 	}
-	need.MemoryMB = cmp.Or(need.MemoryMB, inst.UsedMB, a.expectedMB)
+	need.MemoryMB = cmp.Or(inst.AsleepMB, need.MemoryMB, inst.UsedMB, a.expectedMB)
 	return need
 }
 

@@ -37,6 +37,7 @@ type Instance struct {
 	Health      Health
 	Starting    bool // neither healthy nor failed yet; no longer set once it takes too long
 	UsedMB      int  // memory in use, in MiB, if it has no limit; 0: not measured
+	AsleepMB    int  // MiB that it counts with instead of its limit or UsedMB, if it sleeps and memory is overcommitted
 	Crashes     int
 	CrashReason string // of the last crash, or why it isn't ready
 	Kept        bool   // its cell keeps its container while it doesn't run
@@ -124,6 +125,7 @@ type RolloutChange struct {
 //
 // Memory. An instance without a limit counts with what it uses. A new one is expected to use as much as the
 // others of its app do on average. Usage only decides where new instances go: it never moves or stops any.
+// The same goes for Instance.AsleepMB, so a cell may have more than its capacity once instances wake.
 //
 // Priority. Missing instances come before replacements. The first instance of each
 // app comes before tasks, and tasks before further instances; larger before smaller.
