@@ -172,6 +172,8 @@ type Scale struct {
 	// SleepAfter is how long the app must be idle before it sleeps; 0: as its project says, which by default is never.
 	SleepAfter Duration  `json:"sleep_after,omitzero"`
 	SleepMode  SleepMode `json:"sleep_mode,omitempty"` // freeze, stop or never; empty: as its project says, or else freeze
+	// SleepInFile is set if the settings for sleep come from a file, so that they go when the file no longer has them.
+	SleepInFile bool `json:"sleep_in_file,omitempty"`
 
 	// AutoRestoreData rolls volumes back to their snapshots, unasked, if a failed update has changed them.
 	AutoRestoreData bool `json:"auto_restore_data,omitempty"`

@@ -153,7 +153,8 @@ func Fields() []Field {
 
 		{Name: "Restart", Label: "Restart", Zero: "always", Flag: "restart",
 			Help: "restart `POLICY` for instances that exit: always, on-failure, on-failure:N (at most N times in a row), or no"},
-		{Name: "SleepAfter", Label: "Sleep after", Zero: "as its project says", Flag: "sleep-after",
+		{Name: "SleepAfter", Label: "Sleep after", Zero: "as its project says", Flag: "sleep-after", live: liveSleepAfter,
+			also: []string{"SleepInFile"}, unshown: "source",
 			Help: "let the app sleep when it has been idle for `DURATION`; the next request wakes it (default: the project's setting, or never)"},
 		{Name: "SleepMode", Label: "Sleep mode", Zero: "as its project says", Flag: "sleep-mode",
 			Help: "`MODE` of sleep: freeze, stop (for cells without swap), or never (default: the project's setting, or freeze)"},

@@ -234,7 +234,18 @@ func (d *Deployment) resolve(a, have app.App, state State) app.App {
 	}
 	d.fitPorts(&a, have, state)
 	keepEarlierDefaults(&a, have)
+	keepSleep(&a, have)
 	return a
+}
+
+// keepSleep keeps files that say nothing about sleep from undoing 'ltc update --sleep-after'. have is the app so far.
+func keepSleep(a *app.App, have app.App) {
+	switch a.SleepInFile = a.SleepAfter != 0 || a.SleepMode != ""; {
+	case a.SleepAfter == have.SleepAfter && a.SleepMode == have.SleepMode: // as after 'ltc export', which is no change
+		a.SleepInFile = have.SleepInFile
+	case !a.SleepInFile && !have.SleepInFile && !a.HostNetwork:
+		a.SleepAfter, a.SleepMode = have.SleepAfter, have.SleepMode
+	}
 }
 
 // keepEarlierDefaults lets a Compose service that an earlier version has deployed still find its data. It keeps its host name,

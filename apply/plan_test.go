@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"strings"
 	"testing"
+	"time"
 
 	"lattice/app"
 	"lattice/apply/manifest"
@@ -130,6 +131,34 @@ func TestPlanAfterFollowIsRemoved(t *testing.T) {
 		}
 		if !strings.Contains(got, tt.want) || tt.want == "" && got != "" {
 			t.Errorf("%s, following %q: got %q, want %q", tt.image, tt.follow, got, tt.want)
+		}
+	}
+}
+
+func TestPlanKeepsSleepThatNoFileHasSet(t *testing.T) {
+	const hour, minute = app.Duration(time.Hour), app.Duration(time.Minute)
+	byHand, byFile := app.Scale{SleepAfter: hour}, app.Scale{SleepAfter: hour, SleepInFile: true}
+	for name, tt := range map[string]struct {
+		have, file app.Scale
+		want       app.Duration
+		action     Action
+	}{
+		"set by hand":           {byHand, app.Scale{}, hour, Keep},
+		"exported":              {byHand, byHand, hour, Keep},
+		"applied again":         {byFile, byHand, hour, Keep},
+		"the file wins":         {byHand, app.Scale{SleepAfter: minute}, minute, Update},
+		"removed from the file": {byFile, app.Scale{}, 0, Update},
+		"only the project's":    {app.Scale{}, app.Scale{}, 0, Keep},
+	} {
+		have := app.App{Name: "web", Spec: app.Spec{Image: "web"}, Scale: tt.have}
+		want := app.App{Name: "web", Spec: app.Spec{Image: "web"}, Scale: tt.file}
+		state := State{Apps: []app.Status{{App: have}}, Projects: []app.Project{{Name: app.DefaultProject, SleepAfter: 2 * hour}}}
+		d, err := Plan(&Files{specs: []manifest.Spec{{App: want}}}, state, Options{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if s := d.Steps[0]; s.Want.SleepAfter != tt.want || s.Action != tt.action || s.recreates() {
+			t.Errorf("%s: got %s and %v with the changes %v, want %s and %v", name, s.Want.SleepAfter, s.Action, s.Changes, tt.want, tt.action)
 		}
 	}
 }

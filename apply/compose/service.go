@@ -58,6 +58,7 @@ func (c converter) spec() manifest.Spec {
 	c.volumeSettings(&a)
 	c.autoRestoreData(&a)
 	c.follow(&a)
+	c.sleep(&a)
 	c.healthCheck(&a)
 	a.PreStart, a.PostStart, a.PreStop = c.preStart(), c.hooks("post_start", s.PostStart), c.hooks("pre_stop", s.PreStop)
 	c.logging()

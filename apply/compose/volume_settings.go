@@ -62,7 +62,7 @@ func (c converter) autoRestoreData(a *app.App) {
 }
 
 // extensionKeys are the keys of x-lattice in a service and at the top of a file.
-var extensionKeys = []string{"volumes", "auto_restore_data", "follow"}
+var extensionKeys = []string{"volumes", "auto_restore_data", "follow", "sleep_after", "sleep_mode"}
 
 // extensionField returns the value of a key in x-lattice, or nil. It reports keys that aren't known.
 func (c converter) extensionField(in types.Extensions, key string) any {
@@ -72,7 +72,7 @@ func (c converter) extensionField(in types.Extensions, key string) any {
 	}
 	for _, name := range slices.Sorted(maps.Keys(fields)) {
 		if !slices.Contains(extensionKeys, name) {
-			c.addUnsupported("%s: unknown key %.100q: use %s, as in {volumes: {copies: 1}}", extension, name, strings.Join(extensionKeys, " or "))
+			c.addUnsupported("%s: unknown key %.100q: use %s, as in {volumes: {copies: 1}}", extension, name, strings.Join(extensionKeys, ", "))
 		}
 	}
 	return fields[key]
