@@ -13,6 +13,7 @@ type HostStatus struct {
 
 	MemoryFreeMB  int `json:"memory_free_mb,omitempty"`  // MiB that the machine has available
 	MemoryTotalMB int `json:"memory_total_mb,omitempty"` // MiB; 0: both are unknown
+	SwapMB        int `json:"swap_mb,omitempty"`         // MiB of swap that the machine has in total; 0: none
 
 	Firewall Firewall `json:"firewall,omitzero"` // other firewalls on the host
 

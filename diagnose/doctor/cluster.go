@@ -36,7 +36,7 @@ func Cluster(in ClusterInput) []app.Finding {
 	fs = append(fs, in.checkCellHosts()...)
 	fs = append(fs, in.checkTunnels()...)
 	fs = append(fs, in.checkApps()...)
-	fs = slices.Concat(fs, in.checkVolumePrograms(), in.checkVolumes(), in.checkProblems())
+	fs = slices.Concat(fs, in.checkSwap(), in.checkVolumePrograms(), in.checkVolumes(), in.checkProblems())
 	fs = append(fs, in.checkStrays(), in.checkLostEvents())
 	return fs
 }

@@ -62,6 +62,13 @@ func MemoryMB() (free, total int, err error) {
 	return 0, 0, fmt.Errorf("/proc/meminfo has no MemAvailable")
 }
 
+// SwapMB returns how much swap this machine has, used or not.
+func SwapMB() int {
+	var info unix.Sysinfo_t
+	_ = unix.Sysinfo(&info) // it only fails for a bad pointer
+	return int(uint64(info.Totalswap) * uint64(info.Unit) >> 20)
+}
+
 // openFilesWarning is enough for a router with many thousands of connections.
 const openFilesWarning = 65_536
 

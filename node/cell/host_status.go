@@ -19,6 +19,7 @@ func (c *Cell) hostStatus() app.HostStatus {
 		v.Warnings = append(v.Warnings, "can't determine the free disk space: "+err.Error())
 	}
 	v.MemoryFreeMB, v.MemoryTotalMB, _ = doctor.MemoryMB() // then both are 0
+	v.SwapMB = doctor.SwapMB()
 	v.Usage = c.meter.Measure(time.Now())
 	_, err = exec.LookPath("restic")
 	v.NoRestic = err != nil
