@@ -70,6 +70,23 @@ func (c ProjectChange) Apply(p app.Project) app.Project {
 	return p.WithPermissions(c.Allow, c.Disallow).WithDomains(c.AddDomains, c.RemoveDomains)
 }
 
+// A SleepChange changes when and how the apps of a project sleep. Nil fields change nothing.
+type SleepChange struct {
+	After *app.Duration  `json:"after,omitempty"` // replaces app.Project.SleepAfter; 0: never
+	Mode  *app.SleepMode `json:"mode,omitempty"`  // replaces app.Project.SleepMode
+}
+
+// Apply returns p with the change.
+func (c SleepChange) Apply(p app.Project) app.Project {
+	if c.After != nil {
+		p.SleepAfter = *c.After
+	}
+	if c.Mode != nil {
+		p.SleepMode = *c.Mode
+	}
+	return p
+}
+
 // NoLimit removes a limit in a QuotaChange.
 const NoLimit = -1
 

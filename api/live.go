@@ -62,6 +62,8 @@ type LiveInstance struct {
 	Unready  bool             `json:"unready,omitempty"`  // its readiness check fails
 	Health   app.HealthStatus `json:"health,omitempty"`   // of a Compose service with a health check
 	Paused   bool             `json:"paused,omitempty"`   // a user or a backup has frozen its processes
+	Sleeping string           `json:"sleeping,omitempty"` // "frozen", "in swap" or "stopped" while it sleeps; Since is when it fell asleep
+	WokenBy  string           `json:"woken_by,omitempty"` // what ended its last sleep, while it is awake
 	Draining bool             `json:"draining,omitempty"` // it gets no new requests
 	Stopping bool             `json:"stopping,omitempty"` // it is being stopped
 	Crashes  int              `json:"crashes,omitempty"`  // in a row

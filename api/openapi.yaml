@@ -3876,6 +3876,40 @@ paths:
         "409": {$ref: '#/components/responses/Conflict'}
         "422": {$ref: '#/components/responses/UnprocessableEntity'}
         default: {$ref: '#/components/responses/Error'}
+  /projects/{name}/sleep:
+    patch:
+      tags: [cluster]
+      operationId: changeProjectSleep
+      summary: Change when a project's apps sleep, unless they have settings of their own
+      description: For editors and admins.
+      x-role: editor
+      security:
+        - token: []
+        - cookie: []
+      parameters:
+        - name: name
+          in: path
+          required: true
+          description: The project's name.
+          schema: {type: string}
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/SleepChange'}
+      responses:
+        "200":
+          description: The project.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Project'}
+        "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthorized'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "404": {$ref: '#/components/responses/NotFound'}
+        "409": {$ref: '#/components/responses/Conflict'}
+        "422": {$ref: '#/components/responses/UnprocessableEntity'}
+        default: {$ref: '#/components/responses/Error'}
   /domains:
     get:
       tags: [cluster]
@@ -5227,6 +5261,9 @@ components:
         sleep_mode:
           description: 'freeze, stop or never; empty: as its project says, or else freeze.'
           $ref: '#/components/schemas/SleepMode'
+        sleep_in_file:
+          description: '`sleep_in_file` is set if the settings for sleep come from a file, so that they go when the file no longer has them.'
+          type: boolean
         auto_restore_data:
           description: '`auto_restore_data` rolls volumes back to their snapshots, unasked, if a failed update has changed them.'
           type: boolean
@@ -7154,6 +7191,9 @@ components:
         memory_total_mb:
           description: 'MiB; 0: both are unknown.'
           type: integer
+        swap_mb:
+          description: 'MiB of swap that the machine has in total; 0: none.'
+          type: integer
         firewall:
           description: other firewalls on the host.
           $ref: '#/components/schemas/Firewall'
@@ -7793,6 +7833,9 @@ components:
         sleep_mode:
           description: 'freeze, stop or never; empty: as its project says, or else freeze.'
           $ref: '#/components/schemas/SleepMode'
+        sleep_in_file:
+          description: '`sleep_in_file` is set if the settings for sleep come from a file, so that they go when the file no longer has them.'
+          type: boolean
         auto_restore_data:
           description: '`auto_restore_data` rolls volumes back to their snapshots, unasked, if a failed update has changed them.'
           type: boolean
@@ -7955,6 +7998,12 @@ components:
         paused:
           description: a user or a backup has frozen its processes.
           type: boolean
+        sleeping:
+          description: '"frozen", "in swap" or "stopped" while it sleeps; `since` is when it fell asleep.'
+          type: string
+        woken_by:
+          description: what ended its last sleep, while it is awake.
+          type: string
         draining:
           description: it gets no new requests.
           type: boolean
@@ -10185,6 +10234,17 @@ components:
         user:
           description: who added it; set by the brain.
           type: string
+    SleepChange:
+      description: A SleepChange changes when and how the apps of a project sleep. Omitted fields change nothing.
+      type: object
+      properties:
+        after:
+          description: 'replaces `Project.sleep_after`; 0: never.'
+          type: string
+          examples: [1m30s]
+        mode:
+          description: replaces `Project.sleep_mode`.
+          $ref: '#/components/schemas/SleepMode'
     SleepMode:
       description: |-
         A SleepMode says what happens to an idle app. Empty: what its project says, or else `freeze`.

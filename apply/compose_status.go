@@ -51,6 +51,8 @@ func (c Container) StatusText(now time.Time) string {
 	switch state := c.ContainerState(); {
 	case state == app.ContainerPaused, c.PausedFor != "":
 		return up + " (Paused)"
+	case c.Asleep():
+		return up + " (Sleeping)"
 	case state == app.ContainerRunning && c.Health == app.HealthStarting:
 		return up + " (health: starting)"
 	case state == app.ContainerRunning && c.Health != "":

@@ -174,11 +174,19 @@ func (c *call) listApps() (any, error) {
 		return nil, err
 	}
 	var all []appResource
+	var sleeping []string
 	for _, a := range apps {
 		if c.matches("names", a.Name) && c.inSpace(c.spaceOf(a)) && c.matches("lifecycle_type", a.Lifecycle) &&
 			c.matches("stacks", cmp.Or(a.Stack, defaultStack)) && c.matches("buildpacks", a.Buildpacks...) {
 			all = append(all, c.appResource(a))
+			if a.status != nil && a.status.SleepingCount() > 0 {
+				sleeping = append(sleeping, a.Name)
+			}
 		}
+	}
+	// 'cf apps' has no column for it, and other commands rely on the states STARTED and RUNNING.
+	if slices.Sort(sleeping); len(sleeping) > 0 && c.isCLI() && !c.query.Has("names") && !c.query.Has("guids") {
+		c.warn("Sleeping until the next request: %.1000s", strings.Join(sleeping, ", "))
 	}
 	return pageOf(c, all)
 }

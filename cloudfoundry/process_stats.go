@@ -121,6 +121,9 @@ func (c *call) showStats() (any, error) {
 	all := []instanceStats{}
 	for _, in := range instances(p) {
 		s := instanceStats{Type: p.processType(), Index: in.Index, State: instanceState(in), Details: nullable(in.Reason)}
+		if in.Asleep() { // it stays RUNNING, which cf waits for
+			s.Details = new(in.SleepText(now))
+		}
 		if s.State != "DOWN" {
 			s.Routable, s.Uptime = in.State == app.Running && !in.Unready, int(now.Sub(in.Since).Seconds())
 			s.containerStats = statsOf(in, now)

@@ -164,6 +164,11 @@ func (c *Client) ChangeProject(ctx context.Context, name string, change api.Proj
 	return call[app.Project](ctx, c, http.MethodPatch, "/projects/"+url.PathEscape(name), change)
 }
 
+// ChangeProjectSleep changes when and how the apps of a project sleep, unless they have settings of their own.
+func (c *Client) ChangeProjectSleep(ctx context.Context, name string, change api.SleepChange) (app.Project, error) {
+	return call[app.Project](ctx, c, http.MethodPatch, "/projects/"+url.PathEscape(name)+"/sleep", change)
+}
+
 // SetProjectFollow sets what the apps of a project follow, unless they have settings of their own.
 func (c *Client) SetProjectFollow(ctx context.Context, name string, f app.Follow) (app.Project, error) {
 	return call[app.Project](ctx, c, http.MethodPut, "/projects/"+url.PathEscape(name)+"/follow", f)

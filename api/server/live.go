@@ -333,6 +333,11 @@ func liveInstance(in app.Instance) api.LiveInstance {
 	if in.PausedFor != "" {
 		v.Paused, v.Health, v.Reason = true, "", in.ReasonText(time.Time{})
 	}
+	if in.Asleep() {
+		v.Sleeping, v.Since = in.Sleep.Depth(), millis(in.Sleep.Since)
+	} else if in.Sleep != nil {
+		v.WokenBy = in.Sleep.WokenBy
+	}
 	if in.Pull != nil {
 		v.Pull = *in.Pull
 	}

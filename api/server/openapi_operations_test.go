@@ -262,6 +262,8 @@ var operations = map[string][]operation{
 		{"PATCH /projects/:name", "changeProject", "Change a project's settings", api.ProjectChange{}, ok(app.Project{}, "The project.")},
 		{"PUT /projects/:name/follow", "setProjectFollow", "Set which tags a project's apps follow, unless they have settings of their own",
 			app.Follow{}, ok(app.Project{}, "The project.")},
+		{"PATCH /projects/:name/sleep", "changeProjectSleep", "Change when a project's apps sleep, unless they have settings of their own",
+			api.SleepChange{}, ok(app.Project{}, "The project.")},
 		{"GET /domains", "listDomains", "List additional domains. Inside containers, the hosts of routes in these domains resolve to the " +
 			"routers.", nil, ok([]string{}, "The domains.")},
 		{"PUT /domains/:name", "addDomain", "Add a domain", nil, done("The domain was added.")},

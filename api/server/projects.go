@@ -62,6 +62,22 @@ func (s *server) setProjectFollow(c *gin.Context) {
 	s.respond(c, http.StatusOK, p, err)
 }
 
+// changeProjectSleep needs no admin, for the same reason as setProjectFollow.
+func (s *server) changeProjectSleep(c *gin.Context) {
+	var r api.SleepChange
+	who, name := callerOf(c), c.Param("name")
+	err := readStrict(c, &r)
+	if err == nil && !who.HasProject(name) {
+		err = who.NotFound(name)
+	}
+	if err != nil {
+		s.respondError(c, err)
+		return
+	}
+	p, err := s.cfg.Projects.ChangeProject(c.Request.Context(), name, r.Apply)
+	s.respond(c, http.StatusOK, p, err)
+}
+
 // Rights returns what the brain needs to know to act for the caller.
 func (who Caller) Rights() app.Rights {
 	r := app.Rights{Restricted: who.Role != RoleAdmin, Projects: who.Projects}

@@ -187,6 +187,7 @@ func (s *server) routes() []route {
 		{http.MethodGet, v1 + "/projects", RoleViewer, ofHandler, s.listProjects},
 		{http.MethodPatch, v1 + "/projects/:name", RoleAdmin, allProjects, s.changeProject},
 		{http.MethodPut, v1 + "/projects/:name/follow", RoleEditor, ofHandler, s.setProjectFollow},
+		{http.MethodPatch, v1 + "/projects/:name/sleep", RoleEditor, ofHandler, s.changeProjectSleep},
 		{http.MethodGet, v1 + "/domains", RoleViewer, noProject, s.listDomains},
 		{http.MethodPut, v1 + "/domains/:name", RoleAdmin, allProjects, s.addDomain},
 		{http.MethodDelete, v1 + "/domains/:name", RoleAdmin, allProjects, s.removeDomain},

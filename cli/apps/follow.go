@@ -15,11 +15,6 @@ import (
 	"lattice/internal/backoff"
 )
 
-// followsProject reports whether an update has no APP, because it sets what the apps of a project follow.
-func followsProject(cmd *cobra.Command, args []string) bool {
-	return len(args) == 0 && cmd.Flags().Changed("project") && slices.ContainsFunc(cmdutil.FollowFlagNames, cmd.Flags().Changed)
-}
-
 // followProject sets what the apps of the project follow, unless they have settings of their own.
 func (u *updateCmd) followProject(cmd *cobra.Command) error {
 	ctx, name := cmd.Context(), u.st.Project

@@ -103,6 +103,8 @@ func instancesField(s app.Status, running string) cmdutil.Field {
 		return cmdutil.Styled("stopped", cmdutil.Gray)
 	case all("PAUSED"):
 		return cmdutil.Styled("paused", cmdutil.Yellow)
+	case all("SLEEPING") && up == want:
+		return cmdutil.Styled(fmt.Sprintf("%d/%d sleeping", up, want), cmdutil.Cyan)
 	case s.App.DisabledBy != "":
 		return cmdutil.Styled("held back", cmdutil.Yellow)
 	}

@@ -27,6 +27,9 @@ type project struct {
 	Domains []string         `json:"domains,omitempty"` // see app.Project
 	Follow  app.Follow       `json:"follow,omitzero"`   // see app.Project
 
+	SleepAfter app.Duration  `json:"sleep_after,omitzero"` // see app.Project
+	SleepMode  app.SleepMode `json:"sleep_mode,omitempty"` // see app.Project
+
 	Repositories map[string][]app.Permission `json:"repository_permissions,omitempty"` // see app.Project
 }
 
@@ -39,7 +42,8 @@ such as the services in a Compose file. The app db in the project shop is called
 default project have no suffix.
 
 Use --project to choose where names are looked up, and 'target --project' to make that choice permanent.
-'update --project NAME --follow' keeps all apps of a project up to date.`,
+'update --project NAME --follow' keeps all apps of a project up to date, and
+'update --project NAME --sleep-after 10m' lets them sleep while nobody uses them.`,
 		Example: st.Program + " projects\n" + st.Program + " --project shop logs db\n" +
 			st.Program + " logs db.shop\n" + st.Program + " projects allow shop ports",
 	}
@@ -65,6 +69,7 @@ func listProjects(c *client.Client, ctx context.Context) ([]project, error) {
 	for _, p := range settings {
 		all = append(all, project{
 			Name: p.Name, Apps: []string{}, Allowed: p.Allowed, Domains: p.Domains, Repositories: p.Repositories, Follow: p.Follow,
+			SleepAfter: p.SleepAfter, SleepMode: p.SleepMode,
 		})
 	}
 	for _, s := range apps {
@@ -84,7 +89,12 @@ func listProjects(c *client.Client, ctx context.Context) ([]project, error) {
 
 func projectsTable(all []project) *cmdutil.Table {
 	var t cmdutil.Table
-	t.Header("Project", "Apps", "Allowed", "Domains", "Applied from")
+	columns := []string{"Project", "Apps", "Allowed", "Domains", "Applied from"}
+	sleep := slices.ContainsFunc(all, func(p project) bool { return p.SleepAfter != 0 })
+	if sleep {
+		columns = append(columns, "Sleeps")
+	}
+	t.Header(columns...)
 	for _, p := range all {
 		var names []string
 		for _, full := range p.Apps {
@@ -99,9 +109,13 @@ func projectsTable(all []project) *cmdutil.Table {
 		for _, repository := range slices.Sorted(maps.Keys(p.Repositories)) {
 			allowed += "; for " + repository + ": " + permissionsText(p.Repositories[repository])
 		}
-		t.Row(cmdutil.Styled(p.Name, cmdutil.Bold), apps,
+		row := []any{cmdutil.Styled(p.Name, cmdutil.Bold), apps,
 			cmdutil.OrDash(strings.TrimPrefix(allowed, "; ")), cmdutil.OrDash(strings.Join(p.Domains, ", ")),
-			cmdutil.OrDash(p.AppliedFrom))
+			cmdutil.OrDash(p.AppliedFrom)}
+		if sleep {
+			row = append(row, new(app.App).SleepPolicy(app.Project{SleepAfter: p.SleepAfter, SleepMode: p.SleepMode}).String())
+		}
+		t.Row(row...)
 	}
 	return &t
 }

@@ -31,8 +31,10 @@ its replacement is healthy. If the new revision fails to start, Lattice rolls ba
 automatically.
 
 With --follow, Lattice updates the app by itself whenever its image has a new version. A version
-that was rolled back isn't tried again. With --project and without APP, the --follow options apply
-to all apps in that project that have no such settings.`,
+that was rolled back isn't tried again.
+
+With --project and without APP, the --follow options, --sleep-after and --sleep-mode apply to all
+apps in that project that have no such settings.`,
 		Example: st.Program + " update web --image nginx:1.29\n" +
 			st.Program + " update web -m 512M -e LOG=debug --unset-env TRACE\n" +
 			st.Program + " update web --add-route shop.example.com --remove-route web/old\n" +
@@ -40,7 +42,8 @@ to all apps in that project that have no such settings.`,
 			st.Program + " update web --promote\n" +
 			st.Program + " update web --follow\n" +
 			st.Program + " update db --follow=17.x --follow-window 'Sun 02:00-04:00 Europe/Berlin'\n" +
-			st.Program + " update --project shop --follow-notify",
+			st.Program + " update --project shop --follow-notify\n" +
+			st.Program + " update --project shop --sleep-after 10m",
 		DisableFlagsInUseLine: true,
 		Args:                  updateArgs,
 	}
@@ -59,7 +62,9 @@ to all apps in that project that have no such settings.`,
 			return err
 		}
 		u.brain = b
-		if args = u.Follow.TakePattern(cmd, args); followsProject(cmd, args) {
+		if args = u.Follow.TakePattern(cmd, args); updatesProject(cmd, args, sleepFlagNames) {
+			return u.changeProjectSleep(cmd)
+		} else if updatesProject(cmd, args, cmdutil.FollowFlagNames) {
 			return u.followProject(cmd)
 		}
 		if promote {
@@ -87,9 +92,9 @@ func updateArgs(cmd *cobra.Command, got []string) error {
 	if i := cmdutil.FollowPatternAt(cmd, got); i >= 0 {
 		got, before = slices.Delete(slices.Clone(got), i, i+1), before-1
 	}
-	switch {
-	case followsProject(cmd, got):
-	case before < 1 && slices.ContainsFunc(cmdutil.FollowFlagNames, cmd.Flags().Changed):
+	switch ofProject := slices.Concat(cmdutil.FollowFlagNames, sleepFlagNames); {
+	case updatesProject(cmd, got, ofProject):
+	case before < 1 && slices.ContainsFunc(ofProject, cmd.Flags().Changed):
 		return cmdutil.UsageError(cmd, "%s needs APP, or --project NAME for all apps of a project", cmd.Name())
 	case before < 1:
 		return cmdutil.UsageError(cmd, "%s needs APP", cmd.Name())
@@ -104,6 +109,11 @@ func updateArgs(cmd *cobra.Command, got []string) error {
 		return cmdutil.UsageError(cmd, "--image-command can't be used with a command after '--'")
 	}
 	return nil
+}
+
+// updatesProject reports whether an update has no APP, because it sets one of some flags for all apps of a project.
+func updatesProject(cmd *cobra.Command, args, flags []string) bool {
+	return len(args) == 0 && cmd.Flags().Changed("project") && slices.ContainsFunc(flags, cmd.Flags().Changed)
 }
 
 // An updateCmd is one run of update.
@@ -145,6 +155,9 @@ func (u *updateCmd) run(cmd *cobra.Command, name string, command []string) error
 		if after, err = u.st.Engine(u.brain).FollowTag(ctx, after); err != nil {
 			return fmt.Errorf("update %s: %w", name, err)
 		}
+	}
+	if cmd.Flags().Changed("sleep-after") {
+		u.warnOfProjectSleep(ctx, after)
 	}
 	list := app.Diff(before.App.WithDefaults(), after.Inherit(before.App))
 	switches := before.App.Rollout.SwitchesToRecreate(u.options())

@@ -111,10 +111,12 @@ func dots(s *cmdutil.Screen, all []app.Instance) string {
 	})
 	var text strings.Builder
 	for _, in := range all {
-		switch in.State {
-		case app.Running:
+		switch {
+		case in.Asleep():
+			text.WriteString(s.Paint(cmdutil.Cyan, "•"))
+		case in.State == app.Running:
 			text.WriteString(s.Paint(cmdutil.Green, "•"))
-		case app.Crashed:
+		case in.State == app.Crashed:
 			text.WriteString(s.Paint(cmdutil.Red, "×"))
 		default:
 			text.WriteString(s.Paint(cmdutil.Yellow, "•"))

@@ -21,7 +21,7 @@ func InstanceTable(instances []app.Instance, now time.Time) *Table {
 	t.Header(names...)
 	for _, in := range instances {
 		row := []any{in.Index, StateField(in), OrDash(in.Cell), OrDash(instanceAddress(in)), in.Crashes,
-			CPUText(in), MemoryText(in), DiskText(in), Uptime(in, now), in.ReasonText(now)}
+			CPUText(in), MemoryText(in), DiskText(in), Uptime(in, now), cmp.Or(in.ReasonText(now), in.SleepText(now))}
 		if mixed {
 			row = slices.Insert(row, 1, any(in.Revision))
 		}
@@ -54,6 +54,7 @@ func WriteInstance(w *Screen, in app.Instance, now time.Time) {
 	line("Port mapping", portMapping(in))
 	line("Listens on", listenersText(in))
 	line("Uptime", Uptime(in, now))
+	line("Sleep", in.SleepText(now))
 	line("Crashes", strconv.Itoa(in.Crashes))
 	line("Reason", in.ReasonText(now))
 	line("CPU", CPUText(in))
@@ -72,6 +73,8 @@ func StateField(in app.Instance) Field {
 		style = Gray
 	case in.Paused, in.PausedFor != "", in.Stopping, in.Draining, in.State == app.Running && in.Unready, in.State == app.Claimed:
 		style = Yellow
+	case in.Asleep():
+		style = Cyan
 	case in.State == app.Running, in.Succeeded():
 		style = Green
 	case in.State == app.Unclaimed && in.Reason == "":

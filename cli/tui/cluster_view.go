@@ -146,6 +146,8 @@ func (v *clusterView) dot(in app.Instance) string {
 		return v.bad.Render("✖")
 	case in.Stopping, in.Draining:
 		return v.appStyle(in.App).Render("◌")
+	case in.Asleep():
+		return v.appStyle(in.App).Render("◐")
 	case in.State == app.Running && in.Unready:
 		return v.appStyle(in.App).Render("◍")
 	case in.State == app.Running:
@@ -194,7 +196,7 @@ func (v *clusterView) legend(apps []app.Status) []string {
 		width += len(text) + 4
 	}
 	lines = append(lines, line,
-		v.faint.Render("● running  ○ starting  ◍ not ready  ◌ stopping  ")+v.bad.Render("✖")+v.faint.Render(" crashed"))
+		v.faint.Render("● running  ◐ sleeping  ○ starting  ◍ not ready  ◌ stopping  ")+v.bad.Render("✖")+v.faint.Render(" crashed"))
 	return lines
 }
 

@@ -124,7 +124,11 @@ func (v *topView) row(in app.Instance) string {
 	if in.MemoryMB > 0 {
 		memory += "/" + size(int64(in.MemoryMB)<<20)
 	}
-	text := v.columns(in.Name(), cmp.Or(in.Cell, "–"), string(in.State),
+	state := string(in.State)
+	if in.Asleep() {
+		state = in.StateText()
+	}
+	text := v.columns(in.Name(), cmp.Or(in.Cell, "–"), state,
 		fmt.Sprintf("%.1f%%", in.CPUPercent), memory, size(in.DiskBytes), fmt.Sprint(in.Crashes), age(in.Since))
 	return v.stateStyle(in).Render(text)
 }

@@ -10,13 +10,14 @@ import (
 type appState struct {
 	app            *app.App
 	desired, ready int
+	sleeping       int // of the ready ones
 	crashes        int
 	usage          app.InstanceUsage
 	largest        int64 // bytes of memory that one instance uses
 }
 
 func sumUp(s *app.Status) appState {
-	a := appState{app: &s.App, desired: s.App.DesiredInstances()}
+	a := appState{app: &s.App, desired: s.App.DesiredInstances(), sleeping: s.SleepingCount()}
 	ready, ended := map[int]bool{}, map[int]bool{} // an index has two instances during an update
 	for _, in := range s.Instances {
 		a.usage.CPUPercent += in.CPUPercent
@@ -44,6 +45,8 @@ func writeApps(w io.Writer, statuses []app.Status) {
 	gauge("lattice_app_instances_desired", "Instances that should run, without those that were stopped or have completed.",
 		func(a appState, add sample) { add(a.desired) })
 	gauge("lattice_app_instances_ready", "Instances that run and pass their checks.", func(a appState, add sample) { add(a.ready) })
+	gauge("lattice_app_instances_sleeping", "Instances that sleep. They also count as ready.",
+		func(a appState, add sample) { add(a.sleeping) })
 	gauge("lattice_app_crashes", "The most crashes in a row of one instance.", func(a appState, add sample) { add(a.crashes) })
 	gauge("lattice_app_revision", "The revision that the app should run.", func(a appState, add sample) { add(a.app.Revision) })
 	gauge("lattice_app_update_failed", "1 if the last update has failed and was rolled back.",

@@ -83,6 +83,7 @@ var validBodies = map[string]string{
 	"POST /volume-backups":               `{"volumes": ["NAME"]}`,
 	"PUT /backup-plans":                  `{"project": "NAME", "plan": {}}`,
 	"PUT /projects/:name/follow":         `{"tags": "tag"}`,
+	"PATCH /projects/:name/sleep":        `{"after": "10m"}`,
 	"POST /backup-checks":                `{"project": "NAME"}`,
 	"PUT /secrets/:name":                 `{"content": "bWluZQ=="}`,
 	"DELETE /secrets/:name":              ``,

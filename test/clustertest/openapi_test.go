@@ -393,6 +393,7 @@ func (a *apiTour) settings() {
 	a.do(fmt.Sprintf(`PUT /features/%s {"enabled": %t}`, feature.Name, feature.Enabled))
 	a.do(`PATCH /projects/shop {"allow": ["ports"], "quota": {"memory_mb": 1024}, "add_domains": ["shop.example.com"]}`)
 	a.do(`PUT /projects/lab/follow {"tags": "1.x", "window": "02:00-04:00", "interval": "1h", "notify": true}`)
+	a.do(`PATCH /projects/lab/sleep {"after": "1h", "mode": "stop"}`)
 	tag := decoded[app.ImageTag](a.t, a.do(`POST /images/pull {"project": "shop", "name": "cluster/test", "layers": true}`))
 	a.do(`POST /images/tag {"project": "shop", "name": "web", "image": "cluster/test@` + tag.Digest + `"}`)
 	a.do(`GET /images/tags?project=shop&image=web`)

@@ -132,6 +132,7 @@ admin editor shop-editor:
 	PUT /log-drains/:name
 	DELETE /log-drains/:name
 	PUT /projects/:name/follow
+	PATCH /projects/:name/sleep
 	PUT /repositories/:project
 	DELETE /repositories/:project
 	POST /repositories/:project/sync

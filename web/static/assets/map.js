@@ -54,7 +54,7 @@ function plan(cells, width) {
 
 function drawDot(g, p, i, x, y) {
   const state = stateOf(i);
-  g.globalAlpha = ['leaving', 'paused', 'stopped', 'created'].includes(state) ? 0.35 : 1;
+  g.globalAlpha = ['sleeping', 'leaving', 'paused', 'stopped', 'created'].includes(state) ? 0.35 : 1;
   g.fillStyle = state === 'crashed' ? p.bad : state === 'unclaimed' ? p.idle : p.of(i.app);
   g.fillRect(x, y, DOT, DOT);
   if (state === 'claimed' || state === 'unready') {

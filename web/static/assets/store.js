@@ -70,6 +70,7 @@ export function useStore(pause = 0) {
 export function stateOf(i) {
   if (i.stopping || i.draining) return 'leaving';
   if (i.paused) return 'paused';
+  if (i.sleeping) return 'sleeping';
   if (i.state === 'COMPLETED' && i.cause === 'stopped') return i.reason ? 'stopped' : 'created';
   if (i.state === 'COMPLETED') return i.cause === 'completed' ? 'completed' : 'failed';
   return i.state === 'RUNNING' ? (i.unready ? 'unready' : 'running') : i.state.toLowerCase();
@@ -77,6 +78,7 @@ export function stateOf(i) {
 
 const noCounts = () => ({
   running: 0,
+  sleeping: 0,
   unready: 0,
   claimed: 0,
   crashed: 0,
@@ -88,6 +90,13 @@ const noCounts = () => ({
   stopped: 0,
   created: 0,
 });
+
+// tally adds n to an app's count of the state of an instance. Those that sleep also count as running.
+function tally(a, i, n) {
+  const state = stateOf(i);
+  a.n[state] += n;
+  if (state === 'sleeping') a.n.running += n;
+}
 
 function appOf(name) {
   let a = store.apps.get(name);
@@ -107,7 +116,7 @@ function drop(id) {
   const a = store.apps.get(i.app);
   if (a) {
     a.ids.delete(id);
-    a.n[stateOf(i)]--;
+    tally(a, i, -1);
   }
   if (i.cell) {
     store.cells.get(i.cell)?.ids.delete(id);
@@ -122,7 +131,7 @@ function put(i) {
   store.instances.set(i.id, i);
   const a = appOf(i.app);
   a.ids.add(i.id);
-  a.n[stateOf(i)]++;
+  tally(a, i, 1);
   if (i.cell) {
     cellOf(i.cell).ids.add(i.id);
     store.dirty.add(i.cell);

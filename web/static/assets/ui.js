@@ -71,6 +71,7 @@ export function summary(a) {
   if (n.unclaimed) return ['warn', `${n.unclaimed} waiting`];
   if (want && n.completed >= want) return ['ok', 'completed'];
   if (n.running + n.completed < want) return ['warn', n.unready ? 'not ready' : 'starting'];
+  if (want && n.sleeping >= want) return ['', 'sleeping'];
   return want ? ['ok', 'running'] : ['', 'no instances'];
 }
 

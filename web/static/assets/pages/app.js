@@ -121,6 +121,7 @@ function Rollout({ spec }) {
 
 const words = {
   running: ['ok', 'running'],
+  sleeping: ['', 'sleeping'],
   unready: ['warn', 'not ready'],
   unhealthy: ['bad', 'unhealthy'],
   claimed: ['warn', 'starting'],
@@ -190,6 +191,8 @@ function Instance({ i, may }) {
             </div>`
           : null
       }
+      ${i.sleeping && html`<div class="reason">${i.sleeping}; the next request or connection wakes it</div>`}
+      ${i.woken_by && html`<div class="reason">woken by ${i.woken_by}</div>`}
       ${i.reason && html`<div class="reason">${i.reason}${left > 0 && `, next try in ${left} s`}</div>`}
     </td>
     <td>${i.cell ? html`<a href=${'/cells/' + encodeURIComponent(i.cell)}>${i.cell}</a>` : '–'}</td>

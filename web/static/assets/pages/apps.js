@@ -8,6 +8,7 @@ import { bytes, colour, percent } from '../format.js';
 const filters = [
   ['', 'All'],
   ['running', 'Running'],
+  ['sleeping', 'Sleeping'],
   ['bad', 'With problems'],
   ['stopped', 'Stopped'],
 ];
@@ -19,6 +20,7 @@ function matches(a, text, filter) {
   )
     return false;
   if (filter === 'running') return a.n.running > 0;
+  if (filter === 'sleeping') return a.n.sleeping > 0;
   if (filter === 'stopped') return a.spec.stopped || a.spec.held;
   if (filter === 'bad') return ['bad', 'warn'].includes(summary(a)[0]);
   return true;

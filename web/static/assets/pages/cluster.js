@@ -64,7 +64,7 @@ export function Cluster() {
       <span><i class="inst" style="--c: var(--muted)"></i>running</span>
       <span><i class="inst claimed" style="--c: var(--muted)"></i>starting or not ready</span>
       <span><i class="inst crashed"></i>crashed</span>
-      <span><i class="inst leaving" style="--c: var(--muted)"></i>stopping, stopped or paused</span>
+      <span><i class="inst leaving" style="--c: var(--muted)"></i>sleeping, stopping, stopped or paused</span>
     </div>`;
 }
 

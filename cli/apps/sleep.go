@@ -1,0 +1,64 @@
+package apps
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"lattice/api"
+	"lattice/app"
+	"lattice/cli/cmdutil"
+)
+
+// sleepFlagNames are the flags for sleep that a project has, too.
+var sleepFlagNames = []string{"sleep-after", "sleep-mode"}
+
+// changeProjectSleep changes when and how the apps of the project sleep, unless they have settings of their own.
+func (u *updateCmd) changeProjectSleep(cmd *cobra.Command) error {
+	name, flags := u.st.Project, cmd.Flags()
+	given := sleepFlagNames[slices.IndexFunc(sleepFlagNames, flags.Changed)]
+	if err := cmdutil.OnlyWith(cmd, given, append([]string{"output"}, sleepFlagNames...)...); err != nil {
+		return fmt.Errorf("for a whole project, %w", err)
+	}
+	var change api.SleepChange
+	if after, _ := flags.GetDuration("sleep-after"); flags.Changed("sleep-after") {
+		change.After = new(app.Duration(after))
+	}
+	if mode, _ := flags.GetString("sleep-mode"); flags.Changed("sleep-mode") {
+		change.Mode = new(app.SleepMode(mode))
+	}
+	if err := change.Apply(app.Project{Name: name}).Validate(); err != nil {
+		return cmdutil.AsSyntaxError(err)
+	}
+	p, err := u.brain.ChangeProjectSleep(cmd.Context(), name, change)
+	if err != nil {
+		return fmt.Errorf("update the project %s: %w", name, err)
+	}
+	switch policy := new(app.App).SleepPolicy(p); {
+	case *u.out != cmdutil.AsTable:
+		return u.out.Encode(u.st.Out, p)
+	case policy.After == 0:
+		u.st.Success(name, "Apps in the project %s only sleep if they have settings of their own.", name)
+	default:
+		u.st.Success(name, "Each app in the project %s that has no settings of its own sleeps %s.", name, policy)
+		u.st.Info("Timers inside a sleeping app don't run. '%s update APP --sleep-mode never' keeps an app awake.", u.st.Program)
+	}
+	return nil
+}
+
+// warnOfProjectSleep says so if the settings of a's project keep its own from doing what they seem to.
+func (u *updateCmd) warnOfProjectSleep(ctx context.Context, a app.App) {
+	all, _ := u.brain.Projects(ctx) // the update doesn't depend on it
+	var p app.Project
+	if i := slices.IndexFunc(all, func(p app.Project) bool { return p.Name == app.ProjectOf(a.Name) }); i >= 0 {
+		p = all[i]
+	}
+	switch policy := a.SleepPolicy(p); {
+	case a.SleepAfter == 0 && policy.After != 0:
+		u.st.Warn("%s still sleeps %s, as its project says: '%s update %[1]s --sleep-mode never' keeps it awake", a.Name, policy, u.st.Program)
+	case a.SleepAfter != 0 && policy.After == 0 && !a.HostNetwork:
+		u.st.Warn("%s doesn't sleep while its sleep mode is never: '%s update %[1]s --sleep-mode freeze' changes that", a.Name, u.st.Program)
+	}
+}
