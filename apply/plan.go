@@ -240,11 +240,11 @@ func (d *Deployment) resolve(a, have app.App, state State) app.App {
 
 // keepSleep keeps files that say nothing about sleep from undoing 'ltc update --sleep-after'. have is the app so far.
 func keepSleep(a *app.App, have app.App) {
-	switch a.SleepInFile = a.SleepAfter != 0 || a.SleepMode != ""; {
-	case a.SleepAfter == have.SleepAfter && a.SleepMode == have.SleepMode: // as after 'ltc export', which is no change
-		a.SleepInFile = have.SleepInFile
+	switch a.SleepInFile = a.SleepAfter != 0 || a.SleepMode != "" || len(a.SleepPaths) > 0; {
+	case a.SleepAfter == have.SleepAfter && a.SleepMode == have.SleepMode && slices.Equal(a.SleepPaths, have.SleepPaths):
+		a.SleepInFile = have.SleepInFile // an exported file is no change
 	case !a.SleepInFile && !have.SleepInFile && !a.HostNetwork:
-		a.SleepAfter, a.SleepMode = have.SleepAfter, have.SleepMode
+		a.SleepAfter, a.SleepMode, a.SleepPaths = have.SleepAfter, have.SleepMode, have.SleepPaths
 	}
 }
 

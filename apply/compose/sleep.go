@@ -26,4 +26,11 @@ func (c converter) sleep(a *app.App) {
 	if mode := value("sleep_mode"); mode != nil {
 		a.SleepMode = app.SleepMode(fmt.Sprint(mode))
 	}
+	paths, isList := value("sleep_paths").([]any)
+	if !isList && value("sleep_paths") != nil {
+		c.addUnsupported("%s: sleep_paths must be a list, such as [/health]", extension)
+	}
+	for _, path := range paths {
+		a.SleepPaths = append(a.SleepPaths, fmt.Sprint(path))
+	}
 }

@@ -62,7 +62,7 @@ func (c converter) autoRestoreData(a *app.App) {
 }
 
 // extensionKeys are the keys of x-lattice in a service and at the top of a file.
-var extensionKeys = []string{"volumes", "auto_restore_data", "follow", "sleep_after", "sleep_mode"}
+var extensionKeys = []string{"volumes", "auto_restore_data", "follow", "sleep_after", "sleep_mode", "sleep_paths"}
 
 // extensionField returns the value of a key in x-lattice, or nil. It reports keys that aren't known.
 func (c converter) extensionField(in types.Extensions, key string) any {
