@@ -125,8 +125,14 @@ func (ex *explainer) app(ctx context.Context, st app.Status, index int) (explain
 	if err := ex.fetch(ctx, st.App.Name, app.EventQuery{App: st.App.Name}, app.EventQuery{Kind: "cell"}); err != nil {
 		return explain.Explanation{}, err
 	}
-	var err error
-	if len(st.App.NamedVolumes()) > 0 {
+	projects, err := ex.brain.Projects(ctx)
+	if i := slices.IndexFunc(projects, func(p app.Project) bool { return p.Name == app.ProjectOf(st.App.Name) }); i >= 0 {
+		ex.facts.Project = projects[i]
+	}
+	if err == nil && st.App.SleepPolicy(ex.facts.Project).After != 0 {
+		ex.facts.Apps, err = ex.brain.Apps(ctx)
+	}
+	if err == nil && len(st.App.NamedVolumes()) > 0 {
 		ex.facts.Volumes, err = ex.brain.Volumes(ctx)
 	}
 	return explain.App(ex.facts, st, index), err

@@ -18,6 +18,7 @@ func App(f Input, st app.Status, index int) Explanation {
 	ac := appContext{Input: f, status: st, instance: in}
 	s := Explanation{Subject: "app " + st.App.Name, History: truncate(ac.history(), f.Program, st.App.Name), Status: ac.currentStatus()}
 	s.Healthy, s.Summary, s.Suggestions = ac.diagnose()
+	s = ac.withSleep(s)
 	return f.withProblems(s, affects(st.App.Name))
 }
 
@@ -244,6 +245,9 @@ func haveText(open app.OpenRequests) string {
 func (ac appContext) instanceStatus() string {
 	in := ac.instance
 	text := fmt.Sprintf("instance %d is %s", in.Index, in.State)
+	if in.Asleep() {
+		text, in.Since = fmt.Sprintf("instance %d is %s", in.Index, in.StateText()), in.Sleep.Since
+	}
 	if in.State == app.Running && in.Unready {
 		text += " but not ready"
 	}

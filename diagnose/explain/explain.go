@@ -59,6 +59,9 @@ type Input struct {
 	Brains   []app.Brain
 	Volumes  []app.VolumeStatus
 	Problems []app.Problem // of the whole cluster
+
+	Project app.Project  // of the app
+	Apps    []app.Status // at least the others of its project, if it sleeps when idle
 }
 
 const (
