@@ -22,6 +22,7 @@ import (
 const (
 	freezeTimeout = time.Second // a process that waits for a disk or an NFS server can't be frozen
 	freezeRetry   = time.Millisecond
+	reclaimStep   = 4 << 20 // bytes; Linux 6.1 finishes a write to memory.reclaim in spite of signals, and waking waits for that
 )
 
 var _ cells.Freezer = (*Runtime)(nil)
@@ -158,22 +159,33 @@ func (r *Runtime) Reclaim(ctx context.Context, guid string) (swapped bool, err e
 	if err := unix.Sysinfo(&host); err != nil || host.Freeswap == 0 { // dropping its cached files would only make it wake slowly
 		return false, err
 	}
-	file, amount := r.cgroupFile(guid, "memory", "memory.force_empty"), "0"
 	if cgroupV2() {
-		_ = writeCgroup(r.cgroupFile(guid, "", "memory.swap.max"), "max") // without it, swap has no limit
-		used, err := cgroupNumber(r.cgroupFile(guid, "", "memory.current"))
-		if err != nil {
-			return false, fmt.Errorf("reclaim the memory of container %s: %w", guid, err)
-		}
-		file, amount = r.cgroupFile(guid, "", "memory.reclaim"), fmt.Sprint(used)
+		err = r.reclaimV2(ctx, guid)
+	} else {
+		err = writeInterruptibly(ctx, r.cgroupFile(guid, "memory", "memory.force_empty"), "0")
 	}
-	switch err := writeInterruptibly(ctx, file, amount); {
+	switch {
 	case errors.Is(err, fs.ErrNotExist) && r.IsFrozen(guid): // before Linux 5.19; the kernel swaps it out when it needs the memory
 		return false, nil
 	case err != nil && !errors.Is(err, unix.EAGAIN): // that one means less than all of it, which is usual
 		return false, fmt.Errorf("reclaim the memory of container %s: %w", guid, err)
 	}
 	return true, nil
+}
+
+// reclaimV2 lets the container use swap until Thaw, and moves its memory there.
+func (r *Runtime) reclaimV2(ctx context.Context, guid string) error {
+	// What stays in swap after waking doesn't count for memory.max, so without a limit a leak could fill the swap, sleep by sleep.
+	limit, err := os.ReadFile(r.cgroupFile(guid, "", "memory.max"))
+	if err != nil {
+		return err
+	}
+	_ = writeCgroup(r.cgroupFile(guid, "", "memory.swap.max"), string(limit)) // the kernel may lack it
+	left, err := cgroupNumber(r.cgroupFile(guid, "", "memory.current"))
+	for ; err == nil && left > 0; left -= reclaimStep {
+		err = writeInterruptibly(ctx, r.cgroupFile(guid, "", "memory.reclaim"), fmt.Sprint(reclaimStep))
+	}
+	return err
 }
 
 // writeInterruptibly writes to a cgroup's file, where that takes long. The kernel stops when the thread gets a signal.
