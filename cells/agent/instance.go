@@ -157,7 +157,7 @@ func (in *instance) isTask() bool { return in.rec.Assignment.Task != nil }
 // cell. Being stopped to sleep is no end.
 func (in *instance) supervise(ctx context.Context) error {
 	s := &sleeper{instance: in}
-	defer s.close()
+	defer s.close(ctx)
 	for {
 		if in.asSleeping().stopped {
 			if err := s.sleepStopped(ctx); err != nil {
@@ -299,9 +299,7 @@ func (in *instance) stopAndRemove(life context.Context) {
 	in.updateStatus(func(v *app.Instance) { v.Stopping = true })
 	if in.rec.GUID != "" {
 		if routed {
-			in.freezeMu.Lock()
 			in.wakeToStop() // for the requests that are on their way
-			in.freezeMu.Unlock()
 			backoff.Sleep(life, deregistrationDelay)
 		}
 		in.logEvent(app.SourceCell, "stopping the container")

@@ -213,12 +213,11 @@ func (in *instance) followOrders(ctx context.Context) {
 		}
 		in.mu.Unlock()
 		if o.Last > taken {
-			done := func() {}
-			if o.Kill > taken && o.Signal != "SIGKILL" || o.Pause > taken {
-				var err error
-				if done, err = in.keepAwake(ctx, "a signal or a pause"); err != nil {
-					return
-				}
+			done, ok := in.wakeForOrders(ctx, o, taken, changed)
+			if ctx.Err() != nil {
+				return
+			} else if !ok {
+				continue
 			}
 			if o.Kill > taken {
 				in.signal(ctx, guid, o.Signal)

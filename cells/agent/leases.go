@@ -274,13 +274,13 @@ func (in *instance) followLease() {
 
 // thawForStop thaws the container for good, so that it can handle its stop signal and save its data. Its gate stays closed.
 func (in *instance) thawForStop() {
+	defer in.wakeToStop()
 	in.freezeMu.Lock()
 	defer in.freezeMu.Unlock()
 	u := in.asVolumeUser()
 	if in.ending = u.guid; u.frozen {
 		in.setFrozen(u.guid, "")
 	}
-	in.wakeToStop()
 }
 
 // setFrozen freezes a container because of a volume, or thaws it if that is "". The caller must hold in.freezeMu.

@@ -30,17 +30,21 @@ type sleeper struct {
 	reading sync.WaitGroup
 	policy  app.SleepPolicy // from which the idle time counts
 	unready bool            // in the last step
-	checked time.Time       // activity.usedAt when nothing was found to be open
 	heldAt  time.Time       // since when connections wait; zero: they don't
+
+	checked  time.Time       // activity.usedAt when nothing was found to be open
+	clients  map[string]bool // the apps of its group that had a connection to it then
+	yielding time.Time       // since when it lets others stop first; zero: it doesn't
 
 	stopReclaim func() // nil: it isn't frozen
 }
 
-// close releases what s has opened. The container stays as it is.
-func (s *sleeper) close() {
+// close releases what s has opened. The container stays as it is. ctx is the instance's.
+func (s *sleeper) close(ctx context.Context) {
 	s.endReclaim()
 	s.closeTap()
-	if s.agent.cfg.Traffic != nil && s.asSleeping().stopped {
+	ending := ctx.Err() == nil || errors.Is(context.Cause(ctx), errUnwanted) || errors.Is(context.Cause(ctx), errOrdered)
+	if ending && s.asSleeping().stopped { // otherwise the next process of this cell goes on with the hold
 		if err := s.endHold(); err != nil {
 			s.agent.cfg.Log.Warn("can't clean up after a sleeping instance", "guid", s.rec.GUID, "err", err)
 		}
@@ -128,6 +132,12 @@ func (s *sleeper) step(ctx context.Context) (wait time.Duration, err error) {
 			return time.Duration(in.order.After), nil
 		}
 		s.checked = in.usedAt
+	}
+	if state != app.SleepAsleep || in.asleep {
+		s.yielding = time.Time{}
+	} else if first, wait := s.yield(in.order); wait > 0 {
+		s.setSleepState(app.SleepIdle, first+" stops first")
+		return wait, nil
 	}
 	switch {
 	case state == app.SleepAsleep && !in.asleep:
@@ -379,11 +389,17 @@ func (in *instance) recordWaking(by string) {
 }
 
 // wakeToStop wakes a frozen container that is about to be stopped, and with it its group, which it may need until it has ended.
-// The caller must hold in.freezeMu.
 func (in *instance) wakeToStop() {
-	if in.asSleeping().stopped || in.agent.cfg.Freezer == nil {
+	was := in.asSleeping()
+	if was.stopped || in.agent.cfg.Freezer == nil {
 		return
 	}
+	if was.frozen {
+		in.pauseMu.RLock() // a backup relies on it being frozen
+		defer in.pauseMu.RUnlock()
+	}
+	in.freezeMu.Lock()
+	defer in.freezeMu.Unlock()
 	in.use("a stop")
 	in.setSleepState(app.SleepAwake, "")
 	if in.asVolumeUser().frozen { // see thawForStop

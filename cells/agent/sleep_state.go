@@ -41,6 +41,7 @@ type activity struct {
 
 	state       app.SleepState // the last decision; empty: awake
 	keptAwakeBy string
+	removed     bool // it sleeps, and its container is gone
 	waking      bool // it was stopped, and is being started
 }
 
@@ -132,12 +133,16 @@ func (a *Agent) leaveSleepGroup(in *instance) {
 	}
 }
 
+// all returns the members. The caller must not change the slice.
+func (g *sleepGroup) all() []*instance {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.members
+}
+
 // others returns the status of the group's other instances that belong to the apps of an order.
 func (in *instance) others(order *app.SleepOrder) (all []app.Instance) {
-	in.group.mu.Lock()
-	members := in.group.members
-	in.group.mu.Unlock()
-	for _, other := range members {
+	for _, other := range in.group.all() {
 		if other == in {
 			continue
 		}

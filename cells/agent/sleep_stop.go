@@ -4,10 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"syscall"
 	"time"
 
 	"lattice/app"
-	"lattice/cells"
 	"lattice/internal/backoff"
 )
 
@@ -18,13 +19,33 @@ const (
 	stopSettling = 30 * time.Second // for the other cells to stop the rest of a group
 
 	// Some servers, such as PostgreSQL, listen a moment before they are ready, and turn clients away until then. Without a check
-	// that tells, connections wait until the container has used little CPU for quietTime, or for maxQuietWait.
-	quietTime    = 100 * time.Millisecond
+	// that tells, connections wait until the container has been quiet for quietTime, or for maxQuietWait.
+	quietTime    = 250 * time.Millisecond
 	maxQuietWait = 2 * time.Second
 )
 
 // errFellAsleep is why a container is stopped that was idle.
 var errFellAsleep = errors.New("it is idle")
+
+// yield returns an instance of the group on this cell that should stop before this one sleeps, and how long to wait for it at most.
+// It may need this one until it has ended: if it depends on it, is connected to it, or for all we know if this one is only frozen.
+// The limit is for those that wait for each other.
+func (s *sleeper) yield(order *app.SleepOrder) (first string, wait time.Duration) {
+	if s.yielding.IsZero() {
+		s.yielding = time.Now()
+	}
+	for _, other := range s.group.all() {
+		other.mu.Lock()
+		as := &other.rec.Assignment
+		stops := as.Sleep != nil && as.Sleep.Stop && other.status.State == app.Running && !other.status.Paused &&
+			!other.rec.sleepsFrozen() && !other.activity.removed && as.App.Name != s.status.App
+		if stops && (!order.Stop || s.clients[as.App.Name] || slices.Contains(as.App.Dependencies(), s.status.App)) {
+			first, wait = other.status.Name(), max(wait, time.Until(s.yielding.Add(2*time.Duration(as.App.StopGrace))))
+		}
+		other.mu.Unlock()
+	}
+	return first, wait
+}
 
 // hold keeps new connections waiting, whether the container runs or not.
 func (s *sleeper) hold(ctx context.Context) error {
@@ -59,6 +80,19 @@ func (s *sleeper) endHold() error {
 	return err
 }
 
+// HoldStopped lets connections wait for the instances that sleep without a container. Run does that, too, but a router
+// in the same process would be refused until then.
+func (a *Agent) HoldStopped(ctx context.Context) {
+	recs, _ := recordStore{dir: a.cfg.Dir}.load() // Run reports what is damaged
+	for _, rec := range recs {
+		if rec.sleepsStopped() && a.cfg.Freezer != nil {
+			if _, err := a.cfg.Freezer.NetNS(ctx, rec.GUID); errors.Is(err, app.ErrNotFound) {
+				_ = a.cfg.Traffic.Hold(rec.Lease, 0) // Run tries again
+			}
+		}
+	}
+}
+
 // keepStoppedLease gives a record back its lease if it sleeps without a container, and reports whether it does. It must be called
 // before any new container gets an address.
 func (a *Agent) keepStoppedLease(ctx context.Context, rec record) bool {
@@ -77,6 +111,7 @@ func (a *Agent) keepStoppedLease(ctx context.Context, rec record) bool {
 // must then run watch, which lets connections through when it's ready.
 func (s *sleeper) sleepStopped(ctx context.Context) error {
 	s.updateActivity(func(a *activity) { a.state, a.settled = app.SleepIdle, time.Now().Add(stopSettling) })
+	restored := s.heldAt.IsZero()
 	if err := s.hold(ctx); err != nil {
 		return err
 	}
@@ -84,6 +119,12 @@ func (s *sleeper) sleepStopped(ctx context.Context) error {
 		return err
 	}
 	if _, err := s.agent.cfg.Freezer.NetNS(ctx, s.rec.GUID); !errors.Is(err, app.ErrNotFound) {
+		if restored {
+			if by, _ := s.openUse(ctx); by != "" { // the last process has woken it, and couldn't record that
+				s.updateStatus(func(*app.Instance) { s.activity.waking = true })
+				return nil
+			}
+		}
 		s.stopContainer()
 	}
 	if exit, err := s.agent.cfg.Runtime.Wait(ctx, s.rec.GUID); err == nil {
@@ -92,12 +133,12 @@ func (s *sleeper) sleepStopped(ctx context.Context) error {
 	if !s.removeContainer(ctx) {
 		return ctx.Err()
 	}
-	s.updateStatus(func(v *app.Instance) { v.MemoryBytes, v.CPUPercent = 0, 0 })
+	s.updateStatus(func(v *app.Instance) { v.MemoryBytes, v.CPUPercent, s.activity.removed = 0, 0, true })
 	by, err := s.awaitUse(ctx)
 	if err != nil {
 		return err
 	}
-	s.updateStatus(func(*app.Instance) { s.activity.waking, s.rec.Sleep.WokenBy = true, by })
+	s.updateStatus(func(*app.Instance) { s.activity.waking, s.activity.removed, s.rec.Sleep.WokenBy = true, false, by })
 	s.logEvent(app.SourceCell, "starting the container for "+by)
 	return s.startAgain(ctx)
 }
@@ -223,15 +264,17 @@ func (in *instance) awaitEarlierListeners(ctx context.Context) {
 	}
 }
 
-// awaitQuiet waits until the container has used less than a fifth of a core for quietTime.
+// awaitQuiet waits until the container has used no disk, and less than a tenth of a core, for quietTime. If the last process was
+// killed, it waits as long as it may: recovering from that mostly means waiting for the disk, which looks quiet.
 func (in *instance) awaitQuiet(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, maxQuietWait)
 	defer cancel()
-	var before, now cells.Usage
-	now, err := in.agent.cfg.Runtime.Usage(ctx, in.rec.GUID)
-	for err == nil && backoff.Sleep(ctx, quietTime) {
-		before = now
-		if now, err = in.agent.cfg.Runtime.Usage(ctx, in.rec.GUID); now.CPU-before.CPU < quietTime/5 {
+	rt, guid, killed := in.agent.cfg.Runtime, in.rec.GUID, in.sleepRecord().ExitCode == 128+int(syscall.SIGKILL)
+	usage, err := rt.Usage(ctx, guid)
+	for disk := rt.DiskIO(guid); err == nil && backoff.Sleep(ctx, quietTime); {
+		cpuBefore, diskBefore := usage.CPU, disk
+		usage, err = rt.Usage(ctx, guid)
+		if disk = rt.DiskIO(guid); !killed && disk == diskBefore && usage.CPU-cpuBefore < quietTime/10 {
 			return
 		}
 	}

@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/netip"
@@ -68,6 +69,25 @@ func (in *instance) keepAwake(ctx context.Context, by string) (done func(), err 
 	return func() { count(-1) }, nil
 }
 
+// wakeForOrders is keepAwake for the orders after taken, if they need a running process. It gives up when changed is closed: waking
+// may take long, and a stop must not wait for it.
+func (in *instance) wakeForOrders(ctx context.Context, o app.Orders, taken uint64, changed <-chan struct{}) (done func(), ok bool) {
+	if in.assignment().App.Stopped || o.Pause <= taken && (o.Kill <= taken || o.Signal == "SIGKILL") {
+		return func() {}, true
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	go func() {
+		select {
+		case <-changed:
+			cancel()
+		case <-ctx.Done():
+		}
+	}()
+	done, err := in.keepAwake(ctx, "a signal or a pause")
+	return done, err == nil
+}
+
 func (in *instance) isAsleep() bool {
 	in.mu.Lock()
 	defer in.mu.Unlock()
@@ -110,7 +130,7 @@ func (in *instance) readTap(tap cells.Tap) {
 			in.use("heavy traffic")
 		}
 		for _, ip := range from {
-			if by, inGroup := in.identify(ip); !inGroup || in.countsAsUse() {
+			if by, member := in.identify(ip); member == "" || in.countsAsUse() {
 				in.use(by)
 			}
 		}
@@ -143,11 +163,11 @@ func (in *instance) countsAsUse() bool {
 	return spread && settled
 }
 
-// identify returns a noun for what comes from an address, and whether that is an instance of the same group.
-func (in *instance) identify(ip netip.Addr) (by string, inGroup bool) {
+// identify returns a noun for what comes from an address, and the name of its app if that is in the same group.
+func (in *instance) identify(ip netip.Addr) (by, member string) {
 	as, private := in.assignment(), in.agent.cfg.PrivateNetwork
 	if ip.IsLoopback() || ip.String() == in.snapshot().IP {
-		return "itself", true
+		return "itself", as.App.Name
 	}
 	name := private.AppAt(ip, app.ProjectOf(as.App.Name))
 	if name == "" && as.Sleep != nil { // the routes don't have it yet
@@ -157,49 +177,56 @@ func (in *instance) identify(ip netip.Addr) (by string, inGroup bool) {
 		}
 	}
 	switch machine := netip.PrefixFrom(ip, app.CellSubnetBits).Masked().Addr().Next(); {
+	case as.Sleep != nil && slices.Contains(as.Sleep.Group, name):
+		return "a connection from " + name, name
 	case name != "":
-		return "a connection from " + name, as.Sleep != nil && slices.Contains(as.Sleep.Group, name)
+		return "a connection from " + name, ""
 	case private.Contains(ip) && ip != machine:
-		return "a connection from a task or a starting app at " + ip.String(), false
+		return "a connection from a task or a starting app at " + ip.String(), ""
 	}
-	return "a request or connection through a router", false
+	return "a request or connection through a router", ""
 }
 
-// openUse returns a noun for something that uses the instance although it sends nothing, or "".
-func (in *instance) openUse(ctx context.Context) (string, error) {
-	as, guid := in.assignment(), in.rec.GUID
-	if name := in.agent.sharerOutside(guid, as.Sleep); name != "" {
-		return name + ", which uses its network", nil
+// openUse returns a noun for something that uses the instance although it sends nothing, or "". It also sets s.clients.
+func (s *sleeper) openUse(ctx context.Context) (string, error) {
+	if name := s.sharerOutside(); name != "" {
+		return name + ", which shares its network", nil
 	}
-	ns, err := in.agent.cfg.Freezer.NetNS(ctx, guid)
+	ns, err := s.agent.cfg.Freezer.NetNS(ctx, s.rec.GUID)
 	if err != nil {
 		return "", err
 	}
-	open, err := in.agent.cfg.Traffic.Accepted(ns)
+	open, err := s.agent.cfg.Traffic.Accepted(ns)
 	if errors.Is(err, errors.ErrUnsupported) {
 		return "", errors.New("the kernel can't list open connections: it needs CONFIG_INET_TCP_DIAG")
 	}
+	s.clients = map[string]bool{}
 	for _, c := range open {
 		if c.ClientClosed && !c.Unanswered && !c.Sending { // such as a port check's
 			continue
 		}
-		if by, inGroup := in.identify(c.Client.Addr()); !inGroup {
+		by, member := s.identify(c.Client.Addr())
+		if member == "" {
 			return by + " that is still open", nil
 		}
+		s.clients[member] = true
 	}
 	return "", err
 }
 
-// sharerOutside returns an app that uses the network of a container, and doesn't sleep with it, or "".
-func (a *Agent) sharerOutside(guid string, order *app.SleepOrder) (name string) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	for _, in := range a.instances {
-		in.mu.Lock()
-		if in.rec.Lease.NetworkOf == guid && (order == nil || !slices.Contains(order.Group, in.status.App)) {
-			name = in.status.App
+// sharerOutside returns an app that has the same network as the instance, and doesn't sleep with it, or "". They reach each
+// other at localhost, which no tap sees.
+func (in *instance) sharerOutside() (name string) {
+	order, network := in.assignment().Sleep, cmp.Or(in.rec.Lease.NetworkOf, in.rec.GUID)
+	in.agent.mu.Lock()
+	defer in.agent.mu.Unlock()
+	for _, other := range in.agent.instances {
+		other.mu.Lock()
+		if other != in && cmp.Or(other.rec.Lease.NetworkOf, other.rec.GUID) == network &&
+			(order == nil || !slices.Contains(order.Group, other.status.App)) {
+			name = other.status.App
 		}
-		in.mu.Unlock()
+		other.mu.Unlock()
 	}
 	return name
 }

@@ -13,13 +13,14 @@ import (
 	"sync"
 	"time"
 
+	"lattice/app"
 	"lattice/internal/backoff"
 )
 
 const (
-	maxConns    = 1024                   // per host port; more wait in the kernel's queue
-	dialTimeout = 5 * time.Second        // for connections to a container
-	acceptPause = 100 * time.Millisecond // after accept failed, for example because there are no free file descriptors
+	maxConns    = 1024                    // per host port; more wait in the kernel's queue
+	dialTimeout = app.DefaultStartTimeout // for connections to a container, which may have to wake first
+	acceptPause = 100 * time.Millisecond  // after accept failed, for example because there are no free file descriptors
 )
 
 // A proxy listens on a host port. After serve is called, it forwards

@@ -149,6 +149,7 @@ func (c *Cell) Connect(s *auth.Credentials, url string, members *cluster.Cluster
 		OnChange: c.routes.InstancesChanged.Notify, PrivateNetwork: c.routes.Network, Log: c.log.With("part", "agent"),
 		DescribeVolumes: func(all []app.ReportedVolume) { c.copies.Describe(all) },
 	})
+	c.agent.HoldStopped(context.Background())
 	c.copies = replication.New(replication.Config{
 		Cell: c.cfg.ID, Volumes: c.volumes, Users: c.agent, Peers: c.peers, Server: c.peerServer, Dir: c.dir("volumes"), Disk: c.disk,
 		Interval: c.cfg.CopyInterval, OnChange: c.agent.ReportSoon, Log: c.log.With("part", "copies"),

@@ -33,9 +33,9 @@ func sleepLab(t *testing.T) (h, cell *host, brainProc, cellProc *proc) {
 	return h, cell, brainProc, cellProc
 }
 
-func (h *host) createSleeper(name, zone, mode, script string) {
+func (h *host) createSleeper(name, zone, mode, script string, flags ...string) {
 	args := []string{"create", name, sleepImage, "-m", "32", "-p", "5432", "--no-routes", "--zone", zone}
-	h.ltc(append(args, "--sleep-after", "1s", "--sleep-mode", mode, "--", "sh", "-c", script)...)
+	h.ltc(append(append(args, flags...), "--sleep-after", "1s", "--sleep-mode", mode, "--", "sh", "-c", script)...)
 }
 
 // awaitSleep waits until the only instance of an app satisfies a condition, and returns it.
@@ -176,6 +176,29 @@ func testSleep(t *testing.T, mode string) {
 		return ""
 	})
 	h.ltc("remove", "hello")
+}
+
+// An app can still reach what it depends on while it stops to sleep, and one that shares a network stays awake for the others in it.
+func TestSleepKeepsWhatOthersNeed(t *testing.T) {
+	t.Parallel()
+	h, _, _, _ := sleepLab(t)
+	h.createSleeper("db.shop", "z1", "stop", echoServer)
+	h.createSleeper("cache.shop", "z1", "freeze", echoServer)
+	h.createSleeper("web.shop", "z1", "stop", `flush() { sleep 1; (echo "saved in $1"; sleep 1) | nc -w 5 $1 5432 | head -1; }; `+
+		`trap 'flush db; flush cache; exit 0' TERM; nc -ll -p 5432 -e cat & wait`, "--stop-before", "db", "--stop-grace", "1m")
+	for _, name := range []string{"web.shop", "db.shop", "cache.shop"} {
+		h.asleep(name)
+	}
+	eventually(t, time.Minute, "web has saved its data", func() string {
+		if log := h.ltc("logs", "web.shop", "--no-follow"); !strings.Contains(log, "saved in db") || !strings.Contains(log, "saved in cache") {
+			return log
+		}
+		return ""
+	})
+
+	h.ltc("create", "owner", sleepImage, "-m", "32", "--no-routes", "--no-monitor", "--zone", "z1")
+	h.createSleeper("sidecar", "z1", "freeze", echoServer, "--network-of", "owner")
+	h.awaitSleep("sidecar", "stays awake", func(s app.SleepStatus) bool { return s.UsedBy == "owner, which shares its network" })
 }
 
 // Compose's commands, and backups, work on a project that sleeps.
