@@ -1,7 +1,7 @@
 # Included from the top Makefile. The benchmarks install their peers from Debian, among them Docker, nginx and HAProxy.
 
 .PHONY: bench
-bench: bench-start bench-images bench-network bench-logs bench-router bench-scheduler bench-scale bench-failover bench-compose bench-deploy bench-volumes ## run all benchmarks
+bench: bench-start bench-images bench-network bench-logs bench-router bench-scheduler bench-scale bench-failover bench-compose bench-deploy bench-volumes bench-sleep ## run all benchmarks
 
 # An older revision to compare with: make bench-router BASE=fea1320
 BASE_DIR = $(CACHE)/base/$(BASE)
@@ -77,6 +77,27 @@ bench-volumes: build ## PostgreSQL on volumes with copies; small changes beside 
 	@$(call apt,btrfs-progs rsync postgresql busybox-static)
 	$(GO) build -o bin/bench-volumes ./test/bench/volumes
 	@bin/bench-volumes $(ARGS)
+
+# A layer with the programs of bench-sleep. The packages are only unpacked, so Python's are compiled here.
+SLEEPERS := $(CACHE)/sleepers-1.tar.gz
+
+$(SLEEPERS): | $(GITEA)
+	@echo "unpacking Node, Python and Tomcat from Debian's packages"
+	@rm -rf $@.new && mkdir -p $@.new/partial $@.new/tree && apt-get update -qq
+	@apt-get install -qq --download-only --no-install-recommends -o Dir::State::status=/dev/null -o Dir::Cache::archives=$@.new \
+	  -o APT::Sandbox::User=root base-files dash coreutils git nodejs node-express gunicorn python3-flask tomcat10 default-jre-headless >/dev/null
+	@for p in $@.new/*.deb; do dpkg-deb --extract $$p $@.new/tree || exit 1; done
+	@chroot $@.new/tree sh -c 'python3 -m compileall -qq /usr/lib/python3*'
+	@cp $(GITEA) $@.new/tree/usr/bin/gitea
+	@tar -C $@.new/tree --exclude=./usr/share/doc --exclude=./usr/share/man --exclude=./usr/share/locale -I 'gzip -1' -cf $@.new/layer .
+	@mv $@.new/layer $@ && rm -rf $@.new
+
+# A quick run: make bench-sleep ARGS='-only thaw,wake,memory -apps 10 -rounds 1'
+.PHONY: bench-sleep
+bench-sleep: build $(SLEEPERS) $(OLDER) ## memory and CPU time of sleeping apps, and how fast they wake; turns on a swap file while it runs
+	@$(call apt,postgresql busybox-static)
+	$(GO) build -o bin/bench-sleep ./test/bench/sleep
+	@bin/bench-sleep -layer $(SLEEPERS) -base $(OLDER) $(ARGS)
 
 # The router's peers. Debian starts what it installs: that is undone, because
 # they want port 80.
