@@ -8,20 +8,19 @@ package main
 
 import (
 	"context"
+	"fmt"
+	"os"
 
 	"github.com/containerd/containerd/v2/cmd/containerd-shim-runc-v2/manager"
 	"github.com/containerd/containerd/v2/pkg/shim"
-	"github.com/containerd/containerd/v2/plugins"
-	"github.com/containerd/plugin"
-	"github.com/containerd/plugin/registry"
 )
 
 func main() {
-	registry.Register(&plugin.Registration{
-		Type:     plugins.TTRPCPlugin,
-		ID:       "task",
-		Requires: []plugin.Type{plugins.EventPlugin, plugins.InternalPlugin},
-		InitFn:   newTaskService,
-	})
-	shim.RunShim(context.Background(), cleaner{manager.NewShimManager("io.containerd.runc.v2")})
+	// The cell starts a shim with -namespace NAME -id ID -address PATH. containerd only runs it to clean up, or for its version.
+	if len(os.Args) != 7 || os.Args[1] != "-namespace" {
+		shim.RunShim(context.Background(), cleaner{manager.NewShimManager("io.containerd.runc.v2")})
+	} else if err := serve(os.Args[2]); err != nil {
+		fmt.Fprintln(os.Stderr, "lattice-shim:", err)
+		os.Exit(1)
+	}
 }

@@ -14,10 +14,8 @@ import (
 	"github.com/containerd/containerd/v2/cmd/containerd-shim-runc-v2/task"
 	"github.com/containerd/containerd/v2/pkg/shim"
 	"github.com/containerd/containerd/v2/pkg/shutdown"
-	"github.com/containerd/containerd/v2/plugins"
 	runc "github.com/containerd/go-runc"
 	"github.com/containerd/log"
-	"github.com/containerd/plugin"
 	"github.com/containerd/ttrpc"
 	"golang.org/x/sys/unix"
 	"google.golang.org/protobuf/proto"
@@ -31,25 +29,17 @@ const exitInterval = 100 * time.Millisecond
 type taskService struct {
 	taskapi.TTRPCTaskService
 	stopper shutdown.Service
-	signals sync.Once // calls delayExitSignals
 
 	mu      sync.Mutex         // guards loggers
 	loggers map[string]*logger // by container ID, from the beginning of Create to the end of Delete
 }
 
-func newTaskService(ic *plugin.InitContext) (any, error) {
-	publisher, err := ic.GetByID(plugins.EventPlugin, "publisher")
-	if err != nil {
-		return nil, err
-	}
-	stopper, err := ic.GetByID(plugins.InternalPlugin, "shutdown")
-	if err != nil {
-		return nil, err
-	}
+func newTaskService(ctx context.Context, publisher shim.Publisher, stopper shutdown.Service) (s *taskService, err error) {
 	warmUp()
-	s := &taskService{stopper: stopper.(shutdown.Service), loggers: map[string]*logger{}}
-	s.TTRPCTaskService, err = task.NewTaskService(ic.Context, publisher.(shim.Publisher), s.stopper)
+	s = &taskService{stopper: stopper, loggers: map[string]*logger{}}
+	s.TTRPCTaskService, err = task.NewTaskService(ctx, publisher, stopper)
 	runc.Monitor = monitor{runc.Monitor, s.logger} // NewTaskService has set it
+	s.delayExitSignals()
 	return s, err
 }
 
@@ -66,15 +56,8 @@ func warmUp() {
 	}
 }
 
-// RegisterTTRPC implements shim.TTRPCService.
-func (s *taskService) RegisterTTRPC(server *ttrpc.Server) error {
-	taskapi.RegisterTTRPCTaskService(server, s)
-	return nil
-}
-
 // Create creates a container. r.Stdout names its log, see openLogger.
 func (s *taskService) Create(ctx context.Context, r *taskapi.CreateTaskRequest) (*taskapi.CreateTaskResponse, error) {
-	s.signals.Do(s.delayExitSignals)     // only now has containerd set its own handler
 	l, err := openLogger(r.ID, r.Stdout) // fails if the log is open already
 	if err != nil {
 		return nil, err
@@ -137,7 +120,6 @@ func (s *taskService) Shutdown(ctx context.Context, r *taskapi.ShutdownRequest) 
 // SIGPIPE while it stops.
 func (s *taskService) delayExitSignals() {
 	received := make(chan os.Signal, 1)
-	signal.Reset(unix.SIGTERM, unix.SIGINT)
 	signal.Notify(received, unix.SIGTERM, unix.SIGINT)
 	go func() {
 		<-received
