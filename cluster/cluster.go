@@ -110,13 +110,15 @@ func New(cfg Config) (*Cluster, error) {
 	c.meta.Store(&encoded)
 	ml.Logger = log.New(newLogWriter(cfg.Log, c.table.setSuspect), "", 0)
 	if c.transport, err = newTransport(ml); err == nil {
-		if err = c.openList(ml.AdvertiseAddr); err != nil {
+		if err = c.openList(ml.AdvertiseAddr, true); err != nil {
+			c.transport.passOn(func() bool { return false }) // or Shutdown might wait for a reader
 			err = errors.Join(err, c.transport.Shutdown())
 		}
 	}
 	if err != nil {
 		return nil, fmt.Errorf("gossip on %s: %w", cfg.Bind, err)
 	}
+	c.transport.passOn(c.endSolitude)
 	return c, nil
 }
 
@@ -165,7 +167,10 @@ func (c *Cluster) Close() error {
 		return nil
 	}
 	close(c.closed)
-	if err := errors.Join(c.transport.Shutdown(), c.list.Load().Shutdown()); err != nil { // the list must read until the end
+	err := c.transport.Shutdown() // first, because the list must read until the end
+	c.metaMu.Lock()
+	defer c.metaMu.Unlock()
+	if err := errors.Join(err, c.list.Load().Shutdown()); err != nil {
 		return fmt.Errorf("stop gossip: %w", err)
 	}
 	return nil

@@ -45,6 +45,7 @@ func (c *Cluster) Name() string { return c.name }
 func (c *Cluster) Answers(m Member) bool {
 	to, err := netip.ParseAddrPort(m.Address)
 	if err == nil {
+		c.endSolitude()
 		_, err = c.list.Load().Ping(m.Name, net.UDPAddrFromAddrPort(to))
 	}
 	return err == nil

@@ -66,6 +66,7 @@ func (c *Cluster) joinAny(ctx context.Context, addrs []string) error {
 			slots <- struct{}{}
 			defer func() { <-slots }()
 			if errs[i] = ctx.Err(); errs[i] == nil {
+				c.endSolitude()
 				_, errs[i] = c.list.Load().Join([]string{a})
 			}
 		})
@@ -105,6 +106,7 @@ func (c *Cluster) ping(name, addr string) bool {
 	if err != nil || c.isSelf(ap) {
 		return false
 	}
+	c.endSolitude()
 	_, err = c.list.Load().Ping(name, net.UDPAddrFromAddrPort(ap))
 	return err == nil
 }

@@ -16,18 +16,22 @@ import (
 type list struct {
 	*memberlist.Memberlist
 	replaced *atomic.Bool // its news no longer count: its timers keep firing after Shutdown
+	solitary bool         // see endSolitude
 }
 
 // openList starts a memberlist that advertises host, or memberlist's own choice if that is empty.
-func (c *Cluster) openList(host string) error {
+func (c *Cluster) openList(host string, solitary bool) error {
 	cfg, d := *c.config, &delegate{meta: c.meta, table: c.table, log: c.log}
 	cfg.AdvertiseAddr, cfg.Transport = host, borrowedTransport{c.transport}
 	cfg.Delegate, cfg.Events, cfg.Ping, cfg.Conflict = d, d, d, d
+	if solitary {
+		cfg.Transport, cfg.GossipInterval, cfg.ProbeInterval, cfg.PushPullInterval = deafTransport{borrowedTransport{c.transport}}, 0, 0, 0
+	}
 	ml, err := memberlist.Create(&cfg)
 	if err != nil {
 		return err
 	}
-	c.list.Store(&list{ml, &d.muted})
+	c.list.Store(&list{ml, &d.muted, solitary})
 	c.addr.Store(new(netip.MustParseAddrPort(ml.LocalNode().Address())))
 	return nil
 }
@@ -36,6 +40,7 @@ func (c *Cluster) openList(host string) error {
 // like a quick restart: the node leaves and returns. Move blocks for up to a few seconds, and does nothing
 // after Close. After an error, the node is no member until Move succeeds.
 func (c *Cluster) Move(ctx context.Context, to netip.Addr) error {
+	c.endSolitude()
 	if err := c.replaceList(to); err != nil {
 		return fmt.Errorf("gossip at %s: %w", to, err)
 	}
@@ -70,7 +75,7 @@ func (c *Cluster) replaceList(to netip.Addr) error {
 	defer c.metaMu.Unlock()
 	c.current = m
 	c.meta.Store(&encoded)
-	if err := c.openList(to.String()); err != nil {
+	if err := c.openList(to.String(), false); err != nil {
 		return err
 	}
 	c.table.changed.Notify() // now that Addr returns the new address

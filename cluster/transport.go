@@ -17,6 +17,7 @@ const maxStreamBytes = 2 << 20
 type limitedTransport struct {
 	*memberlist.NetTransport
 	streams chan net.Conn
+	packets chan *memberlist.Packet
 	closed  chan struct{}
 }
 
@@ -33,19 +34,27 @@ func newTransport(cfg *memberlist.Config) (*limitedTransport, error) {
 	if cfg.BindPort == 0 {
 		cfg.BindPort, cfg.AdvertisePort = inner.GetAutoBindPort(), inner.GetAutoBindPort()
 	}
-	t := &limitedTransport{inner, make(chan net.Conn), make(chan struct{})}
-	go t.passStreams()
-	return t, nil
+	return &limitedTransport{inner, make(chan net.Conn), make(chan *memberlist.Packet), make(chan struct{})}, nil
 }
 
-// passStreams passes incoming connections on until Shutdown.
-func (t *limitedTransport) passStreams() {
+// passOn begins to pass incoming connections and packets on, until Shutdown. It calls listening before each, and drops it
+// if that returns false.
+func (t *limitedTransport) passOn(listening func() bool) {
+	go t.passStreams(listening)
+	go t.passPackets(listening)
+}
+
+func (t *limitedTransport) passStreams(listening func() bool) {
 	limiter := &ratelimit.ConnLimiter{PerAddress: 128, Anonymous: 512}
 	for {
 		select {
 		case <-t.closed:
 			return
 		case conn := <-t.NetTransport.StreamCh():
+			if !listening() {
+				conn.Close()
+				continue
+			}
 			counted := limiter.Add(conn)
 			select {
 			case t.streams <- limitedStream{counted, io.LimitReader(counted, maxStreamBytes)}:
@@ -55,6 +64,26 @@ func (t *limitedTransport) passStreams() {
 		}
 	}
 }
+
+func (t *limitedTransport) passPackets(listening func() bool) {
+	for {
+		select {
+		case <-t.closed:
+			return
+		case packet := <-t.NetTransport.PacketCh():
+			if !listening() {
+				continue
+			}
+			select {
+			case t.packets <- packet:
+			case <-t.closed:
+			}
+		}
+	}
+}
+
+// PacketCh implements memberlist.Transport.
+func (t *limitedTransport) PacketCh() <-chan *memberlist.Packet { return t.packets }
 
 // StreamCh implements memberlist.Transport.
 func (t *limitedTransport) StreamCh() <-chan net.Conn { return t.streams }
