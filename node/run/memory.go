@@ -10,12 +10,15 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"lattice/internal/backoff"
 )
 
 const (
 	trimInterval  = 5 * time.Second
 	trimThreshold = 8 << 20  // bytes of free heap
 	idleBytes     = 1 << 20  // allocated in a trimInterval, up to which the process counts as idle
+	maxTrimPause  = 12       // rounds between two trims of the executable while the process stays idle
 	maxGarbage    = 24 << 20 // bytes, see gcPercent
 )
 
@@ -25,21 +28,19 @@ const (
 // idle. On an idle node this is more than half of its memory. It also makes the
 // garbage collector run earlier when the heap is large, unless GOGC is set.
 func TrimMemory(ctx context.Context) error {
-	tick := time.NewTicker(trimInterval)
-	defer tick.Stop()
 	heap := []metrics.Sample{{Name: "/memory/classes/heap/free:bytes"}, {Name: "/gc/heap/live:bytes"}, {Name: "/gc/heap/allocs:bytes"}}
 	var allocated uint64
-	for started := false; ; started = true {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-tick.C:
-		}
+	var calm, nextTrim int // rounds since the last burst
+	for started := false; backoff.Sleep(ctx, trimInterval); started = true {
 		metrics.Read(heap)
 		free, live := heap[0].Value.Uint64(), heap[1].Value.Uint64()
 		recent := heap[2].Value.Uint64() - allocated
 		allocated += recent
-		if !started || recent < idleBytes {
+		if calm++; recent > trimThreshold {
+			calm, nextTrim = 0, 0
+		}
+		if !started || recent < idleBytes && calm >= nextTrim {
+			nextTrim = calm + min(calm, maxTrimPause) // the same pages keep coming back
 			trimExecutable()
 		}
 		if os.Getenv("GOGC") == "" {
@@ -50,6 +51,7 @@ func TrimMemory(ctx context.Context) error {
 			debug.FreeOSMemory()
 		}
 	}
+	return nil
 }
 
 // gcPercent lets a heap with so many live bytes grow by maxGarbage until the
