@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/internal/backoff"
 )
 
 // Run writes events to disk until ctx is done, and then writes the remaining
@@ -15,7 +16,7 @@ import (
 func (j *Journal) Run(ctx context.Context) error {
 	w := writer{j: j, pos: j.opened}
 	defer w.close()
-	tick := time.NewTicker(syncInterval)
+	tick := time.NewTimer(backoff.UntilTick(syncInterval))
 	defer tick.Stop()
 	for {
 		var changed <-chan struct{}
@@ -27,6 +28,7 @@ func (j *Journal) Run(ctx context.Context) error {
 			return nil
 		case <-changed:
 		case <-tick.C:
+			tick.Reset(backoff.UntilTick(syncInterval))
 			w.sync()
 		}
 	}

@@ -92,7 +92,7 @@ func resolvConf(dir *safefs.Dir, s cells.Spec) (string, error) {
 // Only containers that don't use the cell's name server have one.
 func (r *Runtime) FollowResolvers(ctx context.Context) error {
 	var last hostResolvers
-	for more := true; more; more = backoff.Sleep(ctx, resolversInterval) {
+	for more := true; more; more = backoff.Tick(ctx, resolversInterval) {
 		host, err := readHostResolvers()
 		if err != nil || host == last { // new containers fail with the error
 			continue

@@ -73,7 +73,7 @@ func (s *Shipper) Run(ctx context.Context) error {
 }
 
 func (s *Shipper) loop(ctx context.Context, sh *shipperState) {
-	t := time.NewTicker(pollInterval)
+	t := time.NewTimer(backoff.UntilTick(pollInterval))
 	defer t.Stop()
 	retry := backoff.Backoff{First: minRetryDelay, Longest: maxRetryDelay}
 	down := false
@@ -98,6 +98,7 @@ func (s *Shipper) loop(ctx context.Context, sh *shipperState) {
 			select {
 			case <-ctx.Done():
 			case <-t.C:
+				t.Reset(backoff.UntilTick(pollInterval))
 			case <-sh.watcher.wake:
 				backoff.Sleep(ctx, batchDelay)
 			}

@@ -35,6 +35,15 @@ func Sleep(ctx context.Context, d time.Duration) bool {
 	}
 }
 
+// UntilTick returns the time until the clock shows the next multiple of interval. Waking an idle process costs more than
+// what most of its loops do. Those that wait this long between their rounds wake it together.
+func UntilTick(interval time.Duration) time.Duration {
+	return interval - time.Duration(time.Now().UnixNano())%interval
+}
+
+// Tick sleeps for UntilTick. It returns false if ctx is done first.
+func Tick(ctx context.Context, interval time.Duration) bool { return Sleep(ctx, UntilTick(interval)) }
+
 // A Backoff counts failures in a row, and waits after each of them.
 type Backoff struct {
 	First, Longest time.Duration // see Delay

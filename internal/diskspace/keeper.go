@@ -99,7 +99,7 @@ func (k *Keeper) FairReader(ctx context.Context, r io.Reader, dir string, held i
 // Run cleans up disks that others are filling, until ctx is done.
 func (k *Keeper) Run(ctx context.Context) error {
 	last := map[string]cleanup{} // by directory
-	for backoff.Sleep(ctx, pollInterval) {
+	for backoff.Tick(ctx, pollInterval) {
 		for _, c := range k.all() {
 			if last[c.Dir].isDue(Measure(c.Dir), k.cleanAbove, time.Now()) {
 				k.clean(ctx, c.Dir, Unused, func(s Space) bool { return !s.above(k.cleanAbove) })

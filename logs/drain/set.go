@@ -104,7 +104,7 @@ func (d *Set) Run(ctx context.Context) error {
 	var saved []byte
 	for more := true; more; {
 		d.update(ctx)
-		more = backoff.Sleep(ctx, updateInterval)
+		more = backoff.Tick(ctx, updateInterval)
 		if !more {
 			d.stopAll()
 		}

@@ -57,7 +57,7 @@ func (l *leader) nodeProblems() []app.Problem {
 func (l *leader) reportProblems(ctx context.Context) error {
 	var leftOut []string
 	var problems []app.Problem
-	for more := true; more; more = backoff.Sleep(ctx, problemsInterval) {
+	for more := true; more; more = backoff.Tick(ctx, problemsInterval) {
 		leftOutBefore, problemsBefore := leftOut, problems
 		leftOut, problems = l.allLeftOut(), l.nodeProblems()
 		for _, p := range leftOut {

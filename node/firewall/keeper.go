@@ -174,7 +174,7 @@ func (k *Keeper) Run(ctx context.Context) error {
 			})
 		})
 	}
-	tick := time.NewTicker(pollInterval)
+	tick := time.NewTimer(backoff.UntilTick(pollInterval))
 	defer tick.Stop()
 	throttle := backoff.Throttle{Longest: pollInterval / 2}
 	for ctx.Err() == nil {
@@ -191,6 +191,7 @@ func (k *Keeper) Run(ctx context.Context) error {
 			case <-changed:
 				due = backoff.Sleep(ctx, settleTime)
 			case <-tick.C:
+				tick.Reset(backoff.UntilTick(pollInterval))
 				now, _ := readLegacyState()
 				due = now != legacy || k.isOutdated(r, time.Since(began))
 			}

@@ -30,7 +30,7 @@ func Watch(ctx context.Context, in *ingress.Ingress, other func() int, log *slog
 		finder.floating = in.FloatingAddresses()
 	}
 	var last *app.Node
-	for more := true; more; more = backoff.Sleep(ctx, nodeInterval) {
+	for more := true; more; more = backoff.Tick(ctx, nodeInterval) {
 		n, err := finder.find()
 		if other != nil {
 			if port := other(); port != 0 {

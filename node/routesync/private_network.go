@@ -327,7 +327,7 @@ func (p *PrivateNetwork) apply(ctx context.Context) error {
 // DNS queries, until ctx is done.
 func (p *PrivateNetwork) followTunnels(ctx context.Context) error {
 	var drops dropReporter
-	for more := true; more; more = backoff.Sleep(ctx, control.StatusInterval) {
+	for more := true; more; more = backoff.Tick(ctx, control.StatusInterval) {
 		status, err := p.netd.Status(ctx)
 		if err != nil {
 			continue // it is starting again

@@ -21,7 +21,7 @@ const (
 // logRefused adds connections that the rules of a project refused to the logs of
 // its instances, until ctx is done.
 func (p *PrivateNetwork) logRefused(ctx context.Context) error {
-	for backoff.Sleep(ctx, refusedInterval) {
+	for backoff.Tick(ctx, refusedInterval) {
 		all, err := p.net.RefusedConnections()
 		if err != nil {
 			p.log.Warn("can't log refused connections", "err", err)
@@ -87,7 +87,7 @@ func (p *PrivateNetwork) limitConnections(ctx context.Context) error {
 		if err != nil {
 			p.log.Warn("can't limit the connections of projects", "err", err)
 		}
-		pause = max(time.Second, 3*time.Since(began)) // counting many takes its time
+		pause = max(backoff.UntilTick(time.Second), 3*time.Since(began)) // counting many takes its time
 		for _, project := range reached {
 			text := fmt.Sprintf("new connections are refused, because project %s has %d open ones on this cell: "+
 				"close some, or raise net.netfilter.nf_conntrack_max there", project, limit)

@@ -37,7 +37,7 @@ func (k *Keeper) Run(ctx context.Context) error {
 		})
 	}
 	var checked sync.Map // by volume ID: when its schedule was last carried out in this term
-	for backoff.Sleep(ctx, checkInterval) {
+	for backoff.Tick(ctx, checkInterval) {
 		images := k.sched.SnapshotVolumes()
 		if len(images) == 0 {
 			continue

@@ -140,7 +140,7 @@ func (b *Backups) Run(ctx context.Context) error {
 	}
 	var round int       // of the cluster's plan
 	var began time.Time // of that round
-	for backoff.Sleep(ctx, backupInterval) {
+	for backoff.Tick(ctx, backupInterval) {
 		now := time.Now()
 		for _, set := range b.vc.DueVolumeBackups(now) {
 			start("volumes of "+app.ProjectOf(set[0].Owner()), func() error { return b.backUpVolumes(ctx, app.ProjectOf(set[0].Owner())) })

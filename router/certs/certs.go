@@ -118,7 +118,7 @@ func (c *Certs) Run(ctx context.Context) error {
 		defer c.acme.stop()
 		following.Go(func() { c.acme.storage.follow(ctx) })
 	}
-	for backoff.Sleep(ctx, reloadInterval) {
+	for backoff.Tick(ctx, reloadInterval) {
 		c.obtainWildcard()
 		if old := c.files.Load(); old.changed() {
 			f := loadFiles(c.cfg.Files, c.cfg.Folder, old, time.Now())

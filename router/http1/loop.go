@@ -32,6 +32,7 @@ type eventLoop struct {
 	wakeFD     int
 	splicePipe [2]int       // for splicing bodies; empty between two events
 	connCount  atomic.Int64 // including those not yet added to conns
+	inUse      atomic.Bool  // checkTimeouts has something to do
 
 	sockets       []*loopSocket // by file descriptor
 	conns         map[*clientConn]struct{}
@@ -145,6 +146,7 @@ func (l *eventLoop) checkTimeouts() {
 		l.checkConnTimeouts(c)
 	}
 	l.closeExpiredUpstreams()
+	l.inUse.Store(l.wasBusy || len(l.conns) > 0 || len(l.idleUpstreams) > 0)
 }
 
 func (l *eventLoop) handleEvent(e *unix.EpollEvent) {
@@ -264,6 +266,7 @@ func (l *eventLoop) addConn(fd int, c *clientConn) {
 		c.closeAt = l.now + drainGracePeriod
 	}
 	l.conns[c] = struct{}{}
+	l.inUse.Store(true)
 	var err error
 	if c.socket, err = l.register(fd, c); err != nil {
 		l.router.Log.Warn("adding a connection to the event loop failed", "err", err)

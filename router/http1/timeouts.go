@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"lattice/internal/backoff"
 	"lattice/router"
 )
 
@@ -98,7 +99,7 @@ func (c *clientConn) overdue(now time.Duration) bool {
 
 // monitorConns enforces the timeouts of all connections until ctx is done.
 func (s *server) monitorConns(ctx context.Context) {
-	tick := time.NewTicker(monitorInterval)
+	tick := time.NewTimer(backoff.UntilTick(monitorInterval))
 	defer tick.Stop()
 	for {
 		s.date.set(time.Now())
@@ -113,9 +114,12 @@ func (s *server) monitorConns(ctx context.Context) {
 			}
 			continue
 		case <-tick.C:
+			tick.Reset(backoff.UntilTick(monitorInterval))
 		}
 		for _, l := range s.loops {
-			l.post(l.checkTimeouts)
+			if l.inUse.Load() { // waking its thread costs more than all else in an idle router
+				l.post(l.checkTimeouts)
+			}
 		}
 		s.netHTTP.CloseUnresponsive()
 	}
