@@ -10315,7 +10315,7 @@ components:
           description: it is asleep, and its memory was moved to swap.
           type: boolean
         awake_bytes:
-          description: '`Instance.memory_bytes` when it last fell asleep.'
+          description: the largest `Instance.memory_bytes` with which it has fallen asleep.
           type: integer
           format: int64
     Snapshot:

@@ -95,7 +95,7 @@ type SleepStatus struct {
 	KeptAwakeBy string `json:"kept_awake_by,omitempty"`
 
 	Swapped    bool  `json:"swapped,omitempty"`     // it is asleep, and its memory was moved to swap
-	AwakeBytes int64 `json:"awake_bytes,omitempty"` // Instance.MemoryBytes when it last fell asleep
+	AwakeBytes int64 `json:"awake_bytes,omitempty"` // the largest Instance.MemoryBytes with which it has fallen asleep
 }
 
 // Asleep reports whether the instance is sleeping.

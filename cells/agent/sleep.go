@@ -238,7 +238,8 @@ func (s *sleeper) fallAsleep(ctx context.Context, in sleepInput) error {
 	err := s.persist(func(r *record) { // first, so that the next process of this cell knows
 		a := &s.activity
 		if asleep = a.sessions == 0 && a.usedAt.Equal(in.usedAt) && !r.isFrozen() && !r.Container.Paused; asleep {
-			r.Sleep = sleepRecord{GUID: r.GUID, Stopped: stop, Since: time.Now().UTC(), WokenBy: r.Sleep.WokenBy, AwakeBytes: s.status.MemoryBytes}
+			size := max(s.status.MemoryBytes, r.Sleep.AwakeBytes) // much of it may still be in swap
+			r.Sleep = sleepRecord{GUID: r.GUID, Stopped: stop, Since: time.Now().UTC(), WokenBy: r.Sleep.WokenBy, AwakeBytes: size}
 			a.state, a.settled = app.SleepIdle, time.Now().Add(freezeSettling)
 		}
 	})

@@ -197,6 +197,9 @@ func (s *sleeper) openUse(ctx context.Context) (string, error) {
 		return "", err
 	}
 	open, err := s.agent.cfg.Traffic.Accepted(ns)
+	if errors.Is(err, os.ErrNotExist) {
+		return "", app.ErrNotFound // it has just ended
+	}
 	if errors.Is(err, errors.ErrUnsupported) {
 		return "", errors.New("the kernel can't list open connections: it needs CONFIG_INET_TCP_DIAG")
 	}

@@ -55,21 +55,16 @@ func (h *host) awaitSleep(name, what string, ok func(app.SleepStatus) bool) (in 
 }
 
 // asleep waits until an app is frozen, or has no process left.
-func (h *host) asleep(name string) app.Instance {
+func (h *host) asleep(name string) (in app.Instance) {
 	h.t.Helper()
-	for {
-		in := h.awaitSleep(name, "sleeps", func(s app.SleepStatus) bool { return s.State == app.SleepAsleep })
-		want := map[bool]string{false: "frozen", true: "gone"}[in.Sleep.Stop]
-		eventually(h.t, time.Minute, name+" is "+want, func() string {
-			if now := h.status(name).Instances[0]; now.Asleep() && containerState(in.GUID) != want {
-				return containerState(in.GUID)
-			}
-			return ""
-		})
-		if containerState(in.GUID) == want {
-			return in
+	eventually(h.t, 2*time.Minute, name+" sleeps", func() string {
+		in = h.awaitSleep(name, "sleeps", func(s app.SleepStatus) bool { return s.State == app.SleepAsleep })
+		if state := containerState(in.GUID); state != map[bool]string{false: "frozen", true: "gone"}[in.Sleep.Stop] {
+			return "its container is " + state
 		}
-	}
+		return ""
+	})
+	return in
 }
 
 func (h *host) wokenBy(name, by string) {
