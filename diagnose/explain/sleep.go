@@ -75,8 +75,8 @@ func (ac appContext) suggestSleep(s *app.SleepStatus) []Suggestion {
 				return []Suggestion{{ac.command("explain %s", other.App.Name), "says what keeps that app awake, and this one with it"}}
 			}
 		}
-	case s.State == app.SleepAwake && strings.Contains(s.UsedBy, "router") && len(ac.status.URLs) > 0:
-		return []Suggestion{{ac.command("update %s --sleep-path /health", a.Name),
+	case s.State == app.SleepAwake && strings.Contains(s.UsedBy, "router") && len(ac.status.URLs) > 0 && len(a.SleepPaths) == 0:
+		return []Suggestion{{ac.command("update %s --sleep-path /health", a.Name), // it would replace other paths
 			"lets routers answer that path themselves, in case a monitor keeps it awake"}}
 	}
 	return nil

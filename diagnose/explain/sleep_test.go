@@ -49,3 +49,15 @@ func TestSleep(t *testing.T) {
 		}
 	}
 }
+
+func TestSleepPathIsOnlySuggestedToAppsWithoutOne(t *testing.T) {
+	st := web(app.Instance{State: app.Running, Cell: "c1", Since: noon, Sleep: &app.SleepStatus{State: app.SleepAwake, UsedBy: "a router"}})
+	st.URLs = []string{"http://web.test"}
+	for _, paths := range [][]string{nil, {"/ping"}} {
+		st.App.SleepPaths = paths
+		got := fmt.Sprint(explain.App(facts(cell("c1", app.CellAlive, 100)), st, explain.AnyInstance).Suggestions)
+		if strings.Contains(got, "--sleep-path") != (paths == nil) {
+			t.Errorf("with the sleep paths %q: got %s", paths, got)
+		}
+	}
+}
