@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -9,12 +10,13 @@ import (
 
 // checkSwap returns a warning for each cell on which frozen apps keep their memory because it has no swap. It raises no alert.
 func (in ClusterInput) checkSwap() (fs []app.Finding) {
-	bytes, names := map[string]int64{}, map[string][]string{} // by cell
+	bytes, names, targets := map[string]int64{}, map[string][]string{}, map[string]string{} // by cell
 	for _, st := range in.Apps {
 		for _, x := range st.Instances {
 			if x.Asleep() && !x.Sleep.Stop && !x.Sleep.Swapped {
 				bytes[x.Cell] += max(x.Sleep.AwakeBytes, x.MemoryBytes)
 				names[x.Cell] = slices.Compact(append(names[x.Cell], st.App.Name))
+				targets[x.Cell] = cmp.Or(targets[x.Cell], sleepModeTarget(st.App))
 			}
 		}
 	}
@@ -23,12 +25,22 @@ func (in ClusterInput) checkSwap() (fs []app.Finding) {
 			continue
 		}
 		gib := (2*bytes[c.ID]-1)>>30 + 1 // with room for as many again
-		fix := fmt.Sprintf("as root on its machine: fallocate -l %dG /swapfile && chmod 600 /swapfile && mkswap /swapfile && swapon /swapfile "+
-			"&& echo '/swapfile none swap nofail 0 0' >> /etc/fstab; secrets in the memory of any program can then reach the disk. "+
-			"Or do without swap: '%s update %s --sleep-mode stop' stops that app instead, and it takes longer to wake",
-			gib, in.Program, names[c.ID][0])
+		// The commands come last, so that no words are copied with them.
+		fix := fmt.Sprintf("'%s update %s --sleep-mode stop' frees memory without swap, but waking takes longer. "+
+			"With swap, secrets in the memory of any program can reach the disk. To add some, run as root on its machine: "+
+			"fallocate -l %dG /swapfile && chmod 600 /swapfile && mkswap /swapfile && swapon /swapfile "+
+			"&& echo '/swapfile none swap nofail 0 0' >> /etc/fstab", in.Program, targets[c.ID], gib)
 		fs = append(fs, warning("swap of "+c.ID, fix, "there is none, so sleeping apps keep their memory: swap would free up to %s (%s)",
 			app.SizeText(bytes[c.ID]), JoinSome(names[c.ID])))
 	}
 	return fs
+}
+
+// sleepModeTarget returns the arguments of 'update' that choose where to change the sleep mode of a. That's its project if it can be,
+// because a frozen app wakes with broken connections to one that was stopped.
+func sleepModeTarget(a app.App) string {
+	if project := app.ProjectOf(a.Name); project != app.DefaultProject && a.SleepMode == "" {
+		return "--project " + project
+	}
+	return a.Name
 }

@@ -40,3 +40,21 @@ func TestSwap(t *testing.T) {
 		}
 	}
 }
+
+func TestSwapAdviceKeepsOneModeInAProject(t *testing.T) {
+	for mode, want := range map[app.SleepMode]string{"": "--project shop", app.SleepFreeze: "web.shop"} {
+		sleep := &app.SleepStatus{State: app.SleepAsleep, AwakeBytes: 1 << 20}
+		web := app.Status{
+			App:       app.App{Name: "web.shop", Scale: app.Scale{Instances: 1, SleepMode: mode}},
+			Instances: []app.Instance{{Cell: "c1", State: app.Running, Sleep: sleep}},
+		}
+		fs := doctor.Cluster(doctor.ClusterInput{
+			Program: "ltc", Now: now, Client: "1", Brain: "1", Cells: []app.Cell{healthyCell("c1")}, Apps: []app.Status{web},
+		})
+		if !slices.ContainsFunc(fs, func(f app.Finding) bool {
+			return strings.Contains(f.Fix, "'ltc update "+want+" --sleep-mode stop'") && strings.HasSuffix(f.Fix, "/etc/fstab")
+		}) {
+			t.Errorf("with the mode %q: got %+v, want advice for %s that ends with the commands for swap", mode, fs, want)
+		}
+	}
+}
