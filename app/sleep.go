@@ -81,7 +81,7 @@ const (
 // A SleepStatus is what a cell reports about an instance with a SleepOrder. A sleeping instance is Running, and keeps its
 // address and its routes. Reports share the value, so it's replaced and never changed.
 type SleepStatus struct {
-	SleepPolicy            // in effect on the cell; Stop is also set while it still sleeps under an earlier policy
+	SleepPolicy            // in effect on the cell; while it sleeps, Stop says whether it really was stopped
 	State       SleepState `json:"state"`
 	Since       time.Time  `json:"since,omitzero"` // when it last fell asleep or woke; zero: it has never slept
 

@@ -98,7 +98,9 @@ func (in *instance) describeSleep() *app.SleepStatus {
 	case r.isAsleep():
 		s.State, s.Swapped, s.KeptAwakeBy = app.SleepAsleep, r.Sleep.Swapped, ""
 	}
-	s.Stop = s.Stop || r.sleepsStopped()
+	if r.isAsleep() {
+		s.Stop = r.Sleep.Stopped
+	}
 	return s
 }
 
