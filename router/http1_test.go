@@ -108,6 +108,29 @@ func TestResponseTogetherWith100Continue(t *testing.T) {
 	}
 }
 
+// An instance may accept a request without 100 Continue, and read the body afterwards.
+func TestSuccessInPlaceOf100Continue(t *testing.T) {
+	instance, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer instance.Close()
+	go func() {
+		if c, err := instance.Accept(); err == nil {
+			defer c.Close()
+			if req, err := http.ReadRequest(bufio.NewReader(c)); err == nil {
+				io.WriteString(c, "HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\n")
+				io.Copy(c, req.Body)
+			}
+		}
+	}()
+	ln, _ := serveTable(t, tableFor("web", instance.Addr().String()))
+	got := sendRaw(t, ln, "POST / HTTP/1.1\r\nHost: web.lab\r\nExpect: 100-continue\r\nConnection: close\r\nContent-Length: 4\r\n\r\nbody")
+	if !strings.Contains(got, "HTTP/1.1 200 OK\r\n") || !strings.HasSuffix(got, "\r\n\r\nbody") {
+		t.Errorf("got %.300q", got)
+	}
+}
+
 // TestEndlessPipeline checks that a client can't make the stack grow with requests that are
 // answered at once.
 func TestEndlessPipeline(t *testing.T) {

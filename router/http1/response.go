@@ -128,6 +128,9 @@ func (l *eventLoop) handleResponseHead(c *clientConn, in []byte) (more bool) {
 			l.attemptFailed(c, err)
 			return false
 		}
+		if res.Status/100 == 2 && c.body.expectContinue { // it may still read the body, and would wait for it for ever
+			res.Status, res.Size = 100, 0 // the real head is parsed again
+		}
 		if res.Status >= 200 || res.Status == 101 {
 			break
 		}
