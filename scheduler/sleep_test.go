@@ -2,6 +2,7 @@ package scheduler_test
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -30,7 +31,7 @@ func TestSleepOrders(t *testing.T) {
 		w, _ := s.DesiredState(cell)
 		for _, as := range w.Assignments {
 			if as.App.Name == name && as.Sleep != nil {
-				return fmt.Sprint(*as.Sleep)
+				return strings.TrimSpace(fmt.Sprintln(as.Sleep.SleepPolicy, as.Sleep.Group, as.Sleep.Elsewhere, as.Sleep.Busy))
 			}
 		}
 		return "none"
@@ -76,11 +77,11 @@ func TestSleepOrders(t *testing.T) {
 			}
 		}
 	}
-	step("{{1m0s true} [db.shop web.shop] unknown }", setProject(time.Minute))
-	step("{{1m0s true} [db.shop web.shop] busy db.shop/0}", reportDB(app.SleepAwake))
-	step("{{1m0s true} [db.shop web.shop] idle }", reportDB(app.SleepIdle))
-	step("{{1m0s true} [db.shop web.shop] busy db.shop/0}", reportDB(app.SleepAwake))
-	if got, want := order("a", "blog")+order("b", "cron.shop"), "{{1h0m0s false} [blog]  }none"; got != want {
+	step("after 1m0s (stop) [db.shop web.shop] unknown", setProject(time.Minute))
+	step("after 1m0s (stop) [db.shop web.shop] busy db.shop/0", reportDB(app.SleepAwake))
+	step("after 1m0s (stop) [db.shop web.shop] idle", reportDB(app.SleepIdle))
+	step("after 1m0s (stop) [db.shop web.shop] busy db.shop/0", reportDB(app.SleepAwake))
+	if got, want := order("a", "blog")+order("b", "cron.shop"), "after 1h0m0s (freeze) [blog]none"; got != want {
 		t.Errorf("the orders of an app on its own, and of one that never sleeps: got %s, want %s", got, want)
 	}
 	step("none", setProject(0))

@@ -129,6 +129,7 @@ func (s *sleeper) step(ctx context.Context) (wait time.Duration, err error) {
 		}
 		if by != "" {
 			s.use(by)
+			s.updateActivity(func(a *activity) { a.openAt = a.usedAt })
 			return time.Duration(in.order.After), nil
 		}
 		s.checked = in.usedAt

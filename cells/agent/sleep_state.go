@@ -35,6 +35,7 @@ func (r *record) sleepsStopped() bool { return r.isAsleep() && r.Sleep.Stopped }
 type activity struct {
 	usedAt   time.Time // zero: not since it fell asleep under an earlier process
 	usedBy   string
+	openAt   time.Time // usedAt when something was last found to be open
 	sessions int
 	peerAt   time.Time // of the last packet from its own group
 	settled  time.Time // until then, such packets may be from instances that are falling asleep, too
@@ -97,6 +98,8 @@ func (in *instance) describeSleep() *app.SleepStatus {
 		s.State, s.KeptAwakeBy = app.SleepAwake, "it is starting"
 	case r.isAsleep():
 		s.State, s.Swapped, s.KeptAwakeBy = app.SleepAsleep, r.Sleep.Swapped, ""
+	case s.State == app.SleepAwake && s.KeptAwakeBy == "" && !a.openAt.IsZero() && a.openAt.Equal(a.usedAt):
+		s.KeptAwakeBy = "something is connected to it"
 	}
 	if r.isAsleep() {
 		s.Stop = r.Sleep.Stopped

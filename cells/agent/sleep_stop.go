@@ -138,7 +138,9 @@ func (s *sleeper) sleepStopped(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	s.updateStatus(func(*app.Instance) { s.activity.waking, s.activity.removed, s.rec.Sleep.WokenBy = true, false, by })
+	s.updateStatus(func(*app.Instance) {
+		s.activity.waking, s.activity.removed, s.rec.Sleep.WokenBy, s.rec.Sleep.Since = true, false, by, time.Now().UTC()
+	})
 	s.logEvent(app.SourceCell, "starting the container for "+by)
 	return s.startAgain(ctx)
 }
@@ -225,7 +227,9 @@ func (s *sleeper) finishWaking(ctx context.Context) error {
 	if err := s.endHold(); err != nil {
 		return err
 	}
-	s.updateActivity(func(a *activity) { a.usedAt, a.state, a.keptAwakeBy = time.Now(), app.SleepAwake, "" })
+	s.updateActivity(func(a *activity) {
+		a.usedAt, a.usedBy, a.state, a.keptAwakeBy = time.Now(), s.rec.Sleep.WokenBy, app.SleepAwake, ""
+	})
 	s.recordWaking(s.sleepRecord().WokenBy)
 	return nil
 }

@@ -179,8 +179,10 @@ func (in *instance) identify(ip netip.Addr) (by, member string) {
 	switch machine := netip.PrefixFrom(ip, app.CellSubnetBits).Masked().Addr().Next(); {
 	case as.Sleep != nil && slices.Contains(as.Sleep.Group, name):
 		return "a connection from " + name, name
-	case name != "":
+	case name != "" && app.ProjectOf(name) == app.ProjectOf(as.App.Name):
 		return "a connection from " + name, ""
+	case name != "": // its users may not know that app
+		return "a connection from another project", ""
 	case private.Contains(ip) && ip != machine:
 		return "a connection from a task or a starting app at " + ip.String(), ""
 	}

@@ -42,11 +42,13 @@ func fullApp() app.App {
 			},
 		},
 		Scale: app.Scale{Instances: 3, StopGrace: app.Duration(time.Second), DrainTimeout: app.Duration(time.Hour), Restart: app.RestartNever,
-			StopBefore: []string{"cache"}, AutoRestoreData: true},
+			StopBefore: []string{"cache"}, AutoRestoreData: true,
+			SleepAfter: app.Duration(time.Hour), SleepMode: app.SleepFreeze, SleepInFile: true},
 		Routing: app.Routing{Routes: []app.Route{{Host: "a"}, {Host: "b", Path: "/x", Port: 81}}, PortRoutes: []app.PortRoute{
 			{ExternalPort: 5432},
 		}, Aliases: []string{"site"}, Clients: []string{"blog"}, Networks: []string{"proxy"}, Addresses: []string{"172.20.0.3"},
-			AliasNetworks: map[string][]string{"site": {"proxy"}}, Links: map[string]string{"sql": "db"}, ProcessOf: "shop"},
+			AliasNetworks: map[string][]string{"site": {"proxy"}}, Links: map[string]string{"sql": "db"}, ProcessOf: "shop",
+			SleepPaths: []string{"/ping"}},
 	}.WithDefaults()
 }
 
