@@ -445,7 +445,7 @@ func (a *Agent) newRecord(store string, as app.Assignment) record {
 
 // pollUsage updates the CPU and memory usage of running instances.
 func (a *Agent) pollUsage(ctx context.Context) {
-	for backoff.Sleep(ctx, usageInterval) {
+	for backoff.Tick(ctx, usageInterval) {
 		a.mu.Lock()
 		all := make([]*instance, 0, len(a.instances))
 		for _, in := range a.instances {

@@ -30,8 +30,8 @@ const MaxBatch = 4 << 20
 const (
 	batchDelay     = 10 * time.Millisecond // after a quiet period, to collect lines that arrive together
 	pollInterval   = time.Second
-	verifyInterval = time.Second      // between a delivery and its verification
-	scanInterval   = 30 * time.Second // in case a change was missed or the brain lost logs
+	verifyInterval = time.Second // between a delivery and its verification
+	scanInterval   = time.Minute // in case a change was missed or the brain lost logs
 	pruneInterval  = time.Minute
 	minRetryDelay  = 50 * time.Millisecond // after the sink failed; doubles each time
 	maxRetryDelay  = 3 * time.Second

@@ -86,13 +86,15 @@ func (n *Network) ensureAddresses() error {
 	if err != nil {
 		return err
 	}
-	routes, err := n.containerRoutes()
-	if err != nil {
-		return err
-	}
 	used := map[string]bool{own.String(): true}
-	for _, r := range routes {
-		used[r.Src.String()] = true
+	if slices.ContainsFunc(have, func(a netlink.Addr) bool { return a.Label == n.addressLabel() && !used[a.IP.String()] }) {
+		routes, err := n.containerRoutes()
+		if err != nil {
+			return err
+		}
+		for _, r := range routes {
+			used[r.Src.String()] = true
+		}
 	}
 	wanted := map[string]string{own.String(): n.addressLabel(), gateway.String(): ""}
 	for _, a := range have {
@@ -262,6 +264,11 @@ func (n *Network) containerRoutes() (map[netip.Addr]netlink.Route, error) {
 	if err != nil {
 		return nil, err
 	}
+	return n.routesThrough(links)
+}
+
+// routesThrough is containerRoutes for those who have the result of ownLinks, which is slow with many containers.
+func (n *Network) routesThrough(links map[string]netlink.Link) (map[netip.Addr]netlink.Route, error) {
 	ours := map[int]bool{}
 	for _, l := range links {
 		ours[l.Attrs().Index] = true
@@ -290,7 +297,7 @@ func (n *Network) repairLinks(ctx context.Context) (lost []cells.Lease, err erro
 	if err != nil {
 		return nil, err
 	}
-	routes, err := n.containerRoutes()
+	routes, err := n.routesThrough(links)
 	if err != nil {
 		return nil, err
 	}

@@ -114,18 +114,20 @@ func (s *server) monitorConns(ctx context.Context) {
 			}
 			continue
 		case <-tick.C:
-			tick.Reset(backoff.UntilTick(monitorInterval))
 		}
+		interval := time.Second // for the date
 		for _, l := range s.loops {
 			if l.inUse.Load() { // waking its thread costs more than all else in an idle router
 				l.post(l.checkTimeouts)
+				interval = monitorInterval
 			}
 		}
+		tick.Reset(backoff.UntilTick(interval))
 		s.netHTTP.CloseUnresponsive()
 	}
 }
 
-// An httpDate is the current value of the Date header. It is formatted twice a
+// An httpDate is the current value of the Date header. It is formatted every
 // second instead of for each response.
 type httpDate struct{ text atomic.Pointer[string] }
 

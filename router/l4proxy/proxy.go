@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/internal/backoff"
 	"lattice/internal/notify"
 	"lattice/router"
 )
@@ -245,14 +246,12 @@ func (p *Proxy) addRoute(r route) {
 // Run serves all routes until ctx is done. Then it closes all connections.
 func (p *Proxy) Run(ctx context.Context) error {
 	var wg sync.WaitGroup
-	tick := time.NewTicker(listenInterval)
-	defer tick.Stop()
 	for ctx.Err() == nil {
 		p.listen(ctx, &wg)
 		select {
 		case <-ctx.Done():
 		case <-p.changed:
-		case <-tick.C:
+		case <-time.After(backoff.UntilTick(listenInterval)):
 		}
 	}
 	p.mu.Lock()
