@@ -85,7 +85,7 @@ func startTimeout(a app.App) time.Duration {
 func (in *instance) markHealthy(unready bool) {
 	in.healthyAt = time.Now()
 	now := in.healthyAt.UTC()
-	in.tryPersist(func(r *record) { r.HealthyAt, r.Unready = now, unready })
+	defer in.tryPersist(func(r *record) { r.HealthyAt, r.Unready = now, unready }) // requests needn't wait for the disk
 	text := "the instance is healthy"
 	if unready {
 		text += "; it gets no traffic until it is ready"

@@ -19,6 +19,8 @@ const (
 	// removeTimeout limits one attempt to remove a container.
 	removeTimeout = 30 * time.Second
 
+	persistDelay = 200 * time.Millisecond // see persistSoon
+
 	// deregistrationDelay is the time between reporting that an instance is
 	// stopping and its stop signal. In that time all routers remove it, so that
 	// no request reaches an instance that refuses it. A router needs a few
@@ -116,14 +118,16 @@ func (in *instance) run(life, ctx context.Context) {
 		in.runKept(life, ctx)
 		return
 	}
+	saved := func() {}
 	if in.isNew {
-		in.tryPersist(func(*record) {}) // so that it starts after a restart of the cell even without the brain
+		saved = in.persistSoon() // so that it starts after a restart of the cell even without the brain
 	}
 	for in.rec.Ended == nil && backoff.Sleep(ctx, time.Until(in.retryAt)) {
 		var err error
 		if in.rec.GUID == "" {
 			err = in.start(ctx)
 		}
+		saved()
 		ran := err == nil
 		if ran {
 			err = in.supervise(ctx)
@@ -140,7 +144,7 @@ func (in *instance) run(life, ctx context.Context) {
 			break
 		}
 	}
-	if in.rec.Ended != nil && in.removeContainer(ctx) {
+	if saved(); in.rec.Ended != nil && in.removeContainer(ctx) {
 		in.forgetContainer()
 		<-ctx.Done()
 	}
@@ -395,6 +399,21 @@ func (in *instance) tryPersist(change func(*record)) {
 		in.agent.cfg.Log.Error("can't save the instance's record",
 			"app", in.assignment().App.Name, "instance", in.rec.Assignment.Index, "err", err)
 	}
+}
+
+// persistSoon saves the record after a moment, unless a start has done so by then: each write waits for the disk twice. When
+// saved returns, one of the two has happened.
+func (in *instance) persistSoon() (saved func()) {
+	save := sync.OnceFunc(func() {
+		in.mu.Lock()
+		started := in.rec.GUID != ""
+		in.mu.Unlock()
+		if !started {
+			in.tryPersist(func(*record) {})
+		}
+	})
+	timer := time.AfterFunc(persistDelay, save)
+	return func() { timer.Stop(); save() }
 }
 
 // updateStatus changes the reported status and triggers a report.

@@ -72,10 +72,10 @@ func (l *lattice) remove(name string) error {
 // settled is how long a process may take to release memory after a burst.
 const settled = 12 * time.Second
 
-// idle returns the resident memory of the process in MB.
-func (l *lattice) idle() (float64, error) {
+// idle returns a field of the process's smaps_rollup in MB, once it has settled.
+func (l *lattice) idle(field string) (float64, error) {
 	time.Sleep(settled)
-	return memory(l.pid, "Rss:")
+	return memory(l.pid, field)
 }
 
 // crowdFigures are measured with many containers.
@@ -101,9 +101,9 @@ func (l *lattice) crowd() (f crowdFigures, err error) {
 
 // perContainer creates apps, lets scale give each its instances, and returns what
 // a container adds in MB: the proportional set size of the shims, and the
-// growth of our own resident set.
+// growth of our own anonymous memory. Pages of the executable come and go with whether the process is idle.
 func (l *lattice) perContainer(apps, instances int, scale func(name string) error) (mb float64, err error) {
-	before, err := l.idle()
+	before, err := l.idle("Anonymous:")
 	if err != nil {
 		return 0, err
 	}
@@ -117,7 +117,7 @@ func (l *lattice) perContainer(apps, instances int, scale func(name string) erro
 			return 0, err
 		}
 	}
-	after, err := l.idle()
+	after, err := l.idle("Anonymous:")
 	if err != nil {
 		return 0, err
 	}

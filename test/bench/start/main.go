@@ -78,7 +78,7 @@ func bench(runs int, base string) (err error) {
 		}
 	}
 	var r result
-	if r.IdleMB, err = ours.idle(); err != nil {
+	if r.IdleMB, err = ours.idle("Rss:"); err != nil {
 		return err
 	}
 	times, err := race(contenders, runs)
