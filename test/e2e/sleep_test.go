@@ -76,13 +76,14 @@ func (h *host) wokenBy(name, by string) {
 func containerState(guid string) string {
 	v1, _ := filepath.Glob("/sys/fs/cgroup/freezer/lattice/*/" + guid + "/freezer.state")
 	v2, _ := filepath.Glob("/sys/fs/cgroup/lattice/*/" + guid + "/cgroup.freeze")
-	for _, file := range append(v1, v2...) {
-		if state, _ := os.ReadFile(file); string(state) == "FROZEN\n" || string(state) == "1\n" {
-			return "frozen"
-		}
-		return "running"
+	files := append(v1, v2...)
+	if len(files) == 0 {
+		return "gone"
 	}
-	return "gone"
+	if state, _ := os.ReadFile(files[0]); string(state) == "FROZEN\n" || string(state) == "1\n" {
+		return "frozen"
+	}
+	return "running"
 }
 
 // echoes connects to an instance of echoServer from its own host, and returns the connection once it has answered.
