@@ -40,8 +40,8 @@ func (a *App) SleepPolicy(p Project) SleepPolicy {
 	return SleepPolicy{After: after, Stop: mode == SleepStop}
 }
 
-// SleepGroup returns a key that apps have in common if they sleep and wake together: all those of a project that sleep
-// at all. In the default project, each app is on its own.
+// SleepGroup returns a key that apps have in common if they sleep and wake together, as a project's sleeping apps
+// do. In the default project, each app is on its own.
 func SleepGroup(name string) string {
 	if project := ProjectOf(name); project != DefaultProject {
 		return "." + project

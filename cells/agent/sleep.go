@@ -11,6 +11,7 @@ import (
 
 	"lattice/app"
 	"lattice/cells"
+	"lattice/internal/backoff"
 )
 
 // An idle instance sleeps: its container is frozen or stopped, but it stays Running, with its address and its routes. So
@@ -154,7 +155,7 @@ func (s *sleeper) step(ctx context.Context) (wait time.Duration, err error) {
 	return wait, err
 }
 
-// followPolicy opens the tap if the instance may sleep, and lets the idle time begin anew if its settings have changed.
+// followPolicy opens the tap if the instance may sleep, and restarts its idle timer if its settings have changed.
 func (s *sleeper) followPolicy() error {
 	as := s.assignment()
 	if as.Sleep == nil {
@@ -291,9 +292,7 @@ func (s *sleeper) freeze(ctx context.Context) error {
 func (in *instance) reclaim(ctx context.Context, delay time.Duration) {
 	in.measureUsage(ctx)
 	for guid := in.snapshot().GUID; !in.sleepRecord().Swapped; delay = maxReclaimDelay {
-		select {
-		case <-time.After(delay):
-		case <-ctx.Done():
+		if !backoff.Sleep(ctx, delay) {
 			return
 		}
 		select {

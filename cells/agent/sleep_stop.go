@@ -47,8 +47,8 @@ func (s *sleeper) yield(order *app.SleepOrder) (first string, wait time.Duration
 	return first, wait
 }
 
-// hold keeps new connections waiting, whether the container runs or not.
-func (s *sleeper) hold(ctx context.Context) error {
+// holdConnections keeps new connections waiting, whether the container runs or not.
+func (s *sleeper) holdConnections(ctx context.Context) error {
 	ns, err := s.agent.cfg.Freezer.NetNS(ctx, s.rec.GUID)
 	if err != nil && !errors.Is(err, app.ErrNotFound) {
 		return err
@@ -59,9 +59,9 @@ func (s *sleeper) hold(ctx context.Context) error {
 	return s.agent.cfg.Traffic.Hold(s.rec.Lease, ns.PID)
 }
 
-// holdUnused is hold for a running container. It returns a noun for what has connected in the last moment, or "".
+// holdUnused is holdConnections for a running container. It returns a noun for what has connected in the last moment, or "".
 func (s *sleeper) holdUnused(ctx context.Context) (by string, err error) {
-	if err := s.hold(ctx); err != nil {
+	if err := s.holdConnections(ctx); err != nil {
 		return "", err
 	}
 	return s.openUse(ctx)
@@ -112,7 +112,7 @@ func (a *Agent) keepStoppedLease(ctx context.Context, rec record) bool {
 func (s *sleeper) sleepStopped(ctx context.Context) error {
 	s.updateActivity(func(a *activity) { a.state, a.settled = app.SleepIdle, time.Now().Add(stopSettling) })
 	restored := s.heldAt.IsZero()
-	if err := s.hold(ctx); err != nil {
+	if err := s.holdConnections(ctx); err != nil {
 		return err
 	}
 	if err := s.followPolicy(); err != nil {

@@ -15,7 +15,6 @@ import (
 	"time"
 
 	"github.com/vishvananda/netlink"
-	"golang.org/x/sys/unix"
 
 	"lattice/app"
 	"lattice/internal/sockets"
@@ -68,26 +67,16 @@ func (n *Network) CheckConnections(ctx context.Context, use func(try func(map[st
 // addStandIn creates a network namespace that accepts connections at the address.
 // It also disappears with this process.
 func (n *Network) addStandIn(link string, ip netip.Addr) (ns *os.File, remove func(), err error) {
-	host, err := os.Open("/proc/thread-self/ns/net")
-	if err != nil {
-		return nil, nil, err
+	if ns, err = newNamespace(); err != nil {
+		return nil, nil, fmt.Errorf("create a network namespace: %w", err)
 	}
-	defer host.Close()
 	var ln net.Listener // the kernel accepts connections by itself
-	err = sockets.InNamespace(host, func() (err error) {
-		if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
-			return err
-		}
-		if ns, err = os.Open("/proc/thread-self/ns/net"); err != nil {
-			return err
-		}
+	err = sockets.InNamespace(ns, func() (err error) {
 		ln, err = net.ListenTCP("tcp4", &net.TCPAddr{Port: checkPort})
-		if err != nil {
-			ns.Close()
-		}
 		return err
 	})
 	if err != nil {
+		ns.Close()
 		return nil, nil, fmt.Errorf("create a network namespace: %w", err)
 	}
 	remove = func() {
