@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 
 	tasksapi "github.com/containerd/containerd/api/services/tasks/v1"
 	"github.com/containerd/containerd/api/types/task"
@@ -62,6 +64,10 @@ func (r *Runtime) deleteTask(ctx context.Context, guid string) error {
 			return err
 		}
 	}
+	// containerd gives a bundle this name to delete it. If a kill has left one, it can't, and only logs that.
+	if err := os.RemoveAll(filepath.Join(r.bundleDir(), "."+guid)); err != nil {
+		return fmt.Errorf("delete task: %w", err)
+	}
 	found, err := r.client.TaskService().Get(ctx, &tasksapi.GetRequest{ContainerID: guid})
 	if err = errgrpc.ToNative(err); errdefs.IsNotFound(err) {
 		return r.cleanUpTask(ctx, guid)
@@ -77,5 +83,5 @@ func (r *Runtime) deleteTask(ctx context.Context, guid string) error {
 	if err = errgrpc.ToNative(err); err != nil && !errdefs.IsNotFound(err) {
 		return fmt.Errorf("delete task: %w", err)
 	}
-	return nil
+	return r.cleanUpTask(ctx, guid)
 }

@@ -64,3 +64,20 @@ func TestFreezeAndThaw(t *testing.T) {
 	}
 	eventually(t, func() bool { return len(wakers(cfg)) == 0 })
 }
+
+// An instance that sleeps by stopping uses its GUID again. containerd renames a bundle before it deletes it, and a kill can leave
+// it under that name.
+func TestGUIDIsUsedAgainAfterAnInterruptedRemoval(t *testing.T) {
+	t.Parallel()
+	cfg := config(t)
+	r := open(t, cfg)
+	bundles := filepath.Join(cfg.State, "io.containerd.runtime.v2.task/lattice")
+	mustAll(t, os.MkdirAll(filepath.Join(bundles, ".again/rootfs"), 0o711))
+	for range 2 {
+		start(t, r, "again", nil, "count")
+		mustAll(t, r.Remove(t.Context(), "again"))
+		if left, err := os.ReadDir(bundles); len(left) > 0 || err != nil {
+			t.Errorf("left in %s: %v, %v", bundles, left, err)
+		}
+	}
+}

@@ -17,7 +17,7 @@ import (
 // before we do it.
 const shimCleanupTimeout = 5 * time.Second
 
-// cleanUpTask returns once nothing is left of a task whose shim is gone.
+// cleanUpTask returns once nothing is left of a task that was deleted, or whose shim is gone.
 // Normally containerd cleans up by itself some time after the shim died.
 func (r *Runtime) cleanUpTask(ctx context.Context, guid string) error {
 	bundle, state := filepath.Join(r.bundleDir(), guid), r.runcDir()
