@@ -69,7 +69,7 @@ func TestDefaultHost(t *testing.T) {
 		}
 	}
 	a := app.App{Name: "web.shop", AppStatus: app.AppStatus{HostLabel: "web-shop-1"}}
-	if got := (app.Status{App: a}).RouteConfig().Status().App.DefaultHost(80); got != "web-shop-1-80" {
+	if got := (app.Status{App: a}).RouteConfig().Status(nil).App.DefaultHost(80); got != "web-shop-1-80" {
 		t.Errorf("routers use the host %s", got)
 	}
 }

@@ -103,7 +103,7 @@ func TestPortRouteJSON(t *testing.T) {
 	want := []app.PortRoute{{ExternalPort: 5433, Port: 5432}, {ExternalPort: 53, Port: 53, Protocol: app.UDP}}
 	var r app.RouteConfig
 	err := json.Unmarshal([]byte(`{`+plain+`,"port_routes":[{"external":53,"port":53,"protocol":"udp"}]}`), &r)
-	if got := r.Status().RouteConfig().Status().App.PortRoutes; err != nil || !slices.Equal(got, want) {
+	if got := r.Status(nil).RouteConfig().Status(nil).App.PortRoutes; err != nil || !slices.Equal(got, want) {
 		t.Errorf("a router gets %v, %v, want %v", got, err, want)
 	}
 	if data, err := json.Marshal(app.App{Routing: app.Routing{PortRoutes: want[:1]}}); err != nil || !strings.Contains(string(data), plain) {

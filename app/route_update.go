@@ -135,9 +135,9 @@ func (in *Instance) SameRoutes(other *Instance) bool {
 		in.IP == other.IP && in.Host == other.Host && slices.Equal(in.Ports, other.Ports)
 }
 
-// Status is the inverse of Status.RouteConfig.
-func (r RouteConfig) Status() Status {
-	instances := slices.Grow([]Instance(nil), len(r.Instances))
+// Status is the inverse of Status.RouteConfig. Its instances use the memory of buffer, which may be nil, if they fit.
+func (r RouteConfig) Status(buffer []Instance) Status {
+	instances := slices.Grow(buffer[:0], len(r.Instances))
 	for _, in := range r.Instances {
 		instances = append(instances, in.Instance())
 	}

@@ -24,7 +24,7 @@ func stopsWhenIdle(s app.Status) app.Status {
 	for i := range s.Instances {
 		s.Instances[i].Sleep = &app.SleepStatus{SleepPolicy: app.SleepPolicy{Stop: true}, State: app.SleepAsleep}
 	}
-	return s.RouteConfig().Status()
+	return s.RouteConfig().Status(nil)
 }
 
 func tableOfApps(all ...app.Status) *router.Table { return router.BuildTable(all, "lab", nil) }

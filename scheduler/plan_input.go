@@ -19,7 +19,7 @@ func (s *Scheduler) updatePlanner(cells []app.Cell, now time.Time) ([]app.Cell, 
 	s.planCells = s.completeCells(append(s.planCells[:0], cells...))
 	cells = s.planCells
 	s.planner.SetCells(cells, s.drains)
-	s.planner.SetSnapshotCells(s.snapshotCells(), s.needsSnapshots)
+	s.planner.SetSnapshotCells(s.hasSnapshots, s.needsSnapshots)
 	s.updateDraining()
 	s.watchEnds = time.Time{}
 	for name := range s.index.changedApps {
@@ -265,7 +265,11 @@ func (s *Scheduler) allCells(cells []app.Cell) []app.Cell {
 
 // completeCells is allCells in place.
 func (s *Scheduler) completeCells(all []app.Cell) []app.Cell {
-	known := make(map[string]bool, len(all))
+	if s.listedCells == nil {
+		s.listedCells = map[string]bool{}
+	}
+	known := s.listedCells
+	clear(known)
 	for _, c := range all {
 		known[c.ID] = true
 	}

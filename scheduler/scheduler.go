@@ -113,7 +113,9 @@ type Scheduler struct {
 	heldBack  map[string]int     // the same; global apps that a quota keeps from growing, with the number of their cells
 	planCells []app.Cell         // the same; reused by each plan
 
-	mu            sync.Mutex // guards the fields below; never held during a write to the store
+	mu            sync.Mutex      // guards the fields below; never held during a write to the store
+	routed        []app.Instance  // reused by Routable
+	listedCells   map[string]bool // reused by completeCells
 	apps          map[string]app.App
 	revisions     map[app.RevisionKey]app.Revision
 	specs         map[app.RevisionKey]*app.App // of revisions; changed only with writeMu held too, so that the planner can read it

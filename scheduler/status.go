@@ -94,8 +94,13 @@ func (s *Scheduler) CellsWithoutReport() []string {
 // instances returns the instances of an app by index: reported ones, those that were placed
 // but not reported yet, and unplaceable ones. It is never nil. The caller holds s.mu.
 func (s *Scheduler) instances(name string) []app.Instance {
+	return s.instancesIn([]app.Instance{}, name)
+}
+
+// instancesIn is instances, in the memory of buffer if they fit.
+func (s *Scheduler) instancesIn(buffer []app.Instance, name string) []app.Instance {
 	placed := s.index.placementsByApp[name]
-	all := make([]app.Instance, 0, max(len(placed), s.apps[name].DesiredInstances()))
+	all := slices.Grow(buffer[:0], max(len(placed), s.apps[name].DesiredInstances()))
 	for key, reported := range s.index.reportedByApp[name] {
 		if p := placed[key.id]; (p == nil || p.Cell != key.cell) && !reported.Stray && reported.Task == nil {
 			in := *reported

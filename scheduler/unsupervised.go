@@ -13,7 +13,7 @@ import (
 // connections until another one has taken over.
 
 // Routable is StatusesOf for routers and the private network: it includes unsupervised instances.
-func (s *Scheduler) Routable(names []string) (sts []app.Status, missing []string) {
+func (s *Scheduler) Routable(names []string) (routes []app.RouteConfig, missing []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, name := range names {
@@ -22,14 +22,15 @@ func (s *Scheduler) Routable(names []string) (sts []app.Status, missing []string
 			missing = append(missing, name)
 			continue
 		}
-		all := s.instances(name)
+		all := s.instancesIn(s.routed, name)
 		for _, in := range s.unsupervised[name] {
 			// A cell that is back has placements before it has reported.
 			all = append(slices.DeleteFunc(all, func(other app.Instance) bool { return other.ID == in.ID }), in)
 		}
-		sts = append(sts, app.Status{App: a, Instances: all, Awaited: isAwaited(a, all), PortsClosed: a.ClosesPorts(all)})
+		s.routed = all
+		routes = append(routes, app.Status{App: a, Instances: all, Awaited: isAwaited(a, all), PortsClosed: a.ClosesPorts(all)}.RouteConfig())
 	}
-	return sts, missing
+	return routes, missing
 }
 
 // Inherit takes over the routes of the previous term. Until its cell reports, each running instance in them counts as

@@ -307,13 +307,11 @@ func (s *Scheduler) putVolume(c *app.StoreChange, v app.StoredVolume) {
 	}
 }
 
-// snapshotCells returns the cells that can have volumes with snapshots. The caller holds s.mu.
-func (s *Scheduler) snapshotCells() map[string]bool {
-	cells := make(map[string]bool, len(s.reports))
-	for id, r := range s.reports {
-		cells[id] = r.Snapshots
-	}
-	return cells
+// hasSnapshots reports whether a cell can have volumes with snapshots.
+func (s *Scheduler) hasSnapshots(cell string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.reports[cell].Snapshots
 }
 
 // needsSnapshots reports whether any new volume of an instance would get snapshots.

@@ -156,9 +156,10 @@ func TestAutomaticFailoverOfAGroup(t *testing.T) {
 	r.alive("b", "c")
 	r.wait("it's fenced again", func() bool { return r.fence() != 0 && r.fence() != first })
 	r.obey("b", freshCopy(0))
-	routable := func() []app.Instance { sts, _ := r.Routable([]string{"web"}); return sts[0].Instances }
+	routable := func() []app.RouteInstance { sts, _ := r.Routable([]string{"web"}); return sts[0].Instances }
 	r.wait("the reason is shown", func() bool {
-		return slices.ContainsFunc(routable(), func(in app.Instance) bool { return strings.Contains(in.Reason, "failing over") })
+		sts, _ := r.StatusesOf([]string{"web"})
+		return slices.ContainsFunc(sts[0].Instances, func(in app.Instance) bool { return strings.Contains(in.Reason, "failing over") })
 	})
 	if _, err := r.Scale(t.Context(), "web", 1); err != nil || r.Volumes()[0].Cell != "a" {
 		t.Fatalf("it has failed over although c only knows the first fence: %v", err)
@@ -170,7 +171,7 @@ func TestAutomaticFailoverOfAGroup(t *testing.T) {
 		!slices.Equal(v.Copies, []string{"a"}) || slices.Contains(v.Witnesses, "b") {
 		t.Errorf("got %+v", w)
 	}
-	if slices.ContainsFunc(routable(), func(in app.Instance) bool { return in.Cell == "a" }) {
+	if slices.ContainsFunc(routable(), func(in app.RouteInstance) bool { return in.Cell == "a" }) {
 		t.Errorf("the old instance, whose machine answers, is still routed to: %+v", routable())
 	}
 

@@ -13,6 +13,7 @@ import (
 
 	"lattice/app"
 	"lattice/cells"
+	"lattice/internal/backoff"
 	"lattice/internal/notify"
 )
 
@@ -365,13 +366,12 @@ func (a *Agent) releaseVolumes(placement string) {
 const (
 	volumeSyncInterval    = 5 * time.Second
 	volumeMeasureInterval = time.Minute
+	asleepMeasureInterval = 15 * time.Minute // while all its instances sleep; users can still copy files into it
 )
 
 // syncVolumes deletes the volumes that are no longer wanted, and keeps the list
 // of volumes and their sizes up to date.
 func (a *Agent) syncVolumes(ctx context.Context) {
-	tick := time.NewTicker(volumeSyncInterval)
-	defer tick.Stop()
 	for {
 		a.deleteVolumes()
 		a.listVolumes()
@@ -380,7 +380,7 @@ func (a *Agent) syncVolumes(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-a.volumeClaims.wake:
-		case <-tick.C:
+		case <-time.After(backoff.UntilTick(volumeSyncInterval)):
 		}
 	}
 }
@@ -437,12 +437,42 @@ func sameButForSize(a, b app.ReportedVolume) bool {
 	return reflect.DeepEqual(a, b)
 }
 
-// measureVolumes updates the sizes that are older than volumeMeasureInterval.
+// sizeIsDue reports whether a volume has to be measured. activeAt is when one of its instances last ran; zero: it has none.
+func sizeIsDue(measuredAt, activeAt, now time.Time) bool {
+	if !activeAt.IsZero() && activeAt.Before(measuredAt) {
+		return now.Sub(measuredAt) >= asleepMeasureInterval
+	}
+	return now.Sub(measuredAt) >= volumeMeasureInterval
+}
+
+// volumesActiveAt returns when an instance of each volume last ran, by volume ID.
+func (a *Agent) volumesActiveAt(now time.Time) map[string]time.Time {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	last := map[string]time.Time{}
+	for _, in := range a.instances {
+		in.mu.Lock()
+		at := now
+		if in.rec.sleepsFrozen() || in.activity.removed {
+			at = in.rec.Sleep.Since
+		}
+		for _, v := range in.rec.Assignment.Volumes {
+			if at.After(last[v.ID]) {
+				last[v.ID] = at
+			}
+		}
+		in.mu.Unlock()
+	}
+	return last
+}
+
+// measureVolumes updates the sizes that are due.
 func (a *Agent) measureVolumes(ctx context.Context) {
-	s := a.volumeClaims
+	s, now := a.volumeClaims, time.Now()
+	activeAt := a.volumesActiveAt(now)
 	for _, v := range s.list() {
 		s.mu.Lock()
-		due := time.Since(s.measuredAt[v.ID]) >= volumeMeasureInterval
+		due := sizeIsDue(s.measuredAt[v.ID], activeAt[v.ID], now)
 		s.mu.Unlock()
 		if !due {
 			continue

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"os"
 	"testing"
+	"time"
 
 	"lattice/app"
 	"lattice/cells/volumes"
@@ -100,6 +101,34 @@ func TestClaimsOfSharedVolumes(t *testing.T) {
 		}
 		if claims.tryAcquire(claim{volume: "aaaaaaaa"}, "removal") {
 			t.Errorf("%s: it could be deleted", c.name)
+		}
+	}
+}
+
+func TestSizeIsDue(t *testing.T) {
+	const never = -1
+	now := time.Now()
+	ago := func(d time.Duration) time.Time {
+		if d == never {
+			return time.Time{}
+		}
+		return now.Add(-d)
+	}
+	for _, c := range []struct {
+		name             string
+		measured, active time.Duration
+		want             bool
+	}{
+		{"new, of a sleeper", never, time.Hour, true},
+		{"in use, just measured", time.Second, 0, false},
+		{"in use", time.Minute, 0, true},
+		{"without instances", time.Minute, never, true},
+		{"asleep, but not when it was measured", time.Minute, time.Second, true},
+		{"asleep since before", 10 * time.Minute, time.Hour, false},
+		{"asleep for long", 15 * time.Minute, time.Hour, true},
+	} {
+		if got := sizeIsDue(ago(c.measured), ago(c.active), now); got != c.want {
+			t.Errorf("%s: got %v", c.name, got)
 		}
 	}
 }

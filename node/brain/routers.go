@@ -252,7 +252,7 @@ func (c routersAPI) FollowRoutes(ctx context.Context, cell string, fn func(app.R
 			continue
 		}
 		apps, gone := l.sched.Routable(names[changes.Routes])
-		told := app.RouteUpdate{Version: l.routers.UpdateSent(cell, stream, began), Full: whole, RemovedApps: gone}
+		told := app.RouteUpdate{Version: l.routers.UpdateSent(cell, stream, began), Full: whole, Apps: apps, RemovedApps: gone}
 		if whole {
 			told.Domain = l.cfg.Domain
 		}
@@ -260,9 +260,6 @@ func (c routersAPI) FollowRoutes(ctx context.Context, cell string, fn func(app.R
 			if told.Peers = l.sched.NetworkPeers(); l.isBrain(cell) {
 				told.Network = l.sched.BrainNetwork(cell)
 			}
-		}
-		for _, s := range apps {
-			told.Apps = append(told.Apps, s.RouteConfig())
 		}
 		if err := fn(told); err != nil {
 			return err

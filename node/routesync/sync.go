@@ -67,6 +67,7 @@ type Sync struct {
 	mu         sync.Mutex // guards what follows
 	domain     string
 	builder    *router.TableBuilder
+	instances  []app.Instance             // reused by setApp
 	apps       map[string]app.RouteConfig // as sent by the brain
 	leaving    map[string]bool            // apps with instances that are draining on this cell
 	local      map[string]app.Instance    // the cell's own instances, by ID
@@ -309,7 +310,8 @@ func (rs *Sync) setApp(a app.RouteConfig) {
 	if rs.Ingress == nil {
 		return
 	}
-	s := rs.withLocal(a).Status()
+	s := rs.withLocal(a).Status(rs.instances)
+	rs.instances = s.Instances
 	router.PreferTunnels(&s, rs.reached)
 	rs.builder.Set(&s)
 	rs.Ingress.L4.Set(&s)

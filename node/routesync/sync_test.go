@@ -17,7 +17,7 @@ func TestLocalInstancesOverrideBrain(t *testing.T) {
 		}}
 	status.Instances[0].Draining = true
 	r := status.RouteConfig()
-	if len(r.Instances) != 3 || r.Status().App.Env != nil || r.Status().App.Ports[0] != 8080 {
+	if len(r.Instances) != 3 || r.Status(nil).App.Env != nil || r.Status(nil).App.Ports[0] != 8080 {
 		t.Errorf("routers go by %+v", r)
 	}
 	now := in("p1", "c1", "new")

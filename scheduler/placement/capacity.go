@@ -113,7 +113,7 @@ func (cc *clusterCapacity) releasePlan() {
 		}
 		b.cell.tasks -= toInt(b.task)
 	}
-	cc.reservations = cc.reservations[:0]
+	cc.reservations = nil // not kept for the next plan, because few are large
 }
 
 // startLimitReached reports whether MaxStarts are starting.

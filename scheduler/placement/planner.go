@@ -26,7 +26,7 @@ type Planner struct {
 	guests      map[string]map[string]bool // for each app, the apps that use its network
 	dirty       map[string]*appState       // apps that the next plan has to reconcile
 
-	snapshotCells  map[string]bool // see SetSnapshotCells
+	hasSnapshots   func(cell string) bool // see SetSnapshotCells
 	needsSnapshots func(spec *app.App, index int) bool
 
 	capacity *clusterCapacity

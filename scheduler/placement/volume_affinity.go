@@ -64,20 +64,20 @@ func (n VolumeNote) isDrained() bool { return n.Leaving || n.Stuck != "" }
 func (p *Planner) SetVolumeNotes(notes map[app.VolumeKey]VolumeNote) { p.volumeNotes = notes }
 
 // SetSnapshotCells sets which cells can have volumes with snapshots. New volumes for which needed is true go to one of
-// them, if any has room for the instance. Plan calls needed. The Planner keeps the map.
-func (p *Planner) SetSnapshotCells(cells map[string]bool, needed func(spec *app.App, index int) bool) {
-	p.snapshotCells, p.needsSnapshots = cells, needed
+// them, if any has room for the instance. Plan calls both functions.
+func (p *Planner) SetSnapshotCells(has func(cell string) bool, needed func(spec *app.App, index int) bool) {
+	p.hasSnapshots, p.needsSnapshots = has, needed
 }
 
 // preferSnapshots returns the best cell with snapshots if the instance needs them and best has none, or else best.
 func (p *Planner) preferSnapshots(pending pendingInstance, best *cellCapacity) *cellCapacity {
-	if p.needsSnapshots == nil || p.snapshotCells[best.ID] || len(pending.spec.NamedVolumes()) == 0 ||
+	if p.needsSnapshots == nil || len(pending.spec.NamedVolumes()) == 0 || p.hasSnapshots(best.ID) ||
 		!p.needsSnapshots(pending.spec, pending.index) {
 		return best
 	}
 	for _, cell := range p.capacity.cells {
-		if p.snapshotCells[cell.ID] && p.capacity.fits(cell, pending.oldCell, resourceVector{}) &&
-			(!p.snapshotCells[best.ID] || p.capacity.currentNode(cell).cost < p.capacity.currentNode(best).cost) {
+		if p.hasSnapshots(cell.ID) && p.capacity.fits(cell, pending.oldCell, resourceVector{}) &&
+			(!p.hasSnapshots(best.ID) || p.capacity.currentNode(cell).cost < p.capacity.currentNode(best).cost) {
 			best = cell
 		}
 	}
