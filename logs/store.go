@@ -120,10 +120,7 @@ func (s *Store) appendAll(lines []app.LogLine, accept acceptFunc) error {
 			return app.Invalid("log lines of %.40q…: no app has so long a name", name)
 		}
 		for len(rest) > 0 {
-			n, size := 0, 0
-			for ; n < len(rest) && size < 2*blockBytes; n++ {
-				size += len(rest[n].Text) + 16 // also limits the number of empty lines
-			}
+			n := blockLines(rest)
 			if err := s.appendBlock(rest[:n], accept); err != nil {
 				return fmt.Errorf("write the log of %s: %w", rest[0].App, err)
 			}
@@ -131,6 +128,24 @@ func (s *Store) appendAll(lines []app.LogLine, accept acceptFunc) error {
 		}
 	}
 	return nil
+}
+
+// blockLines returns how many of the lines go into the next write. It leaves no small rest: that would need a head, and creating
+// and deleting a file for every batch of a flood lets all apps wait for the disk.
+func blockLines(lines []app.LogLine) (n int) {
+	const small, usual = 3 * blockBytes / 2, 2 * blockBytes
+	size := func(l *app.LogLine) int { return len(l.Text) + 16 } // also limits the number of empty lines
+	total := 0
+	for i := 0; i < len(lines) && total < usual+small; i++ {
+		total += size(&lines[i])
+	}
+	if total < 2*small {
+		return len(lines)
+	}
+	for left := total - small; n < len(lines) && left > 0; n++ {
+		left -= size(&lines[n])
+	}
+	return n
 }
 
 // Last returns the position between the lines that exist and those to come. It

@@ -3,6 +3,7 @@ package logs_test
 import (
 	"encoding/hex"
 	"fmt"
+	"log/slog"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -256,6 +257,21 @@ func TestSizeLimits(t *testing.T) {
 		}
 		if tail, _ := s.Tail(t.Context(), "loud", 5); len(tail) != 5 {
 			t.Errorf("%s: got %d lines for the last 5", flag, len(tail))
+		}
+	}
+}
+
+// Creating a file may have to wait for the disk, and all apps with it.
+func TestLargeBatchesNeedNoHead(t *testing.T) {
+	dir := t.TempDir()
+	s, err := logs.Open(dir, logs.Retention{}, slog.New(slog.DiscardHandler))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for last, n := uint64(0), uint64(150); n < 1200; last, n = last+n, n+37 {
+		add(t, s, noise("flood", last+1, last+n)...)
+		if heads := files(dir, "*/*.head"); len(heads) > 0 {
+			t.Fatalf("a batch of %d KB has left %v", n, heads)
 		}
 	}
 }

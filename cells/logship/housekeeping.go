@@ -133,7 +133,7 @@ func (s *shipperState) endedLogs(live map[string]bool) []endedLog {
 		if err != nil {
 			continue // deleted by someone else; the next scan notices it
 		}
-		e.delivered = t.synced && t.verifyAt.IsZero() && !t.queued && t.cursor == t.reader.After()
+		e.delivered = t.synced && t.verifyAt.IsZero() && !t.queued && t.ahead == nil && t.cursor == t.reader.After()
 		logs = append(logs, e)
 	}
 	return logs

@@ -35,6 +35,7 @@ type shipperState struct {
 // A tail is a log that is being delivered.
 type tail struct {
 	reader   *Reader
+	ahead    *readAhead // nil: it has no backlog
 	queued   bool
 	removed  bool      // the directory was deleted
 	watched  bool      // false: polled every second
@@ -106,7 +107,7 @@ func (s *shipperState) syncCursors(ctx context.Context, now time.Time) (again bo
 			if has[guid] != t.reader.After() {
 				t.reader.Seek(has[guid])
 			}
-			if has[guid] > t.cursor {
+			if has[guid] > t.cursor && t.ahead == nil { // otherwise its Writer limits it for now
 				if err := trimDelivered(t.reader.dir, has[guid]); err != nil && !errors.Is(err, fs.ErrNotExist) {
 					s.Log.Warn("can't delete delivered log lines, will retry", "app", t.reader.ID().App, "err", err)
 				}
@@ -126,7 +127,7 @@ func (s *shipperState) syncCursors(ctx context.Context, now time.Time) (again bo
 func (s *shipperState) readBatch(batch []app.LogLine) (_ []app.LogLine, from []*tail) {
 	share := max(batchBytes/max(1, len(s.queue)), minReadBytes)
 	var ends []int
-	size := 0
+	size, deadline := 0, time.Now().Add(aheadWait)
 	for range len(s.queue) {
 		if size >= batchBytes {
 			break
@@ -136,13 +137,18 @@ func (s *shipperState) readBatch(batch []app.LogLine) (_ []app.LogLine, from []*
 		if !t.synced || t.removed {
 			continue // syncCursors enqueues it again
 		}
-		n := len(batch)
+		if t.ahead != nil && !t.ahead.await(deadline) {
+			continue // it counts as changed when it's done
+		}
+		n, behind := len(batch), t.ahead != nil && t.ahead.full
 		batch = s.readTail(t, batch, share)
 		if len(batch) == n {
 			continue
 		}
-		for i := n; i < len(batch); i++ {
-			size += len(batch[i].Text) + lineOverhead
+		read := sizeOf(batch[n:])
+		if size += read; behind || read >= share/2 {
+			guid := t.reader.ID().GUID
+			t.ahead = startReadAhead(*t.reader, share, func() { s.watcher.mark(guid, false) })
 		}
 		from, ends = append(from, t), append(ends, len(batch))
 		s.enqueue(t)
@@ -153,7 +159,14 @@ func (s *shipperState) readBatch(batch []app.LogLine) (_ []app.LogLine, from []*
 // readTail appends the next lines of t to the batch. After an error, the next
 // change or scan triggers a retry.
 func (s *shipperState) readTail(t *tail, batch []app.LogLine, limit int) []app.LogLine {
-	batch, err := t.reader.Read(batch, limit)
+	n, err := len(batch), error(nil)
+	if t.ahead != nil {
+		batch, err = t.ahead.take(t.reader, batch)
+		t.ahead = nil
+	}
+	if len(batch) == n && err == nil {
+		batch, err = t.reader.Read(batch, limit)
+	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		id := t.reader.ID()
 		s.Log.Warn("can't read log, will retry", "app", id.App, "instance", id.Index, "err", err)

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -392,6 +393,33 @@ func TestFloodDoesNotDelayOthers(t *testing.T) {
 	if i := slices.IndexFunc(await(t, b, "quiet", 1), func(l app.LogLine) bool { return l.GUID == "quiet" }); i > 500 {
 		t.Errorf("the line arrived after %d others", i)
 	}
+}
+
+// Opening a FIFO blocks, as a read does on a disk that a flood keeps busy.
+func TestSlowReadOfAFloodDoesNotDelayOthers(t *testing.T) {
+	root, b := t.TempDir(), newBrain(t)
+	write := func(guid string, n int) {
+		w := open(t, filepath.Join(root, guid), 0).LineWriter(app.Stdout, app.SourceApp)
+		if err := w.Add(time.Now(), []byte(strings.Repeat(strings.Repeat("x", 1000)+"\n", n))); err != nil {
+			t.Fatal(err)
+		}
+	}
+	write("flood", 5000)
+	segments, _ := filepath.Glob(filepath.Join(root, "flood", "*.log"))
+	slow := segments[1]
+	if err := errors.Join(os.Remove(slow), syscall.Mkfifo(slow, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	ship(t, root, b)
+	t.Cleanup(func() {
+		if fifo, err := os.OpenFile(slow, os.O_RDWR, 0); err == nil {
+			os.Remove(slow)
+			fifo.Close()
+		}
+	})
+	await(t, b, "flood", 1500) // of about 2,000 in the first segment
+	write("quiet", 1)
+	await(t, b, "quiet", 1)
 }
 
 func TestLogWithoutItsMetaFileIsDeleted(t *testing.T) {

@@ -172,17 +172,38 @@ func (l *lattice) delay(name string, rate int) (ms []float64, err error) {
 	if err := l.create(name, strconv.Itoa(rate)); err != nil {
 		return nil, err
 	}
+	longestStall := watchStalls()
 	err = l.eachLine([]string{name, "-f", "-n", "0"}, func(text []byte) bool {
 		written, _ := strconv.ParseInt(string(text[bytes.LastIndexByte(text, ' ')+1:]), 10, 64) // otherwise the delay is decades
 		ms = append(ms, 1000*time.Since(time.Unix(0, written)).Seconds())
 		return len(ms) < 16*rate
 	})
+	stall := longestStall()
 	if err != nil {
 		return nil, err
 	}
 	ms = ms[rate:]
-	fmt.Printf("%s, %d lines a second: median %.1f ms, p99 %.1f ms, longest %.1f ms\n",
-		name, rate, lab.Quantile(ms, 0.5), lab.Quantile(ms, 0.99), lab.Quantile(ms, 1))
+	fmt.Printf("%s, %d lines a second: median %.1f ms, p99 %.1f ms, longest %.1f ms; a timer was up to %d ms late\n",
+		name, rate, lab.Quantile(ms, 0.5), lab.Quantile(ms, 0.99), lab.Quantile(ms, 1), stall.Milliseconds())
 	_, err = l.Output(*binary, "remove", name)
 	return ms, err
+}
+
+// watchStalls measures how late a timer is at most, until stop is called. That much of a delay is the machine's: a virtual one
+// stands still when its host throttles it.
+func watchStalls() (stop func() time.Duration) {
+	const interval = 5 * time.Millisecond
+	result := make(chan time.Duration)
+	go func() {
+		for longest := time.Duration(0); ; {
+			began := time.Now()
+			select {
+			case result <- longest:
+				return
+			case <-time.After(interval):
+				longest = max(longest, time.Since(began)-interval)
+			}
+		}
+	}()
+	return func() time.Duration { return <-result }
 }
