@@ -19,7 +19,7 @@ const (
 	// removeTimeout limits one attempt to remove a container.
 	removeTimeout = 30 * time.Second
 
-	persistDelay = 200 * time.Millisecond // see persistSoon
+	persistDelay = 5 * time.Second // see persistSoon
 
 	// deregistrationDelay is the time between reporting that an instance is
 	// stopping and its stop signal. In that time all routers remove it, so that

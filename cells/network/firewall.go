@@ -41,10 +41,10 @@ func (n *Network) ForwardBlocked() bool {
 }
 
 // KeepTable restores the nftables table as soon as another program deletes it or
-// its rules, until ctx is done.
+// its rules, until ctx is done. It ignores our own changes.
 func (n *Network) KeepTable(ctx context.Context) error {
-	WatchRules(ctx, n.log, func(table string) {
-		if table != n.table.Name && table != "" {
+	WatchRules(ctx, n.log, func(table string, port uint32) {
+		if table != "" && (table != n.table.Name || port != 0 && port == n.nftPort.Load()) { // a check reads all sets
 			return
 		}
 		n.setupMu.Lock()
@@ -73,8 +73,8 @@ func (n *Network) repairTable() error {
 // WatchRules calls changed after each transaction that has changed the chains or
 // rules of an nftables table, until ctx is done. Changes to the elements of sets
 // don't count. An empty name means that any table may have changed; that is also
-// the first call.
-func WatchRules(ctx context.Context, log *slog.Logger, changed func(table string)) {
+// the first call. port is the netlink port ID of the socket that sent the transaction.
+func WatchRules(ctx context.Context, log *slog.Logger, changed func(table string, port uint32)) {
 	for {
 		err := watchRules(ctx, changed)
 		if ctx.Err() != nil {
@@ -90,14 +90,14 @@ func WatchRules(ctx context.Context, log *slog.Logger, changed func(table string
 	}
 }
 
-func watchRules(ctx context.Context, changed func(table string)) error {
+func watchRules(ctx context.Context, changed func(table string, port uint32)) error {
 	conn, err := netlink.Dial(unix.NETLINK_NETFILTER, &netlink.Config{Groups: 1 << (unix.NFNLGRP_NFTABLES - 1)})
 	if err != nil {
 		return fmt.Errorf("open nftables socket: %w", err)
 	}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
-	changed("")
+	changed("", 0)
 	var tables []string
 	for {
 		messages, err := conn.Receive()
@@ -112,7 +112,7 @@ func watchRules(ctx context.Context, changed func(table string)) error {
 				}
 			case unix.NFT_MSG_NEWGEN: // ends a transaction
 				for _, name := range tables {
-					changed(name)
+					changed(name, m.Header.PID)
 				}
 				tables = nil
 			}

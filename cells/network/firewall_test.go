@@ -101,6 +101,28 @@ func TestTableComesBackAfterAFlush(t *testing.T) {
 	})
 }
 
+func TestWatchRulesTellsOurChangesFromOthers(t *testing.T) {
+	onHost(t, func(t *testing.T) {
+		n := newNetwork(t, Config{})
+		ctx, stop := context.WithCancel(t.Context())
+		ports, done := make(chan uint32, 10), make(chan struct{})
+		go func() {
+			defer close(done)
+			WatchRules(ctx, n.log, func(_ string, port uint32) { ports <- port })
+		}()
+		defer func() { stop(); <-done }()
+		<-ports // it listens
+		check(t, n.rewriteTable())
+		if port := <-ports; port == 0 || port != n.nftPort.Load() {
+			t.Errorf("our change came from port %d, but we have %d", port, n.nftPort.Load())
+		}
+		run(t, "nft flush ruleset")
+		if port := <-ports; port == n.nftPort.Load() {
+			t.Errorf("the change of nft came from our port %d", port)
+		}
+	})
+}
+
 func TestCheckConnections(t *testing.T) {
 	onHost(t, func(t *testing.T) {
 		n := newNetwork(t, Config{})

@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/google/nftables"
@@ -50,6 +51,8 @@ type Network struct {
 
 	nftMu sync.Mutex     // guards nft; held during each batch, about 20 µs
 	nft   *nftables.Conn // nil: must be opened
+
+	nftPort atomic.Uint32 // the netlink port ID of nft; 0: none
 
 	refusedMu sync.Mutex               // guards refused
 	refused   map[refusedKey]time.Time // refused connections that were returned within refusedTimeout

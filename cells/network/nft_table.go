@@ -34,6 +34,7 @@ func (n *Network) nftBatch(do func(*nftables.Conn) error) error {
 	defer n.nftMu.Unlock()
 	if n.nft == nil {
 		conn, err := nftables.New(nftables.AsLasting(), nftables.WithSockOptions(func(c *netlink.Conn) error {
+			n.nftPort.Store(portID(c))
 			return errors.Join(c.SetWriteBuffer(batchBytes), c.SetReadBuffer(batchBytes))
 		}))
 		if err != nil {
@@ -45,8 +46,22 @@ func (n *Network) nftBatch(do func(*nftables.Conn) error) error {
 	if err != nil {
 		n.nft.CloseLasting()
 		n.nft = nil
+		n.nftPort.Store(0)
 	}
 	return err
+}
+
+// portID returns the address of a netlink socket, or 0 if it can't be found out.
+func portID(c *netlink.Conn) (port uint32) {
+	if raw, err := c.SyscallConn(); err == nil {
+		_ = raw.Control(func(fd uintptr) {
+			address, _ := unix.Getsockname(int(fd))
+			if a, ok := address.(*unix.SockaddrNetlink); ok {
+				port = a.Pid
+			}
+		})
+	}
+	return port
 }
 
 // publishPorts forwards the host ports to the container, through the map unless

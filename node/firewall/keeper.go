@@ -167,7 +167,7 @@ func (k *Keeper) Run(ctx context.Context) error {
 	defer watcher.Wait()
 	if !k.cfg.Delegate {
 		watcher.Go(func() {
-			network.WatchRules(ctx, k.cfg.Log, func(table string) {
+			network.WatchRules(ctx, k.cfg.Log, func(table string, _ uint32) {
 				if !strings.HasPrefix(table, ownPrefix) {
 					changed.Notify()
 				}

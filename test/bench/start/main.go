@@ -125,11 +125,15 @@ type contender interface {
 	start(i int) (time.Duration, error) // until the first 200; leaves nothing running
 }
 
+// cleanupTime is the pause before each start. Without it, a contender would pay for what the one before it still does.
+const cleanupTime = 500 * time.Millisecond
+
 // race lets all contenders start apps in turn, after one warm-up each.
 func race(all []contender, runs int) ([][]time.Duration, error) {
 	times := make([][]time.Duration, len(all))
 	for run := range runs + 1 {
 		for i, c := range all {
+			time.Sleep(cleanupTime)
 			took, err := c.start(run)
 			if err != nil {
 				return nil, err
