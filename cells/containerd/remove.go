@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 
 	tasksapi "github.com/containerd/containerd/api/services/tasks/v1"
@@ -65,7 +64,7 @@ func (r *Runtime) deleteTask(ctx context.Context, guid string) error {
 		}
 	}
 	// containerd gives a bundle this name to delete it. If a kill has left one, it can't, and only logs that.
-	if err := os.RemoveAll(filepath.Join(r.bundleDir(), "."+guid)); err != nil {
+	if err := safefs.RemoveAll(filepath.Join(r.bundleDir(), "."+guid)); err != nil {
 		return fmt.Errorf("delete task: %w", err)
 	}
 	found, err := r.client.TaskService().Get(ctx, &tasksapi.GetRequest{ContainerID: guid})
