@@ -7352,12 +7352,15 @@ components:
         stopping:
           description: gets no requests and no longer counts as running.
           type: boolean
-        health:
-          description: '`health` is set for a Running instance of a Compose service with a health check. Unless it''s healthy, the instance is `unready`, but gets requests while no other one is ready.'
-          $ref: '#/components/schemas/HealthStatus'
+        stray:
+          description: running, but unknown to this brain's store.
+          type: boolean
         not_listening:
           description: '`not_listening` is set for a Running instance of a Compose service until it accepts connections, for 30s at most. Until then requests wait for it, and it doesn''t replace an instance that listens.'
           type: boolean
+        health:
+          description: '`health` is set for a Running instance of a Compose service with a health check. Unless it''s healthy, the instance is `unready`, but gets requests while no other one is ready.'
+          $ref: '#/components/schemas/HealthStatus'
         paused_for:
           description: '`paused_for` says why its cell has paused it for a moment, such as "a backup". Requests wait meanwhile, and it isn''t checked.'
           type: string
@@ -7374,9 +7377,6 @@ components:
           description: 'while it drains: when it is stopped at the latest.'
           type: string
           format: date-time
-        stray:
-          description: running, but unknown to this brain's store.
-          type: boolean
         crashes:
           description: in a row; reset after it has run for a while.
           type: integer

@@ -1,7 +1,9 @@
 package app
 
 import (
+	"maps"
 	"net/netip"
+	"reflect"
 	"strconv"
 	"time"
 )
@@ -96,14 +98,17 @@ type Instance struct {
 	Unready  bool      `json:"unready,omitempty"`  // Running, but its readiness check fails: gets no new requests
 	Draining bool      `json:"draining,omitempty"` // Running, but gets no new requests; stopped when its open requests have finished
 	Stopping bool      `json:"stopping,omitempty"` // gets no requests and no longer counts as running
-
-	// Health is set for a Running instance of a Compose service with a health check. Unless it's healthy, the instance is
-	// Unready, but gets requests while no other one is ready.
-	Health HealthStatus `json:"health,omitempty"`
+	Stray    bool      `json:"stray,omitempty"`    // running, but unknown to this brain's store
 
 	// NotListening is set for a Running instance of a Compose service until it accepts connections, for ListenTimeout at most.
 	// Until then requests wait for it, and it doesn't replace an instance that listens.
 	NotListening bool `json:"not_listening,omitempty"`
+
+	SharesNetwork bool `json:"-"` // only known on its cell: IP belongs to an instance of another app, see Spec.NetworkOf
+
+	// Health is set for a Running instance of a Compose service with a health check. Unless it's healthy, the instance is
+	// Unready, but gets requests while no other one is ready.
+	Health HealthStatus `json:"health,omitempty"`
 
 	// PausedFor says why its cell has paused it for a moment, such as "a backup". Requests wait meanwhile, and it isn't checked.
 	PausedFor string `json:"paused_for,omitempty"`
@@ -116,7 +121,6 @@ type Instance struct {
 	OpenRequests OpenRequests `json:"open_requests,omitzero"`
 	DrainUntil   time.Time    `json:"drain_until,omitzero"` // while it drains: when it is stopped at the latest
 
-	Stray   bool          `json:"stray,omitempty"`   // running, but unknown to this brain's store
 	Crashes int           `json:"crashes"`           // in a row; reset after it has run for a while, see cells.CrashReset
 	Reason  string        `json:"reason,omitempty"`  // why it last crashed, or what it is waiting for
 	Cause   Cause         `json:"cause,omitempty"`   // of Reason
@@ -144,11 +148,12 @@ type Instance struct {
 	Task *AttemptStatus `json:"task,omitempty"` // set if this is an attempt of the task named App
 
 	// Only known on its cell:
-	DNS           []string `json:"-"` // ContainerOptions.DNS
-	DNSSearch     []string `json:"-"` // ContainerOptions.DNSSearch
-	Routing       *Routing `json:"-"` // of the app when the instance was created, or of the task; must not be modified
-	SharesNetwork bool     `json:"-"` // IP belongs to an instance of another app, see Spec.NetworkOf
+	DNS     *DNSConfig `json:"-"` // nil: the default; must not be modified
+	Routing *Routing   `json:"-"` // of the app when the instance was created, or of the task; must not be modified
 }
+
+// A DNSConfig is ContainerOptions.DNS and ContainerOptions.DNSSearch.
+type DNSConfig struct{ Servers, Search []string }
 
 // Name returns APP/INDEX, or the name of the task.
 func (in Instance) Name() string {
@@ -271,4 +276,9 @@ func (s Status) KnownPorts() []int {
 		}
 	}
 	return ports
+}
+
+// SameLabels reports whether two cells have the same labels. It is quick if they share the map, as they do in one plan after another.
+func (c *Cell) SameLabels(other *Cell) bool {
+	return reflect.ValueOf(c.Labels).UnsafePointer() == reflect.ValueOf(other.Labels).UnsafePointer() || maps.Equal(c.Labels, other.Labels)
 }

@@ -28,6 +28,9 @@ func appRoutes(s *app.Status, domain string, ports Ports, local func(cell string
 		backends, known := byPort[rule.port]
 		if !known {
 			backends = slices.Clip(Backends(s.Instances, rule.port, local))
+			for _, others := range byPort { // the primary port is there twice
+				reuseBackends(backends, others)
+			}
 			byPort[rule.port] = backends
 		}
 		at := slices.IndexFunc(routes, func(ar appRoute) bool { return ar.host == rule.host && ar.path == rule.path })

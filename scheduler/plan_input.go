@@ -252,7 +252,7 @@ func (s *Scheduler) cellsUnchanged(cells []app.Cell) bool {
 func sameCell(a, b app.Cell) bool {
 	return a.State == b.State && a.SlowUntil.Equal(b.SlowUntil) && a.Capacity == b.Capacity &&
 		a.Address == b.Address && a.Zone == b.Zone && a.Platform == b.Platform && slices.Equal(a.FloatingAddresses, b.FloatingAddresses) &&
-		a.Version == b.Version && a.AllowsPrivileged == b.AllowsPrivileged && a.RunsRouter == b.RunsRouter && maps.Equal(a.Labels, b.Labels)
+		a.Version == b.Version && a.AllowsPrivileged == b.AllowsPrivileged && a.RunsRouter == b.RunsRouter && a.SameLabels(&b)
 }
 
 // allCells adds cells that are in use but missing, and to each what the brain and the cell
@@ -270,8 +270,8 @@ func (s *Scheduler) completeCells(all []app.Cell) []app.Cell {
 	}
 	known := s.listedCells
 	clear(known)
-	for _, c := range all {
-		known[c.ID] = true
+	for i := range all {
+		known[all[i].ID] = true
 	}
 	for cell := range s.cellsInUse() {
 		if known[cell] {
@@ -284,8 +284,9 @@ func (s *Scheduler) completeCells(all []app.Cell) []app.Cell {
 		}
 		all = append(all, c)
 	}
-	for i, c := range all {
-		all[i].Draining, all[i].HostResources = s.drains[c.ID].Draining, s.reports[c.ID].HostResources
+	for i := range all {
+		c := &all[i]
+		c.Draining, c.HostResources = s.drains[c.ID].Draining, s.reports[c.ID].HostResources
 	}
 	return all
 }

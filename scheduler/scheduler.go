@@ -254,6 +254,7 @@ func (s *Scheduler) Run(ctx context.Context) error {
 			minDelay = writeRetryDelay
 			s.cfg.Log.Error("can't write placements, retrying", "err", err)
 		}
+		throttle.Interval = time.Duration(len(cells)) * planIntervalPerCell
 		throttle.Sleep(ctx, start.Add(-s.cellUpdateTime())) // the next plan handles all changes in the meantime
 		select {
 		case <-ctx.Done():
@@ -266,6 +267,10 @@ func (s *Scheduler) Run(ctx context.Context) error {
 		}
 	}
 }
+
+// planIntervalPerCell lets a large cluster collect more changes for each plan, since every plan looks at all cells. With 1,000
+// cells, there are at most ten plans a second.
+const planIntervalPerCell = 100 * time.Microsecond
 
 // cellUpdateTime estimates the CPU time that follows from the last plan: each cell that it has
 // changed gets its whole desired state, and answers with reports.

@@ -74,7 +74,8 @@ func newInstance(a *Agent, rec record) *instance {
 	in.status = app.Instance{
 		ID: as.ID, App: as.App.Name, Index: as.Index, Revision: as.App.Revision, GUID: rec.GUID, Cell: a.cfg.ID,
 		State: app.Claimed, Since: now.UTC(), Crashes: rec.Crashes, Reason: rec.Reason, Cause: rec.Cause, RetryAt: rec.RetryAt,
-		MemoryMB: as.App.MemoryMB, DiskMB: as.App.DiskMB, DNS: as.App.DNS, DNSSearch: as.App.DNSSearch, Routing: new(as.App.Routing),
+		MemoryMB: as.App.MemoryMB, DiskMB: as.App.DiskMB, DNS: &app.DNSConfig{Servers: as.App.DNS, Search: as.App.DNSSearch},
+		Routing: new(as.App.Routing),
 	}
 	in.setAddresses(rec.Lease)
 	switch run := rec.Run; {
@@ -184,21 +185,22 @@ func (in *instance) superviseProcess(ctx context.Context, s *sleeper) error {
 	unhealthy := make(chan error, len(watchers))
 	watching, stopWatching := context.WithCancel(ctx)
 	defer stopWatching()
+	var running sync.WaitGroup
 	for _, watch := range watchers {
-		go func() { unhealthy <- watch(watching) }()
+		running.Go(func() {
+			if err := watch(watching); err != nil { // otherwise it has nothing to watch, and needs no stack meanwhile
+				unhealthy <- err
+			}
+		})
 	}
 	select {
 	case err := <-ended:
 		stopWatching()
-		for range watchers {
-			<-unhealthy
-		}
+		running.Wait()
 		return err
 	case err := <-unhealthy:
 		stopWatching()
-		for range watchers[1:] {
-			<-unhealthy
-		}
+		running.Wait()
 		if ctx.Err() == nil && !errors.Is(err, errFellAsleep) {
 			in.logEvent(app.SourceHealth, err.Error())
 			// no new requests while it stops

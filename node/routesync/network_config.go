@@ -35,7 +35,7 @@ func (p *PrivateNetwork) config(member app.CellNetwork) control.Config {
 	shared := sharedNetworks(members)
 	confine(&n, members)
 	processes := processesOf(routes.apps)
-	here := slices.Collect(maps.Values(routes.local))
+	here := slices.AppendSeq(make([]app.Instance, 0, len(routes.local)), maps.Values(routes.local))
 	users, listed := map[netip.Addr]string{}, map[string]bool{}  // apps by the addresses of their containers; IDs of instances
 	chosen := map[string]string{}                                // virtual addresses by PROJECT and one that the user has chosen
 	for _, name := range slices.Sorted(maps.Keys(routes.apps)) { // so that no difference appears where there is none
@@ -74,12 +74,12 @@ func (p *PrivateNetwork) config(member app.CellNetwork) control.Config {
 			if !listed[in.ID] && in.Task == nil {
 				unlisted[ip] = in.Since
 			}
-			if len(in.DNSSearch) > 0 {
+			if in.DNS != nil && len(in.DNS.Search) > 0 {
 				ownSearch[ip] = true
 			}
-			if len(in.DNS) > 0 {
+			if in.DNS != nil {
 				project := app.ProjectOf(in.App)
-				for _, server := range in.DNS {
+				for _, server := range in.DNS.Servers {
 					servers[ip] = append(servers[ip], cmp.Or(chosen[project+" "+server], server))
 				}
 			}

@@ -201,7 +201,7 @@ func (p *Planner) cellChanged(c app.Cell) bool {
 	cell := p.capacity.byID[c.ID]
 	return cell == nil || cell.State != c.State || cell.Draining != c.Draining || cell.Zone != c.Zone || cell.Capacity != c.Capacity ||
 		cell.Platform != c.Platform ||
-		cell.AllowsPrivileged != c.AllowsPrivileged || !maps.Equal(cell.Labels, c.Labels) || !cell.HostResources.Equal(c.HostResources)
+		cell.AllowsPrivileged != c.AllowsPrivileged || !cell.SameLabels(&c) || !cell.HostResources.Equal(c.HostResources)
 }
 
 // SetImages sets the images that each cell already has.
