@@ -65,12 +65,11 @@ func (a *Agent) runningLease(name string, index int) (l cells.Lease, ok bool) {
 	return l, ok
 }
 
-// watchNetwork returns once the container has ended whose network the instance uses.
+// watchNetwork returns once the container has ended whose network the instance uses, or nil at once if it has its own.
 func (in *instance) watchNetwork(ctx context.Context) error {
 	owner := in.rec.Lease.NetworkOf
 	if owner == "" {
-		<-ctx.Done()
-		return ctx.Err()
+		return nil
 	}
 	if _, err := in.agent.cfg.Runtime.Wait(ctx, owner); ctx.Err() != nil {
 		return ctx.Err()

@@ -111,7 +111,11 @@ func (in *instance) superviseTask(ctx context.Context) (taskResult, bool) {
 		close(full)
 	}()
 	recalled := make(chan error, 1)
-	go func() { recalled <- in.watchVolumes(watching) }()
+	go func() {
+		if err := in.watchVolumes(watching); err != nil {
+			recalled <- err
+		}
+	}()
 	noRoom := make(chan error, 1)
 	go func() { noRoom <- in.watchBuildRoom(watching) }()
 	whyKilled := sync.OnceValue(func() error { stop(); return <-noRoom })

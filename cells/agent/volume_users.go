@@ -138,12 +138,14 @@ func (in *instance) isImage(v app.Volume) bool {
 }
 
 // watchVolumes returns errVolumeRecalled when the container has to be stopped for one of its volumes, or the error of ctx.
+// Without volumes it returns nil at once.
 func (in *instance) watchVolumes(ctx context.Context) error {
-	for c, as := in.agent.volumeClaims, in.assignment(); ; {
-		var released <-chan struct{}
-		if len(as.Volumes) > 0 {
-			released = c.released.Changed()
-		}
+	as := in.assignment()
+	if len(as.Volumes) == 0 {
+		return nil
+	}
+	for c := in.agent.volumeClaims; ; {
+		released := c.released.Changed()
 		if c.isRecalled(as.ID) {
 			in.setPaused(ctx, false) // or it couldn't handle its stop signal
 			return errVolumeRecalled

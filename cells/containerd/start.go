@@ -101,6 +101,7 @@ func (r *Runtime) Start(ctx context.Context, s cells.Spec) (err error) {
 	if err := cmp.Or(err, mapping.Wait()); err != nil {
 		return err
 	}
+	defer func() { *spec = specs.Spec{} }() // containerd keeps the context with it for as long as the task exists
 	r.useMappedLayers(rootfs, layers)
 	p.mark("create")
 	pid, err := r.createConnectedTask(withFullSpec(ctx, spec), s, rootfs)

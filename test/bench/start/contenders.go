@@ -80,9 +80,8 @@ func (l *lattice) idle(field string) (float64, error) {
 
 // crowdFigures are measured with many containers.
 type crowdFigures struct {
-	scale      time.Duration // from 1 instance to 100 healthy ones
-	oneAppMB   float64       // per container, with 100 instances of one app
-	manyAppsMB float64       // the same with 20 apps of one instance
+	oneAppMB   float64 // per container, with 100 instances of one app
+	manyAppsMB float64 // the same with 20 apps of one instance
 }
 
 func (l *lattice) crowd() (f crowdFigures, err error) {
@@ -90,13 +89,20 @@ func (l *lattice) crowd() (f crowdFigures, err error) {
 	if err != nil {
 		return f, err
 	}
-	f.oneAppMB, err = l.perContainer(1, 100, func(name string) error {
-		began := time.Now()
-		err := l.Run(l.binary, "scale", name, "100")
-		f.scale = time.Since(began)
-		return err
-	})
+	f.oneAppMB, err = l.perContainer(1, 100, func(name string) error { return l.Run(l.binary, "scale", name, "100") })
 	return f, err
+}
+
+// A scaler is a lattice whose starts are from one instance of an app to 100 healthy ones.
+type scaler struct{ *lattice }
+
+func (l scaler) start(int) (time.Duration, error) {
+	if err := l.Run(l.binary, "create", "many", "lattice/hello", "-m", "64M"); err != nil {
+		return 0, err
+	}
+	began := time.Now()
+	err := l.Run(l.binary, "scale", "many", "100")
+	return time.Since(began), errors.Join(err, l.remove("many"))
 }
 
 // perContainer creates apps, lets scale give each its instances, and returns what

@@ -35,6 +35,8 @@ func main() {
 	}
 }
 
+const scaleRuns = 3 // a single one varies by a fifth
+
 // result is the last line of the output.
 type result struct {
 	P50         float64 `json:"create_to_200_p50_ms"`
@@ -102,21 +104,31 @@ func bench(runs int, base string) (err error) {
 		return err
 	}
 	now.print("lattice")
-	r.ScaleS, r.OneAppMB, r.ContainerMB = now.scale.Seconds(), now.oneAppMB, now.manyAppsMB
+	r.OneAppMB, r.ContainerMB = now.oneAppMB, now.manyAppsMB
+	scalers := []contender{scaler{ours}}
 	if base != "" {
 		then, err := older.crowd()
 		if err != nil {
 			return err
 		}
 		then.print("older build")
-		r.BaseScale, r.BaseOneApp, r.BaseContainer = r.ScaleS/then.scale.Seconds(), r.OneAppMB/then.oneAppMB, r.ContainerMB/then.manyAppsMB
+		r.BaseOneApp, r.BaseContainer = r.OneAppMB/then.oneAppMB, r.ContainerMB/then.manyAppsMB
+		scalers = append(scalers, scaler{older})
+	}
+	if times, err = race(scalers, scaleRuns); err != nil {
+		return err
+	}
+	r.ScaleS = at(times[0], 50) / 1000
+	fmt.Printf("lattice: from 1 to 100 instances in %.1f s\n", r.ScaleS)
+	if base != "" {
+		r.BaseScale = at(times[0], 50) / at(times[1], 50)
+		fmt.Printf("older build: in %.1f s\n", at(times[1], 50)/1000)
 	}
 	return json.NewEncoder(os.Stdout).Encode(r)
 }
 
 func (f crowdFigures) print(name string) {
-	fmt.Printf("%s: from 1 to 100 instances in %.1f s, with %.1f MB each; 20 apps with %.1f MB each\n",
-		name, f.scale.Seconds(), f.oneAppMB, f.manyAppsMB)
+	fmt.Printf("%s: 100 instances of one app with %.2f MB each; 20 apps with %.2f MB each\n", name, f.oneAppMB, f.manyAppsMB)
 }
 
 // A contender starts apps.
