@@ -41,16 +41,24 @@ func (c ContainerStatus) IsKept() bool { return !c.CreatedAt.IsZero() }
 func (in Instance) Halted() bool { return in.State == Completed && in.Cause == CauseStopped }
 
 // ContainerID returns an ID in Docker's format that stays the same until the container is replaced. It is empty while
-// the instance has no cell.
+// the instance has no cell. Its short form always has a letter, because libc won't resolve a host name that is a number.
 func (in Instance) ContainerID() string {
 	if in.ID == "" {
 		return ""
 	}
-	return fmt.Sprintf("%x", sha256.Sum256([]byte(in.ID)))
+	for id := in.ID; ; {
+		if id = fmt.Sprintf("%x", sha256.Sum256([]byte(id))); strings.ContainsAny(id[:shortIDDigits], "abcdef") {
+			return id
+		}
+	}
 }
 
 // ShortContainerID returns the first 12 digits of ContainerID. They are the default host name of a Compose container.
-func (in Instance) ShortContainerID() string { return fmt.Sprintf("%.12s", in.ContainerID()) }
+func (in Instance) ShortContainerID() string {
+	return fmt.Sprintf("%.*s", shortIDDigits, in.ContainerID())
+}
+
+const shortIDDigits = 12
 
 // runPrefix is how many characters the GUIDs of a kept container's processes share with the ID of its placement.
 const runPrefix = len("xxxxxxxx-xxxx-xxxx-xxxx-")
