@@ -41,6 +41,7 @@ type tail struct {
 	watched  bool      // false: polled every second
 	synced   bool      // the reader's position matches the sink
 	cursor   uint64    // last Seq that the sink confirmed
+	trimmed  uint64    // cursor when delivered lines were last deleted
 	verifyAt time.Time // when to verify the last delivery; zero: already verified
 }
 
@@ -107,7 +108,8 @@ func (s *shipperState) syncCursors(ctx context.Context, now time.Time) (again bo
 			if has[guid] != t.reader.After() {
 				t.reader.Seek(has[guid])
 			}
-			if has[guid] > t.cursor && t.ahead == nil { // otherwise its Writer limits it for now
+			if has[guid] != t.trimmed && t.ahead == nil { // with a backlog, its Writer limits it until a later scan
+				t.trimmed = has[guid]
 				if err := trimDelivered(t.reader.dir, has[guid]); err != nil && !errors.Is(err, fs.ErrNotExist) {
 					s.Log.Warn("can't delete delivered log lines, will retry", "app", t.reader.ID().App, "err", err)
 				}
