@@ -10,6 +10,7 @@ import (
 	"os"
 	"reflect"
 	"slices"
+	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -56,6 +57,16 @@ func (p *Presence) Cells() []app.Cell {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return slices.Clone(p.cells)
+}
+
+// Cell returns one of Cells, or false if there is none with this ID.
+func (p *Presence) Cell(id string) (app.Cell, bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if i, ok := slices.BinarySearchFunc(p.cells, id, func(c app.Cell, id string) int { return strings.Compare(c.ID, id) }); ok {
+		return p.cells[i], true
+	}
+	return app.Cell{}, false
 }
 
 // Staying is Cells without those that have left.

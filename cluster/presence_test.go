@@ -54,6 +54,10 @@ func TestSlowIsNotDead(t *testing.T) {
 
 	must(t, stalled.Close()) // it is killed
 	await("b is dead", func(all []app.Cell) bool { return len(all) == 1 })
+	a, hasA := p.Cell("cell-a")
+	if _, hasB := p.Cell("cell-b"); !hasA || a.State != app.CellAlive || hasB {
+		t.Errorf("Cell returns %+v for a, and %v for b", a, hasB)
+	}
 	if !p.MachineRuns("cell-b") || p.MachineRuns("unknown") {
 		t.Error("only the machine of b runs")
 	}

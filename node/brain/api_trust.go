@@ -74,11 +74,8 @@ func (l *leader) checkCellID(id, addr string) error {
 
 // holder returns where a cell is alive or slow, or zero if it is neither.
 func (l *leader) holder(id string) api.Holder {
-	cells, _ := l.cells()
-	for _, c := range cells {
-		if c.ID == id && (c.State == app.CellAlive || c.Slow()) {
-			return api.Holder{Address: c.Address, Slow: c.Slow()}
-		}
+	if c, ok := l.presence.Cell(id); ok && l.allowed(id) && (c.State == app.CellAlive || c.Slow()) {
+		return api.Holder{Address: c.Address, Slow: c.Slow()}
 	}
 	return api.Holder{}
 }
