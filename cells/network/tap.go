@@ -16,14 +16,11 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lattice/cells"
+	"lattice/internal/sockets"
 )
 
 const (
-	// The kernel's default range for the ports of outgoing connections, which every new network namespace has.
-	firstEphemeralPort = 32768
-	lastEphemeralPort  = 60999
-
-	maxTapPorts = 200  // in that range; a jump in a filter can't skip more than 255 instructions
+	maxTapPorts = 200  // among the ephemeral ones; a jump in a filter can't skip more than 255 instructions
 	tapBytes    = 128  // of each packet: all of a SYN
 	maxTapReads = 4096 // packets in one Read, so that a flood doesn't keep it from returning
 	maxSYNs     = 256  // that are kept for Replay
@@ -85,7 +82,9 @@ func networkOrder(n uint16) uint16 {
 
 // tapFilter returns the program that selects the packets of a cells.Tap. It sees them from the IP header on.
 func tapFilter(ports []int) []bpf.Instruction {
-	ports = slices.DeleteFunc(slices.Clone(ports), func(p int) bool { return p < firstEphemeralPort || p > lastEphemeralPort })
+	ports = slices.DeleteFunc(slices.Clone(ports), func(p int) bool {
+		return p < sockets.FirstEphemeralPort || p > sockets.LastEphemeralPort
+	})
 	ports = ports[:min(len(ports), maxTapPorts)]
 	accept, drop := bpf.RetConstant{Val: tapBytes}, bpf.RetConstant{}
 	unless := func(test bpf.JumpTest, value int) bpf.Instruction { // the next instruction only runs if the test fails
@@ -102,8 +101,8 @@ func tapFilter(ports []int) []bpf.Instruction {
 		bpf.LoadIndirect{Off: 13, Size: 1}, bpf.ALUOpConstant{Op: bpf.ALUOpAnd, Val: tcpSYN | tcpACK}, unless(bpf.JumpNotEqual, tcpSYN), accept,
 		bpf.LoadIndirect{Off: 13, Size: 1}, unless(bpf.JumpBitsSet, tcpPSH|tcpFIN), drop,
 		bpf.LoadIndirect{Off: 2, Size: 2},
-		unless(bpf.JumpGreaterOrEqual, firstEphemeralPort), accept,
-		unless(bpf.JumpLessOrEqual, lastEphemeralPort), accept,
+		unless(bpf.JumpGreaterOrEqual, sockets.FirstEphemeralPort), accept,
+		unless(bpf.JumpLessOrEqual, sockets.LastEphemeralPort), accept,
 	}
 	for i, port := range ports {
 		program = append(program, bpf.JumpIf{Cond: bpf.JumpEqual, Val: uint32(port), SkipTrue: uint8(len(ports) - i)})

@@ -11,9 +11,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// The kernel's default range for the ports of outgoing connections, which every new network namespace has.
+const FirstEphemeralPort, LastEphemeralPort = 32768, 60999
+
 const (
-	infoAttribute  = 2     // INET_DIAG_INFO, which has a struct tcp_info
-	firstEphemeral = 32768 // connections from lower ports are rarely outgoing ones
+	infoAttribute = 2 // INET_DIAG_INFO, which has a struct tcp_info
 
 	tieAge = time.Second // until data that went both ways in one tick is looked into, which is slow
 
@@ -36,7 +38,7 @@ func Accepted(dir string) ([]Connection, error) {
 		switch {
 		case m.State == unix.BPF_TCP_LISTEN: // they come first
 			listening[port] = true
-		case port >= firstEphemeral && !listening[port]:
+		case port >= FirstEphemeralPort && !listening[port]:
 		case 1<<m.State&closedStates != 0 && m.Unacknowledged <= 1: // only the FIN is left
 		default:
 			info := tcpInfo(attributes)
