@@ -28,7 +28,7 @@ const (
 // was read from --token-file, or empty: that may be a pipe, which can be read only once.
 func detach(ctx context.Context, st *cmdutil.Streams, c config.Common, tokenFile config.Secret, drop ...string) error {
 	if pid := run.LockOwner(c.DataDir); pid != 0 {
-		st.Info("Lattice is already running (process %d).", pid)
+		st.Info("Lattice is already running (process %d), and keeps the settings that it was started with.", pid)
 		return nil
 	}
 	self, err := os.Executable()
