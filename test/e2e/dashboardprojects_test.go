@@ -154,7 +154,10 @@ func (b *browser) deployPastedFile(brain *host) {
 
 func (b *browser) projectPages(brain *host) {
 	b.t.Helper()
+	brain.ltc("update", "--project", "shop", "--sleep-after", "24h")
 	b.click("Projects")
+	b.see("Its apps sleep after 24h without use.")
+	brain.ltc("update", "--project", "shop", "--sleep-after", "0")
 	b.click("shop")
 	for _, words := range []string{"3 instances running", "port 8080/tcp", "data.shop", "Last backup", "password", "Last deploys"} {
 		b.see(words)

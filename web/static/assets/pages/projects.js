@@ -25,7 +25,7 @@ function Usage({ project, resource: { key, label, text } }) {
 }
 
 // notes returns what the columns don't show.
-function notes({ quota, shared_quota: shared, usage }) {
+function notes({ quota, shared_quota: shared, usage, sleep_after: sleepAfter, sleep_mode: sleepMode }) {
   const limits = resources
     .filter((r) => shared?.[r.key] !== undefined)
     .map((r) => `${r.flag} ${r.text(shared[r.key])}`);
@@ -35,6 +35,9 @@ function notes({ quota, shared_quota: shared, usage }) {
     quota?.volume_mb !== undefined &&
       `The size limits of its volumes add up to ${memory(usage?.volume_mb ?? 0)} of ${memory(quota.volume_mb)}.`,
     unlimited && `${count(unlimited, 'instance')} without a memory limit, from before the quota.`,
+    sleepAfter &&
+      sleepMode !== 'never' &&
+      `Its apps sleep after ${sleepAfter.replace(/([hm])(0[ms])+$/, '$1')} without use.`,
   ].filter(Boolean);
 }
 
