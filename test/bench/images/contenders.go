@@ -150,7 +150,11 @@ func (c *ctr) all(hosts int, args ...string) error {
 
 func (c *ctr) pull(image string, hosts int) (time.Duration, error) {
 	began := time.Now()
-	err := c.all(hosts, "images", "pull", "--plain-http", image)
+	args := []string{"images", "pull", "--plain-http"}
+	if *ctrSyncs {
+		args = append(args, "--local", "--sync-fs")
+	}
+	err := c.all(hosts, append(args, image)...)
 	return time.Since(began), err
 }
 

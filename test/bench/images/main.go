@@ -31,6 +31,8 @@ const (
 	layerBytes = 20 << 20
 )
 
+var ctrSyncs = flag.Bool("sync", false, "let ctr wait until the unpacked layers are on the disk, as lattice does")
+
 func main() {
 	log.SetFlags(0)
 	rounds := flag.Int("rounds", 7, "how often each is measured")
