@@ -93,6 +93,9 @@ var _ cells.Runtime = (*Runtime)(nil)
 // Open starts containerd in this process, restores the containers that are
 // still running, and removes what a crash left half created. It restores the
 // Network with the leases of the remaining containers.
+//
+// A process can use one Runtime at a time, because containerd keeps its directory
+// for temporary mounts in a global variable.
 func Open(ctx context.Context, cfg Config) (_ *Runtime, err error) {
 	r := &Runtime{
 		cfg:    cfg,

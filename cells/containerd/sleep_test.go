@@ -25,7 +25,6 @@ func wakers(cfg containerd.Config) (pids []string) {
 }
 
 func TestFreezeAndThaw(t *testing.T) {
-	t.Parallel()
 	cfg := config(t)
 	r := open(t, cfg)
 	start(t, r, "sleeper", nil, "count")
@@ -68,7 +67,6 @@ func TestFreezeAndThaw(t *testing.T) {
 // An instance that sleeps by stopping uses its GUID again. containerd renames a bundle before it deletes it, and a kill can leave
 // it under that name.
 func TestGUIDIsUsedAgainAfterAnInterruptedRemoval(t *testing.T) {
-	t.Parallel()
 	cfg := config(t)
 	r := open(t, cfg)
 	bundles := filepath.Join(cfg.State, "io.containerd.runtime.v2.task/lattice")
