@@ -53,6 +53,8 @@ func newer(p placement.Instance) placement.Instance {
 	return p
 }
 
+func later(p placement.Instance) placement.Instance { p.At = p.At.Add(time.Minute); return p }
+
 func unhealthy(p placement.Instance) placement.Instance {
 	p.Health = placement.Unhealthy
 	return idle(p)
@@ -199,6 +201,10 @@ func TestPlan(t *testing.T) {
 		{"recreate: old instances stop first",
 			apps(recreate(2)), instances(on(0, "a"), unhealthy(on(1, "b"))), two, "stop web/1@b, drain web/0@a"},
 		{"recreate: waits until they are gone", apps(recreate(2)), instances(on(0, "a")), two, "drain web/0@a"},
+		{"recreate: a new instance that is to restart stays until then",
+			apps(recreate(1)), instances(on(0, "a"), replace(newer(on(0, "b")))), two, "drain web/0@a"},
+		{"recreate: also if it was there first, as after a rollback",
+			apps(recreate(1)), instances(replace(newer(on(0, "a"))), later(on(0, "b"))), two, "drain web/0@b"},
 		{"recreate: then starts new ones", apps(recreate(2)), nil, two, "start web/0@a r2, start web/1@b r2"},
 
 		{"a completed instance needs no cell", apps(web(1)), instances(ended(on(0, "x"), app.CauseCompleted)), two, ""},

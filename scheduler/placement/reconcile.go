@@ -147,9 +147,10 @@ func (a *appState) recreating() bool {
 func (p *Planner) reconcileIndex(state *appState, index int, all []*Instance) {
 	spec := p.targetSpec(state, index)
 	old := 0 // all[:old] are outdated
+	hasOldRevision := false
 	for i, inst := range all {
 		if inst.Revision != spec.Revision {
-			state.hasOldRevision = true
+			hasOldRevision, state.hasOldRevision = true, true
 		}
 		if inst.Revision != spec.Revision || inst.Replace || inst.Ended == nil && p.isAwayFromVolume(spec, inst) ||
 			inst.Ended == nil && !state.spec.Global && (p.capacity.byID[inst.Cell].Draining || p.isLeftBehind(spec, inst)) {
@@ -169,8 +170,8 @@ func (p *Planner) reconcileIndex(state *appState, index int, all []*Instance) {
 			p.keepUntilReplaced(state, spec, outdated)
 			state.changing += toInt(len(outdated) == 0 && state.countsAsChanging(keep, spec))
 		}
-	case state.recreating() && outdated[0].Revision != spec.Revision:
-		p.remove(state, outdated)
+	case state.recreating() && hasOldRevision: // one of the new revision that is to be replaced waits until they are gone
+		p.remove(state, slices.DeleteFunc(outdated, func(inst *Instance) bool { return inst.Revision == spec.Revision }))
 	default:
 		keep := healthiest(outdated)
 		p.removeOthers(state, outdated, keep)
