@@ -388,7 +388,7 @@ power-test: test-deps build ## cut the power CUTS times (default 200) during dep
 	POWER_CUTS=$(CUTS) POWER_SEED=$(SEED) $(GO) test -count=1 -timeout 0 -run '^TestPowerCuts$$' -v ./test/e2e
 
 .PHONY: fuzz
-fuzz: ## fuzz every parser of outside input for FUZZTIME (default 30s) each
+fuzz: ## fuzz the planner and every parser of outside input for FUZZTIME (default 30s) each
 	@for pkg in $$($(GO) list ./...); do \
 	  for f in $$($(GO) test -list '^Fuzz' $$pkg 2>/dev/null | grep '^Fuzz'); do \
 	    $(GO) test -run '^$$' -fuzz "^$$f\$$" -fuzztime $${FUZZTIME:-30s} $$pkg || exit 1; done; done

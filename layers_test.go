@@ -186,7 +186,7 @@ func TestPromisesNameTests(t *testing.T) {
 		t.Fatal(err)
 	}
 	all := sources(t)
-	for _, m := range regexp.MustCompile("`([a-z0-9]+)\\.(Test[A-Za-z0-9]+)").FindAllSubmatch(promises, -1) {
+	for _, m := range regexp.MustCompile("`([a-z0-9]+)\\.((?:Test|Fuzz)[A-Za-z0-9]+)").FindAllSubmatch(promises, -1) {
 		pkg, name := string(m[1]), string(m[2])
 		found := slices.ContainsFunc(all, func(f source) bool {
 			if !f.test || path.Base(f.pkg) != pkg {

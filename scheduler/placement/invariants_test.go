@@ -20,6 +20,7 @@ type randomCluster struct {
 	placed []placement.Instance
 	tasks  []placement.Task
 	round  int
+	starts int // numbers the placements: a rollout that fails can start one index twice in a round
 
 	volumes map[app.VolumeKey]string
 
@@ -29,20 +30,22 @@ type randomCluster struct {
 	specs    map[app.RevisionKey]*app.App
 }
 
-// TestPlanInvariants lets cells die, drain and return, instances fail and recover, and
+// FuzzPlanInvariants lets cells die, drain and return, instances fail and recover, and
 // apps and tasks change at random. After every plan it checks that no cell is overbooked,
-// all constraints hold, and no healthy instance was stopped without need. A failure can be
-// reproduced with the seed in the log.
-func TestPlanInvariants(t *testing.T) {
-	for name, o := range map[string]placement.Options{
-		"spread": {}, "pack": {Pack: true}, "braked": {MaxStarts: 9, MaxStartsPerCell: 2},
-	} {
-		t.Run(name, func(t *testing.T) {
-			seed := rand.Uint64()
-			t.Logf("seed %d", seed)
-			checkInvariants(t, seed, o)
-		})
-	}
+// all constraints hold, and no healthy instance was stopped without need. All seeds but
+// the first have failed before. make fuzz tries others.
+func FuzzPlanInvariants(f *testing.F) {
+	f.Add(uint64(1), false, false)
+	f.Add(uint64(3665236701612179375), true, false)
+	f.Add(uint64(18059834634562897191), true, false)
+	f.Add(uint64(1574963750421723899), false, true)
+	f.Fuzz(func(t *testing.T, seed uint64, pack, limitStarts bool) {
+		o := placement.Options{Pack: pack}
+		if limitStarts {
+			o.MaxStarts, o.MaxStartsPerCell = 9, 2
+		}
+		checkInvariants(t, seed, o)
+	})
 }
 
 func checkInvariants(t *testing.T, seed uint64, o placement.Options) {
@@ -235,7 +238,8 @@ func (w *randomCluster) app(name string) *app.App {
 func (w *randomCluster) apply(d placement.Decision) {
 	w.placed = slices.DeleteFunc(w.placed, func(p placement.Instance) bool { return slices.Contains(d.Stop, p.Placement) })
 	for _, p := range d.Start {
-		p.ID, p.At = fmt.Sprint(w.round, p.App, p.Index), time.Unix(int64(w.round), 0)
+		w.starts++
+		p.ID, p.At = fmt.Sprint(w.starts), time.Unix(int64(w.round), 0)
 		w.placed = append(w.placed, placement.Instance{Placement: p, Starting: true, Busy: true})
 		for _, v := range w.app(p.App).Volumes {
 			if key := v.Key(p.App, p.Index); w.volumes[key] == "" {
@@ -318,7 +322,9 @@ func (w *randomCluster) checkRoom(t *testing.T) {
 				take(task.App, task.Starting)
 			}
 		}
-		all += starting
+		if c.State != app.CellDead { // what waits for a dead cell doesn't start
+			all += starting
+		}
 		of := c.Capacity
 		if used.MemoryMB > of.MemoryMB || used.DiskMB > of.DiskMB || used.CPUMilli > of.CPUMilli || used.Containers > of.Containers {
 			t.Fatalf("round %d: cell %s is overbooked: %+v of %+v", w.round, c.ID, used, of)
