@@ -239,7 +239,7 @@ func (s *Scheduler) publishDifference(was, is *app.Instance) {
 	switch {
 	case is.Task != nil:
 		s.changes.Publish(changes.Task, is.App)
-	case !is.SameRoutes(was):
+	case !is.SameRoutes(was), is.Cause != was.Cause: // see isAwaited
 		s.publishRoutes(is.App)
 	case !reflect.DeepEqual(was, is):
 		s.changes.Publish(changes.App, is.App)

@@ -29,7 +29,10 @@ func (s *Scheduler) recordPlan(unplaceable []app.Unplaceable, draining []app.Pla
 			continue
 		}
 		key, since := instanceKey{r.App, r.Index}, time.Now().UTC()
-		if was, ok := s.unplaceable[key]; ok && was.Cause == r.Cause {
+		switch was, ok := s.unplaceable[key]; {
+		case !ok:
+			s.changes.Publish(changes.Routes, r.App) // requests stop waiting for it
+		case was.Cause == r.Cause:
 			since = was.since
 		}
 		instances[key] = unplacedInstance{r, since}

@@ -61,20 +61,33 @@ func (s *Scheduler) status(a app.App, name string) app.Status {
 	return app.Status{App: a, Instances: all, Awaited: isAwaited(a, all), PortsClosed: a.ClosesPorts(all)}
 }
 
-// isAwaited reports whether none of the instances takes requests, but one is starting for the first
-// time, or is leaving so that its successor can start.
+// isAwaited reports whether none of the instances takes requests, but one is on its way, or is leaving so that its
+// successor can start.
 func isAwaited(a app.App, instances []app.Instance) bool {
 	awaited := false
 	for _, in := range instances {
 		switch {
 		case in.Stray || in.Index >= a.DesiredInstances(), in.Cause == app.CauseDataChanged && !a.RestoresData(time.Now()):
-		case in.Draining, in.Stopping, (in.State == app.Claimed || in.NotListening) && in.Crashes == 0:
+		case in.Draining, in.Stopping, isOnItsWay(&in):
 			awaited = true
 		case in.State == app.Running && (!in.Unready || in.Health != ""):
 			return false
 		}
 	}
 	return awaited
+}
+
+// isOnItsWay reports whether an instance is at any step before its first request, and nothing has gone wrong so far.
+func isOnItsWay(in *app.Instance) bool {
+	switch {
+	case in.Crashes > 0:
+		return false
+	case in.State == app.Unclaimed:
+		return in.Reason == "" // the next plan places it, or says why not
+	case in.State == app.Claimed, in.NotListening:
+		return true
+	}
+	return in.State == app.Running && in.Unready && in.Health == "" && in.Cause == "" // its readiness check has yet to pass
 }
 
 // CellsWithoutReport returns the cells that have placements but haven't sent a report since

@@ -64,6 +64,9 @@ type Sync struct {
 	following        atomic.Bool // see setFollowing
 	followingChanged notify.Signal
 
+	cellMu        sync.Mutex            // held from reading the cell's instances until they are applied; before mu
+	cellInstances func() []app.Instance // nil: there is no cell
+
 	mu         sync.Mutex // guards what follows
 	domain     string
 	builder    *router.TableBuilder
@@ -182,9 +185,10 @@ func (rs *Sync) Connect(brain *client.Client, members *cluster.Cluster, logEvent
 // without a cell. logs gets the access log.
 func (rs *Sync) AddParts(group *run.Group, instances func() []app.Instance, logs logship.Sink) {
 	rs.Network.addParts(group)
+	rs.cellInstances = instances
 	group.Add("routes of the brain", rs.followRoutes)
 	if instances != nil {
-		group.Add("routes of the cell", func(ctx context.Context) error { return rs.followInstances(ctx, instances) })
+		group.Add("routes of the cell", rs.followInstances)
 	}
 	group.Add("routes without a leader", rs.followGossip)
 	group.Add("routes on disk", rs.persistTable)
@@ -252,6 +256,9 @@ func (rs *Sync) SetDraining(draining bool) {
 
 // applyUpdate applies an update of the brain to the table.
 func (rs *Sync) applyUpdate(r app.RouteUpdate) {
+	if rs.mayBeBehind(r) {
+		rs.readInstances()
+	}
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
 	if r.Full {
@@ -362,52 +369,6 @@ func (rs *Sync) confirm(version uint64) {
 	if version != rs.confirmed {
 		rs.confirmed = version
 		rs.reportDue.Notify()
-	}
-}
-
-// followInstances applies changes of the cell's own instances until ctx is
-// done. This is faster than through the brain, and works while the brain is
-// down.
-func (rs *Sync) followInstances(ctx context.Context, instances func() []app.Instance) error {
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-rs.InstancesChanged:
-		}
-		rs.applyInstances(instances())
-	}
-}
-
-// applyInstances updates the apps whose local instances have changed.
-func (rs *Sync) applyInstances(all []app.Instance) {
-	here, changed := make(map[string]app.Instance, len(all)), map[string]bool{}
-	for _, in := range all {
-		here[in.ID] = in
-	}
-	rs.mu.Lock()
-	defer rs.mu.Unlock()
-	for id, in := range here {
-		if was := rs.local[id]; !in.SameRoutes(&was) {
-			changed[in.App] = true
-		}
-	}
-	for id, in := range rs.local {
-		if _, ok := here[id]; !ok {
-			changed[in.App] = true
-		}
-	}
-	first := !rs.localKnown
-	rs.local, rs.localKnown = here, true
-	for name, a := range rs.apps {
-		if first || changed[name] {
-			rs.setApp(a)
-		}
-	}
-	if len(rs.apps) > 0 && rs.Ingress != nil {
-		rs.swapTable()
-	} else {
-		rs.Network.changed.Notify()
 	}
 }
 

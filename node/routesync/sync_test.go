@@ -1,10 +1,12 @@
 package routesync
 
 import (
+	"reflect"
 	"slices"
 	"testing"
 
 	"lattice/app"
+	"lattice/internal/notify"
 )
 
 func TestLocalInstancesOverrideBrain(t *testing.T) {
@@ -29,6 +31,38 @@ func TestLocalInstancesOverrideBrain(t *testing.T) {
 	}
 	if !slices.Equal(guids, []string{"new", "g2"}) || !got[0].Unready || !got[0].Draining {
 		t.Errorf("got %+v", got)
+	}
+}
+
+// Each case is a change on the cell that arrives from the brain before followInstances has seen it.
+func TestOlderLocalStateDoesNotOverrideBrain(t *testing.T) {
+	running := app.Instance{ID: "p1", App: "web", Cell: "a", GUID: "g1", State: app.Running}
+	with := func(change func(*app.Instance)) []app.Instance {
+		in := running
+		change(&in)
+		return []app.Instance{in}
+	}
+	for name, local := range map[string][]app.Instance{
+		"it is new":        nil,
+		"it has started":   with(func(in *app.Instance) { in.State = app.Claimed }),
+		"it is ready":      with(func(in *app.Instance) { in.Unready = true }),
+		"it listens":       with(func(in *app.Instance) { in.NotListening = true }),
+		"it has restarted": with(func(in *app.Instance) { in.GUID = "g0" }),
+	} {
+		rs := &Sync{id: "a", apps: map[string]app.RouteConfig{}, tableChanged: notify.NewSignal(), Network: &PrivateNetwork{
+			changed: notify.NewSignal(),
+		}}
+		rs.cellInstances = func() []app.Instance { return local }
+		rs.readInstances()
+		local = []app.Instance{running}
+		sent := app.RouteUpdate{Apps: []app.RouteConfig{{Name: "web", Instances: []app.RouteInstance{running.ForRoutes()}}}}
+		rs.applyUpdate(sent)
+		if got := rs.withLocal(rs.apps["web"]); !reflect.DeepEqual(got, sent.Apps[0]) {
+			t.Errorf("%s: the router goes by %+v", name, got.Instances)
+		}
+		if rs.mayBeBehind(sent) {
+			t.Errorf("%s: the cell's instances would be read again for the same update", name)
+		}
 	}
 }
 

@@ -97,12 +97,24 @@ func TestUpdateWaitsForUploads(t *testing.T) {
 	c.WaitRunning("web", 1)
 }
 
-// When the next instance needs the volume of the old one, requests wait for it instead of failing.
-func TestRequestsWaitWhileAVolumeIsHandedOver(t *testing.T) {
+// When the next instance can't start before the old one has stopped, requests wait for it instead of failing.
+func TestRequestsWaitForTheNextInstance(t *testing.T) {
+	t.Parallel()
+	volumes := []app.Volume{{Source: "data", Path: "/data"}}
+	t.Run("volume", func(t *testing.T) { updateDuringRequests(t, app.Spec{Volumes: volumes}, app.RolloutOptions{}) })
+	t.Run("readiness check", func(t *testing.T) {
+		slow := &app.Check{Type: app.CheckCommand, Command: "sleep 0.1"}
+		updateDuringRequests(t, app.Spec{Volumes: volumes, Readiness: slow}, app.RolloutOptions{})
+	})
+	t.Run("recreate", func(t *testing.T) { updateDuringRequests(t, app.Spec{}, app.RolloutOptions{Strategy: app.Recreate}) })
+}
+
+// updateDuringRequests updates an app with one instance a few times, while the routers of the brain and of its cell get requests.
+func updateDuringRequests(t *testing.T, spec app.Spec, options app.RolloutOptions) {
 	t.Parallel()
 	c := clustertest.New(t)
 	edge := c.AddCell("a", "--router")
-	c.Create("db", 1, app.Spec{Volumes: []app.Volume{{Source: "data", Path: "/data"}}})
+	c.Create("db", 1, spec)
 	c.Wait("the router of the cell has the route", func() bool { status, _ := edge.Get("db", "/"); return status == 200 })
 	ctx, stop := context.WithCancel(t.Context())
 	var clients sync.WaitGroup
@@ -110,7 +122,8 @@ func TestRequestsWaitWhileAVolumeIsHandedOver(t *testing.T) {
 		clients.Go(func() {
 			for ctx.Err() == nil {
 				if status, body := node.Get("db", "/"); status != 200 {
-					t.Errorf("got %d %q", status, body)
+					t.Errorf("got %d %q from %s", status, body, node.HTTP)
+					return
 				}
 			}
 		})
@@ -118,7 +131,7 @@ func TestRequestsWaitWhileAVolumeIsHandedOver(t *testing.T) {
 	for i := range 3 {
 		a := c.Status("db").App
 		a.Env = map[string]string{"GREETING": strconv.Itoa(i)}
-		if _, err := c.UpdateApp(ctx, a, app.RolloutOptions{}, false); err != nil {
+		if _, err := c.UpdateApp(ctx, a, options, false); err != nil {
 			t.Error(err)
 			break
 		}
