@@ -352,8 +352,12 @@ func TestLogIsSizedByItsDisk(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if used := tt.freeMB<<20 - diskspace.Measure(root).Free; used > tt.mostMB<<20+64<<10 || used < 1<<20 {
-			t.Errorf("with %d MiB free, the log takes %d bytes", tt.freeMB, used)
+		used, most := func() int64 { return tt.freeMB<<20 - diskspace.Measure(root).Free }, tt.mostMB<<20+64<<10
+		for deadline := time.Now().Add(time.Minute); used() > most && time.Now().Before(deadline); {
+			time.Sleep(10 * time.Millisecond) // the blocks of deleted segments are freed in the background
+		}
+		if n := used(); n > most || n < 1<<20 {
+			t.Errorf("with %d MiB free, the log takes %d bytes", tt.freeMB, n)
 		}
 	}
 }
