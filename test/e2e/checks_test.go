@@ -3,6 +3,7 @@ package e2e
 import (
 	"fmt"
 	"net/http"
+	"os"
 	"strings"
 	"testing"
 	"time"
@@ -31,7 +32,8 @@ func TestHealthchecks(t *testing.T) {
 
 	h.ltc("create", "slow", "cluster/slow", "--no-wait")
 	h.waitFor(long, "slow", "runs", func(in app.Instance) bool { return in.State == app.Running && in.Unready })
-	if code, _, err := h.get("slow."+domain, "/passwd"); code == http.StatusOK { // it waits until the client gives up
+	// The request waits until the client gives up, or until the router no longer expects the instance.
+	if code, _, err := h.get("slow."+domain, "/passwd"); !os.IsTimeout(err) && code != http.StatusServiceUnavailable {
 		t.Errorf("before its HEALTHCHECK passes: %d %v", code, err)
 	}
 	h.ltc("exec", "slow", "--", "sh", "-c", "touch /tmp/ready")
