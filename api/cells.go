@@ -25,3 +25,9 @@ type RebalanceRequest struct {
 type StraysRequest struct {
 	App string `json:"app"` // name of their app; empty: all strays
 }
+
+// A ForgetPathRequest lets the apps of a project leave the cell on which they have written to a host path.
+type ForgetPathRequest struct {
+	Path string `json:"path"` // clean and absolute; paths below it are included
+	Cell string `json:"cell"` // the cell that has the data
+}

@@ -44,6 +44,10 @@ type App struct {
 	// Another directory changes the app only if the user agrees.
 	AppliedFrom string `json:"applied_from,omitempty"`
 
+	// DataPeers are the apps that the files let write to the same data as this one, including itself. Another app of its set
+	// that writes there, such as the service before a rename, can't run beside it. Empty: the files are unknown.
+	DataPeers []string `json:"data_peers,omitempty"`
+
 	Origin ComposeOrigin `json:"origin,omitzero"` // zero unless it was made from a Compose file
 
 	Follow Follow `json:"follow,omitzero"` // automatic updates of its image; zero: as its project says
@@ -178,6 +182,10 @@ type Scale struct {
 	// AutoRestoreData rolls volumes back to their snapshots, unasked, if a failed update has changed them.
 	AutoRestoreData bool `json:"auto_restore_data,omitempty"`
 
+	// AllowOverlap lets a new container start while the one that it replaces still writes to the same data. That avoids the gap
+	// in an update, and destroys most databases.
+	AllowOverlap bool `json:"allow_overlap,omitempty"`
+
 	// StopBefore are other apps of the project that this one needs until it has ended. When a machine shuts down, their
 	// instances there are stopped after its own. They need not exist.
 	StopBefore []string `json:"stop_before,omitempty"`
@@ -235,6 +243,10 @@ type AppStatus struct {
 	// Unproven is set until an instance has been healthy for a while. If a new app fails before, it can
 	// be created again.
 	Unproven bool `json:"unproven,omitempty"`
+
+	// TakeoverSnapshot names the snapshots that are taken before a new service first uses volumes that already have data, as after
+	// a rename. Empty: none are.
+	TakeoverSnapshot string `json:"takeover_snapshot,omitempty"`
 
 	// HostLabel replaces NAME-PROJECT in the host names of the default routes, because another
 	// project had that host name already. Empty: it is free.

@@ -2,6 +2,7 @@ package app_test
 
 import (
 	"reflect"
+	"slices"
 	"testing"
 
 	"lattice/app"
@@ -11,7 +12,7 @@ import (
 // must be in one of them.
 func TestAppHasOnlyParts(t *testing.T) {
 	for f := range reflect.TypeFor[app.App]().Fields() {
-		if !f.Anonymous && f.Name != "Name" && f.Name != "ApplySet" && f.Name != "AppliedFrom" && f.Name != "Origin" && f.Name != "Follow" {
+		if !f.Anonymous && !slices.Contains([]string{"Name", "ApplySet", "AppliedFrom", "DataPeers", "Origin", "Follow"}, f.Name) {
 			t.Errorf("App.%s belongs in Spec if it needs new containers, otherwise in Scale, Routing or AppStatus", f.Name)
 		}
 	}

@@ -41,17 +41,6 @@ func (v Volume) IsGranted() bool { return v.Grant != Grant{} }
 // HasGrants reports whether the containers mount something of a Compose project's directory.
 func (s *Spec) HasGrants() bool { return slices.ContainsFunc(s.Volumes, Volume.IsGranted) }
 
-// WrittenDirectories returns the directories of a Compose project that the containers can write to. As with a named volume,
-// the old and the new container of an instance never use one together.
-func (s *Spec) WrittenDirectories() (dirs []string) {
-	for _, v := range s.Volumes {
-		if v.IsGranted() && !v.ReadOnly && !v.Grant.File {
-			dirs = append(dirs, v.Source)
-		}
-	}
-	return dirs
-}
-
 // CheckEntry returns an ErrForbidden if editors may not change an app of p, or run anything in it, because it has a Grant.
 // With that they could change what its owner runs on the machine.
 func (p Project) CheckEntry(a App) error {

@@ -17,6 +17,6 @@ type Unplaceable struct {
 	App    string `json:"app,omitempty"` // empty for a task
 	Index  int    `json:"index"`
 	Task   string `json:"task,omitempty"` // empty for an app's instance
-	Cause  Cause  `json:"cause"`          // CauseRoom, CausePlatform, CauseTurn, CauseVolume or CauseNetwork
+	Cause  Cause  `json:"cause"`          // CauseRoom, CausePlatform, CauseTurn, CausePeer, CauseHostPath, CauseVolume or CauseNetwork
 	Reason string `json:"reason"`
 }

@@ -176,8 +176,17 @@ func liveNetwork(s Status) []string {
 	return nil
 }
 
+// liveVolumes lists the mounts, and the cells that have their host paths.
 func liveVolumes(s Status) []string {
-	return items(reflect.ValueOf(slices.Concat(s.App.Volumes, s.App.ImplicitVolumes())))
+	lines := items(reflect.ValueOf(slices.Concat(s.App.Volumes, s.App.ImplicitVolumes())))
+	for _, h := range s.HostPaths {
+		line := h.Path + " is on cell " + h.Cell
+		if h.Shared {
+			line = h.Path + " is on shared storage"
+		}
+		lines = append(lines, line)
+	}
+	return slices.Compact(lines)
 }
 
 // liveRoutes lists the URLs, each with its port if that isn't the primary one.

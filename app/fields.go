@@ -163,6 +163,8 @@ func Fields() []Field {
 		{Name: "StartTimeout", Label: "Start timeout", Flag: "start-timeout", Help: "give an instance `DURATION` to become healthy"},
 		{Name: "AutoRestoreData", Label: "Auto-restore data", Flag: "auto-restore-data",
 			Help: "if a failed update has changed volumes that have snapshots, roll them back without asking"},
+		{Name: "AllowOverlap", Label: "Allow overlap", note: "old and new containers may write to its data at once", Flag: "allow-overlap",
+			Help: "start a new container before the old one stops, although both write to the same data; never use it for a database"},
 		{Name: "StopGrace", Label: "Stop grace", Flag: "stop-grace", Help: "kill an instance `DURATION` after the stop signal"},
 		{Name: "StopBefore", Unit: CommaList, Label: "Stop before", Flag: "stop-before",
 			Help: "when the machine shuts down, stop this app before `APP`, such as its database" + many},
@@ -172,6 +174,7 @@ func Fields() []Field {
 		{Name: "ProcessOf", Label: "Process of"},
 		{Name: "ApplySet", Label: "Set"},
 		{Name: "AppliedFrom", Label: "Applied from"},
+		{Name: "DataPeers", Label: "Data peers", live: hidden},
 		{Name: "Origin", Label: "Compose service", text: func(a App) string { return a.Origin.String() }, unshown: "labels or depends_on"},
 		{Name: "Compose", Label: "Like Docker", note: "its containers behave as with Docker Compose"},
 		{Name: "Env", Label: "Env", parts: envParts, live: hidden}, // callers list it themselves, because they may reveal the values

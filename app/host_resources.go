@@ -13,13 +13,21 @@ type HostResources struct {
 	Devices []string `json:"devices,omitempty"` // names of the Container Device Interface, such as nvidia.com/gpu=0
 	Network bool     `json:"network,omitempty"` // apps may run in the host's network
 
+	Shared []string `json:"shared,omitempty"` // the Paths that have the same files on every cell that declares them shared
+
 	// Socket is the abstract Unix socket on which the cell answers each GrantRequest; empty: it grants nothing.
 	Socket string `json:"socket,omitempty"`
 }
 
 // Equal reports whether r and o are the same.
 func (r HostResources) Equal(o HostResources) bool {
-	return slices.Equal(r.Paths, o.Paths) && slices.Equal(r.Devices, o.Devices) && r.Network == o.Network && r.Socket == o.Socket
+	return slices.Equal(r.Paths, o.Paths) && slices.Equal(r.Devices, o.Devices) && r.Network == o.Network && r.Socket == o.Socket &&
+		slices.Equal(r.Shared, o.Shared)
+}
+
+// IsShared reports whether a clean, absolute path is on storage that the cell shares with others.
+func (r HostResources) IsShared(name string) bool {
+	return slices.ContainsFunc(r.Shared, func(dir string) bool { return IsWithin(name, dir) })
 }
 
 // AllowedPath returns the entry of r.Paths that lets an app use a path of the host, without

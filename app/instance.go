@@ -65,8 +65,10 @@ const (
 	CauseTurn   Cause = "turn"   // there is room, but too many instances are starting already
 	CauseVolume Cause = "volume" // the cell that has its volume can't run it now; or, set by the cell, another instance still uses the volume
 
-	CausePlatform Cause = "platform" // no cell has a platform that its image and its rules allow
-	CauseNetwork  Cause = "network"  // it waits for the instance whose network it uses; also set by the cell
+	CauseHostPath Cause = "host-path" // the cell on which it has written to a host path can't run it now
+	CausePeer     Cause = "peer"      // a rollout doesn't stop it while another instance of its app is down
+	CausePlatform Cause = "platform"  // no cell has a platform that its image and its rules allow
+	CauseNetwork  Cause = "network"   // it waits for the instance whose network it uses; also set by the cell
 )
 
 // A Placement is the scheduler's decision to run an instance on a cell.
@@ -78,6 +80,9 @@ type Placement struct {
 	Revision uint64    `json:"revision"`          // App.Revision to run
 	Replace  bool      `json:"replace,omitempty"` // the instance must be replaced by a new container
 	At       time.Time `json:"at,omitzero"`
+
+	// Withheld means that its cell isn't told of it yet, because a container on another cell still writes to its data.
+	Withheld bool `json:"withheld,omitempty"`
 
 	// Ended is the instance as it was last reported, once it is Completed. It then needs no cell, unless its container is kept.
 	Ended *Instance `json:"ended,omitempty"`
@@ -258,6 +263,8 @@ type Status struct {
 	URLs []string `json:"urls"` // public URLs of the app, such as http://web.lattice.localhost:8080
 
 	PortAddresses []PortAddress `json:"tcp,omitempty"` // public addresses of its PortRoutes
+
+	HostPaths []HostPath `json:"host_paths,omitempty"` // the cells on which its project has written to the host paths that it mounts
 
 	// PortsClosed means that it is a Compose service of which nothing runs, so that others may have its ports.
 	PortsClosed bool `json:"ports_closed,omitempty"`

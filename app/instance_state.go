@@ -47,7 +47,7 @@ func (in Instance) ReasonText(now time.Time) string {
 		return ""
 	case in.State == Crashed && in.RetryAt.After(now):
 		return in.Reason + ", restart in " + AgeText(in.RetryAt.Sub(now))
-	case in.WaitsForRoom(), in.Unready, in.Cause == CauseClosedPort, in.Cause == CauseTurn, in.Cause == CauseAtWork:
+	case in.WaitsForRoom(), in.Unready, in.Cause == CauseClosedPort, in.Cause == CauseTurn, in.Cause == CausePeer, in.Cause == CauseAtWork:
 		return in.Reason
 	case in.State == Running && in.KeepsCrashing(now):
 		return fmt.Sprintf("crashed %d times, last: %s", in.Crashes, in.Reason)
@@ -72,7 +72,16 @@ func (in Instance) WaitsForRequests() bool {
 
 // WaitsForRoom reports whether in runs but has to move and fits nowhere else.
 func (in Instance) WaitsForRoom() bool {
-	return in.State == Running && (slices.Contains([]Cause{CauseRoom, CausePlatform, CauseVolume, CauseNetwork}, in.Cause))
+	return in.State == Running && (slices.Contains([]Cause{CauseRoom, CausePlatform, CauseVolume, CauseHostPath, CauseNetwork}, in.Cause))
+}
+
+// WaitsForPeer returns an instance that a rollout leaves alone because another one is down.
+func (s Status) WaitsForPeer() (in Instance, waits bool) {
+	i := slices.IndexFunc(s.Instances, func(in Instance) bool { return in.Cause == CausePeer })
+	if i < 0 {
+		return Instance{}, false
+	}
+	return s.Instances[i], true
 }
 
 // RunningCount returns how many of the desired instances run or have completed. An instance and its

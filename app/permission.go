@@ -149,18 +149,18 @@ func (a App) permissionsNeeded() map[string]Permission {
 	if a.HostNetwork {
 		uses["the network of cells"] = PermissionHostNetwork
 	}
-	for _, v := range a.Volumes {
-		switch {
-		case v.IsNamed(), v.Source == NoVolume:
-		default:
-			what := v.Source // an NFS server, which trusts the cell and not the app
-			if v.IsHostPath() {
-				what = "the directory " + v.Source + " of cells"
-			}
-			uses[what] = PermissionFolders
-			if !v.ReadOnly {
-				uses[what+" for writing"] = PermissionFolders
-			}
+	for _, d := range a.Data(0) {
+		if d.Kind == DataVolume {
+			continue
+		}
+
+		what := d.Mount.Source // an NFS server, which trusts the cell and not the app
+		if d.Kind == DataHostPath {
+			what = "the directory " + what + " of cells"
+		}
+		uses[what] = PermissionFolders
+		if !d.Mount.ReadOnly {
+			uses[what+" for writing"] = PermissionFolders
 		}
 	}
 	for _, text := range a.Devices {

@@ -1,6 +1,9 @@
 package app
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // Strategy is how an app's instances are replaced in a rollout.
 type Strategy string
@@ -15,7 +18,7 @@ const (
 // Caveat returns a clause to append to a description of s if old and new instances of a
 // may be unable to run side by side, or "".
 func (s Strategy) Caveat(a *App) string {
-	if s != Recreate && (len(a.NamedVolumes())+len(a.WrittenDirectories()) > 0 || a.HostNetwork) {
+	if s != Recreate && a.MustHandOver(a, a.AllowOverlap) {
 		return ", but an old instance stops first if the new one needs its volume or ports"
 	}
 	return ""
@@ -28,6 +31,9 @@ type RolloutOptions struct {
 
 	// RenewVolumes gives a Compose service new containers with new anonymous volumes. The old volumes become orphans.
 	RenewVolumes bool `json:"renew_volumes,omitempty"`
+
+	// IgnoreDown replaces healthy instances without waiting for those that are down. It also applies to a rollout that is under way.
+	IgnoreDown bool `json:"ignore_down,omitempty"`
 }
 
 // RolloutState is the state of a rollout.
@@ -54,6 +60,9 @@ type Rollout struct {
 
 	Data RolloutData `json:"data,omitzero"`
 
+	// Down are the indexes of the instances that were down when it began, or when IgnoreDown was set, while others were healthy.
+	Down []int `json:"down,omitempty"`
+
 	// FromInstances is how many instances the app had at the revision From, if a memory quota might not
 	// allow more of them. 0: a failure leaves the number as it is.
 	FromInstances int `json:"from_instances,omitempty"`
@@ -69,6 +78,11 @@ func (r *Rollout) InstancesAfterFailure(n int) int {
 
 // Ended reports whether r is finished, successfully or not.
 func (r *Rollout) Ended() bool { return r.State == RolloutDone || r.State == RolloutFailed }
+
+// Ignores reports whether r neither waits for the instance with an index, nor fails because of it. r may be nil.
+func (r *Rollout) Ignores(index int) bool {
+	return r != nil && r.IgnoreDown && slices.Contains(r.Down, index)
+}
 
 // SwitchesToRecreate reports whether an update with these options, and no new revision, makes r go on with the
 // strategy Recreate. That frees a rollout whose new instances don't fit beside the old ones. r may be nil.

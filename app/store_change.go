@@ -16,6 +16,10 @@ type StoreChange struct {
 	DeleteSchedules  []string // names
 	PutVolumes       []StoredVolume
 	DeleteVolumes    []string // IDs
+	PutHostPaths     []HostPath
+	DeleteHostPaths  []HostPath
+	PutWriters       []StoppingWriter
+	DeleteWriters    []string // IDs
 	PutFeatures      []Feature
 	PutProjects      []Project
 	PutSecrets       []StoredSecret
@@ -33,6 +37,7 @@ func (c StoreChange) Empty() bool {
 		len(c.PutRevisions)+len(c.DeleteRevisions)+len(c.PutDrains)+len(c.DeleteDrains)+
 		len(c.PutTasks)+len(c.DeleteTasks)+len(c.PutSchedules)+len(c.DeleteSchedules)+len(c.PutVolumes)+
 		len(c.DeleteVolumes)+len(c.PutFeatures)+len(c.PutProjects)+len(c.PutSecrets)+len(c.DeleteSecrets)+
+		len(c.PutHostPaths)+len(c.DeleteHostPaths)+len(c.PutWriters)+len(c.DeleteWriters)+
 		len(c.PutLogDrains)+len(c.DeleteLogDrains) == 0 && c.PutNetwork == nil && c.PutVolumeSettings == nil
 }
 
@@ -45,6 +50,8 @@ type StoreState struct {
 	Tasks      []Task
 	Schedules  []Schedule
 	Volumes    []StoredVolume
+	HostPaths  []HostPath
+	Writers    []StoppingWriter
 	Features   []Feature // only those that were changed
 	Projects   []Project // only those that were changed
 	Secrets    []StoredSecret

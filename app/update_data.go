@@ -11,7 +11,7 @@ const MaxWorkingStart = 6 * time.Hour
 
 // WritesData reports whether the instances of a can change files that outlive them.
 func (a App) WritesData() bool {
-	return slices.ContainsFunc(a.MountedVolumes(), func(v Volume) bool { return !v.ReadOnly })
+	return len(a.WrittenData(0)) > 0
 }
 
 // WaitsWhileAtWork reports whether an instance that is visibly at work gets more time than the start timeout.

@@ -180,6 +180,7 @@ func (p *problems) process(a App) {
 			quote(a.ApplySet), MaxNameBytes)
 	}
 	p.origin(a.Origin)
+	p.dataPeers(a.DataPeers)
 	p.hooks("pre_start", a.PreStart, a.Compose)
 	p.hooks("post_start", a.PostStart, a.Compose)
 	p.hooks("pre_stop", a.PreStop, a.Compose)

@@ -24,6 +24,8 @@ type convergence struct {
 
 	restarting bool // containers that run are stopped, and started again
 
+	stopped []handover // whose predecessors this command has stopped
+
 	output sync.Mutex         // keeps the lines that announce a step together
 	giveUp context.CancelFunc // ends the waits for dependencies and for health
 }

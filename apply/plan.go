@@ -93,6 +93,8 @@ type Deployment struct {
 	options Options
 	files   *Files
 	secrets []secretContent // that have changed
+
+	handovers []handover
 }
 
 // Plan compares files with the state of the cluster. It is a pure function.
@@ -136,8 +138,15 @@ func Plan(f *Files, state State, o Options) (*Deployment, error) {
 	if len(problems) > 0 {
 		return nil, fail(BadInput, errors.New(strings.Join(problems, "\n")))
 	}
+	var resolved []app.App
+	for _, s := range d.Steps {
+		resolved = append(resolved, s.Want)
+	}
 	if err := d.selectServices(state.Apps); err != nil {
 		return nil, fail(BadInput, err)
+	}
+	if err := d.planHandovers(state.Apps, resolved); err != nil {
+		return nil, err
 	}
 	if problems = portConflicts(d.Steps, live, state.RouterPorts); len(problems) > 0 {
 		return nil, fail(BadInput, errors.New(strings.Join(problems, "\n")))
@@ -192,6 +201,7 @@ func planApp(spec manifest.Spec, live map[string]app.App, set string, env map[st
 	want.ApplySet, s.detached = set, spec.Detached
 	if there {
 		want.ApplySet, want.Revision = have.ApplySet, have.Revision
+		want.DataPeers = have.DataPeers // see planHandovers
 		want.AppliedFrom = cmp.Or(want.AppliedFrom, have.AppliedFrom)
 		if want.Clients == nil {
 			want.Clients = have.Clients // `ltc connect` is not undone

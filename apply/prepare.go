@@ -83,6 +83,7 @@ func (e *Engine) PrepareCreate(ctx context.Context, f *Files, dryRun bool) (apps
 	}
 	for _, s := range d.Steps {
 		s.Want.ApplySet = ""
+		s.Want.DataPeers = nil
 		apps = append(apps, s.Want)
 	}
 	if err = e.checkPorts(ctx, d.Steps); err == nil && !dryRun {

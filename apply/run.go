@@ -16,7 +16,19 @@ import (
 //
 // Unlike Up, it keeps the numbers of instances that the files don't set, and leaves stopped apps alone.
 func (e *Engine) Run(ctx context.Context, d *Deployment) (ran bool, err error) {
+	confirmed := len(d.handovers) > 0 // a predecessor stops long before it is pruned
+	if confirmed {
+		if err := e.confirmPrune(d.pruned()); err != nil {
+			return false, err
+		}
+	}
+
 	c := newConvergence(e, d, true)
+	defer func() {
+		if err != nil {
+			c.resumePredecessors(ctx)
+		}
+	}()
 	if err := c.setUp(ctx, d); err != nil {
 		return false, err
 	}
@@ -25,7 +37,11 @@ func (e *Engine) Run(ctx context.Context, d *Deployment) (ran bool, err error) {
 	var plain []*Step
 	for i := range d.Steps {
 		if s := &d.Steps[i]; s.isApp() && !s.Want.Compose && ctx.Err() == nil {
-			if s.Err = e.begin(ctx, s); s.Err != nil {
+			s.Err = e.begin(ctx, s)
+			if s.Err == nil {
+				s.Err = c.resume(ctx, s.App)
+			}
+			if s.Err != nil {
 				failed = append(failed, s.Err)
 				continue
 			}
@@ -41,7 +57,9 @@ func (e *Engine) Run(ctx context.Context, d *Deployment) (ran bool, err error) {
 		return false, ctx.Err()
 	}
 	e.reportSteps(ctx, append(begun, plain...))
-	if err := e.prune(ctx, d.Steps, len(failed) > 0); err != nil {
+	if len(failed) > 0 && len(d.pruned()) > 0 {
+		e.Progress.Warn("no apps were removed, because some steps failed")
+	} else if err := e.prune(ctx, d.pruned(), confirmed); err != nil {
 		failed = append(failed, err)
 	}
 	return true, outcome(failed, len(d.Steps), "applied")
@@ -58,6 +76,9 @@ func (c *convergence) setUp(ctx context.Context, d *Deployment) (err error) {
 	}
 	if err == nil {
 		_, err = c.putLogDrains(ctx, d.files, false)
+	}
+	if err == nil {
+		err = c.stopPredecessors(ctx, d)
 	}
 	return err
 }
@@ -179,22 +200,35 @@ func (e *Engine) warnOfConflicts(ctx context.Context, begun []*Step) {
 	}
 }
 
-// prune removes the apps that are in no file any more, if nothing has failed and the user agrees.
-func (e *Engine) prune(ctx context.Context, steps []Step, failed bool) error {
+// pruned returns the names of the apps that are removed because they are in no file any more.
+func (d *Deployment) pruned() []string {
 	var names []string
-	for _, s := range steps {
+	for _, s := range d.Steps {
 		if s.Action == Remove {
 			names = append(names, s.App)
 		}
 	}
-	switch {
-	case len(names) == 0:
-		return nil
-	case failed:
-		e.Progress.Warn("no apps were removed, because some steps failed")
-		return nil
-	case e.Ask != nil && !e.Force && !e.Ask(fmt.Sprintf("Remove %s: %s?", app.CountText(len(names), "app"), strings.Join(names, ", "))):
+	return names
+}
+
+// confirmPrune returns an error if the user doesn't want the apps removed.
+func (e *Engine) confirmPrune(names []string) error {
+	mustAsk := len(names) > 0 && e.Ask != nil && !e.Force
+	if mustAsk && !e.Ask(fmt.Sprintf("Remove %s: %s?", app.CountText(len(names), "app"), strings.Join(names, ", "))) {
 		return fail(Failed, errors.New("no apps were removed"))
+	}
+	return nil
+}
+
+// prune removes apps. It asks the user, unless that was done before.
+func (e *Engine) prune(ctx context.Context, names []string, confirmed bool) error {
+	if len(names) == 0 {
+		return nil
+	}
+	if !confirmed {
+		if err := e.confirmPrune(names); err != nil {
+			return err
+		}
 	}
 	if e.BeforePrune != nil {
 		if err := e.BeforePrune(); err != nil {

@@ -111,11 +111,16 @@ func (w *waiter) run(ctx context.Context) (app.Status, error) {
 	}
 	var s app.Status
 	known := false
+	announced := map[string]bool{}
 	for {
 		select {
 		case s = <-statuses:
 			known = true
 			p.Update(s)
+			if in, waits := s.WaitsForPeer(); waits && !announced[in.Reason] {
+				announced[in.Reason] = true
+				p.Warn("the rollout of " + w.app + " " + in.Reason)
+			}
 		case l := <-lines:
 			p.Log(l)
 			continue

@@ -52,7 +52,7 @@ func (c *rolledOutCondition) check(s app.Status, now time.Time) (done bool, err 
 	switch r := s.App.Rollout; {
 	case r == nil || r.To != c.revision:
 		return false, fail(Failed, fmt.Errorf("%s was changed again in the meantime, to revision %d", s.App.Name, s.App.Revision))
-	case r.State == app.RolloutPaused:
+	case r.State == app.RolloutPaused, r.State == app.RolloutDone && r.IgnoreDown && len(r.Down) > 0:
 		return true, nil
 	case r.State == app.RolloutDone:
 		return c.readyCondition.check(s, now)
@@ -110,6 +110,9 @@ func (c *rolledOutCondition) rolloutError(s app.Status) *Failure {
 func (c *rolledOutCondition) stalled(s app.Status, now time.Time) error {
 	var reasons []string
 	for _, in := range s.Instances {
+		if s.App.Rollout.Ignores(in.Index) {
+			continue
+		}
 		if (in.WaitsForRoom() || in.State == app.Unclaimed && in.Reason != "") && !slices.Contains(reasons, in.Reason) {
 			reasons = append(reasons, in.Reason)
 		}

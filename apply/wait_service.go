@@ -24,7 +24,7 @@ func (c *serviceCondition) check(s app.Status, now time.Time) (done bool, err er
 		return done, err
 	}
 	if rollingOut(s.App) { // it has its own time limit, but not for finding room
-		if !slices.ContainsFunc(s.Instances, func(in app.Instance) bool { return in.Cause == app.CauseRoom || in.Cause == app.CausePlatform }) {
+		if !slices.ContainsFunc(s.Instances, needsHelp) {
 			c.rollout.stalledSince = time.Time{}
 		}
 		c.rollout.revision = s.App.Revision
@@ -32,6 +32,11 @@ func (c *serviceCondition) check(s app.Status, now time.Time) (done bool, err er
 	}
 	s.App.Stopped = false // containers that aren't started need a cell, too
 	return false, c.placementError(s, now)
+}
+
+// needsHelp reports whether an instance waits for something that doesn't end by itself, unlike a backup or a move of its volume.
+func needsHelp(in app.Instance) bool {
+	return in.Cause == app.CauseRoom || in.Cause == app.CausePlatform || in.Cause == app.CauseHostPath
 }
 
 func (c *serviceCondition) addAdvice(f *Failure, program, name string) {

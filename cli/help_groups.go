@@ -40,7 +40,7 @@ var appOptions = []group{
 		"rm detach time-zone concurrency keep remove"},
 	{title: "Image", names: "build builder image-file pull image-command registry-username registry-password-stdin"},
 	{title: "Task", names: "retries ttl result-file callback"},
-	{title: "Rollout", names: "strategy max-in-flight promote"},
+	{title: "Rollout", names: "strategy max-in-flight ignore-down allow-overlap promote"},
 	{title: "Automatic updates", names: "follow no-follow follow-window follow-interval follow-notify follow-host-access"},
 	{title: "Routes", names: "add-route remove-route default-routes no-routes route-option tcp-route no-tcp-routes udp-route no-udp-routes"},
 	{title: "Health check", names: "check-url check-port check-command check-interval check-timeout check-failures check-statuses no-check"},

@@ -39,7 +39,7 @@ func (s *Scheduler) Create(ctx context.Context, a app.App) (app.App, error) {
 func (s *Scheduler) newApp(ctx context.Context, a app.App) (app.App, app.StoreChange, error) {
 	failed, _ := s.findApp(a.Name)
 	a.AppStatus = app.AppStatus{Revision: 1, CreatedAt: time.Now().UTC(), Unproven: true, Address: failed.Address,
-		Stopped: a.Stopped && a.Compose}
+		Stopped: a.Stopped && a.Compose, TakeoverSnapshot: s.takeoverSnapshot(&a)}
 	a.SecretVersions, a.MemoryMB = s.currentSecrets(&a), s.memoryLimit(&a)
 	a, err := s.withExternalPorts(s.withGlobalInstances(app.App{}, a), app.App{})
 	if err == nil {
@@ -67,6 +67,9 @@ func (s *Scheduler) newApp(ctx context.Context, a app.App) (app.App, app.StoreCh
 
 // commitApp writes an app together with c. The caller holds s.writeMu.
 func (s *Scheduler) commitApp(a app.App, c app.StoreChange) (app.App, error) {
+	if err := s.checkDataConflicts(&a); err != nil {
+		return app.App{}, err
+	}
 	c = s.withApp(c, a)
 	if err := s.commit(c); err != nil {
 		return app.App{}, err
@@ -255,6 +258,11 @@ func (s *Scheduler) prepareUpdate(ctx context.Context, a app.App, o app.RolloutO
 				a.Rollout = new(*a.Rollout)
 				a.Rollout.Strategy = app.Recreate
 			}
+			if o.IgnoreDown && a.Rollout != nil {
+				a.Rollout = new(*a.Rollout)
+				a.Rollout.IgnoreDown = true
+				a.Rollout.Down = s.downIndexes(now)
+			}
 			return a, app.StoreChange{}, nil
 		}
 		a, c, err := s.newRevision(now, a, o, "update")
@@ -269,7 +277,7 @@ func (s *Scheduler) prepareUpdate(ctx context.Context, a app.App, o app.RolloutO
 func (s *Scheduler) newRevision(now, a app.App, o app.RolloutOptions, cause string) (app.App, app.StoreChange, error) {
 	revisions := s.revisionsOf(a.Name)
 	a.Revision = revisions[0].App.Revision + 1
-	a.Rollout = newRollout(now, a.Revision, o)
+	a.Rollout = s.newRollout(now, a.Revision, o)
 	a.Rollout.Data = s.rolloutData(now, a, cause == "restart")
 	a.Following = a.Following.AfterChange(&now, &a, false, a.Rollout.StartedAt)
 	r := app.Revision{App: a, At: time.Now().UTC(), Cause: cause}
@@ -287,7 +295,7 @@ func withCommit(ctx context.Context, c app.StoreChange) app.StoreChange {
 	return c
 }
 
-func newRollout(now app.App, to uint64, o app.RolloutOptions) *app.Rollout {
+func (s *Scheduler) newRollout(now app.App, to uint64, o app.RolloutOptions) *app.Rollout {
 	if o.Strategy == "" {
 		o.Strategy = app.Rolling
 	}
@@ -295,7 +303,8 @@ func newRollout(now app.App, to uint64, o app.RolloutOptions) *app.Rollout {
 	if from == to {
 		from = now.Revision
 	}
-	return &app.Rollout{RolloutOptions: o, From: from, To: to, State: app.RolloutRunning, StartedAt: time.Now().UTC()}
+	return &app.Rollout{RolloutOptions: o, From: from, To: to, State: app.RolloutRunning, StartedAt: time.Now().UTC(),
+		Down: s.downIndexes(now)}
 }
 
 // lastGoodRevision returns the revision to go back to if a new rollout fails. During a

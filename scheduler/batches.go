@@ -36,6 +36,7 @@ func (s *Scheduler) writeEach(c app.StoreChange) error {
 			PutPlacements: take(&rest.PutPlacements, &limit), PutTasks: take(&rest.PutTasks, &limit),
 			PutSchedules: take(&rest.PutSchedules, &limit), PutVolumes: take(&rest.PutVolumes, &limit),
 			DeleteVolumes: take(&rest.DeleteVolumes, &limit), DeleteSecrets: take(&rest.DeleteSecrets, &limit),
+			PutHostPaths: take(&rest.PutHostPaths, &limit), DeleteWriters: take(&rest.DeleteWriters, &limit),
 		})
 		if err == nil {
 			c = rest

@@ -54,6 +54,7 @@ func (s *Scheduler) Report(r app.CellReport) error {
 	s.removeStoppedStrays(r)
 	s.noticeVolumes(before, r)
 	s.changed.Notify()
+	matters = matters || len(s.index.withheld) > 0 // any report may show that a writer has ended
 	if matters || r.Tunnel != before.Tunnel || !r.Node.Equal(before.Node) || !r.HostResources.Equal(before.HostResources) {
 		s.planRequested.Notify()
 	}
@@ -217,6 +218,7 @@ func (s *Scheduler) Adopt(ctx context.Context, name string) ([]app.Instance, err
 	if err := s.write(a.change()); err != nil {
 		return nil, err
 	}
+	s.pathsRecorded = false
 	for _, name := range slices.Sorted(maps.Keys(a.apps)) {
 		s.emitAppEvent(ctx, app.EventAppCreated, name, "adopted with its running instances, which this brain did not know")
 		if hosts := lost[name]; hosts != nil {

@@ -27,6 +27,9 @@ func (s *Scheduler) write(c app.StoreChange) error {
 		return nil
 	}
 	c = s.withServiceDrains(c)
+	s.mu.Lock()
+	c = s.withHandovers(s.withHostPaths(c))
+	s.mu.Unlock()
 	s.applyFeatures(c)
 	s.addFirstSettings(c.PutVolumes)
 	s.addAddresses(c.PutApps)
@@ -98,6 +101,8 @@ func (s *Scheduler) applyCommitted(c app.StoreChange) {
 	s.applyPlacements(c)
 	s.applyTasks(c)
 	s.applyVolumes(c)
+	s.applyHostPaths(c)
+	s.applyWriters(c)
 	s.applyVolumeSettings(c)
 	s.applySecrets(c)
 	s.applyLogDrains(c)

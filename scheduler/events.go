@@ -226,7 +226,7 @@ type unplaceableEvent struct {
 func (s *Scheduler) emitUnplaceable(refused []app.Unplaceable, now time.Time) {
 	byApp := map[string][]app.Unplaceable{}
 	for _, r := range refused {
-		if r.App != "" && r.Cause != app.CauseTurn {
+		if r.App != "" && r.Cause != app.CauseTurn && r.Cause != app.CausePeer {
 			byApp[r.App] = append(byApp[r.App], r)
 		}
 	}

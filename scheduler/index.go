@@ -19,6 +19,7 @@ import (
 type index struct {
 	placementsByApp  map[string]placementSet
 	placementsByCell map[string]placementSet
+	withheld         placementSet // those with Placement.Withheld
 
 	reportedByApp map[string]map[reportKey]*app.Instance
 
@@ -85,7 +86,7 @@ func newIndex() index {
 		reportedByApp: map[string]map[reportKey]*app.Instance{}, globalApps: map[string]bool{}, unprovenApps: map[string]bool{},
 		autoRemoved: map[string]bool{}, sleepers: map[string]map[string]app.SleepPolicy{}, changedSleepGroups: map[string]bool{},
 		nextProvenCheck: map[string]time.Time{}, changedApps: map[string]bool{},
-		changedCells: map[string]bool{}, usageByCell: map[string]cellUsage{}}
+		changedCells: map[string]bool{}, usageByCell: map[string]cellUsage{}, withheld: placementSet{}}
 }
 
 // putNested sets m[of][key].
@@ -106,6 +107,10 @@ func deleteNested[M ~map[K]V, K comparable, V any](m map[string]M, of string, ke
 // putPlacement adds or replaces a placement.
 func (s *Scheduler) putPlacement(p app.Placement) {
 	s.placements[p.ID] = &p
+	delete(s.index.withheld, p.ID)
+	if p.Withheld {
+		s.index.withheld[p.ID] = &p
+	}
 	putNested(s.index.placementsByApp, p.App, p.ID, &p)
 	if p.NeedsCell() {
 		putNested(s.index.placementsByCell, p.Cell, p.ID, &p)
@@ -119,6 +124,7 @@ func (s *Scheduler) putPlacement(p app.Placement) {
 func (s *Scheduler) deletePlacement(id string) {
 	p := s.placements.get(id)
 	delete(s.placements, id)
+	delete(s.index.withheld, id)
 	deleteNested(s.index.placementsByApp, p.App, id)
 	deleteNested(s.index.placementsByCell, p.Cell, id)
 	s.markAppChanged(p.App)

@@ -115,7 +115,10 @@ func (s *Scheduler) wake(a *app.App, restart bool) (c app.StoreChange, err error
 // over. One with a volume waits for its cell instead. The caller holds s.mu.
 func (s *Scheduler) isOverWithCell(p app.Placement) bool {
 	a := s.apps[p.App]
-	return a.Restart == app.RestartNever && s.knownCells[p.Cell].State == app.CellDead && len(a.NamedVolumes()) == 0
+	if a.Restart != app.RestartNever || s.knownCells[p.Cell].State != app.CellDead {
+		return false
+	}
+	return len(a.NamedVolumes())+len(a.BoundPaths()) == 0
 }
 
 // suspension returns why the kept container of an assignment on a cell can't use its volumes now, or "". The caller holds s.mu.

@@ -43,6 +43,7 @@ func (s *Scheduler) updatePlanner(cells []app.Cell, now time.Time) ([]app.Cell, 
 	}
 	if s.index.volumesChanged {
 		s.planner.SetVolumeCells(s.volumeCells())
+		s.planner.SetHostPaths(s.hostPaths)
 		s.planner.SetHeldVolumes(s.heldVolumeKeys())
 		s.index.volumesChanged = false
 	}

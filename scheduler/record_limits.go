@@ -123,6 +123,9 @@ func recordSizes(c app.StoreChange) map[recordKey]int {
 	revision := func(name string, number uint64) recordKey {
 		return recordKey{"revisions", name, strconv.FormatUint(number, 10)}
 	}
+	hostPath := func(h app.HostPath) recordKey {
+		return recordKey{"host paths", app.JoinName("", h.Project), h.Key()}
+	}
 	for kind, names := range map[string][]string{"tasks": c.DeleteTasks, "schedules": c.DeleteSchedules, "log drains": c.DeleteLogDrains} {
 		for _, name := range names {
 			sizes[recordKey{kind, name, ""}] = 0
@@ -134,6 +137,12 @@ func recordSizes(c app.StoreChange) map[recordKey]int {
 	for _, key := range c.DeleteSecrets {
 		name, version, _ := strings.Cut(key, "/")
 		sizes[recordKey{"secrets", name, version}] = 0
+	}
+	for _, h := range c.DeleteHostPaths {
+		sizes[hostPath(h)] = 0
+	}
+	for _, h := range c.PutHostPaths {
+		put(hostPath(h), h)
 	}
 	for _, r := range c.PutRevisions {
 		put(revision(r.App.Name, r.App.Revision), r)

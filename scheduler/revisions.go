@@ -55,7 +55,7 @@ func (s *Scheduler) rolledBack(ctx context.Context, now app.App, revision uint64
 	if err != nil {
 		return now, err
 	}
-	a.Rollout = newRollout(now, to.Revision, app.RolloutOptions{})
+	a.Rollout = s.newRollout(now, to.Revision, app.RolloutOptions{})
 	a.Rollout.Data = s.rolloutData(now, a, false)
 	return a, nil
 }

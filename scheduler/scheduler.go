@@ -113,6 +113,8 @@ type Scheduler struct {
 	heldBack  map[string]int     // the same; global apps that a quota keeps from growing, with the number of their cells
 	planCells []app.Cell         // the same; reused by each plan
 
+	pathsRecorded bool // the same; the host paths of all existing placements have records
+
 	mu            sync.Mutex      // guards the fields below; never held during a write to the store
 	routed        []app.Instance  // reused by Routable
 	listedCells   map[string]bool // reused by completeCells
@@ -145,6 +147,9 @@ type Scheduler struct {
 
 	unsupervised    map[string][]app.Instance   // by app; see unsupervised.go
 	reservedVolumes map[string]app.StoredVolume // see ReserveVolume; by ID
+
+	hostPaths map[string]app.HostPaths  // by project
+	writers   map[string]stoppingWriter // by ID
 
 	lastBackups map[string]time.Time // by app.VolumeBackup.Source
 
@@ -213,6 +218,7 @@ func New(cfg Config) (*Scheduler, error) {
 		projects: map[string]app.Project{}, unplaceableEvents: map[string]unplaceableEvent{}, reportDiffer: reportDiffer{map[string]time.Time{}},
 		reservedVolumes: map[string]app.StoredVolume{}, records: newRecordCounter(), heldBack: map[string]int{},
 		incomplete: len(desired.Damaged) > 0, unsupervised: map[string][]app.Instance{}, copies: newCopyState(),
+		hostPaths: map[string]app.HostPaths{}, writers: map[string]stoppingWriter{},
 		tasks: newTaskIndex(), index: newIndex(), rebalancing: rebalancing{moving: map[string]bool{}}, features: app.DefaultFeatures(),
 	}
 	if desired.Network.Range.IsValid() {
@@ -223,7 +229,7 @@ func New(cfg Config) (*Scheduler, error) {
 	s.volumeSettings = desired.VolumeSettings
 	s.planner = placement.NewPlanner(cfg.Placement, s.specs)
 	s.applyCommitted(app.StoreChange{PutApps: desired.Apps, PutPlacements: desired.Placements,
-		PutRevisions: desired.Revisions, PutDrains: desired.Drains,
+		PutRevisions: desired.Revisions, PutDrains: desired.Drains, PutHostPaths: desired.HostPaths, PutWriters: desired.Writers,
 		PutTasks: desired.Tasks, PutSchedules: desired.Schedules, PutVolumes: desired.Volumes, PutFeatures: desired.Features,
 		PutProjects: desired.Projects, PutSecrets: desired.Secrets, PutLogDrains: desired.LogDrains})
 	return s, nil
@@ -340,6 +346,12 @@ func (s *Scheduler) planAndCommit(cells []app.Cell) error {
 		return err
 	}
 	if err := s.recordProven(time.Now()); err != nil {
+		return err
+	}
+	if err := s.updateHostPaths(); err != nil {
+		return err
+	}
+	if err := s.completeHandovers(cells); err != nil {
 		return err
 	}
 	if err := s.updateVolumes(); err != nil {

@@ -58,7 +58,10 @@ func (s *Scheduler) status(a app.App, name string) app.Status {
 			all[i].Health = ""
 		}
 	}
-	return app.Status{App: a, Instances: all, Awaited: isAwaited(a, all), PortsClosed: a.ClosesPorts(all)}
+	return app.Status{
+		App: a, Instances: all, Awaited: isAwaited(a, all), PortsClosed: a.ClosesPorts(all),
+		HostPaths: s.hostPaths[app.ProjectOf(name)].MountedBy(&a),
+	}
 }
 
 // isAwaited reports whether none of the instances takes requests, but one is on its way, or is leaving so that its
@@ -134,6 +137,10 @@ func (s *Scheduler) instancesIn(buffer []app.Instance, name string) []app.Instan
 		if !ok {
 			in = app.Instance{ID: p.ID, App: p.App, Index: p.Index, Revision: p.Revision, Cell: p.Cell, State: app.Claimed, Since: p.At}
 		}
+		if p.Withheld {
+			in.Reason = s.handoverReason(*p)
+			in.Cause = app.CauseVolume
+		}
 		if a.Compose {
 			in = s.withOrders(&a, in, ok)
 		}
@@ -144,7 +151,8 @@ func (s *Scheduler) instancesIn(buffer []app.Instance, name string) []app.Instan
 			in.Draining, in.OpenRequests, in.DrainUntil = true, d.open, d.until
 		}
 		if r := s.unplaceable[instanceKey{p.App, p.Index}]; r.Reason != "" && in.State == app.Running {
-			if in.Reason, in.Cause = r.Reason, r.Cause; r.Cause != app.CauseTurn {
+			in.Reason, in.Cause = r.Reason, r.Cause
+			if in.WaitsForRoom() {
 				in.Reason = "waits for room to move to: " + r.Reason
 			}
 		}
@@ -331,6 +339,9 @@ func (s *Scheduler) DesiredState(cell string) (app.CellDesiredState, error) {
 	placed := s.index.placementsByCell[cell].sorted()
 	w.Assignments = slices.Grow(w.Assignments, len(placed))
 	for _, p := range placed {
+		if p.Withheld {
+			continue
+		}
 		a := forCells(s.specOf(*p))
 		as := app.Assignment{ID: p.ID, Index: p.Index, App: a, Volumes: s.assignedVolumes(&a, p.Index), Ended: p.Ended}
 		if len(as.Volumes) > 0 {

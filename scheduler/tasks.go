@@ -81,6 +81,11 @@ func (s *Scheduler) notifyTaskCell(t app.Task) {
 // The caller holds s.mu.
 func (s *Scheduler) cellsInUse() iter.Seq[string] {
 	return func(yield func(string) bool) {
+		for _, w := range s.writers {
+			if !yield(w.Cell) {
+				return
+			}
+		}
 		for cell := range s.index.placementsByCell {
 			if !yield(cell) {
 				return

@@ -85,8 +85,10 @@ func (s *Scheduler) isSuperseded(in app.Instance) bool {
 	if !exists || in.Index >= a.DesiredInstances() || !s.cfg.MachineRuns(in.Cell) {
 		return true
 	}
-	if s.placements[in.ID] == nil && len(a.NamedVolumes()) > 0 {
-		return true // its volume was given up, so what it wrote now would be lost
+	_, onSharedStorage := s.writers[in.ID]
+	hasLocalData := len(a.NamedVolumes()) > 0 || (len(a.BoundPaths()) > 0 && !onSharedStorage)
+	if s.placements[in.ID] == nil && hasLocalData {
+		return true // its data was given up, so what it wrote now would be lost
 	}
 	for p := range s.placementsOf(in.App) {
 		if p.Index == in.Index && s.health(s.reportedInstance(p)) == placement.Healthy {

@@ -19,8 +19,10 @@ func (s *Scheduler) writtenVolumes(revisions ...*app.App) (all []app.StoredVolum
 	keys := map[app.VolumeKey]bool{}
 	for _, a := range revisions {
 		if a != nil {
-			for _, m := range a.NamedVolumes() {
-				keys[m.Key(a.Name, 0)] = keys[m.Key(a.Name, 0)] || !m.ReadOnly
+			for _, d := range a.WrittenData(0) {
+				if d.Kind == app.DataVolume {
+					keys[d.Volume] = true
+				}
 			}
 		}
 	}
@@ -98,7 +100,7 @@ func (s *Scheduler) dataAfterFailure(a app.App) app.RolloutData {
 			(image == nil || !slices.ContainsFunc(image.Snapshots, func(o app.Snapshot) bool { return o.Name == d.Snapshot }))
 	}
 	d.Unprotected = len(ran) > 0 && (slices.ContainsFunc(s.writtenVolumes(&a), lacksSnapshot) ||
-		slices.ContainsFunc(a.Volumes, func(m app.Volume) bool { return !m.ReadOnly && !m.IsNamed() && m.Source != app.NoVolume }))
+		slices.ContainsFunc(a.WrittenData(0), func(d app.Data) bool { return d.Kind != app.DataVolume }))
 	return d
 }
 
@@ -106,6 +108,9 @@ func (s *Scheduler) dataAfterFailure(a app.App) app.RolloutData {
 // revision is about to be stopped, and must not get at the data meanwhile.
 func updateSnapshot(a app.App, p app.Placement) app.UpdateSnapshot {
 	r := a.Rollout
+	if r == nil && a.Unproven && a.TakeoverSnapshot != "" {
+		return app.UpdateSnapshot{Name: a.TakeoverSnapshot, Take: true}
+	}
 	if r == nil || !slices.Contains(r.Data.Pending, p.Index) {
 		return app.UpdateSnapshot{}
 	}

@@ -195,6 +195,9 @@ func (s *Scheduler) canRun(u groupUser, c app.Cell) bool {
 	if u.spec.Global || u.spec.UnmetConstraint(c) != "" {
 		return false
 	}
+	if _, lacks := s.missingPath(u.spec, u.index, c); lacks {
+		return false
+	}
 	for _, other := range u.spec.PlacementRules.Avoid {
 		for p := range s.placementsOf(other) {
 			if p.Cell == c.ID && p.NeedsCell() {

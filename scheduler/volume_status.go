@@ -95,7 +95,7 @@ func (s *Scheduler) volumeProblem(v placement.Volume, g *volumeGroup, cells map[
 			len(v.Copies), g.copies)
 	case g.autoFailover && g.usesHostNetwork():
 		return "it can't fail over by itself, because an instance in the host's network can't be cut off"
-	case g.autoFailover && slices.ContainsFunc(g.users, func(u groupUser) bool { return u.spec.HasGrants() }):
+	case g.autoFailover && slices.ContainsFunc(g.users, s.needsItsMachine):
 		return "it can't fail over by itself, because a service that uses it mounts files from its machine: " +
 			"see 'Mounted directories' in docs/volumes.md"
 	case g.autoFailover && len(v.Witnesses) == 0 && countCopyCells(cells, v.Cell) < 2:
@@ -103,6 +103,13 @@ func (s *Scheduler) volumeProblem(v placement.Volume, g *volumeGroup, cells map[
 			"If a machine only runs a brain, 'sudo lattice install up' there adds a cell, and 'ltc cell drain CELL' keeps apps off it"
 	}
 	return ""
+}
+
+// needsItsMachine reports whether an instance mounts files that only one machine has. The caller holds s.mu.
+func (s *Scheduler) needsItsMachine(u groupUser) bool {
+	return u.spec.HasGrants() || slices.ContainsFunc(s.hostPaths[app.ProjectOf(u.spec.Name)], func(h app.HostPath) bool {
+		return !h.Shared && slices.Contains(u.spec.BoundPaths(), h.Path)
+	})
 }
 
 // countCopyCells returns how many cells other than primary can take a copy.

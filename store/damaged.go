@@ -47,6 +47,10 @@ func salvageRecord(st *app.StoreState, d *app.DamagedRecord) string {
 		return fmt.Sprintf("'ltc cell drain %s' drains the cell again", d.Key)
 	case kindVolumes:
 		return "it is known again once its cell has reported the volume"
+	case kindHostPaths:
+		return "a stopped app with a host path may start on any cell that allows the path"
+	case kindWriters:
+		return "no instance waits for that one to stop"
 	case kindProjects: // it may have been limited even more
 		st.Projects = append(st.Projects, app.Project{Name: d.Key, Egress: &app.Egress{}})
 		return fmt.Sprintf("its apps reach nothing outside the cluster until 'ltc projects egress %s' says what", d.Key)

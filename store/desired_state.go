@@ -20,6 +20,8 @@ const (
 	kindTasks      = "tasks"      // by Task.Name
 	kindSchedules  = "schedules"  // by Schedule.Name
 	kindVolumes    = "volumes"    // by StoredVolume.ID
+	kindHostPaths  = "host-paths" // by HostPath.Key
+	kindWriters    = "writers"    // by StoppingWriter.ID
 	kindFeatures   = "features"   // by Feature.Name; only changed ones
 	kindProjects   = "projects"   // by Project.Name; only changed ones
 	kindSecrets    = "secrets"    // by StoredSecret.Key
@@ -40,6 +42,7 @@ func (s *Store) Load() (app.StoreState, error) {
 		loadAll(s, kindTasks, &st.Tasks, &st), loadAll(s, kindSchedules, &st.Schedules, &st),
 		loadAll(s, kindVolumes, &st.Volumes, &st), loadAll(s, kindFeatures, &st.Features, &st),
 		loadAll(s, kindProjects, &st.Projects, &st), loadAll(s, kindSecrets, &st.Secrets, &st),
+		loadAll(s, kindHostPaths, &st.HostPaths, &st), loadAll(s, kindWriters, &st.Writers, &st),
 		loadAll(s, kindLogDrains, &st.LogDrains, &st), s.loadCluster(&st))
 	if err != nil {
 		return app.StoreState{}, err
@@ -88,11 +91,16 @@ func (s *Store) Commit(c app.StoreChange) error {
 		change(b, kindTasks, c.PutTasks, func(t app.Task) string { return t.Name }, c.DeleteTasks),
 		change(b, kindSchedules, c.PutSchedules, func(s app.Schedule) string { return s.Name }, c.DeleteSchedules),
 		change(b, kindVolumes, c.PutVolumes, func(v app.StoredVolume) string { return v.ID }, c.DeleteVolumes),
+		change(b, kindHostPaths, c.PutHostPaths, app.HostPath.Key, nil),
+		change(b, kindWriters, c.PutWriters, func(w app.StoppingWriter) string { return w.ID }, c.DeleteWriters),
 		change(b, kindFeatures, c.PutFeatures, func(f app.Feature) string { return f.Name }, nil),
 		change(b, kindProjects, c.PutProjects, func(p app.Project) string { return p.Name }, nil),
 		change(b, kindSecrets, c.PutSecrets, app.StoredSecret.Key, c.DeleteSecrets),
 		change(b, kindLogDrains, c.PutLogDrains, func(d app.StoredLogDrain) string { return d.Name }, c.DeleteLogDrains),
 	)
+	for _, h := range c.DeleteHostPaths {
+		b.Delete(kindHostPaths, h.Key())
+	}
 	for _, k := range c.DeleteRevisions {
 		b.Delete(kindRevisions, revisionKey(k.App, k.Number))
 	}

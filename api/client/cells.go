@@ -71,6 +71,11 @@ func (c *Client) Volumes(ctx context.Context) ([]app.VolumeStatus, error) {
 	return getJSON[[]app.VolumeStatus](ctx, c, "/volumes")
 }
 
+// ForgetHostPath lets the apps of a project start on other cells than the one that has their host path.
+func (c *Client) ForgetHostPath(ctx context.Context, project string, r api.ForgetPathRequest) error {
+	return c.callJSON(ctx, http.MethodPost, "/projects/"+url.PathEscape(project)+"/forget-path", r, nil)
+}
+
 // RemoveVolume deletes a volume and its content.
 func (c *Client) RemoveVolume(ctx context.Context, id string) error {
 	return c.callJSON(ctx, http.MethodDelete, "/volumes/"+url.PathEscape(id), nil, nil)

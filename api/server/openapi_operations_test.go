@@ -264,6 +264,8 @@ var operations = map[string][]operation{
 			app.Follow{}, ok(app.Project{}, "The project.")},
 		{"PATCH /projects/:name/sleep", "changeProjectSleep", "Change when a project's apps sleep, unless they have settings of their own",
 			api.SleepChange{}, ok(app.Project{}, "The project.")},
+		{"POST /projects/:name/forget-path", "forgetHostPath", "Let a project's apps leave the cell that has their host path",
+			api.ForgetPathRequest{}, done("The apps may start on other cells. No file was changed.")},
 		{"GET /domains", "listDomains", "List additional domains. Inside containers, the hosts of routes in these domains resolve to the " +
 			"routers.", nil, ok([]string{}, "The domains.")},
 		{"PUT /domains/:name", "addDomain", "Add a domain", nil, done("The domain was added.")},

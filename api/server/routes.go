@@ -188,6 +188,7 @@ func (s *server) routes() []route {
 		{http.MethodPatch, v1 + "/projects/:name", RoleAdmin, allProjects, s.changeProject},
 		{http.MethodPut, v1 + "/projects/:name/follow", RoleEditor, ofHandler, s.setProjectFollow},
 		{http.MethodPatch, v1 + "/projects/:name/sleep", RoleEditor, ofHandler, s.changeProjectSleep},
+		{http.MethodPost, v1 + "/projects/:name/forget-path", RoleEditor, ofHandler, s.forgetHostPath},
 		{http.MethodGet, v1 + "/domains", RoleViewer, noProject, s.listDomains},
 		{http.MethodPut, v1 + "/domains/:name", RoleAdmin, allProjects, s.addDomain},
 		{http.MethodDelete, v1 + "/domains/:name", RoleAdmin, allProjects, s.removeDomain},

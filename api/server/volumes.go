@@ -8,6 +8,7 @@ import (
 
 	"github.com/gin-gonic/gin"
 
+	"lattice/api"
 	"lattice/app"
 )
 
@@ -19,6 +20,9 @@ type Volumes interface {
 	// RemoveVolume schedules the deletion of a volume. It returns
 	// ErrConflict while an instance uses the volume.
 	RemoveVolume(ctx context.Context, id string) error
+
+	// ForgetHostPath deletes the record that a project has data in a path of a cell. It returns ErrNotFound if there is none.
+	ForgetHostPath(ctx context.Context, project, path, cell string) error
 
 	ClusterVolumeSettings() app.VolumeSettings
 
@@ -49,6 +53,22 @@ func (s *server) removeVolume(c *gin.Context) {
 	err := s.checkVolume(c)
 	if err == nil {
 		err = s.cfg.Volumes.RemoveVolume(c.Request.Context(), c.Param("id"))
+	}
+	s.respondNoContent(c, err)
+}
+
+func (s *server) forgetHostPath(c *gin.Context) {
+	var r api.ForgetPathRequest
+	who, project := callerOf(c), c.Param("name")
+	err := readStrict(c, &r)
+	if err == nil && !who.HasProject(project) {
+		err = who.NotFound(project)
+	}
+	if err == nil && who.Role != RoleAdmin {
+		err = s.cfg.Projects.Project(project).Check(app.PermissionFolders, "directories of cells")
+	}
+	if err == nil {
+		err = s.cfg.Volumes.ForgetHostPath(c.Request.Context(), project, r.Path, r.Cell)
 	}
 	s.respondNoContent(c, err)
 }

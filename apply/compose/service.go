@@ -56,7 +56,7 @@ func (c converter) spec() manifest.Spec {
 	c.hostAccess(&a)
 	spec.Binds, spec.Watch = slices.Concat(c.volumes(&a), c.secrets(&a), c.configs(&a)), c.watchRules()
 	c.volumeSettings(&a)
-	c.autoRestoreData(&a)
+	c.dataOptions(&a)
 	c.follow(&a)
 	c.sleep(&a)
 	c.healthCheck(&a)

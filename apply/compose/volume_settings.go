@@ -48,21 +48,28 @@ func (c converter) volumeSettings(a *app.App) {
 	}
 }
 
-// autoRestoreData sets app.Scale.AutoRestoreData from x-lattice in the service, or else at the top of the file.
-func (c converter) autoRestoreData(a *app.App) {
+// dataOptions sets how updates treat the service's data.
+func (c converter) dataOptions(a *app.App) {
+	a.AutoRestoreData = c.extensionBool("auto_restore_data")
+	a.AllowOverlap = c.extensionBool("allow_overlap")
+}
+
+// extensionBool returns a key of x-lattice in the service, or else at the top of the file. The default is false.
+func (c converter) extensionBool(key string) (on bool) {
 	for _, in := range []types.Extensions{c.project.Extensions, c.service.Extensions} {
 		fields, _ := in[extension].(map[string]any) // extensionField reports anything else
-		if value := fields["auto_restore_data"]; value != nil {
+		if value := fields[key]; value != nil {
 			var err error
-			if a.AutoRestoreData, err = strconv.ParseBool(fmt.Sprint(value)); err != nil {
-				c.addUnsupported("%s: auto_restore_data must be true or false", extension)
+			if on, err = strconv.ParseBool(fmt.Sprint(value)); err != nil {
+				c.addUnsupported("%s: %s must be true or false", extension, key)
 			}
 		}
 	}
+	return on
 }
 
 // extensionKeys are the keys of x-lattice in a service and at the top of a file.
-var extensionKeys = []string{"volumes", "auto_restore_data", "follow", "sleep_after", "sleep_mode", "sleep_paths"}
+var extensionKeys = []string{"volumes", "auto_restore_data", "follow", "sleep_after", "sleep_mode", "sleep_paths", "allow_overlap"}
 
 // extensionField returns the value of a key in x-lattice, or nil. It reports keys that aren't known.
 func (c converter) extensionField(in types.Extensions, key string) any {

@@ -134,7 +134,9 @@ func appendSpec(all []Spec, node *yaml.Node) ([]Spec, error) {
 var readOnlyFields = readOnly()
 
 func readOnly() []string {
-	names := []string{"set", "applied_from", "process_of", "secret_versions", "image_volumes", "image_platforms", "image_check"}
+	names := []string{
+		"set", "applied_from", "data_peers", "process_of", "secret_versions", "image_volumes", "image_platforms", "image_check",
+	}
 	for _, f := range yaml.JSONFields(reflect.TypeFor[app.AppStatus]()) {
 		names = append(names, f.Name)
 	}

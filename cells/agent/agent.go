@@ -390,6 +390,7 @@ func (a *Agent) reconcile(ctx context.Context, w app.CellDesiredState) {
 	a.domain = w.Domain
 	a.reportInterval.Store(int64(w.ReportInterval))
 	a.volumeClaims.setToDelete(w.DeleteVolumes)
+	a.volumeClaims.setRetired(a.retiredInstances(w)) // before their successors start
 	a.requestPrune(w.PruneImages)
 	a.setStandbyImages(w.StandbyImages)
 	wanted := make(map[string]bool, len(w.Assignments))

@@ -31,8 +31,10 @@ func (in *instance) updateAssignment(store string, as app.Assignment) {
 	in.mu.Unlock()
 	if changed {
 		in.recordChanged.Notify()
-		for _, v := range now.Volumes[old:] {
-			in.agent.volumeClaims.tryAcquire(claimFor(now, v), now.ID) // otherwise it waits for the volume when it starts
+		for _, c := range claimsOf(now) {
+			if slices.Contains(volumeIDs(now.Volumes[old:]), c.volume) {
+				in.agent.volumeClaims.tryAcquire(c, now.ID) // otherwise it waits for the volume when it starts
+			}
 		}
 		in.tryPersist(func(*record) {})
 	}

@@ -30,7 +30,7 @@ func (a *Agent) WhilePaused(ctx context.Context, volumes []string, why string, l
 	}
 	unfreeze := sync.OnceFunc(func() { a.volumeClaims.unfreeze(volumes) })
 	defer unfreeze()
-	users := a.usersOf(volumes, claimants)
+	users := a.usersOf(claimants)
 	if err := holdAll(ctx, users); err != nil {
 		return err
 	}
@@ -66,17 +66,13 @@ func (a *Agent) WhilePaused(ctx context.Context, volumes []string, why string, l
 	return err
 }
 
-// usersOf returns the claimants, and the instances that may write to any of the paths among volumes, sorted by ID.
-func (a *Agent) usersOf(volumes []string, claimants map[string]bool) (users []*instance) {
+// usersOf returns the instances among the holders of claims, sorted by ID.
+func (a *Agent) usersOf(claimants map[string]bool) (users []*instance) {
 	a.mu.Lock()
-	all := maps.Clone(a.instances)
-	a.mu.Unlock()
-	writes := func(v app.Volume) bool {
-		return v.IsHostPath() && !v.ReadOnly && slices.ContainsFunc(volumes, func(path string) bool { return overlaps(path, v.Source) })
-	}
-	for _, id := range slices.Sorted(maps.Keys(all)) {
-		if claimants[id] || slices.ContainsFunc(all[id].assignment().App.Volumes, writes) {
-			users = append(users, all[id])
+	defer a.mu.Unlock()
+	for _, id := range slices.Sorted(maps.Keys(claimants)) {
+		if in := a.instances[id]; in != nil {
+			users = append(users, in)
 		}
 	}
 	return users

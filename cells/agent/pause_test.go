@@ -27,7 +27,7 @@ func TestPauseIsShownAndEndsEvenIfTheWorkIsStuck(t *testing.T) {
 		if !h.frozen.Load() || in.StateText() != "PAUSED" || in.ReasonText(time.Now()) != "paused for a backup" {
 			t.Errorf("during the pause: %+v; frozen: %v", in, h.frozen.Load())
 		}
-		if h.agent.volumeClaims.tryAcquire(claim{volume: volume[0], user: "reader"}, "other") {
+		if h.agent.volumeClaims.tryAcquire(claim{volume: volume[0], user: &app.App{Name: "reader"}}, "other") {
 			t.Error("another instance got the volume")
 		}
 		return nil

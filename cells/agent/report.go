@@ -126,14 +126,18 @@ func (a *Agent) hostStatus() *app.HostStatus {
 }
 
 // Movable returns how many instances the brain can move to other cells, and how
-// many are bound to this cell by their volumes, or because their app is global.
+// many are bound to this cell by their data, or because their app is global.
 func (a *Agent) Movable() (n, bound int) {
+	host := a.cfg.HostResources()
+	isLocal := func(path string) bool { return !host.IsShared(path) }
+
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for _, in := range a.instances {
+		as := in.assignment()
 		switch s := in.snapshot(); {
 		case s.Stray, s.State == app.Completed:
-		case len(in.assignment().Volumes) > 0, in.assignment().App.Global:
+		case len(as.Volumes) > 0, as.App.Global, slices.ContainsFunc(as.App.BoundPaths(), isLocal):
 			bound++
 		default:
 			n++

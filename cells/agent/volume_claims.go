@@ -17,43 +17,7 @@ import (
 	"lattice/internal/notify"
 )
 
-// A claim is the right to use a named volume. There is one claim on the volume of
-// an instance index, and one for each instance index on a shared volume, so that
-// the old and the new container of an instance never use it together.
-type claim struct {
-	volume string // its ID, or the path of a directory with an app.Grant
-	user   string // empty: excludes all others
-}
-
-// conflictsWith reports whether only one of two claims can be held at a time.
-func (c claim) conflictsWith(o claim) bool {
-	return c.volume == o.volume && (c.user == "" || o.user == "" || c.user == o.user)
-}
-
-// claimFor returns the claim of an instance on one of its volumes.
-func claimFor(as app.Assignment, assigned app.AssignedVolume) claim {
-	c := claim{volume: assigned.ID}
-	for _, v := range as.App.Volumes {
-		switch {
-		case v.Source != assigned.Name || !v.Shared:
-		case v.ReadOnly && c.user == "":
-			c.user = as.ID // conflicts with none
-		case !v.ReadOnly:
-			c.user = fmt.Sprintf("%s/%d", as.App.Name, as.Index)
-		}
-	}
-	return c
-}
-
-// directoryClaims returns the claims of an instance on directories of its Compose project, in the same order for all.
-func directoryClaims(as app.Assignment) (all []claim) {
-	for _, dir := range slices.Sorted(slices.Values(as.App.WrittenDirectories())) {
-		all = append(all, claim{volume: dir, user: fmt.Sprintf("%s/%d", as.App.Name, as.Index)})
-	}
-	return all
-}
-
-// volumeClaims records which instances use which named volumes.
+// volumeClaims records which instances use which data.
 type volumeClaims struct {
 	wake     notify.Signal // there may be something to do for syncVolumes
 	released notify.Broadcast
@@ -61,7 +25,8 @@ type volumeClaims struct {
 	listing sync.Mutex // held during listVolumes
 
 	mu         sync.Mutex          // guards the fields below
-	claimedBy  map[claim]string    // by placement ID
+	held       map[string][]claim  // by placement ID or other holder
+	retired    map[string]bool     // see Agent.retiredInstances
 	frozen     map[string]bool     // volumes whose users are paused; no other instance can claim them
 	used       map[string][]string // the volumes whose directories are in use, by placement ID or other holder
 	recalled   map[string]int      // by volume; see volume_users.go
@@ -73,7 +38,7 @@ type volumeClaims struct {
 
 func newVolumeClaims() *volumeClaims {
 	return &volumeClaims{
-		wake: notify.NewSignal(), claimedBy: map[claim]string{}, frozen: map[string]bool{}, measuredAt: map[string]time.Time{},
+		wake: notify.NewSignal(), held: map[string][]claim{}, frozen: map[string]bool{}, measuredAt: map[string]time.Time{},
 		used: map[string][]string{}, recalled: map[string]int{},
 	}
 }
@@ -88,19 +53,35 @@ func (c *volumeClaims) setToDelete(ids []string) {
 	}
 }
 
-// tryAcquire records a claim unless another placement has one that conflicts.
+// setRetired sets the instances whose apps were removed or stopped, by placement ID.
+func (c *volumeClaims) setRetired(retired map[string]bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !maps.Equal(c.retired, retired) {
+		c.retired = retired
+		c.released.Notify()
+	}
+}
+
+// tryAcquire records a claim unless another placement has one that blocks it.
 func (c *volumeClaims) tryAcquire(want claim, placement string) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.isFrozen(want.volume) {
-		return c.claimedBy[want] == placement
+	if slices.ContainsFunc(c.held[placement], want.isSame) {
+		return true
 	}
-	for held, owner := range c.claimedBy {
-		if owner != placement && held.conflictsWith(want) {
-			return false
+	if c.isFrozen(want.volume) {
+		return false
+	}
+
+	for owner, claims := range c.held {
+		for _, held := range claims {
+			if owner != placement && held.blocks(want, c.retired[owner]) {
+				return false
+			}
 		}
 	}
-	c.claimedBy[want] = placement
+	c.held[placement] = append(c.held[placement], want)
 	return true
 }
 
@@ -123,8 +104,8 @@ func (c *volumeClaims) freeze(ctx context.Context, volumes []string) (users map[
 	users = map[string]bool{}
 	for _, volume := range volumes {
 		c.frozen[volume] = true
-		for held, owner := range c.claimedBy {
-			if held.volume == volume {
+		for owner, claims := range c.held {
+			if slices.ContainsFunc(claims, func(held claim) bool { return overlaps(held.volume, volume) }) {
 				users[owner] = true
 			}
 		}
@@ -144,7 +125,7 @@ func (c *volumeClaims) isFrozen(volume string) bool {
 
 // overlaps reports whether a and b are the same volume, or paths of which one contains the other.
 func overlaps(a, b string) bool {
-	return strings.HasPrefix(a+"/", b+"/") || strings.HasPrefix(b+"/", a+"/")
+	return strings.HasPrefix(a, "/") == strings.HasPrefix(b, "/") && app.PathsOverlap(a, b)
 }
 
 // unfreeze undoes freeze.
@@ -182,9 +163,8 @@ func (c *volumeClaims) release(placement string) {
 	c.endUse(placement)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	n := len(c.claimedBy)
-	maps.DeleteFunc(c.claimedBy, func(_ claim, owner string) bool { return owner == placement })
-	if len(c.claimedBy) != n {
+	if _, holds := c.held[placement]; holds {
+		delete(c.held, placement)
 		c.released.Notify()
 		c.wake.Notify()
 	}
@@ -207,21 +187,14 @@ func (in *instance) prepareVolumes(ctx context.Context) ([]cells.Mount, error) {
 	as := in.assignment()
 	volumes := as.App.MountedVolumes()
 	slices.SortFunc(volumes, func(a, b app.Volume) int { return strings.Compare(a.Path, b.Path) })
-	for _, c := range directoryClaims(as) {
+	for _, c := range claimsOf(as) {
 		err := in.agent.volumeClaims.acquire(ctx, c, as.ID, func() {
 			in.updateStatus(func(v *app.Instance) {
-				v.Reason, v.Cause = "waiting for the previous instance to release "+c.volume, app.CauseVolume
+				v.Reason, v.Cause = "waiting for the previous instance to release "+c.data.String(), app.CauseVolume
 			})
 		})
 		if err != nil {
 			return nil, err
-		}
-	}
-	for _, v := range volumes {
-		if v.IsNamed() {
-			if err := in.claimVolume(ctx, v); err != nil {
-				return nil, err
-			}
 		}
 	}
 	if err := in.useVolumes(ctx); err != nil {
@@ -283,19 +256,6 @@ func assignedVolume(as app.Assignment, v app.Volume) (app.AssignedVolume, app.Vo
 	return as.Volumes[i], key, nil
 }
 
-func (in *instance) claimVolume(ctx context.Context, v app.Volume) error {
-	as := in.assignment()
-	assigned, key, err := assignedVolume(as, v)
-	if err != nil {
-		return err
-	}
-	return in.agent.volumeClaims.acquire(ctx, claimFor(as, assigned), as.ID, func() {
-		in.updateStatus(func(v *app.Instance) {
-			v.Reason, v.Cause = fmt.Sprintf("waiting for the previous instance to release volume %s", key), app.CauseVolume
-		})
-	})
-}
-
 func (in *instance) openVolume(v app.Volume) (dir string, err error) {
 	as := in.assignment()
 	assigned, key, err := assignedVolume(as, v)
@@ -340,13 +300,10 @@ func (in *instance) keepImageVolumes(ctx context.Context) error {
 func (a *Agent) restoreVolumeClaims(as app.Assignment) {
 	a.volumeClaims.mu.Lock()
 	a.volumeClaims.used[as.ID] = volumeIDs(as.Volumes) // also if they are recalled
+	if claims := claimsOf(as); len(claims) > 0 {
+		a.volumeClaims.held[as.ID] = claims
+	}
 	a.volumeClaims.mu.Unlock()
-	for _, v := range as.Volumes {
-		a.volumeClaims.tryAcquire(claimFor(as, v), as.ID) // it is free
-	}
-	for _, c := range directoryClaims(as) {
-		a.volumeClaims.tryAcquire(c, as.ID)
-	}
 	for _, v := range as.App.MountedVolumes() {
 		if !v.IsNamed() && !v.IsHostPath() {
 			a.cfg.Volumes.RestoreMount(v, as.ID)

@@ -21,6 +21,7 @@ func TestVolumeClaimsAreExclusive(t *testing.T) {
 	}
 	a := New(Config{ID: "c", Volumes: v, Log: slog.New(slog.DiscardHandler)})
 	as := app.Assignment{ID: "first", Volumes: []app.AssignedVolume{{ID: "aaaaaaaa", Name: "data"}}}
+	as.App = app.App{Name: "db", Spec: app.Spec{Volumes: []app.Volume{{Source: "data", Path: "/data"}}}}
 	dir, err := v.Open("aaaaaaaa", app.VolumeKey{App: "db", Name: "data"}, false)
 	if err != nil {
 		t.Fatal(err)
@@ -93,10 +94,10 @@ func TestClaimsOfSharedVolumes(t *testing.T) {
 		{"an earlier revision, whose volume wasn't shared", assignment("2", "web", 0, ""), false},
 	} {
 		claims := newVolumeClaims()
-		if !claims.tryAcquire(claimFor(first, first.Volumes[0]), first.ID) {
+		if !claims.tryAcquire(claimsOf(first)[0], first.ID) {
 			t.Fatal("nobody has the volume")
 		}
-		if got := claims.tryAcquire(claimFor(c.second, c.second.Volumes[0]), c.second.ID); got != c.want {
+		if got := claims.tryAcquire(claimsOf(c.second)[0], c.second.ID); got != c.want {
 			t.Errorf("%s: got %v, want %v", c.name, got, c.want)
 		}
 		if claims.tryAcquire(claim{volume: "aaaaaaaa"}, "removal") {

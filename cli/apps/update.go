@@ -30,6 +30,10 @@ new revision, and Lattice replaces a few instances at a time: each old one keeps
 its replacement is healthy. If the new revision fails to start, Lattice rolls back
 automatically.
 
+An instance that writes to a volume, a host path or NFS stops before its replacement starts, unless
+the app has --allow-overlap. Instances that are down are replaced first, and no healthy one stops
+until they are back, unless you pass --ignore-down.
+
 With --follow, Lattice updates the app by itself whenever its image has a new version. A version
 that was rolled back isn't tried again.
 
@@ -160,7 +164,9 @@ func (u *updateCmd) run(cmd *cobra.Command, name string, command []string) error
 		u.warnOfProjectSleep(ctx, after)
 	}
 	list := app.Diff(before.App.WithDefaults(), after.Inherit(before.App))
-	switches := before.App.Rollout.SwitchesToRecreate(u.options())
+	_, waits := before.WaitsForPeer()
+	resumes := u.ignoreDown && (waits || rollingOut(before.App))
+	switches := resumes || before.App.Rollout.SwitchesToRecreate(u.options())
 	switch {
 	case len(list) == 0 && !u.pull && !u.login.Given() && !switches && !(u.Follow.Given() && after.Follow.IsOn()): // that checks again now
 		return u.printChanges(before, list)
@@ -189,6 +195,10 @@ func (u *updateCmd) run(cmd *cobra.Command, name string, command []string) error
 	if u.Follow.Given() {
 		warnIfNotFollowed(u.st, a, a.Follow)
 		warnIfNoTagMatches(ctx, u.st, u.brain, a.Follow, a)
+	}
+	if resumes && a.Rollout != nil && a.Rollout.Ended() { // it is going back after a failure
+		before.App = a
+		return resultPrinter(u.st, *u.out)(before, fmt.Sprintf("The other instances of %s now change to revision %d.", name, a.Revision))
 	}
 	if a.Revision == before.App.Revision && !switches {
 		if u.Follow.Given() && a.Follow.IsOn() { // its first update may begin at once, and isn't waited for
@@ -285,6 +295,9 @@ func awaitRollout(ctx context.Context, st *cmdutil.Streams, b *client.Client, a 
 		return err
 	}
 	text := fmt.Sprintf("%s now runs revision %d with %s.", a.Name, r.To, app.InstancesText(s.App.DesiredInstances()))
+	if running := s.RunningRevision(r.To); r.IgnoreDown && running < s.App.DesiredInstances() {
+		text = fmt.Sprintf("%s now runs revision %d with %d of %s.", a.Name, r.To, running, app.InstancesText(s.App.DesiredInstances()))
+	}
 	if s.App.Stopped {
 		text = fmt.Sprintf("%s is now at revision %d, and stopped.", a.Name, r.To)
 	}

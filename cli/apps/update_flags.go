@@ -35,6 +35,7 @@ type updateFlags struct {
 
 	strategy    string
 	maxInFlight int
+	ignoreDown  bool
 }
 
 func (f *updateFlags) register(cmd *cobra.Command) {
@@ -55,6 +56,7 @@ func (f *updateFlags) register(cmd *cobra.Command) {
 	fl.StringVar(&f.strategy, "strategy", "", "rollout `STRATEGY`: rolling (start new before stopping old), recreate (stop old first) "+
 		"or canary (update one, then wait for --promote) (default: rolling)")
 	fl.IntVar(&f.maxInFlight, "max-in-flight", 0, "update `N` instances at a time (default: a quarter of them)")
+	fl.BoolVar(&f.ignoreDown, "ignore-down", false, "replace healthy instances although others are down, also in a rollout that is waiting")
 	f.AppFlags.Register(cmd)
 	fl.VisitAll(func(fl *pflag.Flag) {
 		if t := fl.Value.Type(); t == "int" || t == "duration" || t == "MB" {
@@ -84,7 +86,7 @@ func (f *updateFlags) conflict(cmd *cobra.Command) error {
 }
 
 func (f *updateFlags) options() app.RolloutOptions {
-	return app.RolloutOptions{Strategy: app.Strategy(f.strategy), MaxInFlight: f.maxInFlight}
+	return app.RolloutOptions{Strategy: app.Strategy(f.strategy), MaxInFlight: f.maxInFlight, IgnoreDown: f.ignoreDown}
 }
 
 // apply returns the spec of s with the given flags applied. domain completes host names.

@@ -19,7 +19,8 @@ func fullApp() app.App {
 	hooks := []app.Hook{{Command: []string{"true"}}}
 	return app.App{
 		Name: "web", ApplySet: "shop", AppliedFrom: "laptop:/home/ann/shop", Origin: app.ComposeOrigin{Service: "web"},
-		Follow: app.Follow{Tags: app.FollowTag},
+		DataPeers: []string{"web"},
+		Follow:    app.Follow{Tags: app.FollowTag},
 		Spec: app.Spec{
 			Image: "nginx", Args: []string{"-q"}, Command: []string{"run"}, Dir: "/d", User: "u", Env: map[string]string{"A": "1", "B": "2"},
 			MemoryMB: 64, DiskMB: 32, CPUWeight: 7, CPUMilli: 250, PlacementRules: app.PlacementRules{Zones: []string{"z2"}}, Ports: []int{80, 81},
@@ -43,7 +44,7 @@ func fullApp() app.App {
 		},
 		Scale: app.Scale{Instances: 3, StopGrace: app.Duration(time.Second), DrainTimeout: app.Duration(time.Hour), Restart: app.RestartNever,
 			StopBefore: []string{"cache"}, AutoRestoreData: true,
-			SleepAfter: app.Duration(time.Hour), SleepMode: app.SleepFreeze, SleepInFile: true},
+			SleepAfter: app.Duration(time.Hour), SleepMode: app.SleepFreeze, SleepInFile: true, AllowOverlap: true},
 		Routing: app.Routing{Routes: []app.Route{{Host: "a"}, {Host: "b", Path: "/x", Port: 81}}, PortRoutes: []app.PortRoute{
 			{ExternalPort: 5432},
 		}, Aliases: []string{"site"}, Clients: []string{"blog"}, Networks: []string{"proxy"}, Addresses: []string{"172.20.0.3"},
@@ -89,7 +90,8 @@ func TestEveryFlagOfCreateChangesAnApp(t *testing.T) {
 		"readiness-timeout":  {"7s", "Readiness check"},
 		"readiness-interval": {"7s", "Readiness check"}, "readiness-failures": {"7", "Readiness check"},
 		"auto-restore-data": {"false", "Auto-restore data"}, "start-timeout": {"7s", "Start timeout"}, "stop-grace": {"7s", "Stop grace"},
-		"follow": {"1.x", "Follow"}, "no-follow": {"true", "Follow"}, "follow-window": {"02:00-04:00", "Follow"},
+		"allow-overlap": {"false", "Allow overlap"},
+		"follow":        {"1.x", "Follow"}, "no-follow": {"true", "Follow"}, "follow-window": {"02:00-04:00", "Follow"},
 		"follow-interval": {"1h", "Follow"}, "follow-notify": {"true", "Follow"}, "follow-host-access": {"true", "Follow"},
 		"stop-before": {"db", "Stop before"}, "drain-timeout": {"7s", "Drain timeout"},
 		"sleep-after": {"10m", "Sleep after"}, "sleep-mode": {"stop", "Sleep mode"}, "sleep-path": {"/up", "Sleep paths"},
@@ -240,7 +242,7 @@ func TestDifferencesCoverAllFields(t *testing.T) {
 		"Name": true, "Env": true, "Digest": true, "SecretVersions": true, "Revision": true, "Stopped": true, "DisabledBy": true,
 		"Rollout": true, "CreatedAt": true, "Address": true, "HostLabel": true, "ProjectHosts": true,
 		"RouterPorts": true, "ImageVolumes": true, "ImagePlatforms": true, "ImageCheck": true, "Unproven": true,
-		"Orders": true, "ChosenPorts": true, "Following": true,
+		"Orders": true, "ChosenPorts": true, "Following": true, "TakeoverSnapshot": true,
 	}
 	for _, f := range reflect.VisibleFields(reflect.TypeFor[app.App]()) {
 		if f.Anonymous || unasked[f.Name] {

@@ -65,7 +65,13 @@ func hostAccessText(c app.Cell) string {
 	if c.HostResources.Network {
 		all = append(all, "network")
 	}
-	all = slices.Concat(all, c.HostResources.Paths, c.HostResources.Devices)
+	for _, path := range c.HostResources.Paths {
+		if slices.Contains(c.HostResources.Shared, path) {
+			path += ":shared"
+		}
+		all = append(all, path)
+	}
+	all = append(all, c.HostResources.Devices...)
 	return strings.Join(all, ", ")
 }
 

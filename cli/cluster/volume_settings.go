@@ -114,7 +114,13 @@ func (s *volumesSet) notAVolume(ctx context.Context, c *client.Client, name stri
 
 // writtenDirectories returns the directories of machines and NFS servers that an app can write to.
 func writtenDirectories(a app.App) []app.Volume {
-	return slices.DeleteFunc(a.MountedVolumes(), func(m app.Volume) bool { return m.IsNamed() || m.ReadOnly || m.IsGranted() && m.Grant.File })
+	var all []app.Volume
+	for _, d := range a.WrittenData(0) {
+		if d.Kind != app.DataVolume && !d.Mount.Grant.File {
+			all = append(all, d.Mount)
+		}
+	}
+	return all
 }
 
 // directoryAdvice says that a mounted directory can't have settings, and what to do.

@@ -35,7 +35,7 @@ The list also shows size limits, snapshots, the age of each copy and the last ba
 		None: "No volumes. Create one with an app: " + st.Program + " create APP IMAGE --volume NAME:/PATH",
 	}
 	cmd.AddCommand(cmdutil.ListCommand(st, &cobra.Command{Use: "list", Short: "List volumes", Example: st.Program + " volumes list"}, list),
-		newVolumesSet(st), newVolumesRemove(st),
+		newVolumesSet(st), newVolumesRemove(st), newVolumesForget(st),
 		newVolumesSnapshot(st), newVolumesSnapshots(st), newVolumesRollback(st),
 		newVolumesBackup(st), newVolumesBackups(st), newVolumesRestore(st), newVolumesMove(st), newVolumesFailover(st))
 	return cmdutil.ListCommand(st, cmd, list)

@@ -236,7 +236,8 @@ func AppProblem(st app.Status, now time.Time) (what string, up int) {
 			if what == "" && in.Cause == app.CauseClosedPort {
 				what = fmt.Sprintf("instance %d has a closed port: %s", in.Index, in.Reason)
 			}
-		case what != "", in.Cause == app.CauseTurn, in.Halted(), st.App.Origin.OneOff: // its user has seen how it ended
+		case what != "", in.Cause == app.CauseTurn, in.Cause == app.CausePeer, in.Halted():
+		case st.App.Origin.OneOff: // its user has seen how it ended
 		case in.State == app.Unclaimed && in.Reason != "":
 			what = fmt.Sprintf("instance %d can't be placed: %s", in.Index, in.Reason)
 		case in.State == app.Completed:

@@ -51,7 +51,7 @@ func (in ClusterInput) lossOf(machine string) app.MachineLoss {
 	for _, st := range in.Apps {
 		here, elsewhere := splitInstances(st, machine)
 		for _, index := range here {
-			name, list := st.App.Name, in.fateOf(&loss, &st.App, index, others)
+			name, list := st.App.Name, in.fateOf(&loss, &st, index, others)
 			if elsewhere && list == &loss.Restarts { // the others go on serving
 				continue
 			}
@@ -62,9 +62,11 @@ func (in ClusterInput) lossOf(machine string) app.MachineLoss {
 				*list = append(*list, name)
 			}
 		}
-		for _, m := range st.App.Volumes {
-			if m.IsHostPath() && !m.ReadOnly && len(here) > 0 {
-				in.addData(&loss, m.Source, in.DirectoryBackups[app.DirectoryName(app.ProjectOf(st.App.Name), machine, m.Source)])
+		for _, d := range st.App.WrittenData(0) {
+			recorded := slices.ContainsFunc(st.HostPaths, func(h app.HostPath) bool { return h.Cell == machine && h.Path == d.Path })
+			isHere := len(here) > 0 || recorded || st.App.PlacementRules.Cell == machine
+			if d.Kind == app.DataHostPath && isHere && !in.cell(machine).HostResources.IsShared(d.Path) {
+				in.addData(&loss, d.Path, in.DirectoryBackups[app.DirectoryName(app.ProjectOf(st.App.Name), machine, d.Path)])
 			}
 		}
 	}
@@ -95,9 +97,12 @@ func splitInstances(st app.Status, machine string) (here []int, elsewhere bool) 
 }
 
 // fateOf returns the list of loss that an instance belongs in. If it can start on one of the other cells, it takes room there.
-func (in ClusterInput) fateOf(loss *app.MachineLoss, a *app.App, index int, others []app.Cell) *[]string {
+func (in ClusterInput) fateOf(loss *app.MachineLoss, st *app.Status, index int, others []app.Cell) *[]string {
+	a := &st.App
+	affinity := app.HostPaths(st.HostPaths).Affinity(a, index, in.cell)
 	i := slices.IndexFunc(others, func(c app.Cell) bool {
-		return !a.Global && a.UnmetConstraint(c) == "" && a.UnmetHostResource(c.HostResources) == "" && !a.HasGrants() &&
+		_, lacksData := affinity.Missing(c)
+		return !lacksData && !a.Global && a.UnmetConstraint(c) == "" && a.UnmetHostResource(c.HostResources) == "" && !a.HasGrants() &&
 			c.Capacity.MemoryMB-c.Used.MemoryMB >= a.MemoryMB &&
 			!slices.ContainsFunc(in.volumesOf(a, index), func(v app.VolumeStatus) bool {
 				return !slices.Contains(in.usableCopies(v, RecentBackup), c.ID)
@@ -138,9 +143,15 @@ func (in ClusterInput) usableCopies(v app.VolumeStatus, age time.Duration) (cell
 	return cells
 }
 
-func (in ClusterInput) isAlive(cell string) bool {
-	return slices.ContainsFunc(in.Cells, func(c app.Cell) bool { return c.ID == cell && c.State == app.CellAlive })
+// cell returns a cell by its ID, or the zero value.
+func (in ClusterInput) cell(id string) app.Cell {
+	if i := slices.IndexFunc(in.Cells, func(c app.Cell) bool { return c.ID == id }); i >= 0 {
+		return in.Cells[i]
+	}
+	return app.Cell{}
 }
+
+func (in ClusterInput) isAlive(cell string) bool { return in.cell(cell).State == app.CellAlive }
 
 // addData adds data without a copy to loss, unless it has a recent backup on another machine.
 func (in ClusterInput) addData(loss *app.MachineLoss, name string, backup time.Time) {

@@ -39,6 +39,9 @@ func (ac appContext) diagnose() (well bool, verdict string, next []Suggestion) {
 	case severity(in, ac.Now) >= 2:
 		verdict, next = ac.diagnoseInstance()
 		return false, verdict, next
+	case in.Cause == app.CausePeer:
+		return false, fmt.Sprintf("the replacement of instance %d %s", in.Index, in.Reason),
+			[]Suggestion{{ac.command("explain %s", a.Name), "explains the instance with the most trouble"}}
 	case in.Cause == app.CauseTurn:
 		return false, fmt.Sprintf("all instances are running, and the replacement of instance %d %s", in.Index, in.Reason),
 			[]Suggestion{{ac.command("status %s", a.Name), "shows the progress"}}
@@ -102,6 +105,10 @@ func (ac appContext) diagnoseInstance() (string, []Suggestion) {
 		then := "if it stays away, another cell takes over"
 		if len(ac.volumes()) > 0 {
 			then = "the instance waits for it, because its volume is there"
+		} else if slices.ContainsFunc(ac.status.HostPaths, func(h app.HostPath) bool {
+			return h.Cell == c.ID && !h.Shared && slices.Contains(ac.status.App.BoundPaths(), h.Path)
+		}) {
+			then = "the instance waits for it, because its data is there"
 		}
 		return fmt.Sprintf("the cell of %s, %s, is not responding; %s", name, c.ID, then),
 			[]Suggestion{{ac.command("explain %s", c.ID), "explains what happened to the cell"}}
@@ -263,6 +270,9 @@ func (ac appContext) checkPort(c app.Check) string {
 func (ac appContext) suggestRoom() []Suggestion {
 	if ac.instance.Cause == app.CauseVolume {
 		return ac.suggestVolumes()
+	}
+	if ac.instance.Cause == app.CauseHostPath { // the reason names the commands
+		return []Suggestion{{ac.command("cells"), "shows the state of the cell that has its data"}}
 	}
 	if ac.instance.Cause == app.CausePlatform {
 		return ac.suggestPlatform()

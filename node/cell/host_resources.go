@@ -10,7 +10,7 @@ import (
 // hostResources returns what apps may use of the host.
 func (c *Cell) hostResources() app.HostResources {
 	names, _ := c.devices.get()
-	r := app.HostResources{Paths: c.cfg.AllowPaths, Devices: names, Network: c.cfg.AllowHostNetwork}
+	r := app.HostResources{Paths: c.cfg.AllowPaths, Shared: c.cfg.SharedPaths, Devices: names, Network: c.cfg.AllowHostNetwork}
 	if c.grants != nil {
 		r.Socket = c.grants.Socket()
 	}

@@ -99,6 +99,7 @@ type CellConfig struct {
 
 	AllowPrivileged  bool     // accept privileged apps, which have full access to the host
 	AllowPaths       []string // see app.HostResources.Paths
+	SharedPaths      []string // see app.HostResources.Shared
 	AllowHostNetwork bool
 
 	EvacuateOnStop  bool          // move instances to other cells before stopping

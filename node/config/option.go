@@ -125,7 +125,8 @@ func mainOptions() []option {
 		{key: "allow-privileged", roles: roleCell | roleUp, defaultValue: false,
 			usage: "accept apps created with --privileged, which have full root access to this host"},
 		{key: "allow-path", roles: roleCell | roleUp, defaultValue: []string(nil), usage: "let apps use this host `path` " +
-			"and everything below it, such as /srv/media, or /dev/dri for devices; add :ro for read-only; may be repeated"},
+			"and everything below it, such as /srv/media, or /dev/dri for devices; add :ro for read-only, or " +
+			":shared if other cells have the same files there; may be repeated"},
 		{key: "allow-host-network", roles: roleCell | roleUp, defaultValue: false,
 			usage: "accept apps that run in the host's network, where they can open and reach any of its ports"},
 		{key: "drain-on-stop", roles: roleCell | roleUp, defaultValue: false,

@@ -155,6 +155,7 @@ func (r *reader) cell(common Common) CellConfig {
 
 		AllowPrivileged:  r.boolean("allow-privileged"),
 		AllowPaths:       r.allowedPaths(),
+		SharedPaths:      r.sharedPaths(),
 		AllowHostNetwork: r.boolean("allow-host-network"),
 
 		EvacuateOnStop:  r.boolean("drain-on-stop"),

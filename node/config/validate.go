@@ -59,14 +59,28 @@ func (r *reader) allowedPaths() []string {
 	var all []string
 	for _, s := range r.list("allow-path") {
 		dir, readOnly := strings.CutSuffix(s, ":ro")
+		if !readOnly {
+			dir = strings.TrimSuffix(dir, ":shared")
+		}
 		if !filepath.IsAbs(dir) || strings.Contains(dir, ":") {
-			r.invalid("allow-path", "%q is not an absolute path; use one such as /srv/media or /srv/media:ro", s)
+			r.invalid("allow-path", "%q is not an absolute path; use one such as /srv/media, /srv/media:ro or /mnt/nas:shared", s)
 			continue
 		}
 		if dir = filepath.Clean(dir); readOnly {
 			dir += ":ro"
 		}
 		all = append(all, dir)
+	}
+	return all
+}
+
+// sharedPaths returns the allowed paths that are declared shared. allowedPaths reports those that are invalid.
+func (r *reader) sharedPaths() []string {
+	var all []string
+	for _, s := range r.list("allow-path") {
+		if dir, shared := strings.CutSuffix(s, ":shared"); shared {
+			all = append(all, filepath.Clean(dir))
+		}
 	}
 	return all
 }

@@ -58,7 +58,7 @@ func planReversal(b before, now app.App, ours bool) reversal {
 		return reversal{kept: "somebody else has changed it meanwhile"}
 	case !b.Running && (b.Done || !b.App.Stopped): // such as a migration, which must not run again
 		return reversal{kept: "its former version wasn't running"}
-	case len(now.NamedVolumes()) > 0 && now.PinnedImage() != b.App.PinnedImage() && !isRollingOut(now) &&
+	case now.WritesData() && now.PinnedImage() != b.App.PinnedImage() && !isRollingOut(now) &&
 		!strings.HasPrefix(now.Image, app.ClusterImagePrefix): // such as a database, which has upgraded its files
 		return reversal{kept: "its new image has run, and may have changed the data in its volumes"}
 	}
@@ -72,7 +72,10 @@ func (r *Runner) revert(rec record, out *output) (rolling []string) {
 	ctx := app.WithActor(r.term, rec.User)
 	var stay []before
 	plans := map[string]reversal{}
-	for _, b := range slices.Backward(rec.Before) {
+	// New apps go first, because they may have taken over the data of the others.
+	created := slices.DeleteFunc(slices.Clone(rec.Before), func(b before) bool { return b.App != nil })
+	changed := slices.DeleteFunc(slices.Clone(rec.Before), func(b before) bool { return b.App == nil })
+	for _, b := range slices.Backward(slices.Concat(changed, created)) {
 		s, err := r.cfg.Apps.Status(b.Name)
 		if err != nil || s.App.Image == "" {
 			continue

@@ -197,10 +197,11 @@ func (b *Backups) sources(req api.BackupRequest) (all []*source) {
 	}
 	seen := map[string]bool{}
 	for _, st := range b.vc.Statuses() {
-		for _, m := range st.App.Volumes {
+		for _, d := range st.App.WrittenData(0) {
+			m := d.Mount
 			s := &source{directory: m}
 			s.Directory, s.Project, s.Cell = m.Source, app.ProjectOf(st.App.Name), st.App.PlacementRules.Cell
-			if m.IsGranted() && !m.ReadOnly && !seen[s.Source()] && (covers(st.App.Name) || slices.Contains(req.Apps, st.App.Name)) {
+			if m.IsGranted() && !seen[s.Source()] && (covers(st.App.Name) || slices.Contains(req.Apps, st.App.Name)) {
 				seen[s.Source()], all = true, append(all, s)
 			}
 		}

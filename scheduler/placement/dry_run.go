@@ -52,7 +52,7 @@ func DryRun(in Input, a app.App, goOn func() bool) app.DryRun {
 	}
 	r.Stop = slices.AppendSeq(r.Stop, maps.Values(before))
 	for _, refused := range d.Unplaceable {
-		if refused.App == a.Name && refused.Cause != app.CauseTurn && refused.Cause != app.CauseNetwork {
+		if refused.App == a.Name && !slices.Contains([]app.Cause{app.CauseTurn, app.CausePeer, app.CauseNetwork}, refused.Cause) {
 			r.Unplaceable = append(r.Unplaceable, refused)
 		}
 	}

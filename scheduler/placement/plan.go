@@ -20,6 +20,7 @@ type Input struct {
 	Drains      map[string]app.CellDrain // by cell; only draining cells
 	Images      map[string][]string      // by cell: images already there; may be incomplete
 	VolumeCells map[app.VolumeKey]string // which cell holds each named volume that an instance or task has used
+	HostPaths   map[string]app.HostPaths // by project
 	Headroom    []app.Headroom           // of the projects that have a quota
 	Options
 }
@@ -108,6 +109,12 @@ type RolloutChange struct {
 // outdated instance with a volume is stopped first, as soon as there is room for its
 // replacement. Shared volumes of a project are created on the same cell, if it has room.
 //
+// Host paths. The same goes for a path of a cell's machine that the instance or its project has written to, except that a
+// shared path is on every cell that declares it. NFS ties an instance to no cell, but it is handed over like a volume.
+//
+// Order. Instances that are down are replaced first. While one is down, a rollout stops no healthy instance before its
+// replacement serves.
+//
 // Shared networks. An instance that uses the network of another app runs on the cell of the instance there
 // with the same index, and follows it. So that one goes where both can run.
 //
@@ -143,6 +150,7 @@ func newPlannerFor(in Input) *Planner {
 	p.SetImages(in.Images)
 	p.SetHeadroom(in.Headroom)
 	p.SetVolumeCells(in.VolumeCells)
+	p.SetHostPaths(in.HostPaths)
 	for cell, r := range in.Stopping {
 		p.SetStopping(cell, r)
 	}

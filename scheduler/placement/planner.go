@@ -20,6 +20,7 @@ type Planner struct {
 	volumeCells map[app.VolumeKey]string // the cell that holds each volume
 	heldVolumes map[app.VolumeKey]string // volumes that no instance may use now: why
 	volumeNotes map[app.VolumeKey]VolumeNote
+	hostPaths   map[string]app.HostPaths // by project
 	headroom    []app.Headroom
 	apps        map[string]*appState
 	avoidedBy   map[string]map[string]bool // for each app, the apps that avoid it
@@ -41,6 +42,7 @@ type planState struct {
 	indexInstances []*Instance       // buffer of Planner.indices
 	reasonCache    map[reasonKey]rejection
 	newVolumes     map[app.VolumeKey]string // like Planner.volumeCells: shared volumes that this plan creates
+	newHostPaths   map[string]app.HostPaths // replaces Planner.hostPaths for the projects to which this plan adds any
 	newHosts       map[string]*cellCapacity // where this plan places APP/INDEX, if others use its network
 
 	headroomLeft map[string][]*app.Headroom // by project
@@ -60,6 +62,7 @@ type pendingInstance struct {
 
 	oldInstance *Instance // the one it replaces, on oldCell
 	predecessor *Instance // holds a volume that this one needs, so it must stop first
+	down        bool      // the one it replaces is known not to work
 }
 
 // An appState is an app with its placements.
@@ -73,6 +76,7 @@ type appState struct {
 	newCells  []*cellCapacity // where this plan has placed instances
 
 	lost map[int]*Instance // by index, see keepLost
+	down []int             // the result of downIndexes in this plan; nil: not needed yet
 
 	expectedMB   int      // memory that a new instance without a limit is expected to use, in MiB
 	expectedSpec *app.App // see withExpectedMemory
@@ -306,6 +310,7 @@ func (p *Planner) placeOne(pending pendingInstance) {
 	p.countForProject(pending)
 	p.capacity.assign(target)
 	p.bindSharedVolumes(pending.spec, target.ID)
+	p.bindHostPaths(pending, target)
 	p.recordHost(pending, target)
 	if cap(pending.app.newCells) == 0 {
 		pending.app.newCells = make([]*cellCapacity, 0, pending.app.spec.DesiredInstances())
@@ -324,6 +329,20 @@ func (p *Planner) selectCell(pending pendingInstance) (*cellCapacity, rejection)
 	if p.capacity.startLimitReached() {
 		return nil, p.explainUnplaceable(pending.spec)
 	}
+
+	affinity := p.pathAffinity(pending.spec, pending.index)
+	cell, r := p.selectByAffinity(pending, affinity)
+	if cell == nil {
+		return nil, r
+	}
+	if h, lacks := affinity.Missing(cell.Cell); lacks {
+		return nil, waitsForPath(h, ", but its volumes or the network that it uses are on cell "+cell.ID)
+	}
+	return cell, rejection{}
+}
+
+// selectByAffinity returns the cell that an instance's network or data ties it to, or else the best one.
+func (p *Planner) selectByAffinity(pending pendingInstance, paths app.DataAffinity) (*cellCapacity, rejection) {
 	if pending.spec.NetworkOf != "" {
 		return p.cellWithNetwork(pending)
 	}
@@ -332,6 +351,12 @@ func (p *Planner) selectCell(pending pendingInstance) (*cellCapacity, rejection)
 	}
 	if volume, bound := p.volumeOfGuest(pending); bound {
 		return p.cellWithVolume(pending, volume)
+	}
+	if len(paths) > 0 {
+		return p.cellWithPaths(pending, paths)
+	}
+	if cell := p.cellNearPaths(pending); cell != nil {
+		return cell, rejection{}
 	}
 	if cell := pending.oldCell; cell != nil && pending.app != nil && len(p.guests[pending.app.name]) > 0 &&
 		p.capacity.fits(cell, cell, p.predecessorResources(pending, cell)) {
@@ -342,6 +367,9 @@ func (p *Planner) selectCell(pending pendingInstance) (*cellCapacity, rejection)
 	}
 	if cell := p.capacity.best(pending.oldCell); cell != nil {
 		return p.preferSnapshots(pending, cell), rejection{}
+	}
+	if cell := pending.oldCell; pending.predecessor != nil && p.capacity.fits(cell, cell, p.predecessorResources(pending, cell)) {
+		return cell, rejection{} // only the old instance's end makes room
 	}
 	return nil, p.explainUnplaceable(pending.spec)
 }

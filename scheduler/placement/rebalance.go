@@ -63,6 +63,7 @@ type rebalancer struct {
 func (r *rebalancer) addMovable(state *appState) {
 	if state.spec == nil || state.spec.Compose ||
 		state.spec.NetworkOf != "" || len(r.guests[state.name]) > 0 || len(state.spec.NamedVolumes()) > 0 ||
+		len(state.spec.BoundPaths()) > 0 || len(r.hostPathsOf(state.spec).MountedBy(state.spec)) > 0 ||
 		state.spec.Rollout != nil && !state.spec.Rollout.Ended() || len(state.instances) != state.spec.DesiredInstances() {
 		return
 	}

@@ -17,6 +17,7 @@ const maxRolloutCrashes = 2
 func (p *Planner) reconcileApp(state *appState) {
 	state.changing, state.hasOldRevision, state.settled = 0, false, true
 	state.lost = nil
+	state.down = nil
 	if state.spec == nil {
 		for _, inst := range state.instances {
 			p.decision.Stop = append(p.decision.Stop, inst.Placement)
@@ -69,7 +70,8 @@ func (p *Planner) indices(state *appState) iter.Seq2[int, []*Instance] {
 				switch {
 				case state.cells[i] != nil, state.instances[i].Ended != nil:
 					p.indexInstances = append(p.indexInstances, &state.instances[i])
-				case p.keepForVolume(state, &state.instances[i]) || p.keepOnCell(state, &state.instances[i]):
+				case p.keepForVolume(state, &state.instances[i]), p.keepForPath(state, &state.instances[i]),
+					p.keepOnCell(state, &state.instances[i]):
 					held = true
 				default:
 					state.settled = false
@@ -175,13 +177,13 @@ func (p *Planner) reconcileIndex(state *appState, index int, all []*Instance) {
 	default:
 		keep := healthiest(outdated)
 		p.removeOthers(state, outdated, keep)
-		pending := pendingInstance{app: state, spec: spec, index: index}
+		pending := pendingInstance{app: state, spec: spec, index: index, down: keep.Health == Unhealthy}
 		if keep.Ended == nil {
 			pending.oldInstance, pending.oldCell = keep, p.capacity.byID[keep.Cell]
 			if keep.Revision == spec.Revision && !keep.Replace {
 				pending.drainedCell = pending.oldCell
 			}
-			if mustHandOver(p.specAt(state, keep.Revision), spec) {
+			if p.specAt(state, keep.Revision).MustHandOver(spec, state.spec.AllowOverlap) {
 				pending.predecessor = keep
 			}
 		}
@@ -204,7 +206,7 @@ func (p *Planner) keepUntilReplaced(state *appState, spec *app.App, old []*Insta
 	p.removeOthers(state, old, keep)
 	if keep.Revision == spec.Revision && !keep.Replace {
 		p.capacity.byID[keep.Cell].movingAway++
-	} else {
+	} else if !state.spec.Rollout.Ignores(keep.Index) {
 		state.changing++
 	}
 }
@@ -242,24 +244,6 @@ func (p *Planner) remove(state *appState, all []*Instance) {
 	}
 }
 
-// startableReplacements returns the replacements that may start now, within the limits
-// of rollouts and drains.
-func (p *Planner) startableReplacements() []pendingInstance {
-	var now []pendingInstance
-	first, rest := prioritize(p.replacements)
-	for _, pending := range slices.Concat(first, rest) {
-		count, limit := &pending.app.changing, pending.app.maxInFlight()
-		if pending.drainedCell != nil {
-			count, limit = &pending.drainedCell.movingAway, p.maxDrainInFlight(pending.drainedCell.ID)
-		}
-		if *count < limit {
-			*count++
-			now = append(now, pending)
-		}
-	}
-	return now
-}
-
 // maxInFlight returns how many instances may change revision at the same time: by
 // default a quarter of them.
 func (a *appState) maxInFlight() int {
@@ -286,7 +270,7 @@ func (a *appState) rolloutFailure() (RolloutChange, bool) {
 	}
 	for i, inst := range a.instances {
 		switch {
-		case inst.Revision != r.To || inst.Health != Unhealthy:
+		case inst.Revision != r.To || inst.Health != Unhealthy || r.Ignores(inst.Index):
 		case inst.Ended != nil:
 			return RolloutChange{a.spec.Name, app.RolloutFailed, fmt.Sprintf("instance %d %s", inst.Index, inst.CrashReason)}, true
 		case a.cells[i] != nil && inst.NeverReady:
@@ -307,17 +291,23 @@ func (a *appState) rolloutProgress(p *Planner) (RolloutChange, bool) {
 	if r == nil || r.State != app.RolloutRunning {
 		return RolloutChange{}, false
 	}
-	next := 0
+	awaited := func(from int) int {
+		for r.Ignores(from) {
+			from++
+		}
+		return from
+	}
+	next := awaited(0)
 	for i, inst := range a.instances {
 		switch {
-		case a.cells[i] == nil && inst.Ended == nil || inst.Index >= a.spec.PlacedInstances():
+		case a.cells[i] == nil && inst.Ended == nil || inst.Index >= a.spec.PlacedInstances(), r.Ignores(inst.Index):
 			continue
 		case inst.Index != next || inst.Revision != p.targetSpec(a, next).Revision || inst.Health != Healthy || inst.Replace:
 			return RolloutChange{}, false
 		}
-		next++
+		next = awaited(next + 1)
 	}
-	if next != a.spec.PlacedInstances() {
+	if next < a.spec.PlacedInstances() {
 		return RolloutChange{}, false
 	}
 	state := app.RolloutDone

@@ -55,5 +55,6 @@ func (p *Planner) placeTask(t *Task) {
 	p.countForProject(pending)
 	p.capacity.assign(target)
 	p.bindSharedVolumes(t.App, target.ID)
+	p.bindHostPaths(pending, target)
 	p.decision.Tasks = append(p.decision.Tasks, Task{Name: t.Name, App: t.App, Cell: target.ID})
 }

@@ -248,26 +248,12 @@ func (p *Planner) keepForVolume(state *appState, inst *Instance) bool {
 	return true
 }
 
-// mustHandOver reports whether two revisions of an app use the same named volume or directory, so that
-// the old instance must stop before the new one starts. A database, for example, must
-// never have two processes on its files. Shared volumes that one of them only reads are no
-// reason. In the host's network, both would open the same ports.
-func mustHandOver(a, b *app.App) bool {
-	if a != nil && slices.ContainsFunc(a.WrittenDirectories(), func(dir string) bool { return slices.Contains(b.WrittenDirectories(), dir) }) {
-		return true
-	}
-	return a != nil && a.HostNetwork && b.HostNetwork || a != nil && slices.ContainsFunc(a.NamedVolumes(), func(v app.Volume) bool {
-		return slices.ContainsFunc(b.NamedVolumes(), func(o app.Volume) bool {
-			return o.Key("", 0).Name == v.Key("", 0).Name && !(v.Shared && o.Shared && (v.ReadOnly || o.ReadOnly))
-		})
-	})
-}
-
 // countsAsChanging reports whether an instance with a volume most likely has just replaced
 // one that had to stop first. It then counts against the limit of changing instances.
 func (a *appState) countsAsChanging(inst *Instance, spec *app.App) bool {
 	r := a.spec.Rollout
-	return mustHandOver(spec, spec) && (inst.Starting || r != nil && !r.Ended())
+	rollingOut := r != nil && !r.Ended()
+	return (inst.Starting || rollingOut) && !r.Ignores(inst.Index) && spec.MustHandOver(spec, a.spec.AllowOverlap)
 }
 
 // removePredecessor drains or stops the old instance that holds the volume, and reports

@@ -84,6 +84,7 @@ var validBodies = map[string]string{
 	"PUT /backup-plans":                  `{"project": "NAME", "plan": {}}`,
 	"PUT /projects/:name/follow":         `{"tags": "tag"}`,
 	"PATCH /projects/:name/sleep":        `{"after": "10m"}`,
+	"POST /projects/:name/forget-path":   `{"path": "/", "cell": "a"}`,
 	"POST /backup-checks":                `{"project": "NAME"}`,
 	"PUT /secrets/:name":                 `{"content": "bWluZQ=="}`,
 	"DELETE /secrets/:name":              ``,

@@ -133,6 +133,7 @@ admin editor shop-editor:
 	DELETE /log-drains/:name
 	PUT /projects/:name/follow
 	PATCH /projects/:name/sleep
+	POST /projects/:name/forget-path
 	PUT /repositories/:project
 	DELETE /repositories/:project
 	POST /repositories/:project/sync

@@ -1,0 +1,241 @@
+package scheduler
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"lattice/app"
+	"lattice/scheduler/placement"
+)
+
+// A cell keeps the old and the new container of an instance apart by itself. This file has what no cell can know: that a service
+// has taken another one's place, and that a container on another cell still writes to shared storage.
+
+// checkDataConflicts returns an app.ErrConflict if storing a would start it on data that a sibling still writes to. Apps that
+// already run side by side can still be changed. The caller holds s.writeMu.
+func (s *Scheduler) checkDataConflicts(a *app.App) error {
+	if a.ApplySet == "" || !a.WritesData() {
+		return nil
+	}
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	before, exists := s.apps[a.Name]
+	for name := range s.apps {
+		if s.apps[name].ApplySet != a.ApplySet {
+			continue
+		}
+
+		for _, other := range s.writingRevisions(name) {
+			d, conflicts := a.ConflictingData(&other)
+			conflicts = conflicts && a.DesiredInstances() > 0
+			if !exists && isUndeclaredRename(a, &other) {
+				d, conflicts = a.CommonData(&other)
+			}
+			if !conflicts {
+				continue
+			}
+
+			_, sharedBefore := before.CommonData(&other)
+			if !sharedBefore || before.DesiredInstances() == 0 || len(s.writingRevisions(a.Name)) == 0 {
+				return conflictError{app.DataConflictText(a.Name, name, d)}
+			}
+		}
+	}
+	return nil
+}
+
+// isUndeclaredRename reports whether a new app from a client that doesn't send DataPeers is a sibling under another name.
+func isUndeclaredRename(a, other *app.App) bool {
+	return len(a.DataPeers) == 0 && a.IsSibling(other) && !a.MayShareData(other) && isSameProgram(*a, *other)
+}
+
+// writingRevisions returns an app at each revision that has a process or is about to get one. The caller holds s.mu.
+func (s *Scheduler) writingRevisions(name string) []app.App {
+	a := s.apps[name]
+	if !(app.Status{App: a, Instances: s.instances(name)}).MayWrite() {
+		return nil
+	}
+
+	all := []app.App{a}
+	for _, in := range s.instances(name) {
+		listed := slices.ContainsFunc(all, func(o app.App) bool { return o.Revision == in.Revision })
+		if !listed && in.State != app.Completed {
+			all = append(all, s.specOf(app.Placement{App: name, Revision: in.Revision}))
+		}
+	}
+	return all
+}
+
+// takeoverSnapshot returns app.AppStatus.TakeoverSnapshot for a new app.
+func (s *Scheduler) takeoverSnapshot(a *app.App) string {
+	if a.ApplySet == "" || a.Origin.OneOff {
+		return ""
+	}
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, v := range s.writtenVolumes(a) {
+		if v.Provisioned && s.volumePolicy(v).Snapshots {
+			return app.KeptSnapshotName(time.Now(), app.SnapshotUpdate)
+		}
+	}
+	return ""
+}
+
+// unreportedStartTime is how long a cell may take to report an instance that it was given. Until then, a report without the
+// instance doesn't mean that it has ended.
+const unreportedStartTime = 3 * time.Second
+
+// A stoppingWriter is the stored record with what this term has seen of the instance.
+type stoppingWriter struct {
+	app.StoppingWriter
+	trustedFrom time.Time // only a later report proves that the instance has ended
+}
+
+// withHandovers adds to c the deleted placements that may still write to shared storage, and lets its new placements wait for
+// them. The caller holds s.mu.
+func (s *Scheduler) withHandovers(c app.StoreChange) app.StoreChange {
+	for _, id := range c.DeletePlacements {
+		p := s.placements.get(id)
+		if data := s.sharedStorageOf(p); len(data) > 0 && p.Ended == nil {
+			c.PutWriters = append(c.PutWriters, app.StoppingWriter{ID: id, App: p.App, Index: p.Index, Cell: p.Cell, Data: data})
+		}
+	}
+	if len(c.PutWriters)+len(s.writers) == 0 {
+		return c
+	}
+
+	writers := slices.Clone(c.PutWriters)
+	for _, w := range s.writers {
+		writers = append(writers, w.StoppingWriter)
+	}
+	for i, p := range c.PutPlacements {
+		if s.placements[p.ID] != nil {
+			continue
+		}
+
+		spec := s.specOf(p)
+		c.PutPlacements[i].Withheld = slices.ContainsFunc(writers, func(w app.StoppingWriter) bool { return s.blocks(w, p, &spec) })
+	}
+	return c
+}
+
+// sharedStorageOf returns the data that a placement writes to, and that other cells can mount. The caller holds s.mu.
+func (s *Scheduler) sharedStorageOf(p app.Placement) []app.Data {
+	spec := s.specs[app.RevisionKey{App: p.App, Number: p.Revision}]
+	if spec == nil || p.Withheld {
+		return nil
+	}
+
+	return slices.DeleteFunc(spec.WrittenData(p.Index), func(d app.Data) bool {
+		isSharedPath := d.Kind == app.DataHostPath && slices.ContainsFunc(s.hostPaths[app.ProjectOf(p.App)], func(h app.HostPath) bool {
+			return h.Shared && h.Cell == p.Cell && h.Path == d.Path
+		})
+		return d.Kind != app.DataNFS && !isSharedPath
+	})
+}
+
+// applyWriters applies the stopping writers of c to the state in memory. The caller holds s.mu.
+func (s *Scheduler) applyWriters(c app.StoreChange) {
+	for _, w := range c.PutWriters {
+		known := stoppingWriter{StoppingWriter: w}
+		if s.index.reportedByApp[w.App][reportKey{w.Cell, w.ID}] == nil {
+			known.trustedFrom = time.Now().Add(unreportedStartTime)
+		}
+		s.writers[w.ID] = known
+	}
+	for _, id := range c.DeleteWriters {
+		delete(s.writers, id)
+	}
+	if len(c.PutWriters)+len(c.DeleteWriters) > 0 {
+		for p := range s.index.withheld.all() {
+			s.markAppChanged(p.App)
+		}
+	}
+}
+
+// completeHandovers forgets the writers that have ended, and releases the placements that no longer wait for any. cells are
+// those in gossip. The caller holds s.writeMu.
+func (s *Scheduler) completeHandovers(cells []app.Cell) error {
+	var ended, released app.StoreChange
+
+	s.mu.Lock()
+	if len(s.writers) > 0 {
+		cells = s.allCells(cells)
+	}
+	for id, w := range s.writers {
+		if s.hasEnded(w, cells) {
+			ended.DeleteWriters = append(ended.DeleteWriters, id)
+		}
+	}
+	s.mu.Unlock()
+	if err := s.writeEach(ended); err != nil {
+		return err
+	}
+
+	s.mu.Lock()
+	for p := range s.index.withheld.all() {
+		if s.handoverReason(p) == "" {
+			p.Withheld = false
+			released.PutPlacements = append(released.PutPlacements, p)
+		}
+	}
+	s.mu.Unlock()
+	return s.writeEach(released)
+}
+
+// hasEnded reports whether a writer's cell says that it has ended, or the cell's machine is gone. The caller holds s.mu.
+func (s *Scheduler) hasEnded(w stoppingWriter, cells []app.Cell) bool {
+	if slices.ContainsFunc(cells, func(c app.Cell) bool { return c.ID == w.Cell && c.State == app.CellDead }) {
+		return !s.cfg.MachineRuns(w.Cell)
+	}
+
+	_, heard := s.reports[w.Cell]
+	isListed := s.index.reportedByApp[w.App][reportKey{w.Cell, w.ID}] != nil
+	return heard && !isListed && s.copies.reportedAt[w.Cell].After(w.trustedFrom)
+}
+
+// handoverReason says which writer a withheld placement waits for, or "" if there is none. The caller holds s.mu.
+func (s *Scheduler) handoverReason(p app.Placement) string {
+	spec := s.specOf(p)
+	cell := ""
+	for _, w := range s.writers {
+		if s.blocks(w.StoppingWriter, p, &spec) {
+			cell = max(cell, w.Cell) // the same one each time
+		}
+	}
+	if cell == "" {
+		return ""
+	}
+	return fmt.Sprintf("waiting for the previous instance on cell %s to stop, because both write to the same data", cell)
+}
+
+// blocks reports whether a placement has to wait for a writer on another cell. The caller holds s.mu.
+func (s *Scheduler) blocks(w app.StoppingWriter, p app.Placement, spec *app.App) bool {
+	retired := s.apps[w.App].DesiredInstances() == 0
+	return w.Cell != p.Cell && w.Blocks(spec, p.Index, retired)
+}
+
+// downIndexes returns the indexes of an app's instances that should be healthy and aren't, in order. It returns none if no
+// instance is healthy, because then there is nothing to protect.
+func (s *Scheduler) downIndexes(a app.App) []int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	healthy := map[int]bool{}
+	for p := range s.placementsOf(a.Name) {
+		if s.health(s.reportedInstance(p)) == placement.Healthy {
+			healthy[p.Index] = true
+		}
+	}
+
+	var down []int
+	for index := range a.DesiredInstances() {
+		if len(healthy) > 0 && !healthy[index] {
+			down = append(down, index)
+		}
+	}
+	return down
+}
