@@ -3910,6 +3910,37 @@ paths:
         "409": {$ref: '#/components/responses/Conflict'}
         "422": {$ref: '#/components/responses/UnprocessableEntity'}
         default: {$ref: '#/components/responses/Error'}
+  /projects/{name}/forget-path:
+    post:
+      tags: [cluster]
+      operationId: forgetHostPath
+      summary: Let a project's apps leave the cell that has their host path
+      description: For editors and admins.
+      x-role: editor
+      security:
+        - token: []
+        - cookie: []
+      parameters:
+        - name: name
+          in: path
+          required: true
+          description: The project's name.
+          schema: {type: string}
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/ForgetPathRequest'}
+      responses:
+        "204":
+          description: The apps may start on other cells. No file was changed.
+        "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthorized'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "404": {$ref: '#/components/responses/NotFound'}
+        "409": {$ref: '#/components/responses/Conflict'}
+        "422": {$ref: '#/components/responses/UnprocessableEntity'}
+        default: {$ref: '#/components/responses/Error'}
   /domains:
     get:
       tags: [cluster]
@@ -5267,6 +5298,9 @@ components:
         auto_restore_data:
           description: '`auto_restore_data` rolls volumes back to their snapshots, unasked, if a failed update has changed them.'
           type: boolean
+        allow_overlap:
+          description: '`allow_overlap` lets a new container start while the one that it replaces still writes to the same data. That avoids the gap in an update, and destroys most databases.'
+          type: boolean
         stop_before:
           description: '`stop_before` are other apps of the project that this one needs until it has ended. When a machine shuts down, their instances there are stopped after its own. They need not exist.'
           type: array
@@ -5329,6 +5363,10 @@ components:
         applied_from:
           description: '`applied_from` is the directory of the `compose` project that describes the app, as HOST:PATH. Another directory changes the app only if the user agrees.'
           type: string
+        data_peers:
+          description: '`data_peers` are the apps that the files let write to the same data as this one, including itself. Another app of its set that writes there, such as the service before a rename, can''t run beside it. Empty: the files are unknown.'
+          type: array
+          items: {type: string}
         origin:
           description: zero unless it was made from a `compose` file.
           $ref: '#/components/schemas/ComposeOrigin'
@@ -5361,6 +5399,9 @@ components:
         unproven:
           description: '`unproven` is set until an instance has been healthy for a while. If a new app fails before, it can be created again.'
           type: boolean
+        takeover_snapshot:
+          description: '`takeover_snapshot` names the snapshots that are taken before a new service first uses volumes that already have data, as after a rename. Empty: none are.'
+          type: string
         host_label:
           description: '`host_label` replaces NAME-PROJECT in the host names of the default routes, because another project had that host name already. Empty: it is free.'
           type: string
@@ -6098,6 +6139,8 @@ components:
         - `room`: no cell has room for the instance, or none that its rules allow.
         - `turn`: there is room, but too many instances are starting already.
         - `volume`: the cell that has its volume can't run it now; or, set by the cell, another instance still uses the volume.
+        - `host-path`: the cell on which it has written to a host path can't run it now.
+        - `peer`: a rollout doesn't stop it while another instance of its app is down.
         - `platform`: no cell has a platform that its image and its rules allow.
         - `network`: it waits for the instance whose network it uses; also set by the cell.
       type: string
@@ -7046,6 +7089,16 @@ components:
           description: 'the revision of an automatic update that has yet to be finished; 0: none.'
           type: integer
           format: int64
+    ForgetPathRequest:
+      description: A ForgetPathRequest lets the apps of a project leave the cell on which they have written to a host path.
+      type: object
+      properties:
+        path:
+          description: clean and absolute; paths below it are included.
+          type: string
+        cell:
+          description: the cell that has the data.
+          type: string
     GossipKeyRotation:
       description: A GossipKeyRotation is the result of replacing the gossip key.
       type: object
@@ -7141,6 +7194,38 @@ components:
           description: in addition to the app's.
           type: object
           additionalProperties: {type: string}
+    HostPath:
+      description: A HostPath records that a project has data at a path of one cell's machine. It is stored with the first placement that can write there, and outlasts the app, so that the next version finds the data whatever its name is.
+      type: object
+      required: [project, path, cell]
+      properties:
+        project:
+          description: whose apps or tasks have written there.
+          type: string
+        path:
+          description: clean and absolute.
+          type: string
+        cell:
+          description: The cell's ID.
+          type: string
+        shared:
+          description: '`shared` means that the cell has declared the path shared, so every cell that does the same has the data, too.'
+          type: boolean
+        writers:
+          description: without tasks and one-off containers.
+          type: array
+          items: {$ref: '#/components/schemas/HostPathWriter'}
+    HostPathWriter:
+      description: A HostPathWriter is an instance that has written to a HostPath.
+      type: object
+      required: [app, index]
+      properties:
+        app:
+          description: The app's name.
+          type: string
+        index:
+          description: The instance's index, from 0.
+          type: integer
     HostResources:
       description: HostResources are what a cell lets apps use of its host.
       type: object
@@ -7156,6 +7241,10 @@ components:
         network:
           description: apps may run in the host's network.
           type: boolean
+        shared:
+          description: the `paths` that have the same files on every cell that declares them shared.
+          type: array
+          items: {type: string}
         socket:
           description: '`socket` is the abstract Unix socket on which the cell answers each GrantRequest; empty: it grants nothing.'
           type: string
@@ -7839,6 +7928,9 @@ components:
         auto_restore_data:
           description: '`auto_restore_data` rolls volumes back to their snapshots, unasked, if a failed update has changed them.'
           type: boolean
+        allow_overlap:
+          description: '`allow_overlap` lets a new container start while the one that it replaces still writes to the same data. That avoids the gap in an update, and destroys most databases.'
+          type: boolean
         stop_before:
           description: '`stop_before` are other apps of the project that this one needs until it has ended. When a machine shuts down, their instances there are stopped after its own. They need not exist.'
           type: array
@@ -7901,6 +7993,10 @@ components:
         applied_from:
           description: '`applied_from` is the directory of the `compose` project that describes the app, as HOST:PATH. Another directory changes the app only if the user agrees.'
           type: string
+        data_peers:
+          description: '`data_peers` are the apps that the files let write to the same data as this one, including itself. Another app of its set that writes there, such as the service before a rename, can''t run beside it. Empty: the files are unknown.'
+          type: array
+          items: {type: string}
         origin:
           description: zero unless it was made from a `compose` file.
           $ref: '#/components/schemas/ComposeOrigin'
@@ -7933,6 +8029,9 @@ components:
         unproven:
           description: '`unproven` is set until an instance has been healthy for a while. If a new app fails before, it can be created again.'
           type: boolean
+        takeover_snapshot:
+          description: '`takeover_snapshot` names the snapshots that are taken before a new service first uses volumes that already have data, as after a rename. Empty: none are.'
+          type: string
         host_label:
           description: '`host_label` replaces NAME-PROJECT in the host names of the default routes, because another project had that host name already. Empty: it is free.'
           type: string
@@ -8626,6 +8725,9 @@ components:
           description: When it happened.
           type: string
           format: date-time
+        withheld:
+          description: '`withheld` means that its cell isn''t told of it yet, because a container on another cell still writes to its data.'
+          type: boolean
         ended:
           description: '`ended` is the instance as it was last reported, once it is Completed. It then needs no cell, unless its container is kept.'
           $ref: '#/components/schemas/Instance'
@@ -9332,6 +9434,9 @@ components:
         renew_volumes:
           description: '`renew_volumes` gives a Compose service new containers with new anonymous volumes. The old volumes become orphans.'
           type: boolean
+        ignore_down:
+          description: '`ignore_down` replaces healthy instances without waiting for those that are down. It also applies to a rollout that is under way.'
+          type: boolean
         from:
           description: previous revision.
           type: integer
@@ -9353,6 +9458,10 @@ components:
           type: string
           format: date-time
         data: {$ref: '#/components/schemas/RolloutData'}
+        down:
+          description: '`down` are the indexes of the instances that were down when it began, or when `ignore_down` was set, while others were healthy.'
+          type: array
+          items: {type: integer}
         from_instances:
           description: '`from_instances` is how many instances the app had at the revision `from`, if a memory quota might not allow more of them. 0: a failure leaves the number as it is.'
           type: integer
@@ -10445,6 +10554,10 @@ components:
           description: public addresses of its PortRoutes.
           type: array
           items: {$ref: '#/components/schemas/PortAddress'}
+        host_paths:
+          description: the cells on which its project has written to the host paths that it mounts.
+          type: array
+          items: {$ref: '#/components/schemas/HostPath'}
         ports_closed:
           description: '`ports_closed` means that it is a Compose service of which nothing runs, so that others may have its ports.'
           type: boolean
@@ -10744,7 +10857,7 @@ components:
           description: empty for an app's instance.
           type: string
         cause:
-          description: '`room`, `platform`, `turn`, `volume` or `network`.'
+          description: '`room`, `platform`, `turn`, `peer`, `host-path`, `volume` or `network`.'
           $ref: '#/components/schemas/Cause'
         reason:
           description: The reason, in words.
@@ -10765,6 +10878,9 @@ components:
           type: integer
         renew_volumes:
           description: '`renew_volumes` gives a Compose service new containers with new anonymous volumes. The old volumes become orphans.'
+          type: boolean
+        ignore_down:
+          description: '`ignore_down` replaces healthy instances without waiting for those that are down. It also applies to a rollout that is under way.'
           type: boolean
         pull:
           description: ask the registry again which digest the image's tag refers to.
