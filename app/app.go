@@ -206,6 +206,9 @@ type Routing struct {
 	// shared networks, whose apps reach each other by name across projects; empty: its project's
 	Networks []string `json:"networks,omitempty"`
 
+	// FileProtections are fingerprints of the passwords and allow lists that the app's file has set. A deploy removes no others.
+	FileProtections []string `json:"file_protections,omitempty" secret:"value"`
+
 	// AliasNetworks limits some Aliases of a Compose service to some of its Networks. The others count in all of them.
 	AliasNetworks map[string][]string `json:"alias_networks,omitempty"`
 

@@ -24,6 +24,7 @@ func (a App) WithDefaults() App {
 	a.Ports = slices.Clone(a.Ports)
 	a.StopBefore, a.SleepPaths = sortedUnique(a.StopBefore), sortedUnique(a.SleepPaths)
 	a.Routes = slices.Clone(a.Routes)
+	a.FileProtections = slices.Clone(a.FileProtections)
 	a.Access.BasicAuth = slices.Clone(a.Access.BasicAuth)
 	a.PortRoutes = slices.Clone(a.PortRoutes)
 	a.Volumes, a.VolumeSettings = normalizeVolumes(a.Volumes), maps.Clone(a.VolumeSettings)

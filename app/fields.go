@@ -81,7 +81,7 @@ func Fields() []Field {
 		{Name: "PostStart", Label: "After start"},
 		{Name: "PreStop", Label: "Before stop"},
 
-		{Name: "Routes", Label: "Routes", also: []string{"NoRoutes"}, text: App.RoutesText, unshown: "secrets"},
+		{Name: "Routes", Label: "Routes", also: []string{"NoRoutes", "FileProtections"}, text: App.RoutesText, unshown: "secrets"},
 		{Name: "Access", Label: "Access", unshown: "passwords"},
 		{Name: "PortRoutes", Label: "TCP and UDP routes", parts: portRouteParts},
 		{Name: "Aliases", Label: "Aliases"},

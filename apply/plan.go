@@ -211,6 +211,9 @@ func planApp(spec manifest.Spec, live map[string]app.App, set string, env map[st
 		}
 		s.Action = Keep
 		have.AppliedFrom = cmp.Or(have.AppliedFrom, want.AppliedFrom) // an app without one gets it with its next change
+		if len(have.FileProtections) == 0 { // likewise, so an exported file is no change
+			have.FileProtections = want.FileProtections
+		}
 		if s.Changes = app.Diff(have, want.Inherit(have)); len(s.Changes) > 0 {
 			s.Action = Update
 		}
@@ -245,7 +248,7 @@ func (d *Deployment) resolve(a, have app.App, state State) app.App {
 	d.fitPorts(&a, have, state)
 	keepEarlierDefaults(&a, have)
 	keepSleep(&a, have)
-	return a
+	return d.keepProtections(a, have, state.Apps)
 }
 
 // keepSleep keeps files that say nothing about sleep from undoing 'ltc update --sleep-after'. have is the app so far.

@@ -147,19 +147,30 @@ func (e *Engine) send(ctx context.Context, s *Step, o app.RolloutOptions) (err e
 	case Create:
 		s.Stored, err = e.Brain.CreateApp(ctx, s.Want)
 	case Update:
-		if s.newSecret { // continue with the revision that the brain has made for it
-			var now app.Status
-			now, err = e.Brain.App(ctx, s.App)
-			s.Stored, s.Want.Revision = now.App, now.App.Revision
-		}
-		if err == nil && !s.secretOnly {
-			s.Stored, err = e.Brain.UpdateApp(ctx, s.Want, o, false)
-		}
+		s.Stored, err = e.update(ctx, s, o)
 	}
 	if err != nil {
 		return fmt.Errorf("%s %s: %w", s.Action, s.App, err)
 	}
 	return nil
+}
+
+// update sends the app of an Update, and returns it as it's stored.
+func (e *Engine) update(ctx context.Context, s *Step, o app.RolloutOptions) (app.App, error) {
+	now, err := e.Brain.App(ctx, s.App)
+	if err != nil {
+		return app.App{}, err
+	}
+	if s.newSecret { // continue with the revision that the brain has made for it
+		s.Want.Revision = now.App.Revision
+	}
+	if s.secretOnly {
+		return now.App, nil
+	}
+
+	// Somebody may have set a password while images were built. That makes no new revision, so the brain would see no conflict.
+	s.Want, _ = s.Want.KeepProtections(now.App)
+	return e.Brain.UpdateApp(ctx, s.Want, o, false)
 }
 
 // awaitStep waits until the app of a step runs as requested, and returns s.Err.

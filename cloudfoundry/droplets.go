@@ -171,6 +171,10 @@ func (c *call) useDroplet(a *cfApp, guid string) error {
 	if err := c.addDropletProcesses(a, b); err != nil {
 		return err
 	}
+	access := b.Access
+	if len(access.BasicAuth) == 0 && len(current.Access.BasicAuth) == 0 { // a password that no Staticfile has set stays
+		access.BasicAuth = a.next().Access.BasicAuth
+	}
 	return c.record(a, func(rec *appRecord) {
 		if rec.Launcher != b.Launcher {
 			rec.Launcher, rec.Change.Command = b.Launcher, &command
@@ -178,7 +182,7 @@ func (c *call) useDroplet(a *cfApp, guid string) error {
 		rec.Droplet, rec.Change.Image, rec.Change.Pull = guid, &b.Image, true
 		rec.Change.Username, rec.Change.Password = from.Username, from.Password
 		if !b.Access.IsZero() || !current.Access.IsZero() { // else they are from a file of ltc
-			rec.Change.Access = &b.Access
+			rec.Change.Access = &access
 		}
 		if from.Type == "docker" {
 			rec.Lifecycle = "docker"

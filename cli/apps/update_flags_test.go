@@ -49,7 +49,7 @@ func fullApp() app.App {
 			{ExternalPort: 5432},
 		}, Aliases: []string{"site"}, Clients: []string{"blog"}, Networks: []string{"proxy"}, Addresses: []string{"172.20.0.3"},
 			AliasNetworks: map[string][]string{"site": {"proxy"}}, Links: map[string]string{"sql": "db"}, ProcessOf: "shop",
-			SleepPaths: []string{"/ping"}},
+			SleepPaths: []string{"/ping"}, FileProtections: []string{"0123"}},
 	}.WithDefaults()
 }
 

@@ -133,6 +133,7 @@ func (r *Runner) restore(ctx context.Context, b before, settings bool) error {
 	}
 	want := s.App
 	want.Scale, want.Routing, want.Origin, want.Follow = b.App.Scale, b.App.Routing, b.App.Origin, b.App.Follow
+	want, _ = want.KeepProtections(s.App) // somebody may have set a password during the deploy
 	if settings && len(app.Diff(s.App, want)) > 0 {
 		_, err = r.cfg.Apps.Update(ctx, want, app.RolloutOptions{}, false)
 	}

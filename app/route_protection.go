@@ -1,0 +1,262 @@
+package app
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// A protection is the password or the allow list of a route. A deploy only removes those that a deploy has set.
+type protection struct {
+	route  Route
+	option string // a key of RouteOptions.Set
+}
+
+const (
+	passwordOption = "basic-auth"
+	allowOption    = "allow"
+)
+
+// values returns the users or the addresses of p. There are none if the route lacks the option.
+func (p protection) values() []string {
+	switch {
+	case p.route.Options == nil:
+		return nil
+	case p.option == passwordOption:
+		return p.route.Options.BasicAuth
+	}
+	return p.route.Options.AllowedIPs
+}
+
+// with returns the route of p with other values for the option.
+func (p protection) with(values []string) Route {
+	options := *cmp.Or(p.route.Options, &RouteOptions{})
+	if p.option == passwordOption {
+		options.BasicAuth = values
+	} else {
+		options.AllowedIPs = values
+	}
+	p.route.Options = options.clone()
+	return p.route
+}
+
+// fingerprint identifies p with its values, so a protection that somebody changes by hand no longer counts as the file's.
+func (p protection) fingerprint() string {
+	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %q %q", p.route.Host, p.route.Path, p.option, p.values()))
+	return fmt.Sprintf("%x", sum[:8])
+}
+
+func (p protection) noun() string {
+	if p.option == passwordOption {
+		return "password"
+	}
+	return "allow list"
+}
+
+func protectionsOf(routes ...Route) (all []protection) {
+	for _, r := range routes {
+		for _, option := range []string{passwordOption, allowOption} {
+			if p := (protection{r, option}); len(p.values()) > 0 {
+				all = append(all, p)
+			}
+		}
+	}
+	return all
+}
+
+// accessPassword returns the password for all routes as the protection of a route without a host.
+func (a App) accessPassword() protection {
+	return protection{Route{Options: &RouteOptions{BasicAuth: a.Access.BasicAuth}}, passwordOption}
+}
+
+// WithFileProtections returns a, which comes from a file, with FileProtections for all its passwords and allow lists.
+func (a App) WithFileProtections() App {
+	a.FileProtections = nil
+	for _, p := range protectionsOf(append(slices.Clone(a.Routes), a.accessPassword().route)...) {
+		a.FileProtections = append(a.FileProtections, p.fingerprint())
+	}
+	return a
+}
+
+// isFromFile reports whether the file of a has set p, or implies it by publishing the port at loopback only.
+func (a App) isFromFile(p protection) bool {
+	implied := slices.Equal(p.values(), LoopbackClients().AllowedIPs) && a.isLoopbackOnly(p.route.Port, cmp.Or(a.Ports...))
+	return implied || slices.Contains(a.FileProtections, p.fingerprint())
+}
+
+// manualProtections returns the protections of a's routes that no file is known to have set.
+func (a App) manualProtections() []protection {
+	return slices.DeleteFunc(protectionsOf(a.Routes...), a.isFromFile)
+}
+
+// HasManualProtections reports whether a route of a has a password or an allow list that no file is known to have set.
+func (a App) HasManualProtections() bool { return len(a.manualProtections()) > 0 }
+
+// KeepProtections returns a with the passwords and allow lists that now has, except those that a file has set. a is about to replace
+// now, which has another name if the app is being renamed. The notes tell the user what is kept, and how to remove it.
+func (a App) KeepProtections(now App) (kept App, notes []string) {
+	password := now.accessPassword()
+	if a.Access.BasicAuth == nil && len(password.values()) > 0 && !now.isFromFile(password) {
+		a.Access.BasicAuth = password.values()
+		notes = append(notes, a.Name+" keeps the password for all its routes, which isn't in the file: "+
+			"'access: {basic_auth: []}' in an app file removes it")
+	}
+
+	manual := now.manualProtections()
+	if len(manual) == 0 {
+		return a, notes
+	}
+
+	a.Routes = slices.Clone(a.Routes)
+	if len(a.Routes) == 0 && !a.NoRoutes {
+		a.Routes = a.routesInPlaceOfDefaults(now)
+	}
+
+	// The longest path comes first, as in the router.
+	slices.SortStableFunc(manual, func(p, q protection) int { return len(q.route.Path) - len(p.route.Path) })
+	for _, p := range manual {
+		hosts := a.hostsToProtect(p, now)
+		if len(hosts) == 0 {
+			notes = append(notes, fmt.Sprintf("%s no longer has the route %s: if you bring it back, set its %s again",
+				a.Name, p.route.Host+p.route.Path, p.noun()))
+		}
+		for _, host := range hosts {
+			a.protect(host, p, now)
+		}
+	}
+	return a, append(notes, a.protectionNotes()...)
+}
+
+// routesInPlaceOfDefaults returns routes for a, whose file has none, because default routes can't have options. They are those of now
+// at default or protected hosts, without what the file has set.
+func (a App) routesInPlaceOfDefaults(now App) (routes []Route) {
+	if a.Name == now.Name {
+		a.HostLabel = now.HostLabel
+	}
+	manual := now.manualProtections()
+
+	for _, r := range now.Routes {
+		isDefault := r.Host == now.DefaultHost(0) || r.Host == now.DefaultHost(r.Port)
+		isProtected := slices.ContainsFunc(manual, func(p protection) bool { return p.route.Host == r.Host })
+		hasPort := r.Port == 0 || len(a.Ports) == 0 || slices.Contains(a.Ports, r.Port)
+		if !hasPort || (!isDefault && !isProtected) {
+			continue
+		}
+
+		for _, p := range protectionsOf(r) {
+			if now.isFromFile(p) {
+				r = protection{r, p.option}.with(nil)
+			}
+		}
+		r.Host = a.hostAfterRename(r, now)
+		routes = append(routes, r)
+	}
+	if len(routes) == 0 {
+		routes = []Route{{Host: a.DefaultHost(0)}}
+	}
+
+	for i, r := range routes {
+		allowed := protection{r, allowOption}
+		if len(allowed.values()) == 0 && a.isLoopbackOnly(r.Port, cmp.Or(a.Ports...)) {
+			routes[i] = allowed.with(LoopbackClients().AllowedIPs)
+		}
+	}
+	return routes
+}
+
+// hostAfterRename returns the host that a has for a route of now. Default hosts follow the name of the app.
+func (a App) hostAfterRename(r Route, now App) string {
+	for _, port := range []int{0, r.Port} {
+		if a.Name != now.Name && r.Host == now.DefaultHost(port) {
+			return a.DefaultHost(port)
+		}
+	}
+	return r.Host
+}
+
+// portOf returns the port that a route leads to, or 0 if the image decides.
+func (a App) portOf(r Route) int { return cmp.Or(r.Port, cmp.Or(a.Ports...)) }
+
+// hostsToProtect returns the hosts of a that need p, a protection of now: its own, those that would be a new way to its port, and all
+// new ones if its own is gone.
+func (a App) hostsToProtect(p protection, now App) (hosts []string) {
+	own := a.hostAfterRename(p.route, now)
+	isGone := !slices.ContainsFunc(a.Routes, func(r Route) bool { return r.Host == own })
+	port := now.portOf(p.route)
+
+	for _, r := range a.Routes {
+		former := a.formerRoutes(r.Host, now)
+		ledToPort := slices.ContainsFunc(former, func(o Route) bool { return now.portOf(o) == port })
+		mayLeadToPort := a.portOf(r) == port || a.portOf(r) == 0 || port == 0
+		isUnchanged := slices.ContainsFunc(former, func(o Route) bool { return now.portOf(o) == a.portOf(r) })
+		isNewWay := mayLeadToPort && !ledToPort && !isUnchanged
+		if r.Host == own || isNewWay || (isGone && len(former) == 0) {
+			hosts = append(hosts, r.Host)
+		}
+	}
+	return sortedUnique(hosts)
+}
+
+// formerRoutes returns the routes that now has for a host of a.
+func (a App) formerRoutes(host string, now App) []Route {
+	return slices.DeleteFunc(slices.Clone(now.Routes), func(r Route) bool { return a.hostAfterRename(r, now) != host })
+}
+
+// protect gives p, a protection of now, to its path at a host of a, and to the new routes below that path. It modifies a.Routes.
+func (a *App) protect(host string, p protection, now App) {
+	pathOf := func(r Route) string { return strings.TrimRight(r.Path, "/") }
+	path := pathOf(p.route)
+	former := a.formerRoutes(host, now)
+
+	var serving *Route // the route that gets the requests for path
+	for i, r := range a.Routes {
+		if r.Host != host {
+			continue
+		}
+		if IsWithin(path, pathOf(r)) && (serving == nil || len(r.Path) > len(serving.Path)) {
+			serving = &r
+		}
+
+		its := protection{r, p.option}
+		isOpen := len(its.values()) == 0
+		isNew := !slices.ContainsFunc(former, func(o Route) bool { return pathOf(o) == pathOf(r) })
+		isSame := host == p.route.Host && pathOf(r) == path
+		changedInFile := a.isFromFile(its) && !now.isFromFile(its)
+		inherits := pathOf(r) == path || (isNew && IsWithin(pathOf(r), path))
+		if (isOpen && inherits) || (isSame && !changedInFile) {
+			a.Routes[i] = its.with(p.values())
+		}
+	}
+
+	if serving != nil && pathOf(*serving) != path {
+		added := protection{*serving, p.option}.with(p.values())
+		added.Path = p.route.Path
+		a.Routes = append(a.Routes, added)
+	}
+}
+
+// protectionNotes describes the manual protections of a, with the command that removes them and no others.
+func (a App) protectionNotes() (notes []string) {
+	for _, option := range []string{passwordOption, allowOption} {
+		all := slices.DeleteFunc(protectionsOf(a.Routes...), func(p protection) bool { return p.option != option })
+		var routes, flags []string
+		for _, p := range all {
+			if !a.isFromFile(p) {
+				routes = append(routes, p.route.Host+p.route.Path)
+				flags = append(flags, fmt.Sprintf("--route-option %q", p.route.Host+p.route.Path+":"+option+"="))
+			}
+		}
+		if len(routes) == 0 {
+			continue
+		}
+
+		if len(routes) == len(all) {
+			flags = []string{"--route-option " + option + "="}
+		}
+		notes = append(notes, fmt.Sprintf("%s keeps the %s of %s, which isn't in the file: 'ltc update %[1]s %[4]s' removes it",
+			a.Name, all[0].noun(), strings.Join(routes, ", "), strings.Join(flags, " ")))
+	}
+	return notes
+}

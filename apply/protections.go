@@ -1,0 +1,47 @@
+package apply
+
+import (
+	"cmp"
+	"slices"
+
+	"lattice/app"
+	"lattice/apply/manifest"
+)
+
+// keepProtections returns an app of the files with the passwords and allow lists that no file has set. have is the app so far, or zero.
+func (d *Deployment) keepProtections(a, have app.App, apps []app.Status) app.App {
+	if have.Name == "" && !a.NoRoutes {
+		have = d.protectedPredecessor(a, apps)
+	}
+
+	a, notes := a.WithFileProtections().KeepProtections(have)
+	d.Notes = append(d.Notes, notes...)
+	return a
+}
+
+// protectedPredecessor returns the app with manual protections that a new app may be a new name for, or zero. Files don't say what was
+// renamed, so this is any app that has left them and has the same image, or else the same primary port or one of the same hosts.
+// A wrong guess only protects too much.
+func (d *Deployment) protectedPredecessor(a app.App, apps []app.Status) (found app.App) {
+	repository, _ := app.SplitImage(a.Image)
+	hasHost := func(r app.Route) bool {
+		return slices.ContainsFunc(a.Routes, func(own app.Route) bool { return own.Host == r.Host })
+	}
+
+	for _, s := range apps {
+		old := s.App
+		inFiles := slices.ContainsFunc(d.files.specs, func(spec manifest.Spec) bool { return spec.App.Name == old.Name })
+		hasLeft := !inFiles && d.files.owns(old.Name, old.ApplySet) && !d.files.Compose.disables(old.Name)
+		if !hasLeft || app.ProjectOf(old.Name) != app.ProjectOf(a.Name) || !old.HasManualProtections() {
+			continue
+		}
+
+		if its, _ := app.SplitImage(old.Image); its == repository {
+			return old
+		}
+		if cmp.Or(old.Ports...) == cmp.Or(a.Ports...) || slices.ContainsFunc(old.Routes, hasHost) {
+			found = old
+		}
+	}
+	return found
+}
