@@ -2601,6 +2601,40 @@ paths:
         "409": {$ref: '#/components/responses/Conflict'}
         "422": {$ref: '#/components/responses/UnprocessableEntity'}
         default: {$ref: '#/components/responses/Error'}
+  /volumes/{id}/undo-restore:
+    post:
+      tags: [volumes]
+      operationId: undoRestore
+      summary: Put a volume that a restore has replaced back in its place
+      description: For editors and admins.
+      x-role: editor
+      security:
+        - token: []
+        - cookie: []
+      parameters:
+        - name: id
+          in: path
+          required: true
+          description: The volume's `id`, from `GET /volumes`.
+          schema: {type: string}
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/VolumeUndoRequest'}
+      responses:
+        "200":
+          description: A stream of progress reports. The last line is the result, or an `ErrorBody`.
+          content:
+            application/x-ndjson:
+              schema: {$ref: '#/components/schemas/VolumeProgress'}
+        "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthorized'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "404": {$ref: '#/components/responses/NotFound'}
+        "409": {$ref: '#/components/responses/Conflict'}
+        "422": {$ref: '#/components/responses/UnprocessableEntity'}
+        default: {$ref: '#/components/responses/Error'}
   /volumes/{id}/failover:
     get:
       tags: [volumes]
@@ -5336,6 +5370,10 @@ components:
           description: 'shared networks, whose apps reach each other by name across projects; empty: its project''s.'
           type: array
           items: {type: string}
+        file_protections:
+          description: '`file_protections` are fingerprints of the passwords and allow lists that the app''s file has set. A deploy removes no others.'
+          type: array
+          items: {type: string}
         alias_networks:
           description: '`alias_networks` limits some `aliases` of a `compose` service to some of its `networks`. The others count in all of them.'
           type: object
@@ -7966,6 +8004,10 @@ components:
           description: 'shared networks, whose apps reach each other by name across projects; empty: its project''s.'
           type: array
           items: {type: string}
+        file_protections:
+          description: '`file_protections` are fingerprints of the passwords and allow lists that the app''s file has set. A deploy removes no others.'
+          type: array
+          items: {type: string}
         alias_networks:
           description: '`alias_networks` limits some `aliases` of a `compose` service to some of its `networks`. The others count in all of them.'
           type: object
@@ -9207,6 +9249,18 @@ components:
         - `changed`: replace a finished task, unless it succeeded and is equal; then return it instead.
       type: string
       enum: ["", finished, changed]
+    ReplacedVolume:
+      description: A ReplacedVolume says what a volume was until a restore took its place.
+      type: object
+      required: [volume, at]
+      properties:
+        volume:
+          description: the name that it had.
+          $ref: '#/components/schemas/VolumeKey'
+        at:
+          description: when it was replaced; the same for all volumes of one restore.
+          type: string
+          format: date-time
     ReportedVolume:
       description: A ReportedVolume is a named volume on a cell's disk.
       type: object
@@ -10211,12 +10265,13 @@ components:
         - `send-volume`: send `volume` on channel 1, packed.
         - `receive-volume`: make `volume` from channel 0.
         - `measure-volume`: report the size of `volume` as `SessionControl.progress`.
+        - `rename-volume`: name the directory of `volume` after its key.
         - `make-room`: end with 28 unless `volume` fits on the disk.
         - `check-connections`: `check-connections` is opened once other cells can connect to the cell's stand-ins for containers. It then reads their subnets by ID from channel 0, and sends a ConnectionCheck on channel 1, both as JSON.
         - `snapshots`
         - `sync-volumes`
       type: string
-      enum: [back-up, restore, exec, shell, sftp, read, write, dial, listen, accept, attach, top, send-volume, receive-volume, measure-volume, make-room, check-connections, snapshots, sync-volumes, ""]
+      enum: [back-up, restore, exec, shell, sftp, read, write, dial, listen, accept, attach, top, send-volume, receive-volume, measure-volume, rename-volume, make-room, check-connections, snapshots, sync-volumes, ""]
     SessionOpened:
       description: SessionOpened reports that a session is open.
       type: object
@@ -11292,6 +11347,10 @@ components:
         cell:
           description: where a moved or restored volume is now.
           type: string
+        kept:
+          description: the new names of the volumes that a restore has replaced.
+          type: array
+          items: {type: string}
         complete:
           description: all that was asked for is done.
           type: boolean
@@ -11311,6 +11370,9 @@ components:
           items: {type: string}
         only_lost:
           description: refuse to replace a volume that its cell has.
+          type: boolean
+        delete_current:
+          description: '`delete_current` deletes the replaced volumes with their snapshots. Otherwise they are kept under other names.'
           type: boolean
     VolumeSettings:
       description: VolumeSettings say how named volumes are protected and limited. The cluster, a project, an app and a single volume can each have them. For every field, the most specific of these that isn't nil applies.
@@ -11444,6 +11506,9 @@ components:
         backups:
           description: 'omitted: not backed up by itself.'
           $ref: '#/components/schemas/VolumeBackupPlan'
+        replaced:
+          description: nil unless a restore has taken its place.
+          $ref: '#/components/schemas/ReplacedVolume'
         made:
           description: the cell has reported that the volume exists.
           type: boolean
@@ -11527,3 +11592,11 @@ components:
           description: 'for `make-room`: the size of the volume.'
           type: integer
           format: int64
+    VolumeUndoRequest:
+      description: VolumeUndoRequest asks to put a volume that a restore has replaced back in its place.
+      type: object
+      properties:
+        with:
+          description: the IDs of other volumes to put back at the same moment.
+          type: array
+          items: {type: string}

@@ -41,4 +41,12 @@ type VolumeRestoreRequest struct {
 
 	With     []string `json:"with,omitempty"`      // other backups to restore at the same moment, each to its own volume
 	OnlyLost bool     `json:"only_lost,omitempty"` // refuse to replace a volume that its cell has
+
+	// DeleteCurrent deletes the replaced volumes with their snapshots. Otherwise they are kept under other names.
+	DeleteCurrent bool `json:"delete_current,omitempty"`
+}
+
+// VolumeUndoRequest asks to put a volume that a restore has replaced back in its place.
+type VolumeUndoRequest struct {
+	With []string `json:"with,omitempty"` // the IDs of other volumes to put back at the same moment
 }

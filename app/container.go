@@ -151,8 +151,15 @@ func (k VolumeKey) IsAnonymous() bool { return !k.IsShared() && strings.HasPrefi
 
 // Detached returns v under a key that no app has, so that its data stays and the next container gets a new volume.
 func (v StoredVolume) Detached() StoredVolume {
-	name, project := SplitName(v.App)
 	suffix := "-" + DeriveGUID(v.ID)[:8]
-	v.App, v.Before = JoinName(name[:min(len(name), MaxNameBytes-len(suffix))]+suffix, project), VolumeKey{}
+	withSuffix := func(name string) string { return name[:min(len(name), MaxNameBytes-len(suffix))] + suffix }
+
+	if v.IsShared() {
+		v.Name = withSuffix(v.Name)
+	} else {
+		name, project := SplitName(v.App)
+		v.App = JoinName(withSuffix(name), project)
+	}
+	v.Before = VolumeKey{}
 	return v
 }

@@ -28,6 +28,7 @@ const (
 	SessionSendVolume    SessionKind = "send-volume"    // send Volume on ChanStdout, packed
 	SessionReceiveVolume SessionKind = "receive-volume" // make Volume from ChanStdin
 	SessionMeasureVolume SessionKind = "measure-volume" // report the size of Volume as SessionControl.Progress
+	SessionRenameVolume  SessionKind = "rename-volume"  // name the directory of Volume after its key
 	SessionMakeRoom      SessionKind = "make-room"      // end with SessionNoRoomCode unless Volume fits on the disk
 
 	// SessionCheckConnections is opened once other cells can connect to the cell's stand-ins for containers. It then reads

@@ -224,6 +224,8 @@ type StoredVolume struct {
 
 	Backups *VolumeBackupPlan `json:"backups,omitempty"` // nil: not backed up by itself
 
+	Replaced *ReplacedVolume `json:"replaced,omitempty"` // nil unless a restore has taken its place
+
 	Provisioned bool `json:"made,omitempty"`     // the cell has reported that the volume exists
 	Removing    bool `json:"removing,omitempty"` // a user deleted it; it no longer belongs to any app
 }

@@ -88,6 +88,7 @@ type VolumeProgress struct {
 	Backup   *VolumeBackup `json:"backup,omitempty"`   // a new one that is complete
 	Warning  string        `json:"warning,omitempty"`  // what a backup leaves out
 	Cell     string        `json:"cell,omitempty"`     // where a moved or restored volume is now
+	Kept     []string      `json:"kept,omitempty"`     // the new names of the volumes that a restore has replaced
 	Complete bool          `json:"complete,omitempty"` // all that was asked for is done
 }
 

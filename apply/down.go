@@ -176,6 +176,9 @@ func (p ComposeProject) judgeVolume(v app.VolumeStatus, all []app.VolumeStatus, 
 	if v.Removing || v.State == app.VolumeSpare || v.IsAnonymous() {
 		return false, ""
 	}
+	if v.IsSetAside() && app.ProjectOf(v.Owner()) == p.Name {
+		return false, "it holds what a restore has replaced"
+	}
 	const isCopy = "it holds the only copy of what was written to a directory"
 	if p.Files == nil {
 		switch {

@@ -54,11 +54,11 @@ func (c *fakeCopies) MoveVolume(_ context.Context, id, cell string, _ func(app.V
 
 func (c *fakeCopies) Restore(
 	_ context.Context, _ []app.VolumeBackup, r api.VolumeRestoreRequest, _ func(app.VolumeProgress),
-) (string, error) {
+) (app.VolumeProgress, error) {
 	if r.Volume == "copy.shop/data/0" && r.Cell == "" {
-		return "cell-7", nil
+		return app.VolumeProgress{Cell: "cell-7"}, nil
 	}
-	return "cell-1", nil
+	return app.VolumeProgress{Cell: "cell-1", Kept: []string{"redis-0a1b2c3d.shop/data/0"}}, nil
 }
 
 func (c *fakeCopies) PlanVolume(string, app.VolumeBackupPlan) error { return nil }

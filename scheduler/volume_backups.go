@@ -129,11 +129,14 @@ type RestoredVolume struct {
 	Replaces string // ID of the volume with that key; empty: there was none
 	Backup   string // where it's from
 	OnlyLost bool   // the one that it replaces must be lost
+
+	DeleteReplaced bool // the user has asked to delete the one that it replaces
 }
 
-// AddRestoredVolumes stores volumes in place of those that they replace, all or none. A replaced volume is deleted, unless it's
-// lost: nobody has seen what it holds by now, so if it turns up again, it's a spare. So is what other cells that don't answer
-// have of it: one may have had the volume until a failover. The error is app.ErrConflict if a key belongs to another volume now.
+// AddRestoredVolumes stores volumes in place of those that they replace, all or none. A replaced volume is set aside, or deleted on
+// request. A lost one is forgotten: nobody has seen what it holds by now, so if it turns up again, it's a spare. So is what cells that
+// don't answer have of a deleted one: one may have had the volume until a failover. The error is app.ErrConflict if a key belongs to
+// another volume now.
 func (s *Scheduler) AddRestoredVolumes(ctx context.Context, all []RestoredVolume) error {
 	s.writeMu.Lock()
 	defer s.writeMu.Unlock()
@@ -157,6 +160,7 @@ func (s *Scheduler) AddRestoredVolumes(ctx context.Context, all []RestoredVolume
 func (s *Scheduler) restoreChange(all []RestoredVolume) (c app.StoreChange, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	now := time.Now()
 	for _, r := range all {
 		for _, o := range s.volumes {
 			if o.VolumeKey == r.VolumeKey && o.ID != r.ID && o.ID != r.Replaces && !o.Removing {
@@ -172,6 +176,8 @@ func (s *Scheduler) restoreChange(all []RestoredVolume) (c app.StoreChange, err 
 			c.DeleteVolumes = append(c.DeleteVolumes, old.ID)
 		case r.OnlyLost:
 			return c, app.Conflict("volume %s is back on cell %s, so it stays as it is", v.VolumeKey, old.Cell)
+		case !r.DeleteReplaced:
+			c.PutVolumes = append(c.PutVolumes, old.SetAside(now))
 		default:
 			if err := s.checkNothingStranded(old); err != nil {
 				return c, err

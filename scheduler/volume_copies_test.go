@@ -233,7 +233,8 @@ func TestManualFailover(t *testing.T) {
 	live := &app.VolumeImage{Epoch: 1, Live: true}
 	r.obey("b", live)
 	restored := app.StoredVolume{ID: app.NewGUID(), VolumeKey: r.Volumes()[0].VolumeKey, Cell: "b"}
-	if err := r.AddRestoredVolumes(t.Context(), []scheduler.RestoredVolume{{StoredVolume: restored, Replaces: id}}); err != nil {
+	replacing := []scheduler.RestoredVolume{{StoredVolume: restored, Replaces: id, DeleteReplaced: true}}
+	if err := r.AddRestoredVolumes(t.Context(), replacing); err != nil {
 		t.Fatal(err)
 	}
 	r.wait("the replaced volume is forgotten", func() bool {

@@ -49,12 +49,16 @@ func (c *Client) FailOverVolume(ctx context.Context, id string, r app.VolumeFail
 	return f, err
 }
 
-// RestoreVolume makes a volume from a backup, calls progress until it is complete, and returns its cell.
+// RestoreVolume makes a volume from a backup, calls progress until it is complete, and returns the last progress.
 func (c *Client) RestoreVolume(
 	ctx context.Context, backup string, r api.VolumeRestoreRequest, progress func(app.VolumeProgress),
-) (cell string, err error) {
-	last, err := c.copyVolume(ctx, "/volume-backups/"+url.PathEscape(backup)+"/restore", r, progress)
-	return last.Cell, err
+) (app.VolumeProgress, error) {
+	return c.copyVolume(ctx, "/volume-backups/"+url.PathEscape(backup)+"/restore", r, progress)
+}
+
+// UndoRestore puts a volume that a restore has replaced back in its place. The result names what that has replaced in turn.
+func (c *Client) UndoRestore(ctx context.Context, id string, r api.VolumeUndoRequest) (app.VolumeProgress, error) {
+	return c.copyVolume(ctx, "/volumes/"+url.PathEscape(id)+"/undo-restore", r, func(app.VolumeProgress) {})
 }
 
 // PlanVolumeBackups sets when a volume is backed up. An empty plan ends that.

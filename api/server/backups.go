@@ -20,8 +20,11 @@ type Backups interface {
 	BackUp(ctx context.Context, r api.BackupRequest, progress func(app.VolumeProgress)) error
 	// Archive makes an archive if BackUp can't work, and otherwise returns the zero value.
 	Archive(ctx context.Context, id string) (app.VolumeBackup, error)
-	// Restore returns the cell of the first volume.
-	Restore(ctx context.Context, all []app.VolumeBackup, r api.VolumeRestoreRequest, progress func(app.VolumeProgress)) (string, error)
+	// Restore and UndoRestore return the cell of the first volume, and the names under which the replaced ones are kept.
+	Restore(
+		ctx context.Context, all []app.VolumeBackup, r api.VolumeRestoreRequest, progress func(app.VolumeProgress),
+	) (app.VolumeProgress, error)
+	UndoRestore(ctx context.Context, ids []string) (app.VolumeProgress, error)
 	Check(ctx context.Context, scope app.BackupScope) error
 
 	List(ctx context.Context) ([]app.VolumeBackup, error)
@@ -122,8 +125,21 @@ func (s *server) restoreVolume(c *gin.Context) {
 		return
 	}
 	s.copyVolume(c, func(ctx context.Context, progress func(app.VolumeProgress)) (app.VolumeProgress, error) {
-		cell, err := s.cfg.Backups.Restore(ctx, all, r, progress)
-		return app.VolumeProgress{Cell: cell}, err
+		return s.cfg.Backups.Restore(ctx, all, r, progress)
+	})
+}
+
+func (s *server) undoRestore(c *gin.Context) {
+	var r api.VolumeUndoRequest
+	err := readStrict(c, &r)
+	ids := append([]string{c.Param("id")}, r.With...)
+	if err = cmp.Or(s.checkBackupRequest(callerOf(c), api.BackupRequest{Volumes: ids}), err); err != nil {
+		s.respondError(c, err)
+		return
+	}
+
+	s.copyVolume(c, func(ctx context.Context, _ func(app.VolumeProgress)) (app.VolumeProgress, error) {
+		return s.cfg.Backups.UndoRestore(ctx, ids)
 	})
 }
 

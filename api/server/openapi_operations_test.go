@@ -149,6 +149,8 @@ var operations = map[string][]operation{
 		{"GET /volume-backups", "listVolumeBackups", "List volume backups", nil, ok([]app.VolumeBackup{}, "The backups.")},
 		{"POST /volume-backups/:name/restore", "restoreVolume", "Restore a volume from a backup",
 			api.VolumeRestoreRequest{}, volumeProgress},
+		{"POST /volumes/:id/undo-restore", "undoRestore", "Put a volume that a restore has replaced back in its place",
+			api.VolumeUndoRequest{}, volumeProgress},
 		{"DELETE /volume-backups/:name", "removeVolumeBackup", "Delete a volume backup", nil, done("The backup was deleted.")},
 		{"POST /volume-backups", "backUp", "Back up volumes, a project or the cluster. A project's data is taken at one moment.",
 			api.BackupRequest{}, volumeProgress},

@@ -140,6 +140,7 @@ func (s *server) routes() []route {
 		{http.MethodPost, v1 + "/volumes/:id/snapshots/:snapshot/rollback", RoleEditor, ofHandler, s.rollBackVolume},
 		{http.MethodPost, v1 + "/volumes/:id/snapshots/:snapshot/clone", RoleEditor, ofHandler, s.cloneSnapshot},
 		{http.MethodPost, v1 + "/volumes/:id/move", RoleEditor, ofHandler, s.moveVolume},
+		{http.MethodPost, v1 + "/volumes/:id/undo-restore", RoleEditor, ofHandler, s.undoRestore},
 		{http.MethodGet, v1 + "/volumes/:id/failover", RoleViewer, ofHandler, s.planVolumeFailover},
 		{http.MethodPost, v1 + "/volumes/:id/failover", RoleEditor, ofHandler, s.failOverVolume},
 		{http.MethodPut, v1 + "/volumes/:id/backups", RoleEditor, ofHandler, s.planVolumeBackups},

@@ -56,6 +56,13 @@ func (a *Agent) MeasureVolume(ctx context.Context, t app.VolumeTransfer) (int64,
 	return a.cfg.Volumes.Size(ctx, app.ReportedVolume{ID: t.ID, VolumeKey: t.Key})
 }
 
+// RenameVolume names an existing volume after t.Key. No container may use it.
+func (a *Agent) RenameVolume(t app.VolumeTransfer) error {
+	defer a.VolumesChanged()
+	_, err := a.cfg.Volumes.Open(t.ID, t.Key, true)
+	return err
+}
+
 // MakeRoom returns an error unless a volume of t.Bytes fits on the disk.
 func (a *Agent) MakeRoom(ctx context.Context, t app.VolumeTransfer) error {
 	return a.explainNoRoom(a.cfg.Volumes.MakeRoom(ctx, t.Bytes))

@@ -179,6 +179,8 @@ func (s *Server) handle(ctx context.Context, link app.SessionConn, w app.Pending
 		err = s.cfg.Backups.Restore(ctx, link, *r.Volume, *r.Backup)
 	case app.SessionMeasureVolume:
 		err = s.measureVolume(ctx, link, *r.Volume)
+	case app.SessionRenameVolume:
+		err = s.cfg.Volumes.RenameVolume(*r.Volume)
 	case app.SessionSyncVolumes:
 		err = s.syncVolumes(ctx, link, *r.Sync)
 	case app.SessionSnapshots:

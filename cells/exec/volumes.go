@@ -12,6 +12,7 @@ type Volumes interface {
 	SendVolume(ctx context.Context, t app.VolumeTransfer, w io.Writer, progress func(int64)) error
 	ReceiveVolume(ctx context.Context, t app.VolumeTransfer, r io.Reader) error
 	MeasureVolume(ctx context.Context, t app.VolumeTransfer) (bytes int64, err error)
+	RenameVolume(t app.VolumeTransfer) error
 	MakeRoom(ctx context.Context, t app.VolumeTransfer) error
 }
 

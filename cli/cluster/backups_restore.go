@@ -18,25 +18,36 @@ import (
 
 func newVolumesRestore(st *cmdutil.Streams) *cobra.Command {
 	var r api.VolumeRestoreRequest
-	force := false
+	var force, undo bool
 	cmd := &cobra.Command{
 		Use:   "restore [BACKUP…]",
 		Short: "Restore volumes from backups",
 		Long: `Restore backups that 'volumes backups' lists. Each replaces the volume that was backed up, or the one
-given by --as, along with its snapshots, and the instances that use it restart. Name the backups of an
-app's volumes together: they are replaced at once. If the restore is interrupted, nothing is changed.
+given by --as, and the instances that use it restart. Name the backups of an app's volumes together:
+they are replaced at once. If the restore is interrupted, nothing is changed.
+
+A replaced volume is kept under another name, with its snapshots, until you delete it with 'volumes
+remove'. To put it back, use --undo with that name in place of a BACKUP. That keeps the restored one.
 
 With --lost, restore the newest backup of each volume that is LOST or whose cell is offline, on the
 cells that there are. If such a volume turns up again, it's kept as a SPARE.`,
 		Example: st.Program + " volumes restore db.data.0.20261224t033000000z\n" +
-			st.Program + " volumes restore db.data.0.20261224t033000000z --as copy/data/0 --cell cell-2\n" + st.Program + " volumes restore --lost",
+			st.Program + " volumes restore db.data.0.20261224t033000000z --as copy/data/0 --cell cell-2\n" +
+			st.Program + " volumes restore --lost\n" +
+			st.Program + " volumes restore --undo db-3f9a1c20/data/0",
 	}
 	cmd.Flags().StringVar(&r.Volume, "as", "", "restore to `VOLUME`: APP/NAME/INDEX or NAME.PROJECT")
 	cmd.Flags().StringVar(&r.Cell, "cell", "", "put it on this `CELL` (default: the volume's current or last cell)")
 	cmd.Flags().BoolVar(&r.OnlyLost, "lost", false, "restore all volumes that are lost")
 	cmd.Flags().BoolVarP(&force, "force", "f", false, "don't ask before replacing a volume")
+	cmd.Flags().BoolVar(&undo, "undo", false, "put back the named volumes, which a restore has replaced")
+	cmd.Flags().BoolVar(&r.DeleteCurrent, "delete-current", false, "delete the replaced volumes and their snapshots instead of keeping them")
 	cmd.RunE = func(cmd *cobra.Command, names []string) error {
 		switch {
+		case undo && (len(names) == 0 || r.Volume != "" || r.Cell != "" || r.OnlyLost || r.DeleteCurrent):
+			return cmdutil.UsageError(cmd, "--undo needs the names of the replaced volumes, and no other options")
+		case undo:
+			return undoRestore(cmd.Context(), st, names)
 		case r.OnlyLost == (len(names) > 0):
 			return cmdutil.UsageError(cmd, "restore needs either a BACKUP or --lost")
 		case r.Volume != "" && len(names) != 1:
@@ -60,25 +71,87 @@ cells that there are. If such a volume turns up again, it's kept as a SPARE.`,
 		}
 		r.Volume, r.With = st.FullName(r.Volume), names[1:]
 		replaced, err := replacedBy(st, names, r.Volume, volumes, backups)
-		if err == nil && !force && replaced != "" {
-			err = confirmRestore(st, "replace "+replaced, "confirm it with --force, or restore it as another one with --as")
-		}
 		if err != nil {
 			return err
 		}
-		what := strings.Join(names, ", ")
-		cell, err := c.RestoreVolume(ctx, names[0], r, showVolumeProgress(st, what))
-		switch {
-		case err != nil:
-			return fmt.Errorf("restore %s: %w", what, err)
-		case len(names) == 1:
-			st.Success(what, "%s restored on %s.", what, cell)
-		default:
-			st.Success(strings.Join(names, "\n"), "%s restored.", what)
-		}
-		return nil
+		return restoreBackups(ctx, st, c, names, r, replaced, force)
 	}
 	return cmd
+}
+
+// restoreBackups asks, restores and prints the result. replaced is the result of replacedBy.
+func restoreBackups(
+	ctx context.Context, st *cmdutil.Streams, c *client.Client, names []string, r api.VolumeRestoreRequest, replaced string, force bool,
+) error {
+	if !force && replaced != "" {
+		effect := "replace " + replaced
+		if r.DeleteCurrent {
+			effect += ", and delete the current data and all snapshots for good"
+		}
+		if err := confirmRestore(st, effect, "confirm it with --force, or restore it as another one with --as"); err != nil {
+			return err
+		}
+	}
+
+	what := strings.Join(names, ", ")
+	result, err := c.RestoreVolume(ctx, names[0], r, showVolumeProgress(st, what))
+	noRoomToKeep := errors.Is(err, app.ErrQuota) && replaced != "" && !r.DeleteCurrent
+	switch {
+	case noRoomToKeep && st.CanPrompt() && !force:
+		st.Warn("%v", err)
+		r.DeleteCurrent = true
+		return restoreBackups(ctx, st, c, names, r, replaced, false)
+	case noRoomToKeep:
+		return &cmdutil.Failure{Code: cmdutil.ExitCommand, Err: err, Hint: "--delete-current deletes that data and its snapshots instead"}
+	case err != nil:
+		return fmt.Errorf("restore %s: %w", what, err)
+	case len(names) == 1:
+		st.Success(what, "%s restored on %s.", what, result.Cell)
+	default:
+		st.Success(strings.Join(names, "\n"), "%s restored.", what)
+	}
+	printUndo(st, result.Kept)
+	return nil
+}
+
+// undoRestore puts back the volumes with these names or IDs. It doesn't ask, because it deletes nothing.
+func undoRestore(ctx context.Context, st *cmdutil.Streams, names []string) error {
+	c, err := cmdutil.Client()
+	if err != nil {
+		return err
+	}
+	all, err := c.Volumes(ctx)
+	if err != nil {
+		return fmt.Errorf("list the volumes: %w", err)
+	}
+
+	var ids []string
+	for _, name := range names {
+		i := slices.IndexFunc(all, func(v app.VolumeStatus) bool {
+			key := v.VolumeKey.String()
+			return v.IsSetAside() && !v.Removing && (v.ID == name || key == name || key == st.FullName(name))
+		})
+		if i < 0 {
+			return noSuchVolume(st, fmt.Errorf("volume %q %w among those that a restore has replaced and no app mounts", name, app.ErrNotFound))
+		}
+		ids = append(ids, all[i].ID)
+	}
+
+	result, err := c.UndoRestore(ctx, ids[0], api.VolumeUndoRequest{With: ids[1:]})
+	if err != nil {
+		return fmt.Errorf("undo the restore: %w", err)
+	}
+	st.Success(strings.Join(names, "\n"), "The data of %s is back in its place.", strings.Join(names, ", "))
+	printUndo(st, result.Kept)
+	return nil
+}
+
+// printUndo says how to get back the volumes that were just replaced.
+func printUndo(st *cmdutil.Streams, kept []string) {
+	if len(kept) > 0 {
+		st.Info("The replaced data is kept as %s, with any snapshots, until you remove it.", strings.Join(kept, ", "))
+		st.Info("To undo this, run: %s volumes restore --undo %s", st.Program, strings.Join(kept, " "))
+	}
 }
 
 // replacedBy describes the volumes that restoring backups would replace.
@@ -95,11 +168,7 @@ func replacedBy(st *cmdutil.Streams, names []string, as string, volumes []app.Vo
 			if v.VolumeKey != key || v.State == app.VolumeSpare || v.State == app.VolumeRemoving {
 				continue
 			}
-			text := "the volume " + key.String()
-			if v.Image != nil && len(v.Image.Snapshots) > 0 {
-				text += " and delete its " + app.CountText(len(v.Image.Snapshots), "snapshot")
-			}
-			texts = append(texts, text)
+			texts = append(texts, "the volume "+key.String())
 		}
 	}
 	return strings.Join(texts, ", "), nil

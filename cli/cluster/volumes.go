@@ -121,6 +121,9 @@ func volumeNote(v app.VolumeStatus) cmdutil.Field {
 	if problem != "" {
 		return cmdutil.Styled(problem, cmdutil.Yellow)
 	}
+	if v.IsSetAside() {
+		return cmdutil.Styled(fmt.Sprintf("was %s until a restore at %s", v.Replaced.Volume, cmdutil.LocalTime(v.Replaced.At)), cmdutil.Plain)
+	}
 	return cmdutil.Styled(strings.TrimPrefix(v.Pending(), "is "), cmdutil.Plain)
 }
 

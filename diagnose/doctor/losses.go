@@ -72,7 +72,7 @@ func (in ClusterInput) lossOf(machine string) app.MachineLoss {
 	}
 	for _, v := range in.Volumes {
 		exists := v.Provisioned && !slices.Contains([]app.VolumeState{app.VolumeSpare, app.VolumeRemoving, app.VolumeLost}, v.State)
-		if v.Cell == machine && exists && len(in.usableCopies(v, RecentBackup)) == 0 {
+		if v.Cell == machine && exists && !v.IsSetAside() && len(in.usableCopies(v, RecentBackup)) == 0 {
 			in.addData(&loss, v.VolumeKey.String(), v.LastBackup)
 		}
 		if slices.ContainsFunc(v.Stranded, func(s app.StrandedSnapshot) bool { return s.Cell == machine }) {

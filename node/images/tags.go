@@ -88,7 +88,7 @@ func (im *Images) Pull(ctx context.Context, r api.PullRequest) (app.ImageTag, er
 // tags from, but their data depends on the version all the same.
 func (im *Images) wasDownBeforeTags(project string) bool {
 	return project != app.DefaultProject && slices.ContainsFunc(im.sched.Volumes(), func(v app.VolumeStatus) bool {
-		return v.Project == project && v.State == app.VolumeOrphan && v.ComposeName == "" && !v.Directory
+		return v.Project == project && v.State == app.VolumeOrphan && v.ComposeName == "" && !v.Directory && v.Replaced == nil
 	})
 }
 

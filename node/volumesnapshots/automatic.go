@@ -68,6 +68,9 @@ func isDue(v scheduler.SnapshotVolume, checked, now time.Time) bool {
 	if v.Policy.SnapshotSchedule == "" || v.Busy {
 		return false
 	}
+	if v.Replaced != nil { // a new snapshot would push out one that the restore has promised to keep
+		return false
+	}
 	if its := ofKind(v.Snapshots, app.SnapshotScheduled); checked.IsZero() && len(its) > 0 {
 		checked = its[len(its)-1].At
 	} else if checked.IsZero() {

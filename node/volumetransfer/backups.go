@@ -186,7 +186,8 @@ func (b *Backups) sources(req api.BackupRequest) (all []*source) {
 	covers := func(name string) bool { return req.Cluster || req.Project == app.ProjectOf(name) }
 	for _, v := range b.vc.Volumes() {
 		exists := v.State != app.VolumeRemoving && v.State != app.VolumeSpare
-		if exists && (slices.Contains(req.Volumes, v.ID) || covers(v.Owner()) && v.Provisioned) {
+		inScope := covers(v.Owner()) && v.Provisioned && !v.IsSetAside()
+		if exists && (slices.Contains(req.Volumes, v.ID) || inScope) {
 			s := &source{volumeID: v.ID, apps: v.Apps}
 			s.Volume, s.Project, s.Cell = v.VolumeKey, app.ProjectOf(v.Owner()), v.Cell
 			if v.State == app.VolumeLost {

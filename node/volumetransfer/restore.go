@@ -3,8 +3,11 @@ package volumetransfer
 import (
 	"cmp"
 	"context"
+	"errors"
+	"fmt"
 	"io"
 	"slices"
+	"time"
 
 	"lattice/api"
 	"lattice/app"
@@ -12,23 +15,23 @@ import (
 )
 
 // Restore makes volumes from backups that List has returned. They replace the existing ones all at once, when all are complete.
-// It returns the cell of the first.
+// Those are kept unless req says otherwise. It returns the last line of the progress.
 func (b *Backups) Restore(
 	ctx context.Context, backups []app.VolumeBackup, req api.VolumeRestoreRequest, progress func(app.VolumeProgress),
-) (cell string, err error) {
+) (result app.VolumeProgress, err error) {
 	var all []scheduler.RestoredVolume
 	var replaced []string
 	for _, backup := range backups {
 		v, err := b.planRestore(backup, req)
 		if err != nil {
-			return "", err
+			return result, err
 		}
 		if slices.ContainsFunc(all, func(o scheduler.RestoredVolume) bool { return o.VolumeKey == v.VolumeKey }) {
-			return "", app.Invalid("two of the backups would become the volume %s: choose one", v.VolumeKey)
+			return result, app.Invalid("two of the backups would become the volume %s: choose one", v.VolumeKey)
 		}
-		unreserve, err := b.vc.ReserveVolume(v.StoredVolume)
+		unreserve, err := b.reserve(v)
 		if err != nil {
-			return "", err
+			return result, err
 		}
 		defer unreserve()
 		if all = append(all, v); v.Replaces != "" {
@@ -44,27 +47,66 @@ func (b *Backups) Restore(
 		}
 	}()
 	for i, v := range all {
-		if err := b.receive(ctx, backups[i], v.StoredVolume, progress); err != nil {
-			return "", err
+		err := b.receive(ctx, backups[i], v.StoredVolume, progress)
+		if old, exists := b.currentData(v); exists && old.Cell == v.Cell && errors.Is(err, app.ErrDiskFull) {
+			return result, fmt.Errorf("%w; to give up the current data instead, stop its apps, run 'ltc volumes remove %s', and restore again",
+				err, v.VolumeKey)
+		}
+		if err != nil {
+			return result, err
 		}
 		received++
 	}
 	for _, backup := range backups { // that has taken a while
 		if v, err := b.planRestore(backup, req); err != nil && slices.Contains(replaced, v.Replaces) {
-			return "", err
+			return result, err
 		}
 	}
 	release, err := b.holdAll(ctx, replaced, "is being restored")
 	if err != nil {
-		return "", err
+		return result, err
 	}
 	defer release()
-	return all[0].Cell, b.vc.AddRestoredVolumes(ctx, all)
+
+	if err := b.vc.AddRestoredVolumes(ctx, all); err != nil {
+		return result, err
+	}
+	b.renameOnCells(ctx, replaced)
+	return app.VolumeProgress{Cell: all[0].Cell, Kept: b.keptNames(replaced)}, nil
+}
+
+// currentData returns the volume that v replaces, unless there is none or it's lost.
+func (b *Backups) currentData(v scheduler.RestoredVolume) (old app.StoredVolume, exists bool) {
+	for _, old := range b.vc.Volumes() {
+		if old.ID == v.Replaces && old.State != app.VolumeSpare {
+			return old.StoredVolume, !old.IsLost()
+		}
+	}
+	return app.StoredVolume{}, false
+}
+
+// reserve counts v against its project's quota until release is called, and also the volume that it's going to set aside.
+func (b *Backups) reserve(v scheduler.RestoredVolume) (release func(), err error) {
+	releaseNew, err := b.vc.ReserveVolume(v.StoredVolume)
+	old, exists := b.currentData(v)
+	if err != nil || !exists || v.DeleteReplaced {
+		return releaseNew, err
+	}
+
+	releaseOld, err := b.vc.ReserveVolume(old.SetAside(time.Now()))
+	if err != nil {
+		releaseNew()
+		return nil, fmt.Errorf("there is no room to keep the current data of volume %s: %w", v.VolumeKey, err)
+	}
+	return func() {
+		releaseNew()
+		releaseOld()
+	}, nil
 }
 
 // planRestore returns the volume to make from a backup.
 func (b *Backups) planRestore(backup app.VolumeBackup, req api.VolumeRestoreRequest) (v scheduler.RestoredVolume, err error) {
-	v = scheduler.RestoredVolume{Backup: backup.Name, OnlyLost: req.OnlyLost}
+	v = scheduler.RestoredVolume{Backup: backup.Name, OnlyLost: req.OnlyLost, DeleteReplaced: req.DeleteCurrent}
 	v.ID, v.VolumeKey, v.Cell = app.NewGUID(), backup.Volume, backup.Cell
 	switch {
 	case backup.Problem != "":
@@ -84,7 +126,7 @@ func (b *Backups) planRestore(backup app.VolumeBackup, req api.VolumeRestoreRequ
 			continue
 		}
 		v.Replaces, v.Cell = old.ID, old.Cell
-		v.Before, v.ComposeName, v.Directory, v.Backups = old.Before, old.ComposeName, old.Directory, old.Backups
+		v.StoredVolume = v.InPlaceOf(old.StoredVolume)
 		v.Settings, v.AppSettings = old.Settings, old.AppSettings
 		stranded := len(old.Stranded) > 0 ||
 			old.Image != nil && slices.ContainsFunc(old.Image.Snapshots, func(s app.Snapshot) bool { return s.Kind == app.SnapshotStranded })
@@ -92,7 +134,7 @@ func (b *Backups) planRestore(backup app.VolumeBackup, req api.VolumeRestoreRequ
 		case old.IsLost():
 		case req.OnlyLost:
 			return v, app.Conflict("volume %s is back on cell %s, so it stays as it is", v.VolumeKey, old.Cell)
-		case stranded:
+		case stranded && req.DeleteCurrent:
 			return v, app.Conflict("volume %s has stranded snapshots, which would be deleted with it: remove them first, or use --as", v.VolumeKey)
 		}
 	}

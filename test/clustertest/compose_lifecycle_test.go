@@ -130,8 +130,7 @@ func TestVolumeTransfersKeepTheContainer(t *testing.T) {
 	if in := waitContainer(c, "db.shop", app.ContainerRunning, 2); in.ID != first.ID || in.Crashes > 0 {
 		t.Errorf("got %+v after a backup and a restore, want the container %s", in, first.ID)
 	}
-	c.Wait("only the restored volume is left", func() bool { return len(must(c.Volumes(ctx))(t)) == 1 })
-	must(0, c.MoveVolume(ctx, must(c.Volumes(ctx))(t)[0].ID, api.VolumeMoveRequest{Cell: "b"}, ignore))(t)
+	must(0, c.MoveVolume(ctx, findVolume(t, c, "data.shop").ID, api.VolumeMoveRequest{Cell: "b"}, ignore))(t)
 	if in := waitContainer(c, "db.shop", app.ContainerRunning, 0); in.Cell != "b" {
 		t.Errorf("got %+v, want a new container where the volume is", in)
 	}

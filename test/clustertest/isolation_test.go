@@ -76,6 +76,7 @@ var validBodies = map[string]string{
 	"DELETE /volumes/:id":                ``,
 	"POST /volumes/:id/backup":           `{"stop": true}`,
 	"POST /volumes/:id/failover":         `{}`,
+	"POST /volumes/:id/undo-restore":     `{}`,
 	"POST /volumes/:id/move":             `{"cell": "b"}`,
 	"PUT /volumes/:id/backups":           `{"cron": "@yearly"}`,
 	"POST /volume-backups/:name/restore": `{"volume": "loot.shop"}`,

@@ -375,6 +375,9 @@ func (a *apiTour) volumes() {
 	a.as(a.admin, http.StatusConflict, `GET `+volume+`/failover`)
 	a.do(`POST ` + volume + `/move {"cell": "b"}`)
 	a.do(`POST /volume-backups/` + backup.Name + `/restore {"volume": "copy.shop", "cell": "b"}`)
+	replaced := findVolume(a.t, a.c, "copy.shop").ID
+	a.do(`POST /volume-backups/` + backup.Name + `/restore {"volume": "copy.shop"}`)
+	a.do(`POST /volumes/` + replaced + `/undo-restore {}`)
 	a.do(`PATCH /volume-settings {"cluster": true, "set": {"keep_snapshots": 3}, "inherit": ["copies"]}`)
 	a.do(`GET /volume-settings`)
 	a.do(`GET /volumes`)

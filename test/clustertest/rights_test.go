@@ -101,6 +101,7 @@ admin editor shop-editor:
 	DELETE /volumes/:id
 	POST /volumes/:id/backup
 	POST /volumes/:id/move
+	POST /volumes/:id/undo-restore
 	POST /volumes/:id/snapshots
 	DELETE /volumes/:id/snapshots/:snapshot
 	POST /volumes/:id/snapshots/:snapshot/rollback

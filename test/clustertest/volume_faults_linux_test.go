@@ -207,7 +207,8 @@ func TestVolumesOutlastTheLeader(t *testing.T) {
 
 	t.Log("a later leader restores the backup")
 	saved := backupsOf(t, c, "single/data/0")[0]
-	on := d.cell(must(c.RestoreVolume(ctx, saved.Name, api.VolumeRestoreRequest{Volume: "copy/data/0"}, func(app.VolumeProgress) {}))(t))
+	restored := must(c.RestoreVolume(ctx, saved.Name, api.VolumeRestoreRequest{Volume: "copy/data/0"}, func(app.VolumeProgress) {}))(t)
+	on := d.cell(restored.Cell)
 	c.Wait("the new volume has the journal", func() bool {
 		journal, _ := os.ReadFile(filepath.Join(on.DataDir, findVolume(t, c, "copy/data/0").Dir, "journal"))
 		return strings.HasPrefix(string(journal), "1\n")

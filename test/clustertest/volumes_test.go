@@ -107,8 +107,9 @@ func TestVolumeTransfers(t *testing.T) {
 	c.Wait("it still has the file", func() bool { return countLines(t, c, "db", "has: written by "+first) == 3 })
 	c.Wait("the old copy is deleted", func() bool { all, err := c.Volumes(t.Context()); return err == nil && len(all) == 1 })
 
-	if cell, err := c.RestoreVolume(t.Context(), saved.Name, api.VolumeRestoreRequest{Cell: v.Cell}, ignore); err != nil || cell != v.Cell {
-		t.Fatalf("restored on %s, %v", cell, err)
+	replacing := api.VolumeRestoreRequest{Cell: v.Cell, DeleteCurrent: true}
+	if result, err := c.RestoreVolume(t.Context(), saved.Name, replacing, ignore); err != nil || result.Cell != v.Cell {
+		t.Fatalf("restored on %s, %v", result.Cell, err)
 	}
 	c.WaitRunning("db", 1)
 	c.Wait("it has the file of the backup", func() bool {

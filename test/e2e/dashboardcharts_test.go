@@ -149,7 +149,7 @@ func (b *browser) restoreData(h *host) {
 
 	b.click("Restore a backup")
 	choose("Backups", "db/data/0")
-	b.see("is lost, along with")
+	b.see("its snapshots are kept")
 	b.looks("restore-backup")
 	b.fill("dialog input[name=typed]", "another")
 	b.clickOn("Restore", dialogButton)
@@ -158,4 +158,8 @@ func (b *browser) restoreData(h *host) {
 	b.fill("dialog input[name=typed]", "db/data/0")
 	b.confirm()
 	mustHave("backed-up")
+
+	b.click("Undo restore")
+	b.confirm()
+	mustHave("snapshot")
 }

@@ -2,7 +2,7 @@
 import { html, useEffect, useState } from './lib.js';
 import { complete, get } from './api.js';
 import { ask, toast } from './ui.js';
-import { bytes, count, moment, shell, since, volumeName as name } from './format.js';
+import { bytes, moment, shell, since, volumeName as name } from './format.js';
 
 const newestFirst = (a, b) => Date.parse(b.at) - Date.parse(a.at);
 const names = (volumes) => volumes.map(name).join(', ');
@@ -26,6 +26,27 @@ export const restore = (v, done) =>
           throw err;
         })
         .finally(done),
+  });
+
+// undoRestore offers to put a volume that a restore has replaced back in its place, with the others of that restore.
+export const undoRestore = (v, done) =>
+  ask({
+    title: `Undo the restore of ${name(v.replaced.volume)}`,
+    action: 'Undo restore',
+    command: `ltc volumes restore --undo ${shell(name(v))}`,
+    body: () =>
+      html`<p>
+        ${`This brings back the data from ${moment(v.replaced.at)}, also in volumes that were restored together with this one. Their instances restart, and the current data is kept.`}
+      </p>`,
+    run: async () => {
+      const others = (await get('/volumes')).filter(
+          (o) => o.replaced?.at === v.replaced.at && o.id !== v.id && o.state === 'ORPHAN',
+        ),
+        result = await complete(`/volumes/${encodeURIComponent(v.id)}/undo-restore`, { with: others.map((o) => o.id) });
+      done();
+      if (!result?.cell) throw new Error('The connection has ended before the result came. Check the events.');
+      return `Undid the restore of ${names([v, ...others].map((o) => o.replaced.volume))}.`;
+    },
   });
 
 async function run({ choice: c, typed, together }) {
@@ -124,12 +145,10 @@ function BackupEffect({ f, set }) {
       This creates ${name(backup.volume)} again. Nothing is replaced.
     </div>`;
   const volumes = [volume, ...(f.together ? group : [])],
-    snapshots = volumes.flatMap((v) => v.image?.snapshots ?? []).length,
-    also = snapshots
-      ? `, along with ${count(snapshots, 'snapshot')}`
-      : volumes.some((v) => v.policy?.snapshots)
-        ? ', along with any snapshots'
-        : '';
+    kept =
+      volume.away || volume.state === 'LOST'
+        ? ''
+        : ' The current data and its snapshots are kept, so you can undo this under Volumes.';
   return html`${
       group.length > 0 &&
       html`<label class="field inline">
@@ -137,8 +156,8 @@ function BackupEffect({ f, set }) {
         Also restore ${names(group)} from the same moment, so that the data matches
       </label>`
     }
-    <div class="note bad" role="status">
-      ${`Everything that was written to ${names(volumes)} in the last ${since(backup.at)} is lost${also}. This can't be undone.`}${restarts(volumes)}
+    <div class="note info" role="status">
+      ${`This takes ${names(volumes)} back by ${since(backup.at)}.${kept}`}${restarts(volumes)}
     </div>
     <label class="field">
       <span>Type <b>${name(volume)}</b> to confirm</span>

@@ -4,7 +4,7 @@ import { usePolled } from '../watched.js';
 import { Empty, Head, ask } from '../ui.js';
 import { projectOf } from '../store.js';
 import { mayChange } from '../session.js';
-import { restore } from '../restore.js';
+import { restore, undoRestore } from '../restore.js';
 import { bytes, count, mib, moment, since, volumeName as name } from '../format.js';
 
 const states = {
@@ -118,7 +118,10 @@ function Table({ list, load, always = [] }) {
 function Row({ v, shown, may, load }) {
   const [kind, word, means] = states[v.state] ?? ['', v.state, ''];
   return html`<tr>
-    <td><b>${name(v)}</b>${v.problem && html`<div class="small warn">${v.problem}</div>`}</td>
+    <td>
+      <b>${name(v)}</b>${v.problem && html`<div class="small warn">${v.problem}</div>`}
+      ${v.replaced && html`<div class="small muted">${`was ${name(v.replaced.volume)} until ${moment(v.replaced.at)}`}</div>`}
+    </td>
     <td><span class="tag ${kind}" title=${means}>${word}</span></td>
     <td>
       <a href=${'/cells/' + encodeURIComponent(v.cell)}>${v.cell}</a>${v.away && html` <span class="bad">down</span>`}
@@ -130,6 +133,11 @@ function Row({ v, shown, may, load }) {
     ${
       may &&
       html`<td class="right nowrap">
+        ${
+          v.replaced &&
+          v.state === 'ORPHAN' &&
+          html`<button class="quiet" onClick=${() => undoRestore(v, load)}>Undo restore</button>`
+        }
         ${
           (v.image || v.last_backup) &&
           v.state !== 'SPARE' &&

@@ -1,0 +1,111 @@
+package scheduler
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"lattice/app"
+)
+
+// A VolumeSwap undoes the restore of one volume.
+type VolumeSwap struct {
+	Kept    app.StoredVolume // what the restore has set aside
+	Current app.StoredVolume // what has its name now; zero: nothing
+}
+
+// PlanUndoRestore returns the swaps that bring back the volumes with these IDs. The error says why one of them can't come back.
+func (s *Scheduler) PlanUndoRestore(ids []string) ([]VolumeSwap, error) {
+	return planUndoRestore(s.Volumes(), ids)
+}
+
+func planUndoRestore(all []app.VolumeStatus, ids []string) (swaps []VolumeSwap, err error) {
+	all = slices.DeleteFunc(slices.Clone(all), func(v app.VolumeStatus) bool { return v.Removing || v.State == app.VolumeSpare })
+	returning := map[app.VolumeKey]app.StoredVolume{} // by the name that they get back
+
+	for _, id := range ids {
+		i := slices.IndexFunc(all, func(v app.VolumeStatus) bool { return v.ID == id })
+		if i < 0 {
+			return nil, fmt.Errorf("volume %.200q %w", id, app.ErrNotFound)
+		}
+
+		v := all[i]
+		switch {
+		case v.Replaced == nil:
+			return nil, app.Invalid("volume %s wasn't replaced by a restore: 'ltc volumes' shows those that were", v.VolumeKey)
+		case len(v.Apps) > 0:
+			return nil, app.Conflict("volume %s is mounted by %s: remove it from there first", v.VolumeKey, v.Apps[0])
+		case v.IsLost():
+			return nil, app.Conflict("volume %s is unavailable on cell %s: try again when it's back", v.VolumeKey, v.Cell)
+		case returning[v.Replaced.Volume].ID != "":
+			return nil, app.Invalid("two of the volumes would become %s: choose one", v.Replaced.Volume)
+		}
+		returning[v.Replaced.Volume] = v.StoredVolume
+		swaps = append(swaps, VolumeSwap{Kept: v.StoredVolume})
+	}
+
+	for i, swap := range swaps {
+		at := slices.IndexFunc(all, func(v app.VolumeStatus) bool { return v.Is(swap.Kept.Replaced.Volume) })
+		if at < 0 {
+			continue
+		}
+		swaps[i].Current = all[at].StoredVolume
+
+		for _, other := range all {
+			cell := other.Cell
+			if v, returns := returning[other.VolumeKey]; returns {
+				cell = v.Cell
+			}
+			if other.Group == all[at].Group && other.ID != all[at].ID && cell != swap.Kept.Cell {
+				return nil, app.Conflict("volume %s has to be on the same cell as %s: run 'ltc volumes move %[1]s --to %[3]s' first",
+					swap.Kept.VolumeKey, other.VolumeKey, cell)
+			}
+		}
+	}
+	return swaps, nil
+}
+
+// UndoRestore carries out all swaps or none. Their volumes must be held. The current ones are set aside in turn, so nothing is deleted.
+// The error is app.ErrConflict if the swaps are out of date.
+func (s *Scheduler) UndoRestore(ctx context.Context, planned []VolumeSwap) error {
+	s.writeMu.Lock()
+	defer s.writeMu.Unlock()
+
+	var ids []string
+	for _, swap := range planned {
+		ids = append(ids, swap.Kept.ID)
+	}
+	swaps, err := s.PlanUndoRestore(ids)
+	if err != nil {
+		return err
+	}
+
+	var c app.StoreChange
+	var events []app.Event
+	now := time.Now()
+	for i, swap := range swaps {
+		if swap.Current.ID != planned[i].Current.ID {
+			return app.Conflict("volume %s was changed in the meantime: try again", swap.Kept.Replaced.Volume)
+		}
+
+		place := app.StoredVolume{VolumeKey: swap.Kept.Replaced.Volume}
+		if swap.Current.ID != "" {
+			place = swap.Current
+			c.PutVolumes = append(c.PutVolumes, swap.Current.SetAside(now))
+		}
+		c.PutVolumes = append(c.PutVolumes, swap.Kept.InPlaceOf(place))
+		events = append(events, volumeEvent(app.EventVolumeRolledBack, place.VolumeKey, swap.Kept.Cell,
+			"volume %s has the data again that was kept as %s", place.VolumeKey, swap.Kept.VolumeKey))
+	}
+	if err := s.commit(c); err != nil {
+		return err
+	}
+
+	for _, e := range events {
+		e.Actor = app.ActorFromContext(ctx)
+		s.cfg.EmitEvent(e)
+	}
+	s.planRequested.Notify()
+	return nil
+}
