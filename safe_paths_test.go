@@ -49,7 +49,7 @@ func trustedPaths() map[string]string {
 			cli/... apply/... test/bench/... test/e2e/... test/lab test/gittest test/acmetest test/clustertest examples/...
 			cells/containerd/bundle cells/logship/logshiptest internal/diskspace/disktest
 			internal/tarball/tarball.go:tree internal/tarball/tarball.go:WriteLink
-			internal/tarball/extract.go:isFile registry/archive/save.go
+			internal/tarball/extract.go:isFile registry/archive/save.go registry/archive/parts.go:write
 			registry/archive/archive.go:eachFile registry/archive/archive.go:openDocker registry/archive/archive.go:openOCI`,
 
 		"runs inside of a container, with its rights": `

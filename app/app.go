@@ -155,6 +155,7 @@ type Spec struct {
 func (s Spec) Equal(o Spec) bool {
 	s.ImageVolumes, o.ImageVolumes = nil, nil // they follow from Digest
 	s.ImagePlatforms, o.ImagePlatforms = nil, nil
+	s.Volumes, o.Volumes = withoutCopyOf(s.Volumes), withoutCopyOf(o.Volumes)
 	a, errA := json.Marshal(s)
 	b, errB := json.Marshal(o)
 	return errA == nil && errB == nil && bytes.Equal(a, b)

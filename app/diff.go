@@ -39,6 +39,8 @@ func SecretChange(name string) Change {
 //
 // To find out what an update would change, pass both apps WithDefaults, and the new one through Inherit.
 func Diff(from, to App) []Change {
+	from.Volumes, to.Volumes = withoutCopyOf(from.Volumes), withoutCopyOf(to.Volumes)
+
 	var all []Change
 	for _, f := range Fields() {
 		if f.Label == "" || equalValues(f.values(&from), f.values(&to)) {

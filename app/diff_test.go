@@ -107,6 +107,7 @@ func TestDiffIsEmptyExactlyIfAppsAreEqual(t *testing.T) {
 			seed := r.Uint64()
 			a, b := randomApp(seed, false), randomApp(seed, false)
 			r.change(reflect.ValueOf(&b).Elem().FieldByIndex(f.Index))
+			a.Volumes, b.Volumes = withoutCopyOf(a.Volumes), withoutCopyOf(b.Volumes) // see TestCopyOfIsNoChange
 			equal, changes := reflect.DeepEqual(a, b), Diff(a, b)
 			if differed = differed || !equal; equal != (len(changes) == 0) {
 				t.Fatalf("%s, seed %d: equal is %v, but the diff is %v", f.Name, seed, equal, changes)

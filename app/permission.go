@@ -70,6 +70,9 @@ type Project struct {
 	SleepAfter Duration  `json:"sleep_after,omitzero"`
 	SleepMode  SleepMode `json:"sleep_mode,omitempty"` // freeze, stop or never; empty: freeze
 
+	// Directories says where the directories of its Compose files have their data. The brain sets it as services change.
+	Directories []DirectoryUse `json:"directories,omitempty"`
+
 	Usage QuotaUsage `json:"usage,omitzero"` // only in the list of projects; never stored
 }
 

@@ -44,6 +44,10 @@ type Volume struct {
 	// sets Files instead; the brain knows only that.
 	Folder string `json:"directory,omitempty" former:"folder"`
 
+	// CopyOf is the directory or file of a Compose project that the volume stands in for, such as ./data, ../data or ~/data.
+	// The brain remembers it in Project.Directories. Empty: none, or version 0.2.0 has deployed the app.
+	CopyOf string `json:"copy_of,omitempty"`
+
 	// Subpath is the file or directory in the volume that is mounted, such as logs/web. It must exist. Empty: all of it.
 	Subpath string `json:"subpath,omitempty"`
 
@@ -373,6 +377,9 @@ func (p *problems) volumes(volumes []Volume) {
 func (p *problems) volume(v Volume) {
 	if len(v.ComposeName) > MaxPathBytes || strings.ContainsFunc(v.ComposeName, isControl) {
 		p.add("the Compose name of the volume %s is too long or contains control characters", quote(v.Source))
+	}
+	if len(v.CopyOf) > MaxPathBytes || strings.ContainsFunc(v.CopyOf, isControl) {
+		p.add("the name of the directory of the volume %s is too long or contains control characters", quote(v.Source))
 	}
 	if v.Folder != "" || v.Files != "" && (!v.IsNamed() || !sha256Digest().MatchString(v.Files)) {
 		p.add("the files for volume %s have no digest: upload them first, as 'ltc apply' does", quote(v.Source))

@@ -5,8 +5,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path"
+	"path/filepath"
 	"slices"
-	"strings"
 
 	"lattice/api"
 	"lattice/app"
@@ -19,11 +20,27 @@ type copySwitch struct {
 	to     app.Volume
 	cell   string
 	app    string // one that uses it
+	file   string // if the copy is of a single file: its name in from and to
 }
 
-// planSwitch adds a copySwitch to the files.
-func (b *binder) planSwitch(stored app.VolumeStatus, uses []bindUse, m mounting) error {
-	u := uses[slices.IndexFunc(uses, func(u bindUse) bool { return volumeAt(u.app, u.Path) >= 0 })]
+// planSwitch adds a copySwitch to the files, for a directory whose copy is in the volume of holder.
+func (b *binder) planSwitch(d, holder *directory, m mounting) error {
+	stored, u := holder.stored, d.uses[0]
+	switch {
+	case holder != d && holder.cell != "": // it moves with that
+		return nil
+	case holder != d:
+		return &Failure{
+			Kind: BadInput, Err: fmt.Errorf("can't mount %s: its data is in the volume %s, the copy of %s", d.name, stored.VolumeKey, holder.name),
+			Hint: fmt.Sprintf("let a service mount all of %s while you switch", holder.name),
+		}
+	case slices.ContainsFunc(b.directories, func(o *directory) bool { return o != d && o.stored.ID == stored.ID }):
+		return &Failure{
+			Kind: BadInput, Err: fmt.Errorf("can't mount %s: the volume %s also has the data of another directory", d.name, stored.VolumeKey),
+			Hint: "first give one of them a named volume in the file",
+		}
+	}
+
 	kept := func(s app.Snapshot) bool { return s.Kind != app.SnapshotTransient }
 	if stored.Image != nil && slices.ContainsFunc(stored.Image.Snapshots, kept) {
 		return &Failure{
@@ -31,27 +48,28 @@ func (b *binder) planSwitch(stored app.VolumeStatus, uses []bindUse, m mounting)
 			Hint: fmt.Sprintf("remove them first: 'ltc volumes snapshots %s' lists them", stored.VolumeKey),
 		}
 	}
-	if u.ReadOnly = false; !m.volumes[false].IsGranted() { // nobody writes to it any more, but it may have data
-		v, refusal, err := b.cell.grant(app.ProjectOf(u.app.Name), u.Bind)
-		if err != nil || refusal != "" {
-			return cmp.Or(err, fail(BadInput, fmt.Errorf("can't write to %s: %s", u.Name(), refusal)))
-		}
-		m.volumes[false] = v
+
+	s := copySwitch{stored: stored, from: app.Volume{Source: d.volume, Shared: true}, cell: m.cell, app: u.app.Name}
+	u.ReadOnly = false // even if nobody writes to it any more, it may have data
+	if d.file {
+		s.file, s.from.Subpath = path.Base(d.name), app.SingleFileDir
+		u.Source = filepath.Dir(withoutLinks(u.Source))
 	}
-	from := app.App{Spec: app.Spec{Volumes: []app.Volume{u.app.Volumes[volumeAt(u.app, u.Path)]}}}
-	from.Volumes[0].Folder, from.Volumes[0].ReadOnly = u.Source, false
-	if stored.ComposeName == turnedName(u.Bind) { // the directory's files are older than the volume's
-		from.Volumes[0].Folder = ""
+	to, refusal, err := b.cell.grant(d.project, u.Bind)
+	if err != nil || refusal != "" {
+		return cmp.Or(err, fail(BadInput, fmt.Errorf("can't write to %s: %s", u.Name(), refusal)))
 	}
-	err := b.uploads.Pack(&from, u.Dir)
-	b.switches = append(b.switches, copySwitch{stored: stored, from: from.Volumes[0], to: m.volumes[false], cell: m.cell, app: u.app.Name})
+
+	s.to, d.turned = to, isTurned(stored)
+	s.from.Files, err = b.packVolume(d)
+	b.switches = append(b.switches, s)
+	b.local.carried = append(b.local.carried, app.Data{Kind: app.DataVolume, Volume: d.key(d.volume), Path: "/"})
 	return err
 }
 
 // switchCopies carries out the switches of d. It leaves their apps stopped. It may be interrupted and repeated at any point.
 func (e *Engine) switchCopies(ctx context.Context, d *Deployment) error {
-	switches := d.files.switches
-	slices.SortFunc(switches, func(a, b copySwitch) int { return strings.Compare(a.to.Source, b.to.Source) }) // outer ones first
+	switches := d.files.switches // outer directories come first
 	var users []string
 	for _, s := range switches {
 		if err := checkSwitch(d, s.stored.Apps, "the copy of "+s.to.Source); err != nil {
@@ -124,6 +142,9 @@ func (e *Engine) moveCopy(ctx context.Context, uploads *Uploads, s copySwitch) e
 		Image: "lattice/hello", User: "0:0", Volumes: []app.Volume{s.from, s.to}, PlacementRules: app.PlacementRules{Cell: s.cell},
 		Command: []string{helperPath, "mirror", s.from.Path, s.to.Path, fmt.Sprintf("%d:%d", s.to.Grant.UID, s.to.Grant.GID)},
 	}}
+	if s.file != "" {
+		a.Command = append(a.Command, s.file)
+	}
 	if err := e.Upload(ctx, uploads, a); err != nil {
 		return err
 	}

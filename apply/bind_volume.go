@@ -5,7 +5,9 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"path"
 	"slices"
+	"strings"
 
 	"lattice/app"
 	"lattice/apply/manifest"
@@ -22,71 +24,82 @@ type directoryTurn struct {
 
 // turnedName returns the ComposeName of the volume that a directory was turned into; no declared volume has such a name. The volume
 // only counts once StoredVolume.Directory is set, which happens when the first service is changed to use it, after the copy is complete.
-func turnedName(bind manifest.Bind) string { return "directory " + bind.Name() }
+func turnedName(bind manifest.Bind) string { return turnedPrefix + bind.Name() }
+
+const turnedPrefix = "directory "
+
+func isTurned(v app.VolumeStatus) bool { return strings.HasPrefix(v.ComposeName, turnedPrefix) }
 
 // checkTurned returns an error if it isn't clear whether a directory or the volume that it was turned into has the newer data.
 // That is the case if 'up' was interrupted between two services, or one was rolled back.
-func (b *binder) checkTurned(bind manifest.Bind, stored app.VolumeStatus, mounted mounting) error {
-	if mounted.cell != "" && b.source.Directories != VolumeDirectories {
+func (b *binder) checkTurned(d *directory, last app.DirectoryUse, wasMounted bool) error {
+	if wasMounted && !b.leaves(last.Name) {
 		return &Failure{
-			Kind: BadInput, Err: fmt.Errorf("%s was turned into the volume %s, but a service still mounts it", bind.Name(), stored.VolumeKey),
-			Hint: fmt.Sprintf("go on with the volume by running 'ltc compose up -d --directories volume', or with the directory by "+
-				"stopping the services and running 'ltc volumes remove %s'", stored.VolumeKey),
+			Kind: BadInput, Err: fmt.Errorf("%s was turned into the volume %s, but a service has mounted it since", d.name, d.stored.VolumeKey),
+			Hint: fmt.Sprintf("go on with the volume by running 'ltc compose up -d --leave-data %s', or with the directory by "+
+				"stopping the services and running 'ltc volumes remove %s'", shellWord(last.Name), d.stored.VolumeKey),
 		}
 	}
-	b.note("%s has been turned into the volume %s: the services don't see the directory", bind.Name(), stored.VolumeKey)
+	b.note("%s has been turned into the volume %s: the services don't see the directory", d.name, d.stored.VolumeKey)
 	return nil
 }
 
-// planTurn adds a directoryTurn to the files.
-func (b *binder) planTurn(project string, uses []bindUse, mounted mounting) error {
-	u := uses[slices.IndexFunc(uses, func(u bindUse) bool { return !u.ReadOnly })]
+// shouldTurn reports whether the mode asks for a volume in the place of a directory that was mounted as last says. An upload would
+// lack the owners of its files, and what the services write until they are replaced.
+func (b *binder) shouldTurn(d *directory, last app.DirectoryUse) bool {
+	if d.file || !d.isWritten() || b.leaves(last.Name) {
+		return false
+	}
+	isHere := last.Cell == b.local.cell && last.Dir == d.checkout
+	return b.source.Directories == VolumeDirectories || (b.source.Directories == CopyDirectories && isHere)
+}
+
+// planTurn adds a directoryTurn to the files. The directories in d become parts of its volume.
+func (b *binder) planTurn(d *directory, last app.DirectoryUse) error {
 	refuse := func(format string, args ...any) error {
-		return fail(BadInput, fmt.Errorf("can't turn %s into a volume: %s", u.Name(), fmt.Sprintf(format, args...)))
+		return fail(BadInput, fmt.Errorf("can't turn %s into a volume: %s", d.name, fmt.Sprintf(format, args...)))
 	}
-	if slices.ContainsFunc(uses, func(u bindUse) bool { return volumeAt(u.app, u.Path) < 0 }) {
-		return refuse("it isn't a directory for all services")
+	if d.stored.ID != "" {
+		return refuse("the volume %s has an older copy: if you no longer need it, run 'ltc volumes remove %[1]s'", d.stored.VolumeKey)
 	}
-	if nested := b.usesOf(project, func(o manifest.Bind) bool {
-		return o.Source != u.Source && (isBelow(o.Source, u.Source) || isBelow(u.Source, o.Source))
-	}); len(nested) > 0 {
-		return refuse("it has files in common with %s, which %s mounts", nested[0].Name(), nested[0].app.Name)
-	}
-	name := u.app.Volumes[volumeAt(u.app, u.Path)].Source
-	t := directoryTurn{
-		to:   app.Volume{Source: name, Path: "/to", Shared: true, NoCopy: true, ComposeName: turnedName(u.Bind)},
-		cell: mounted.cell, project: project,
-	}
-	if slices.ContainsFunc(b.turns, func(o directoryTurn) bool { return o.to.Source == name }) {
-		return refuse("another directory would get the same name, %s", name)
-	}
-	for _, v := range b.volumes {
-		switch {
-		case !v.Is(t.to.Key(u.app.Name, 0)) || v.Removing || v.State == app.VolumeSpare:
-		case v.ComposeName != t.to.ComposeName || len(v.Apps) > 0:
-			return refuse("the volume %s exists already: if you no longer need it, run 'ltc volumes remove %[1]s'", v.VolumeKey)
-		default:
-			t.leftover = v.ID
+	for _, outer := range b.directories {
+		if outer.contains(d) && outer.cell != "" {
+			return refuse("it is in %s, which would stay mounted: use --directories copy", outer.name)
 		}
 	}
-	source := mounted.volumes[false].Source
-	for _, name := range slices.Sorted(maps.Keys(b.live)) {
-		if slices.ContainsFunc(b.live[name].Volumes, func(v app.Volume) bool { return v.IsGranted() && v.Source == source }) {
-			t.users = append(t.users, name)
-		}
-	}
+
+	source := path.Join(last.Dir, d.name)
+	u := d.uses[0]
 	u.ReadOnly = true // a container that can write to it couldn't copy set-ID bits
-	m, refusal, err := b.ask(project, []bindUse{u}, mounted)
+	m, refusal, err := b.ask(d.project, []bindUse{u}, mounting{cell: last.Cell})
 	if err == nil && refusal == "" && m.volumes[true].Source != source {
 		refusal = "the services mount " + source + ", so run this in that project's directory"
 	}
 	if err != nil || refusal != "" {
 		return cmp.Or(err, refuse("%s", refusal))
 	}
-	t.from = m.volumes[true]
+
+	d.turned = true
+	if err := b.nameVolume(d); err != nil {
+		return err
+	}
+	t := directoryTurn{
+		from: m.volumes[true],
+		to:   app.Volume{Source: d.volume, Path: "/to", Shared: true, NoCopy: true, ComposeName: turnedName(d.Bind)},
+		cell: last.Cell, project: d.project,
+		leftover: findVolume(b.state.Volumes, d.key(d.volume)).ID,
+	}
 	t.from.Path = "/from"
+	for _, name := range slices.Sorted(maps.Keys(b.live)) {
+		if slices.ContainsFunc(b.live[name].Volumes, func(v app.Volume) bool { return v.IsGranted() && app.PathsOverlap(v.Source, source) }) {
+			t.users = append(t.users, name)
+		}
+	}
+
 	b.turns = append(b.turns, t)
-	b.note("%s is turned into the volume %s; the directory is left as it is", u.Name(), t.to.Key(u.app.Name, 0))
+	b.local.carried = append(b.local.carried, t.from.Data("", 0))
+	b.note("%s is turned into the volume %s; the directory is left as it is, and changes to it no longer reach the services",
+		d.name, d.key(d.volume))
 	return nil
 }
 

@@ -23,7 +23,7 @@ type DirectoryMode string
 const (
 	AutoDirectories  DirectoryMode = "auto"  // keep what the project has; otherwise mount if a cell on this machine grants it
 	MountDirectories DirectoryMode = "mount" // move what is in the copies to the directories, and mount those
-	CopyDirectories  DirectoryMode = "copy"
+	CopyDirectories  DirectoryMode = "copy"  // mount nothing; the mounted directories that services write to are turned into volumes
 
 	VolumeDirectories DirectoryMode = "volume" // like auto, but turn the mounted directories that services write to into volumes
 )
@@ -55,9 +55,14 @@ func configFileAt(a app.App, at string) int {
 // A binder decides for each bind of a project's services whether it is mounted or copied.
 type binder struct {
 	*Files
-	live    map[string]app.App
-	volumes []app.VolumeStatus
-	cell    *localCell // nil: this machine has none, or the user may not mount anything
+	state State
+	cell  *localCell // nil: this machine has none, or the user may not mount anything
+
+	// Set by place:
+	live        map[string]app.App
+	directories []*directory
+	records     map[string][]app.DirectoryUse // by project
+	digests     map[*directory]string         // of the files for their volumes
 }
 
 // A mounting is how a source of binds is mounted. The zero value means that it is copied.
@@ -72,11 +77,8 @@ func (e *Engine) placeBinds(ctx context.Context, f *Files, state State) (err err
 	if len(f.deferred) == 0 {
 		return nil
 	}
-	b := binder{Files: f, live: liveApps(state.Apps)}
-	if b.volumes, err = e.Brain.Volumes(ctx); err != nil {
-		return fmt.Errorf("list the volumes: %w", err)
-	}
-	if f.source.Directories != CopyDirectories {
+	b := binder{Files: f, state: state}
+	if f.source.Directories != "" {
 		if b.cell, err = e.findLocalCell(ctx); err != nil {
 			return err
 		}
@@ -87,43 +89,68 @@ func (e *Engine) placeBinds(ctx context.Context, f *Files, state State) (err err
 	return b.place()
 }
 
-func (b *binder) place() error {
-	type key struct{ project, source string }
-	decided := map[key]mounting{}
-	for _, s := range b.specs {
-		for _, bind := range s.Binds {
-			k := key{app.ProjectOf(s.App.Name), bind.Source}
-			if _, done := decided[k]; done {
-				continue
-			}
-			m, err := b.decide(k.project, bind)
-			if err != nil {
+func (b *binder) place() (err error) {
+	b.live, b.digests = liveApps(b.state.Apps), map[*directory]string{}
+	b.uploads.Warn = b.note
+	b.findDirectories()
+	b.findCopies()
+	b.inspect()
+
+	for _, d := range b.directories {
+		if d.mounting, err = b.decide(d); err != nil {
+			return err
+		}
+		for _, v := range d.volumes {
+			d.checkout = v.Grant.Dir
+		}
+
+		needsVolume := d.cell == "" && slices.ContainsFunc(d.uses, func(u bindUse) bool { return b.needsVolume(d, u) })
+		if needsVolume && b.holder(d) == nil {
+			if err := b.nameVolume(d); err != nil {
 				return err
 			}
-			decided[k] = m
 		}
 	}
-	b.uploads.Warn = func(format string, args ...any) { b.bindNotes = append(b.bindNotes, fmt.Sprintf(format, args...)) }
-	for i := range b.specs {
-		s := &b.specs[i]
-		for _, bind := range s.Binds {
-			if m := decided[key{app.ProjectOf(s.App.Name), bind.Source}]; m.cell != "" {
-				mountBind(&s.App, bind, m)
-			} else if i := volumeAt(s.App, bind.Path); m.turned && i >= 0 {
-				nothing, err := archive.PackNothing() // which deferBinds has given it
-				if err != nil {
-					return err
-				}
-				b.uploads.add(nothing, bind.Path)
-				s.App.Volumes[i].ComposeName = turnedName(bind)
-			} else if err := b.copyBind(&s.App, bind); err != nil {
-				return fmt.Errorf("%s: %w", s.App.Name, err)
+
+	for _, d := range b.directories {
+		if d.cell == "" {
+			if err := cmp.Or(b.checkCopy(d), b.copyDirectory(d)); err != nil {
+				return err
 			}
 		}
 	}
+	for i := range b.specs { // in the order of the file, because another order of mounts would be a change
+		s := &b.specs[i]
+		for _, bind := range s.Binds {
+			for _, d := range b.directories {
+				if d.cell != "" && slices.Contains(d.uses, bindUse{bind, &s.App}) {
+					mountBind(&s.App, bind, d.mounting)
+				}
+			}
+		}
+	}
+
 	b.deferred = nil
 	b.pin()
 	return b.validate()
+}
+
+// inspect sets what Plan needs to know about this machine.
+func (b *binder) inspect() {
+	b.local = localData{directories: b.directories, empty: map[string]bool{}}
+	if b.cell == nil {
+		return
+	}
+
+	b.local.cell = b.cell.ID
+	for _, d := range b.directories {
+		b.local.empty[withoutLinks(d.Source)] = isEmpty(d.Source)
+		for _, r := range b.records[d.project] {
+			if r.Cell == b.cell.ID {
+				b.local.empty[r.HostPath()] = isEmpty(r.HostPath())
+			}
+		}
+	}
 }
 
 // mountBind replaces the empty copy of a bind.
@@ -132,21 +159,6 @@ func mountBind(a *app.App, bind manifest.Bind, m mounting) {
 	v.Path, a.PlacementRules.Cell = bind.Path, m.cell
 	a.ConfigFiles = slices.DeleteFunc(a.ConfigFiles, func(f app.ConfigFile) bool { return f.Path == bind.Path })
 	a.Volumes = append(slices.DeleteFunc(a.Volumes, func(o app.Volume) bool { return o.Path == bind.Path }), v)
-}
-
-// copyBind fills the empty copy of a bind.
-func (b *binder) copyBind(a *app.App, bind manifest.Bind) error {
-	described := b.deferred[a.Name]
-	if i := volumeAt(described, bind.Path); i >= 0 {
-		a.Volumes[volumeAt(*a, bind.Path)].Folder = described.Volumes[i].Folder
-	} else {
-		f := described.ConfigFiles[configFileAt(described, bind.Path)]
-		if a.ConfigFiles[configFileAt(*a, bind.Path)] = f; f.Writable {
-			b.note("%s is copied: if a service changes it, the change is deleted with its container; "+
-				"mount the directory to keep it, or append :ro", bind.Name())
-		}
-	}
-	return b.uploads.Pack(a, bind.Dir)
 }
 
 func (b *binder) note(format string, args ...any) {
@@ -160,82 +172,102 @@ func (b *binder) remind(format string, args ...any) {
 	b.reminders = append(b.reminders, fmt.Sprintf(format, args...))
 }
 
-// A bindUse is a bind of a service.
-type bindUse struct {
-	manifest.Bind
-	app app.App
-}
-
-// usesOf returns the binds of a project's services for which match is true.
-func (b *binder) usesOf(project string, match func(manifest.Bind) bool) (all []bindUse) {
-	for _, s := range b.specs {
-		for _, bind := range s.Binds {
-			if app.ProjectOf(s.App.Name) == project && match(bind) {
-				all = append(all, bindUse{bind, s.App})
-			}
-		}
-	}
-	return all
-}
-
-// decide returns how all binds with the source of bind are mounted. A project never goes from copies to mounts or back unless the
-// user says so, because its data would seem to be gone.
-func (b *binder) decide(project string, bind manifest.Bind) (mounting, error) {
+// decide returns how a directory is mounted. Those around it have been decided. A project never goes from copies to mounts or back
+// unless the user says so. Whether the result keeps the data is left to Deployment.checkData.
+func (b *binder) decide(d *directory) (mounting, error) {
 	mode := b.source.Directories
-	if !isBelow(bind.Source, bind.Dir) {
+	if len(d.uses) == 0 || !isBelow(d.Source, d.Dir) {
+		return mounting{turned: isTurned(d.stored)}, nil
+	}
+
+	mounted := b.mountOf(d.project, d.Bind)
+	last, wasMounted := b.lastMount(d)
+	holder := b.holder(d)
+	switch {
+	case isTurned(d.stored) && mode != MountDirectories:
+		return mounting{turned: true}, b.checkTurned(d, last, wasMounted)
+	case isTurned(d.stored): // the volume is moved into the directory even if some service still mounts that
+		mounted, wasMounted = mounting{}, false
+	case holder != nil && holder.turned && mode != MountDirectories:
+		return mounting{}, nil
+	case wasMounted && b.shouldTurn(d, last):
+		return mounting{turned: true}, b.planTurn(d, last)
+	case mode == CopyDirectories || mode == "":
 		return mounting{}, nil
 	}
-	uses := b.usesOf(project, func(o manifest.Bind) bool { return o.Source == bind.Source })
-	mounted := b.mountOf(project, bind)
-	stored, copied := b.copyOf(uses)
-	switch turned := stored.ComposeName == turnedName(bind); {
-	case turned && mode != MountDirectories:
-		return mounting{turned: true}, b.checkTurned(bind, stored, mounted)
-	case turned:
-		mounted = mounting{} // the volume is moved into the directory even if some service still mounts that
-	case mode == CopyDirectories:
+
+	isMounted := mounted.cell != "" || wasMounted
+	if !isMounted && mode != MountDirectories && b.staysCopy(d) {
 		return mounting{}, nil
-	case mode == VolumeDirectories && mounted.volumes[false].IsGranted() && !mounted.volumes[false].Grant.File &&
-		slices.ContainsFunc(uses, func(u bindUse) bool { return !u.ReadOnly }):
-		return mounting{turned: true}, b.planTurn(project, uses, mounted)
 	}
-	if copied && mounted.cell == "" && mode != MountDirectories {
-		const mount = "'ltc compose up -d --directories mount'"
-		switch {
-		case b.cell == nil:
-		case stored.ID != "":
-			b.remind("%s stays a copy, with its data: %s moves that into it, and mounts it", bind.Name(), mount)
-		case slices.ContainsFunc(uses, func(u bindUse) bool { return !u.ReadOnly }):
-			b.remind("%s stays a copy: save a service's changes with 'ltc compose cp SERVICE:PATH FILE', and then %s mounts it", bind.Name(), mount)
-		default:
-			b.remind("%s stays a copy: %s mounts it", bind.Name(), mount)
+
+	m, err := b.tryMount(d, mounted)
+	if err == nil && m.cell != "" && !isMounted && holder != nil && holder.stored.ID != "" {
+		err = b.planSwitch(d, holder, m)
+	}
+	return m, err
+}
+
+// lastMount returns where services have last written to d, if that was through a mount of d or of a directory around it.
+func (b *binder) lastMount(d *directory) (app.DirectoryUse, bool) {
+	for _, r := range slices.Backward(b.records[d.project]) {
+		around := d.stored.ID == "" && app.IsWithin(d.name, r.Name)
+		if r.IsMounted() && (r.Name == d.name || around) {
+			return r, true
 		}
-		return mounting{}, nil
 	}
+	return app.DirectoryUse{}, false
+}
+
+// staysCopy reports whether the cluster has a copy of d or of a part of it. If so, it says how to mount it.
+func (b *binder) staysCopy(d *directory) bool {
+	holder := b.holder(d)
+	inVolume := (holder != nil && holder.stored.ID != "" && holder.cell == "") || slices.ContainsFunc(b.separateCopies(d), b.isStillCopied)
+	inContainer := slices.ContainsFunc(d.uses, func(u bindUse) bool { return configFileAt(b.live[u.app.Name], u.Path) >= 0 })
+
+	const mount = "'ltc compose up -d --directories mount'"
+	switch {
+	case !inVolume && !inContainer:
+		return false
+	case b.cell == nil:
+	case inVolume:
+		b.remind("%s stays a copy, with its data: %s moves that into it, and mounts it", d.Name(), mount)
+	case d.isWritten():
+		b.remind("%s stays a copy: save a service's changes with 'ltc compose cp SERVICE:PATH FILE', and then %s mounts it", d.Name(), mount)
+	default:
+		b.remind("%s stays a copy: %s mounts it", d.Name(), mount)
+	}
+	return true
+}
+
+// isStillCopied reports whether the volume of d has its newest data.
+func (b *binder) isStillCopied(d *directory) bool {
+	_, mountedSince := b.lastMount(d)
+	return !mountedSince
+}
+
+// tryMount returns how d is mounted, or the zero value if it has to be copied. mounted is how apps mount it now.
+func (b *binder) tryMount(d *directory, mounted mounting) (mounting, error) {
 	if b.cell != nil {
-		if err := b.checkLinks(project, bind, mounted); err != nil {
+		if err := b.checkLinks(d, mounted); err != nil {
 			return mounting{}, err
 		}
 	}
-	m, refusal, err := b.ask(project, uses, mounted)
+
+	m, refusal, err := b.ask(d.project, d.uses, mounted)
 	switch {
-	case err != nil:
-		return mounting{}, err
-	case refusal == "":
-		if stored.ID != "" && mounted.cell == "" {
-			err = b.planSwitch(stored, uses, m)
-		}
+	case err != nil || refusal == "":
 		return m, err
-	case mounted.cell != "" && !slices.ContainsFunc(uses, func(u bindUse) bool { return !mounted.volumes[u.ReadOnly].IsGranted() }):
-		b.remind("%s stays the one that is mounted on cell %s: %s", bind.Name(), mounted.cell, refusal)
+	case mounted.cell != "" && !slices.ContainsFunc(d.uses, func(u bindUse) bool { return !mounted.volumes[u.ReadOnly].IsGranted() }):
+		b.remind("%s stays the one that is mounted on cell %s: %s", d.Name(), mounted.cell, refusal)
 		return mounted, nil
-	case mounted.cell != "" || mode == MountDirectories:
+	case mounted.cell != "" || b.source.Directories == MountDirectories:
 		return mounting{}, &Failure{
-			Kind: BadInput, Err: fmt.Errorf("can't mount %s: %s", bind.Name(), refusal),
+			Kind: BadInput, Err: fmt.Errorf("can't mount %s: %s", d.Name(), refusal),
 			Hint: "run this as an admin on the cell's machine, or let the services have copies with 'ltc compose up -d --directories copy'",
 		}
 	case b.cell != nil:
-		b.note("%s is copied instead of mounted: %s", bind.Name(), refusal)
+		b.note("%s is copied instead of mounted: %s", d.Name(), refusal)
 	}
 	return mounting{}, nil
 }
@@ -272,30 +304,25 @@ func (b *binder) mountOf(project string, bind manifest.Bind) (m mounting) {
 	return m
 }
 
-// copyOf reports whether the cluster has a copy for one of the binds, and returns its volume if it has one.
-func (b *binder) copyOf(uses []bindUse) (stored app.VolumeStatus, copied bool) {
-	for _, u := range uses {
-		i := volumeAt(u.app, u.Path)
-		if i < 0 {
-			copied = copied || configFileAt(b.live[u.app.Name], u.Path) >= 0
-			continue
-		}
-		for _, v := range b.volumes {
-			declared := v.ComposeName != "" && !v.Directory // the file had a volume of that name before
-			if v.Is(u.app.Volumes[i].Key(u.app.Name, 0)) && !v.Removing && v.State != app.VolumeSpare && !declared {
-				return v, true
-			}
+// checkLinks returns an error if a service may have put a link in the place of a bind, to get at something else.
+func (b *binder) checkLinks(d *directory, mounted mounting) error {
+	for _, u := range d.uses {
+		if err := b.checkLink(d.project, u.Bind, mounted); err != nil {
+			return err
 		}
 	}
-	return stored, copied
+	return nil
 }
 
-// checkLinks returns an error if a service may have put a link in the place of a bind, to get at something else.
-func (b *binder) checkLinks(project string, bind manifest.Bind, mounted mounting) error {
+func (b *binder) checkLink(project string, bind manifest.Bind, mounted mounting) error {
 	target := withoutLinks(bind.Source)
 	suspect := mounted.cell != "" && !isBelow(target, withoutLinks(bind.Dir))
-	for _, outer := range b.usesOf(project, func(o manifest.Bind) bool { return !o.ReadOnly && isBelow(bind.Source, o.Source) }) {
-		suspect = suspect || !isBelow(target, withoutLinks(outer.Source))
+	for _, d := range b.directories {
+		for _, outer := range d.uses {
+			if d.project == project && !outer.ReadOnly && isBelow(bind.Source, outer.Source) {
+				suspect = suspect || !isBelow(target, withoutLinks(outer.Source))
+			}
+		}
 	}
 	if !suspect {
 		return nil
@@ -338,7 +365,7 @@ func (b *binder) obstacle(name string) string {
 		case lack != "":
 			return fmt.Sprintf("%s needs a cell with %s", a.Name, lack)
 		}
-		for _, v := range b.volumes {
+		for _, v := range b.state.Volumes {
 			used := v.App == a.Name || slices.ContainsFunc(a.Volumes, func(o app.Volume) bool { return o.Shared && v.Is(o.Key(a.Name, 0)) })
 			if used && v.Cell != b.cell.ID && !v.Removing && v.State != app.VolumeSpare {
 				return fmt.Sprintf("volume %s is on cell %s ('ltc volumes move %[1]s --to %[3]s' moves it here)", v.VolumeKey, v.Cell, b.cell.ID)

@@ -28,6 +28,7 @@ func loadBinds(t *testing.T, mode DirectoryMode, file string) *binder {
 
 func TestAProjectKeepsItsMountsOnAnotherMachine(t *testing.T) {
 	mounted := app.App{Name: "web.shop", Spec: app.Spec{
+		Image:          "box",
 		PlacementRules: app.PlacementRules{Cell: "a"},
 		Volumes:        []app.Volume{{Source: "/srv/shop/src", Path: "/app", ReadOnly: true, Grant: app.Grant{Dir: "/srv/shop", Proof: "x"}}},
 	}}
@@ -44,7 +45,7 @@ func TestAProjectKeepsItsMountsOnAnotherMachine(t *testing.T) {
 	} {
 		b := loadBinds(t, c.mode, `{volumes: {data: }, services: {
 			a: {image: box, volumes: [data:/data]}, b: {image: box}, web: {image: box, volumes: [data:/data, "`+c.volume+`"]}}}`)
-		b.live = map[string]app.App{mounted.Name: mounted}
+		b.state.Apps = []app.Status{{App: mounted}}
 		err, got := b.place(), ""
 		for _, s := range b.specs {
 			got += s.App.PlacementRules.Cell + " "

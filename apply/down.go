@@ -216,6 +216,9 @@ func (p ComposeProject) judgeVolume(v app.VolumeStatus, all []app.VolumeStatus, 
 	if remove {
 		return true, ""
 	}
+	if v.Directory && v.Project == p.Name && len(services) == 0 { // the files don't say what every copy is called
+		return false, isCopy
+	}
 	return false, why
 }
 

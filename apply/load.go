@@ -39,9 +39,12 @@ type Source struct {
 	Set            string // see app.App.ApplySet; empty: the name of the Compose project, file or directory
 	Host           string // the machine that has the files, for app.App.AppliedFrom
 
-	// Directories says what happens to the files and directories that Compose services mount. Empty: Load copies them, and no
+	// Directories says what happens to the files and directories that Compose services mount. Empty: they are copied, and no
 	// cell is asked, which would grant what this process may use.
 	Directories DirectoryMode
+
+	// LeaveData names the directories and volumes whose data the services may go on without. Plan's error has their names.
+	LeaveData []string
 
 	// Repository is the directory of a checkout, if Load is to say so when the files name something outside of it. That is no
 	// protection: the process must be unable to read anything else.
@@ -72,6 +75,7 @@ type Files struct {
 	unsupported []string
 	uploads     Uploads
 	deferred    map[string]app.App // by name: the apps with binds as they were described, until placeBinds has run
+	local       localData
 	switches    []copySwitch
 	turns       []directoryTurn
 	bindNotes   []string // from placeBinds
@@ -307,7 +311,7 @@ func (d *Files) addSpecs(specs []manifest.Spec, dir string, local []manifest.Loc
 		}
 	}
 	for i := range specs {
-		if len(specs[i].Binds) > 0 && d.source.Directories != "" {
+		if len(specs[i].Binds) > 0 {
 			if d.deferred[specs[i].App.Name], err = deferBinds(&specs[i]); err != nil {
 				return err
 			}

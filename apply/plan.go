@@ -59,8 +59,8 @@ func (s Step) isApp() bool { return s.Action != Remove }
 type State struct {
 	Apps     []app.Status
 	Projects []app.Project
-	Volumes  []app.VolumeStatus // only needed for external volumes
-	Cells    []app.Cell         // only needed if an app asks for a platform
+	Volumes  []app.VolumeStatus
+	Cells    []app.Cell // only needed if an app asks for a platform
 
 	RouterPorts   []int          // the brain's router listens on them, and apps can share them
 	ReservedPorts map[int]string // the brain's other ports, with what uses them
@@ -88,7 +88,8 @@ type Deployment struct {
 	Steps []Step   // each comes after those it depends on
 	Notes []string // about what works differently than the files say
 
-	Orphans []string // the containers of the set whose services are in no file, unless they are removed
+	Orphans []string   // the containers of the set whose services are in no file, unless they are removed
+	Unused  []app.Data // what apps have written to, and nothing mounts afterwards
 
 	options Options
 	files   *Files
@@ -150,6 +151,9 @@ func Plan(f *Files, state State, o Options) (*Deployment, error) {
 	}
 	if problems = portConflicts(d.Steps, live, state.RouterPorts); len(problems) > 0 {
 		return nil, fail(BadInput, errors.New(strings.Join(problems, "\n")))
+	}
+	if err := d.checkData(state); err != nil {
+		return nil, err
 	}
 	return d, nil
 }

@@ -96,9 +96,8 @@ func (d *Deployment) setReplicas() error {
 // findOrphans adds steps that remove the apps of the set that are in no file, or else sets d.Orphans.
 func (d *Deployment) findOrphans(apps []app.Status) {
 	for _, s := range apps {
-		described := slices.ContainsFunc(d.files.specs, func(spec manifest.Spec) bool { return spec.App.Name == s.App.Name })
 		switch {
-		case described || s.App.Image == "" || !d.files.owns(s.App.Name, s.App.ApplySet) || !d.files.Compose.wouldOrphan(s):
+		case !d.files.isOrphan(s):
 		case d.options.Prune:
 			d.Steps = append(d.Steps, Step{App: s.App.Name, Action: Remove, have: s})
 		default:
@@ -107,6 +106,16 @@ func (d *Deployment) findOrphans(apps []app.Status) {
 			}
 		}
 	}
+}
+
+// describes reports whether an app is in the files.
+func (f *Files) describes(name string) bool {
+	return slices.ContainsFunc(f.specs, func(spec manifest.Spec) bool { return spec.App.Name == name })
+}
+
+// isOrphan reports whether an app belongs to the set of the files, but is in none of them.
+func (f *Files) isOrphan(s app.Status) bool {
+	return !f.describes(s.App.Name) && s.App.Image != "" && f.owns(s.App.Name, s.App.ApplySet) && f.Compose.wouldOrphan(s)
 }
 
 // wouldOrphan reports whether an app that the active profiles lack is an orphan. A service of another profile is not, nor is

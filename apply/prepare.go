@@ -60,6 +60,9 @@ func (e *Engine) PrepareCreate(ctx context.Context, f *Files, dryRun bool) (apps
 	if err == nil {
 		err = e.placeBinds(ctx, f, state)
 	}
+	if err == nil && len(f.switches)+len(f.turns) > 0 {
+		err = fail(BadInput, fmt.Errorf("data has to move between directories and volumes first: use '%s apply'", e.program()))
+	}
 	if err == nil {
 		var built []Step // the brain pulls the others when they are created, which may take a login
 		for _, s := range f.specs {
@@ -104,6 +107,13 @@ func (e *Engine) plan(f *Files, state State, o Options, secrets []secretContent)
 	for _, note := range d.notes() {
 		e.Progress.Info("note: %s", note)
 	}
+	for _, data := range d.Unused {
+		advice := ""
+		if data.Kind == app.DataVolume { // by its ID, because an anonymous volume gets another name when its service goes
+			advice = fmt.Sprintf(" until you run '%s volumes remove %s'", e.program(), findVolume(state.Volumes, data.Volume).ID)
+		}
+		e.Progress.Warn("this leaves %s unused; its data is kept%s", data, advice)
+	}
 	d.secrets = secrets
 	return d, nil
 }
@@ -135,10 +145,8 @@ func (e *Engine) readState(ctx context.Context, f *Files) (s State, err error) {
 	if s.Projects, err = e.Brain.Projects(ctx); err != nil {
 		return s, fmt.Errorf("list the projects: %w", err)
 	}
-	if len(f.external) > 0 {
-		if s.Volumes, err = e.Brain.Volumes(ctx); err != nil {
-			return s, fmt.Errorf("list the volumes: %w", err)
-		}
+	if s.Volumes, err = e.Brain.Volumes(ctx); err != nil {
+		return s, fmt.Errorf("list the volumes: %w", err)
 	}
 	if slices.ContainsFunc(f.specs, func(s manifest.Spec) bool { return s.App.PlacementRules.Platform != "" }) {
 		if s.Cells, err = e.cells(ctx); err != nil {

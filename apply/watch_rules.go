@@ -76,6 +76,9 @@ func ruleForCopy(b manifest.Bind, live app.App) *watchRule {
 	case configFileAt(live, b.Path) >= 0: // it belongs to a revision
 		r.Rebuild = true
 		return r
+	case i >= 0 && live.Volumes[i].Files != "" && isFile(b.Source): // a container can't replace a file that is mounted by itself
+		r.Rebuild = true
+		return r
 	case i < 0 || live.Volumes[i].Files == "" || b.ReadOnly: // mounted, or synced through the service that writes to it
 		return nil
 	}

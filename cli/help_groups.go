@@ -54,12 +54,12 @@ var appOptions = []group{
 	{title: "Starting and stopping", names: "working-dir init tty stdin-open restart start-timeout drain-timeout stop-signal stop-grace " +
 		"stop-before"},
 	{title: "Security", names: "user group-add cap-add cap-drop apparmor sysctl privileged"},
-	{title: "General options", names: "dry-run no-wait timeout skip-unsupported output project quiet help"},
+	{title: "General options", names: "dry-run no-wait timeout skip-unsupported leave-data output project quiet help"},
 }
 
 // applyOptions groups the options of apply.
 var applyOptions = []group{
-	{title: "Files", names: "file set prune skip-unsupported"},
+	{title: "Files", names: "file set prune skip-unsupported leave-data"},
 	{title: "Git repositories", names: "git branch path interval env env-file unset-env token-file ca ssh-key host-key"},
 	{title: "General options", names: "dry-run force no-wait timeout output project quiet help"},
 }

@@ -30,6 +30,7 @@ func (s *Scheduler) write(c app.StoreChange) error {
 	s.mu.Lock()
 	c = s.withHandovers(s.withHostPaths(c))
 	s.mu.Unlock()
+	c = s.withDirectoriesRecorded(c)
 	s.applyFeatures(c)
 	s.addFirstSettings(c.PutVolumes)
 	s.addAddresses(c.PutApps)

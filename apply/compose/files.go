@@ -62,7 +62,16 @@ func (c converter) addBind(a *app.App, v types.ServiceVolumeConfig) []manifest.B
 	if !c.bind(a, v) {
 		return nil
 	}
-	return []manifest.Bind{{Dir: c.project.WorkingDir, Source: v.Source, Path: path.Clean(v.Target), ReadOnly: v.ReadOnly}}
+
+	b := manifest.Bind{Dir: c.project.WorkingDir, Source: v.Source, Path: path.Clean(v.Target), ReadOnly: v.ReadOnly}
+	b.Config = v.Type != types.VolumeTypeBind
+	if home, err := os.UserHomeDir(); err == nil {
+		rel, err := filepath.Rel(home, v.Source)
+		if name := path.Join("~", filepath.ToSlash(rel)); err == nil && c.absolute[name] {
+			b.InHome = name
+		}
+	}
+	return []manifest.Bind{b}
 }
 
 // bind adds a local file or directory to the app. It reports whether the app has a copy that may become a mount.
@@ -127,6 +136,7 @@ func (c converter) isWritten(source string) bool {
 
 // dirVolume returns the name of the volume for a local directory: the directory's name, or
 // db_data for ./db/data. If another volume of the project has that name, a part of a digest follows.
+// It is only a proposal: package apply knows the volumes that exist, and gives different directories different ones.
 func (c converter) dirVolume(source string) string {
 	name := DirVolumeName(c.project.WorkingDir, source)
 	taken := name == ""
@@ -163,10 +173,10 @@ func (c converter) isHostPath(source string) bool {
 	return !inside && c.absolute[filepath.ToSlash(filepath.Clean(source))]
 }
 
-// recordSource remembers the sources of volumes that are written as absolute paths: the loader makes
+// recordSource remembers the sources of volumes that are written as absolute paths or with ~: the loader makes
 // all of them absolute.
 func (l *projectLoader) recordSource(volume string) {
-	if source, _, _ := strings.Cut(volume, ":"); strings.HasPrefix(source, "/") {
+	if source, _, _ := strings.Cut(volume, ":"); strings.HasPrefix(source, "/") || strings.HasPrefix(source, "~") {
 		l.absolute[path.Clean(source)] = true
 	}
 }

@@ -102,6 +102,12 @@ func (c converter) anonymousVolume(m serviceMount) app.Volume {
 			}
 		}
 	}
+
+	for name, config := range c.project.Volumes {
+		if source, _ := c.volumeSource(name, config); v.Shared && source == v.Source && c.isMounted(name) {
+			c.addUnsupported("volumes %s: it would be the same as the anonymous volume at %s: rename it", name, at)
+		}
+	}
 	return v
 }
 

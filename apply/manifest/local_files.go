@@ -22,6 +22,8 @@ type Bind struct {
 	Source   string // absolute; it may be outside of Dir, and need not exist
 	Path     string // in the container
 	ReadOnly bool
+	InHome   string // Source as the file has it, if that begins with ~
+	Config   bool   // the file has it as a config or a secret, not as a volume
 }
 
 // Name returns the source as a Compose file would have it, such as ./data.

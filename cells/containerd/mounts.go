@@ -138,6 +138,9 @@ func (r *Runtime) prepareVolume(ctx context.Context, guid string, img *image, m 
 		if err := r.copyFiles(ctx, dir, m, u); err != nil {
 			return err
 		}
+		if m.Subpath != "" {
+			_ = makeDirs(dir, m.Subpath) // as Docker creates a missing directory; if it can't, attachSubpath says why
+		}
 		return chownTree(ctx, dir, owner)
 	}
 	if err := moveContent(dir); err != nil { // an earlier process was interrupted

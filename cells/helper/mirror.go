@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -23,11 +24,12 @@ type mirror struct {
 	from, to string
 	uid, gid uint32 // in from; they are root in to
 	aside    string
+	only     string // the name of the one file that is mirrored; empty: all
 }
 
-// runMirror mirrors from in to. owner is UID:GID.
-func runMirror(from, to, owner string) error {
-	m := mirror{from: from, to: to, aside: filepath.Join(to, asidePrefix+time.Now().UTC().Format("20060102-150405.000"))}
+// runMirror mirrors from in to. owner is UID:GID. Unless only is empty, all files of other names are left alone.
+func runMirror(from, to, owner, only string) error {
+	m := mirror{from: from, to: to, only: only, aside: filepath.Join(to, asidePrefix+time.Now().UTC().Format("20060102-150405.000"))}
 	if _, err := fmt.Sscanf(owner, "%d:%d", &m.uid, &m.gid); err != nil {
 		return errUsage
 	}
@@ -35,7 +37,7 @@ func runMirror(from, to, owner string) error {
 	if err == nil {
 		err = m.directory(".")
 	}
-	if err == nil && len(before) == 0 {
+	if err == nil && len(before) == 0 && only == "" {
 		err = m.copyAttributes(".")
 	}
 	if _, statErr := os.Stat(m.aside); statErr == nil {
@@ -51,6 +53,10 @@ func (m mirror) directory(dir string) error {
 	want, err2 := os.ReadDir(filepath.Join(m.from, dir))
 	if err := errors.Join(err1, err2); err != nil {
 		return err
+	}
+	if m.only != "" && dir == "." {
+		other := func(e fs.DirEntry) bool { return e.Name() != m.only }
+		have, want = slices.DeleteFunc(have, other), slices.DeleteFunc(want, other)
 	}
 	for _, e := range have {
 		name := filepath.Join(dir, e.Name())

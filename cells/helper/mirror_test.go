@@ -20,7 +20,8 @@ func TestMirrorLosesNothing(t *testing.T) {
 			}
 		}
 	}
-	if err := errors.Join(os.Symlink("same", from+"/link"), runMirror(from, to, "4321:4321"), runMirror(from, to, "4321:4321")); err != nil {
+	run := func() error { return runMirror(from, to, "4321:4321", "") }
+	if err := errors.Join(os.Symlink("same", from+"/link"), run(), run()); err != nil {
 		t.Fatal(err)
 	}
 	aside, _ := filepath.Glob(filepath.Join(to, asidePrefix+"*"))

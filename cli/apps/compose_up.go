@@ -129,6 +129,7 @@ func (u *upCmd) registerLoadFlags(cmd *cobra.Command) {
 	fl.BoolVarP(&u.yes, "yes", "y", false,
 		"don't ask before changing a project that was applied from another directory, or uploading more than 100 MB of files")
 	fl.BoolVar(&u.yes, "force", false, "the same as --yes")
+	u.files.registerLeaveData(cmd)
 }
 
 // registerStartFlags adds the flags that only up has.

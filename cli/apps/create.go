@@ -64,7 +64,7 @@ and 'apply'.`,
 		}
 		c := createCmd{st: st, wait: w, login: login, dryRun: *dry, out: *out}
 		if len(files.Paths) > 0 {
-			if err := cmdutil.OnlyWith(cmd, "file", "skip-unsupported", "timeout", "no-wait", "dry-run", "output"); err != nil {
+			if err := cmdutil.OnlyWith(cmd, "file", "skip-unsupported", "leave-data", "timeout", "no-wait", "dry-run", "output"); err != nil {
 				return err
 			}
 			return c.createAll(cmd.Context(), files)

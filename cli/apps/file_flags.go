@@ -20,6 +20,12 @@ func (f *fileFlags) register(cmd *cobra.Command) {
 	cmd.Flags().StringArrayVarP(&f.Paths, "file", "f", nil,
 		"read apps from `FILE`, a directory, or a Compose file; - is standard input; may be repeated")
 	cmd.Flags().BoolVar(&f.SkipUnsupported, "skip-unsupported", false, "ignore parts of a Compose file that aren't supported")
+	f.registerLeaveData(cmd)
+}
+
+func (f *fileFlags) registerLeaveData(cmd *cobra.Command) {
+	cmd.Flags().StringArrayVar(&f.LeaveData, "leave-data", nil,
+		"let apps go on without the data in the directory or volume `NAME`, which isn't deleted; may be repeated")
 }
 
 // registerSet adds the flag that names the set.

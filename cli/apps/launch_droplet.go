@@ -20,7 +20,7 @@ func newLaunchDroplet(st *cmdutil.Streams) *cobra.Command {
 	cmd.Long = "Run the image cluster/DROPLET as an app. It accepts the options of 'create'."
 	cmd.Example = st.Program + " launch-droplet web web -i 3"
 	for _, name := range []string{
-		"file", "image-file", "build", "builder", "skip-unsupported", "registry-username", "registry-password-stdin",
+		"file", "image-file", "build", "builder", "skip-unsupported", "leave-data", "registry-username", "registry-password-stdin",
 	} {
 		if f := cmd.Flags().Lookup(name); f != nil {
 			f.Hidden = true

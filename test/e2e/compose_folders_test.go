@@ -43,7 +43,7 @@ services:
     image: 10.99.0.1:5000/box:1
     command: busybox httpd -f -p 8080 -c /etc/httpd.conf -h /site
     ports: ["8080"]
-    volumes: ["./httpd.conf:/etc/httpd.conf", "./site:/site:ro", "/etc/localtime:/etc/localtime:ro"]
+    volumes: ["./httpd.conf:/etc/httpd.conf:ro", "./site:/site:ro", "/etc/localtime:/etc/localtime:ro"]
     deploy: {replicas: 2}
   notes:
     image: 10.99.0.1:5000/box:1

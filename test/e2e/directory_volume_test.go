@@ -53,3 +53,55 @@ func TestDirectoryBecomesAVolume(t *testing.T) {
 	inside("ls /data; cat /data/closed/table; echo back >/data/new", "closed link new rows more")
 	l.run("grep", "-q", "back", dir+"/data/new")
 }
+
+// What services write to a file, and to a directory inside another, goes with them from mounts to copies and back.
+func TestNestedDirectoriesAndFilesKeepTheirData(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, "brain")
+	h := l.host("brain")
+	h.registry()
+	h.pushImage("10.99.0.1:5000/box:1", boxImage(t))
+	h.up()
+	h.ltc("registry", "add", "10.99.0.1:5000", "--plain-http")
+
+	top := t.TempDir()
+	l.run("sh", "-ec", `cd "$0" && mkdir first && echo "$1" >first/compose.yaml && cp -r first second && touch first/app.db`, top, `
+name: shop
+x-box: &box {image: "10.99.0.1:5000/box:1", user: root, init: true, command: sleep 1d}
+services:
+  db: {<<: *box, volumes: [./data:/data, ./app.db:/app.db]}
+  web: {<<: *box, volumes: [./data/uploads:/uploads]}`)
+	in := func(checkout string, args ...string) []string {
+		return append([]string{"compose", "--project-directory", filepath.Join(top, checkout)}, args...)
+	}
+	refused := func(want string, args []string) {
+		t.Helper()
+		if code, _, stderr := h.lattice(args...); code == 0 || !strings.Contains(stderr, want) {
+			t.Fatalf("%q: exit code %d, want %q in:\n%s", args, code, want, stderr)
+		}
+	}
+	written := ""
+	write := func(text string) {
+		t.Helper()
+		written += text
+		h.ltc("exec", "web.shop", "--", "sh", "-ec", "printf "+text+" >>/uploads/log")
+		got := h.ltc("exec", "db.shop", "--", "sh", "-ec", "printf "+text+" >>/app.db; cat /app.db /data/uploads/log")
+		if got != written+written {
+			t.Fatalf("got %q, want %q in both files", got, written)
+		}
+	}
+
+	h.ltc(in("first", "up", "-d")...)
+	write("a")
+	refused("shop stop", in("first", "up", "-d", "--directories", "copy"))
+	h.ltc(in("first", "down")...)
+	refused("--leave-data ./data", in("second", "up", "-d"))
+
+	h.ltc(in("first", "up", "-d", "--directories", "copy")...)
+	write("b")
+	h.ltc(in("second", "up", "-d", "--yes")...)
+	write("c")
+	h.ltc(in("first", "up", "-d", "--yes", "--directories", "mount")...)
+	write("d")
+	l.run("grep", "-qx", written, filepath.Join(top, "first/app.db"))
+}

@@ -10,6 +10,10 @@ docker) list="docker volume ls -q" && id=$(docker inspect --format '{{(index .Mo
 lattice) list="ltc volumes" && id=$(ltc volumes | awk "/^db.$PROJECT/ { print \$NF }") ;;
 esac
 export SOURCE=data:
-compose up -d
+if differs update "A service only gets an empty volume in the place of its data with --leave-data."; then
+	compose up -d --leave-data "db.$PROJECT/path_data/0"
+else
+	compose up -d
+fi
 compose down -v
 has "${id:?}" $list

@@ -1,0 +1,120 @@
+package app
+
+import (
+	"path"
+	"slices"
+	"strings"
+)
+
+// A DirectoryUse records where the data of a Compose project's directory or file is: on a cell's machine if it was mounted, or in a
+// volume if it was copied. It outlasts the service, so that a deploy finds the data after 'compose down' and from another checkout.
+type DirectoryUse struct {
+	Name string `json:"name,omitempty"` // as in Volume.CopyOf; empty for a copy that version 0.2.0 has made
+	File bool   `json:"file,omitempty"` // it is a regular file
+	Set  string `json:"set,omitempty"`  // see App.DirectorySet
+
+	App  string `json:"app,omitempty"`  // the service; empty if it has been deployed without the directory since
+	Path string `json:"path,omitempty"` // in the containers of App
+
+	Volume string `json:"volume,omitempty"` // the Source of the shared volume with the copy; empty if it was mounted
+
+	Cell string `json:"cell,omitempty"`              // on which it was mounted
+	Dir  string `json:"project_directory,omitempty"` // on that cell's machine
+}
+
+// SingleFileDir is the directory in which a volume has its file, if it is the copy of a single one.
+const SingleFileDir = ".lattice-file"
+
+// maxDirectoryUses is the maximum length of Project.Directories. The oldest records make room for new ones.
+const maxDirectoryUses = 256
+
+// IsMounted reports whether the data is on a cell's machine, rather than in a volume.
+func (u DirectoryUse) IsMounted() bool { return u.Volume == "" }
+
+// HostPath returns where a mounted directory or file is on its cell's machine.
+func (u DirectoryUse) HostPath() string { return path.Join(u.Dir, u.Name) }
+
+// Mount returns the mount that u records, without its grant and its options.
+func (u DirectoryUse) Mount() Volume {
+	if u.IsMounted() {
+		return Volume{Source: u.HostPath(), Path: u.Path}
+	}
+	return Volume{Source: u.Volume, Path: u.Path, Shared: true, CopyOf: u.Name}
+}
+
+// DirectorySet tells apart the Compose projects that share the default project. It is empty in all other projects.
+func (a *App) DirectorySet() string {
+	if ProjectOf(a.Name) == DefaultProject {
+		return a.ApplySet
+	}
+	return ""
+}
+
+// DirectoryUses returns the copies of a Compose project's directories that a has, and the mounted ones that it can write to.
+func (a *App) DirectoryUses() (uses []DirectoryUse) {
+	for _, v := range a.Volumes {
+		u := DirectoryUse{Set: a.DirectorySet()}
+		if !a.Origin.OneOff {
+			u.App, u.Path = a.Name, v.Path
+		}
+
+		switch {
+		case v.IsGranted() && !v.ReadOnly:
+			u.Name = "." + strings.TrimPrefix(v.Source, strings.TrimSuffix(v.Grant.Dir, "/"))
+			u.Cell = a.PlacementRules.Cell
+			u.Dir, u.File = v.Grant.Dir, v.Grant.File
+		case v.Files != "" && v.Shared && a.AppliedFrom != "":
+			u.Name, u.Volume = v.CopyOf, v.Source
+			u.File = path.Dir(v.Subpath) == SingleFileDir
+		default:
+			continue
+		}
+		uses = append(uses, u)
+	}
+	return uses
+}
+
+// RecordDirectories returns a project's records after one of its apps has changed from before to after, the newest last. before is
+// the zero App for a new one, and the same as after for one that is removed. It doesn't modify records.
+func RecordDirectories(records []DirectoryUse, before, after *App) []DirectoryUse {
+	had, has := before.DirectoryUses(), after.DirectoryUses()
+
+	var result []DirectoryUse
+	for _, old := range slices.Concat(records, had, has) {
+		if !slices.Contains(has, old) {
+			if slices.ContainsFunc(has, func(u DirectoryUse) bool { return !slices.Contains(had, u) && u.replaces(old) }) {
+				continue
+			}
+			if old.App == after.Name {
+				old.App, old.Path = "", ""
+			}
+		}
+
+		identifiable := old.Name != "" || old.App != ""
+		if identifiable && !slices.Contains(result, old) {
+			result = append(result, old)
+		}
+	}
+	return result[max(0, len(result)-maxDirectoryUses):]
+}
+
+// replaces reports whether the data is no longer where old says, once a service begins to use u. The record of a volume stays when
+// its directory is mounted, so that a deploy can tell that the volume is outdated.
+func (u DirectoryUse) replaces(old DirectoryUse) bool {
+	switch {
+	case u.Set != old.Set || u.Name == "":
+		return false
+	case old.IsMounted():
+		return IsWithin(old.Name, u.Name) && (u.Cell != old.Cell || u.Dir != old.Dir)
+	}
+	return !u.IsMounted() && u.Name == old.Name && u.Volume != old.Volume
+}
+
+// withoutCopyOf returns volumes without Volume.CopyOf, which makes no difference to containers.
+func withoutCopyOf(volumes []Volume) []Volume {
+	volumes = slices.Clone(volumes)
+	for i := range volumes {
+		volumes[i].CopyOf = ""
+	}
+	return volumes
+}

@@ -1,0 +1,199 @@
+package apply
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"lattice/app"
+	"lattice/apply/manifest"
+	"lattice/registry/archive"
+)
+
+// findDirectories sets b.directories and b.records. A directory comes after those around it.
+func (b *binder) findDirectories() {
+	find := func(project, name string, bind manifest.Bind) *directory {
+		for _, d := range b.directories {
+			if d.project == project && d.name == name {
+				return d
+			}
+		}
+		d := &directory{Bind: bind, project: project, name: name, file: isFile(bind.Source), checkout: withoutLinks(bind.Dir)}
+		d.linked = isBelow(bind.Source, bind.Dir) && !isBelow(withoutLinks(bind.Source), withoutLinks(bind.Dir))
+		if isMissing(bind.Source) { // such as a database that Git ignores
+			d.file = slices.ContainsFunc(b.records[project], func(r app.DirectoryUse) bool { return r.Name == name && r.File })
+		}
+		b.directories = append(b.directories, d)
+		return d
+	}
+
+	b.records = map[string][]app.DirectoryUse{}
+	for i := range b.specs {
+		s := &b.specs[i]
+		project := app.ProjectOf(s.App.Name)
+		b.records[project] = b.directoryRecords(project, b.state)
+		for _, bind := range s.Binds {
+			d := find(project, portableName(bind), bind)
+			d.uses = append(d.uses, bindUse{bind, &s.App})
+		}
+	}
+
+	// The files may name only a part of a directory that was copied. That part stays in its volume.
+	for _, d := range slices.Clone(b.directories) {
+		for _, r := range b.records[d.project] {
+			outer := directory{project: d.project, name: r.Name}
+			if sub := outer.subpathOf(d); sub != "" && !r.IsMounted() {
+				source := filepath.Join(d.Source, strings.Repeat("../", strings.Count(sub, "/")+1))
+				find(d.project, r.Name, manifest.Bind{Dir: d.Dir, Source: source})
+			}
+		}
+	}
+
+	for _, d := range b.directories {
+		d.hasData = b.holdsData(d)
+	}
+	slices.SortStableFunc(b.directories, func(x, y *directory) int { return cmp.Compare(x.name, y.name) })
+}
+
+// portableName returns the name of a bind's source that is the same in every checkout, such as ./data, ../data or ~/data.
+func portableName(bind manifest.Bind) string {
+	resolved := manifest.Bind{Dir: withoutLinks(bind.Dir), Source: withoutLinks(bind.Source)}
+	switch {
+	case isBelow(resolved.Source, resolved.Dir):
+		return resolved.Name()
+	case isBelow(bind.Source, bind.Dir):
+		return bind.Name()
+	case bind.InHome != "":
+		return bind.InHome
+	}
+
+	rel, err := filepath.Rel(bind.Dir, bind.Source)
+	if err != nil { // it is on another drive
+		rel = bind.Source
+	}
+	return filepath.ToSlash(rel)
+}
+
+// copyDirectory fills the empty copies that the services have of d.
+func (b *binder) copyDirectory(d *directory) error {
+	for _, u := range d.uses {
+		fill := b.copyAsDescribed
+		if b.needsVolume(d, u) {
+			fill = b.copyToVolume
+		}
+		if err := fill(d, u); err != nil {
+			return fmt.Errorf("%s: %w", u.app.Name, err)
+		}
+	}
+	return nil
+}
+
+// copyToVolume gives a use the shared volumes that have the copy of d.
+func (b *binder) copyToVolume(d *directory, u bindUse) (err error) {
+	if d.file && !u.ReadOnly {
+		b.note("%s is copied to a volume, which keeps what services write to it, and keeps them on one cell; "+
+			"append :ro if they only read it", d.name)
+	}
+
+	mounts, holders := b.mountsFor(d, u)
+	u.app.ConfigFiles = slices.DeleteFunc(u.app.ConfigFiles, func(f app.ConfigFile) bool { return f.Path == u.Path })
+	for i, v := range mounts {
+		if v.Files, err = b.packVolume(holders[i]); err != nil {
+			return err
+		}
+		if k := volumeAt(*u.app, v.Path); k >= 0 {
+			u.app.Volumes[k] = v
+		} else {
+			u.app.Volumes = append(u.app.Volumes, v)
+		}
+	}
+	return nil
+}
+
+// copyAsDescribed gives a use a copy that it shares with no other.
+func (b *binder) copyAsDescribed(d *directory, u bindUse) error {
+	described := b.deferred[u.app.Name]
+	if i := volumeAt(described, u.Path); i >= 0 {
+		u.app.Volumes[volumeAt(*u.app, u.Path)].Folder = described.Volumes[i].Folder
+		return b.uploads.Pack(u.app, u.Dir)
+	}
+
+	f := described.ConfigFiles[configFileAt(described, u.Path)]
+	u.app.ConfigFiles[configFileAt(*u.app, u.Path)] = f
+	switch {
+	case f.Writable && u.app.Global:
+		b.note("%s is copied: if %s changes it, the change is deleted with its container; mount its directory to keep it, or append :ro",
+			d.name, u.app.Name)
+	case f.Writable:
+		b.remind("what %s writes to %s is deleted with its container: save it with 'ltc compose cp %s:%s %[2]s'; "+
+			"after 'ltc compose down', it gets a volume", u.app.Name, d.name, u.app.ServiceName(), u.Path)
+	}
+	return b.uploads.Pack(u.app, u.Dir)
+}
+
+// packVolume returns the digest of the local files for the volume of a directory.
+func (b *binder) packVolume(holder *directory) (string, error) {
+	if digest, packed := b.digests[holder]; packed {
+		return digest, nil
+	}
+
+	var files archive.Files
+	var err error
+	switch parts := b.partsOf(holder); {
+	case holder.turned, len(parts) == 0: // the files of a turned directory are older than the volume's
+		files, err = archive.PackNothing()
+	case len(parts) == 1 && parts[0].Subpath == "":
+		files.Digest, err = b.uploads.packDir(app.Volume{Folder: holder.Source, Path: holder.Path}, holder.Dir)
+		files = b.uploads.packed[files.Digest].Files
+	default:
+		files, err = archive.PackParts(parts, func(name, why string) { b.note("skipped %s: %s", name, why) })
+	}
+	if err != nil {
+		return "", fail(BadFile, fmt.Errorf("read the files for the volume %s: %w", holder.volume, err))
+	}
+
+	b.uploads.add(files, cmp.Or(holder.Path, holder.name))
+	b.digests[holder] = files.Digest
+	return files.Digest, nil
+}
+
+// partsOf returns what the files name of a directory. Inner directories that don't exist are added, so that they can be mounted.
+func (b *binder) partsOf(holder *directory) (parts []archive.Part) {
+	var included []*directory
+	for _, d := range b.directories {
+		if len(d.uses) == 0 || (d != holder && !holder.contains(d)) || (d.file && isMissing(d.Source)) {
+			continue
+		}
+
+		needed := isMissing(d.Source) && !b.hasDiverged(holder)
+		if needed || !slices.ContainsFunc(included, func(o *directory) bool { return o.contains(d) }) {
+			part := archive.Part{Source: d.Source, Subpath: holder.placeOf(d)}
+			if d.name == "." {
+				part.Without = ".git"
+			}
+			parts, included = append(parts, part), append(included, d)
+		}
+	}
+	return parts
+}
+
+func isMissing(name string) bool {
+	_, err := os.Lstat(name)
+	return errors.Is(err, fs.ErrNotExist)
+}
+
+// isEmpty reports whether a local path is known to have no data: it is missing, or a directory with at most Git's placeholders.
+func isEmpty(name string) bool {
+	entries, err := os.ReadDir(name)
+	if err != nil {
+		return errors.Is(err, fs.ErrNotExist)
+	}
+	return !slices.ContainsFunc(entries, func(e fs.DirEntry) bool {
+		return !slices.Contains([]string{".gitkeep", ".gitignore", ".keep"}, e.Name())
+	})
+}
