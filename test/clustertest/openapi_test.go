@@ -186,7 +186,7 @@ var upgrade = []string{
 func TestOpenAPI(t *testing.T) {
 	t.Parallel()
 	c := clustertest.New(t)
-	node := c.AddCell("a", "--router")
+	node := c.AddCell("a", "--router", "--allow-path", "/srv")
 	a := newAPITour(t, c)
 	a.strays()
 	a.apps()
@@ -195,6 +195,7 @@ func TestOpenAPI(t *testing.T) {
 	a.cellProtocol(node)
 	a.changeApps()
 	a.volumes()
+	a.hostPaths()
 	a.settings()
 	a.repositories()
 	a.users()
@@ -231,6 +232,14 @@ func (a *apiTour) apps() {
 	a.c.Get("web", "/print/hello")
 	a.c.Wait("its line is in the log", func() bool { return hasLine(a.t, a.c, "web", "hello") })
 	a.do(`GET /apps/web/exec?index=0`, upgrade...)
+}
+
+func (a *apiTour) hostPaths() {
+	a.do(`POST /apps {"name": "files", "image": "cluster/test", "volumes": [{"source": "/srv/files", "path": "/data"}]}`)
+	a.c.WaitRunning("files", 1)
+	a.do(`GET /apps/files`)
+	a.do(`DELETE /apps/files`)
+	a.do(`POST /projects/default/forget-path {"path": "/srv/files", "cell": "a"}`)
 }
 
 func (a *apiTour) tasks() {
