@@ -5110,7 +5110,7 @@ components:
           description: '`digest` pins `image` to the digest (sha256:…) it resolved to when the app was created or updated. Set by the brain; empty for bundled images. An update may name the digest to which the tag has moved in the cluster''s registry or in the project, to deploy that.'
           type: string
         image_volumes:
-          description: '`image_volumes` are the clean paths that the image with that digest declares as volumes. The brain sets them.'
+          description: '`image_volumes` are the clean paths that the image with that digest declares as volumes, and those that the app keeps from its earlier versions. The brain sets them.'
           type: array
           items: {type: string}
         image_platforms:
@@ -6839,6 +6839,34 @@ components:
           description: '`inherited` is set with `discard`. It names the permanent snapshots from earlier epochs that the primary has.'
           type: array
           items: {type: string}
+    DirectoryUse:
+      description: 'A DirectoryUse records where the data of a Compose project''s directory or file is: on a cell''s machine if it was mounted, or in a volume if it was copied. It outlasts the service, so that a deploy finds the data after ''compose down'' and from another checkout.'
+      type: object
+      properties:
+        name:
+          description: as in `Volume.copy_of`; empty for a copy that version 0.2.0 has made.
+          type: string
+        file:
+          description: it is a regular file.
+          type: boolean
+        set:
+          description: see App.DirectorySet.
+          type: string
+        app:
+          description: the service; empty if it has been deployed without the directory since.
+          type: string
+        path:
+          description: in the containers of `app`.
+          type: string
+        volume:
+          description: the Source of the shared volume with the copy; empty if it was mounted.
+          type: string
+        cell:
+          description: on which it was mounted.
+          type: string
+        project_directory:
+          description: on that cell's machine.
+          type: string
     DrainRequest:
       description: A DrainRequest moves all instances off a cell.
       type: object
@@ -7748,7 +7776,7 @@ components:
           description: '`digest` pins `image` to the digest (sha256:…) it resolved to when the app was created or updated. Set by the brain; empty for bundled images. An update may name the digest to which the tag has moved in the cluster''s registry or in the project, to deploy that.'
           type: string
         image_volumes:
-          description: '`image_volumes` are the clean paths that the image with that digest declares as volumes. The brain sets them.'
+          description: '`image_volumes` are the clean paths that the image with that digest declares as volumes, and those that the app keeps from its earlier versions. The brain sets them.'
           type: array
           items: {type: string}
         image_platforms:
@@ -9002,6 +9030,10 @@ components:
         sleep_mode:
           description: 'freeze, stop or never; empty: freeze.'
           $ref: '#/components/schemas/SleepMode'
+        directories:
+          description: '`directories` says where the directories of its Compose files have their data. The brain sets it as services change.'
+          type: array
+          items: {$ref: '#/components/schemas/DirectoryUse'}
         usage:
           description: only in the list of projects; never stored.
           $ref: '#/components/schemas/QuotaUsage'
@@ -11040,6 +11072,9 @@ components:
           type: string
         directory:
           description: '`directory` is the directory with the files on the user''s machine. The client uploads them and sets `files` instead; the brain knows only that.'
+          type: string
+        copy_of:
+          description: '`copy_of` is the directory or file of a Compose project that the volume stands in for, such as ./data, ../data or ~/data. The brain remembers it in `Project.directories`. Empty: none, or version 0.2.0 has deployed the app.'
           type: string
         subpath:
           description: '`subpath` is the file or directory in the volume that is mounted, such as logs/web. It must exist. Empty: all of it.'

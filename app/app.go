@@ -66,7 +66,7 @@ type Spec struct {
 	Digest string `json:"digest,omitempty"`
 
 	// ImageVolumes are the clean paths that the image with that digest declares as
-	// volumes. The brain sets them.
+	// volumes, and those that the app keeps from its earlier versions. The brain sets them.
 	ImageVolumes []string `json:"image_volumes,omitzero"`
 
 	// ImagePlatforms are the platforms that the image with that digest is built for, such as linux/arm64, in order.

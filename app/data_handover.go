@@ -73,7 +73,8 @@ func (a *App) ConflictingData(other *App) (common Data, found bool) {
 // DataConflictText says that an app can't start while another one writes to its data, and what to do.
 func DataConflictText(name, writer string, d Data) string {
 	return fmt.Sprintf("%[1]s can't start while %[2]s writes to %[3]s, because no file says that they share it: "+
-		"run 'ltc stop %[2]s' first; if both may write there at once, deploy them together, or set allow_overlap", name, writer, d)
+		"run 'ltc stop %[2]s' first; if both may write there at once, deploy them from one file with an ltc that is "+
+		"as new as the brain, or set allow_overlap", name, writer, d)
 }
 
 // MayWrite reports whether the app has a process, or is going to start one without a further command.
@@ -91,7 +92,7 @@ type StoppingWriter struct {
 	App   string `json:"app"`
 	Index int    `json:"index"`
 	Cell  string `json:"cell"`
-	Data  []Data `json:"data"` // on NFS servers and in shared paths; never empty
+	Data  []Data `json:"data"` // on NFS servers and in host paths; never empty
 }
 
 // Blocks reports whether an instance of a must wait for w to end. retired says that w's app was removed or stopped; otherwise

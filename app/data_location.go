@@ -116,8 +116,9 @@ func (affinity DataAffinity) Missing(c Cell) (missing HostPath, lacks bool) {
 
 // Affinity returns where an instance of a finds its data. What the instance itself has written always counts. Without that, it
 // follows the project's other instances, as a renamed service or a further replica must, unless its placement rules ask for
-// another machine. cell returns a cell by its ID, or the zero value if it's unknown.
-func (all HostPaths) Affinity(a *App, index int, cell func(id string) Cell) DataAffinity {
+// another machine and those instances go on running. cell returns a cell by its ID, or the zero value if it's unknown. runs reports
+// whether an app exists and isn't stopped.
+func (all HostPaths) Affinity(a *App, index int, cell func(id string) Cell, runs func(name string) bool) DataAffinity {
 	if len(all) == 0 {
 		return nil
 	}
@@ -130,7 +131,7 @@ func (all HostPaths) Affinity(a *App, index int, cell func(id string) Cell) Data
 			if !PathsOverlap(h.Path, path) {
 				continue
 			}
-			switch score := h.score(a, index, path, cell(h.Cell)); {
+			switch score := h.score(a, index, path, cell(h.Cell), runs); {
 			case score > bestScore:
 				best = HostPaths{h}
 				bestScore = score
@@ -146,7 +147,7 @@ func (all HostPaths) Affinity(a *App, index int, cell func(id string) Cell) Data
 }
 
 // score says how likely h is the data that an instance expects at a path: 0 if it isn't, and more the more they have in common.
-func (h HostPath) score(a *App, index int, path string, c Cell) int {
+func (h HostPath) score(a *App, index int, path string, c Cell, runs func(name string) bool) int {
 	const overlaps, sameIndex, samePath, sameInstance = 1, 2, 4, 8
 
 	isOwn := slices.Contains(h.Writers, HostPathWriter{a.Name, index})
@@ -154,7 +155,10 @@ func (h HostPath) score(a *App, index int, path string, c Cell) int {
 	avoided := slices.ContainsFunc(h.Writers, func(w HostPathWriter) bool { return slices.Contains(a.PlacementRules.Avoid, w.App) })
 	taken := a.OnlyOnePerCell() && !hasIndex && index > 0
 	ruledOut := c.State == CellAlive && !a.PlacementRules.Matches(c) // the labels of a cell that is gone are unknown
-	if !isOwn && !h.Shared && (avoided || taken || ruledOut) {
+	inherited := hasIndex && h.Path == path && !slices.ContainsFunc(h.Writers, func(w HostPathWriter) bool {
+		return runs(w.App) || slices.Contains(a.DataPeers, w.App)
+	})
+	if !isOwn && !h.Shared && (avoided || taken || (ruledOut && !inherited)) {
 		return 0
 	}
 

@@ -127,6 +127,9 @@ func TestHostPathAffinity(t *testing.T) {
 	place("browser", "/srv:/data", 0, "c")
 	place("web", "/nas/uploads:/data", 0, "a")
 
+	place("removed", "/var/db:/data", 0, "b")
+	runs := func(name string) bool { return name != "removed" }
+
 	type rules = app.PlacementRules
 	for _, tt := range []struct {
 		what, name, volumes string
@@ -142,6 +145,8 @@ func TestHostPathAffinity(t *testing.T) {
 		{"a further replica", "db", "/srv/db:/data", 2, rules{}, "ab"},
 		{"a further member", "db", "/srv/db:/data", 2, rules{OnePerCell: true}, "abc"},
 		{"a standby elsewhere", "standby", "/srv/db:/data", 0, rules{Avoid: []string{"db"}}, "c"},
+		{"a rename with other rules", "postgres", "/var/db:/data", 0, rules{Zones: []string{"c"}}, "b"},
+		{"a standby with other rules", "standby", "/srv/db:/data", 0, rules{Zones: []string{"c"}}, "c"},
 		{"a new path", "db", "/opt/db:/data", 0, rules{}, "abc"},
 		{"a shared path", "web", "/nas/uploads:/data", 0, rules{}, "ab"},
 		{"paths that no cell has both of", "browser", "/srv:/a /nas:/b", 0, rules{}, ""},
@@ -150,12 +155,32 @@ func TestHostPathAffinity(t *testing.T) {
 		a.PlacementRules = tt.rules
 		got := ""
 		for _, id := range []string{"a", "b", "c"} {
-			if _, lacks := records.Affinity(a, tt.index, cell).Missing(cell(id)); !lacks {
+			if _, lacks := records.Affinity(a, tt.index, cell, runs).Missing(cell(id)); !lacks {
 				got += id
 			}
 		}
 		if got != tt.want {
 			t.Errorf("%s: got cells %q, want %q", tt.what, got, tt.want)
+		}
+	}
+}
+
+func TestImageVolumesAfterAnUpdate(t *testing.T) {
+	before := &app.App{Name: "db", Spec: app.Spec{Image: "postgres:17", ImageVolumes: []string{"/pg/data"}}}
+	for _, tt := range []struct {
+		image, declared, want string
+		unused                int
+	}{
+		{"postgres:18", "/pg/data", "/pg/data", 0},
+		{"postgres:18", "", "/pg/data", 0},
+		{"pgvector:18", "/pg", "/pg /pg/data", 0},
+		{"pgvector:18", "/pg/data/base", "/pg/data", 0},
+		{"redis", "/data", "/data", 1},
+	} {
+		a := &app.App{Name: "db", Spec: app.Spec{Image: tt.image, ImageVolumes: strings.Fields(tt.declared)}}
+		a.ImageVolumes = a.ImageVolumesAfter(before)
+		if got := strings.Join(a.ImageVolumes, " "); got != tt.want || len(a.UnusedVolumes(before)) != tt.unused {
+			t.Errorf("%s with %q: got %q and the unused %v, want %q", tt.image, tt.declared, got, a.UnusedVolumes(before), tt.want)
 		}
 	}
 }

@@ -76,3 +76,33 @@ func PathVolume(at string) string {
 	h.Write([]byte(at))
 	return fmt.Sprintf("%s-%08x", strings.TrimRight(name[:min(len(name), MaxNameBytes-9)], "-_"), h.Sum32())
 }
+
+// HasSameRepository reports whether the images of two apps differ at most in their tags and digests.
+func (a *App) HasSameRepository(other *App) bool {
+	own, _ := SplitImage(a.Image)
+	theirs, _ := SplitImage(other.Image)
+	return own == theirs
+}
+
+// ImageVolumesAfter returns the ImageVolumes that a needs when it replaces the revision before, so that its files stay at their
+// paths although a new version of the image has dropped or moved a VOLUME.
+func (a *App) ImageVolumesAfter(before *App) []string {
+	paths := a.ImageVolumes
+	for _, old := range before.ImplicitVolumes() {
+		isMoved := slices.ContainsFunc(a.ImageVolumes, func(at string) bool { return PathsOverlap(at, old.Path) })
+		if slices.Contains(paths, old.Path) || (!isMoved && !a.HasSameRepository(before)) || len(paths) >= MaxImageVolumes {
+			continue
+		}
+
+		hidesFiles := func(at string) bool { return IsWithin(at, old.Path) && !slices.Contains(before.ImageVolumes, at) }
+		paths = sortedUnique(append(slices.DeleteFunc(slices.Clone(paths), hidesFiles), old.Path))
+	}
+	return paths
+}
+
+// UnusedVolumes returns the volumes that the revision before has written to, and that a doesn't mount.
+func (a *App) UnusedVolumes(before *App) []Data {
+	return slices.DeleteFunc(before.WrittenData(0), func(old Data) bool {
+		return old.Kind != DataVolume || slices.ContainsFunc(a.Data(0), func(d Data) bool { return d.Volume.Name == old.Volume.Name })
+	})
+}

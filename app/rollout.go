@@ -84,6 +84,11 @@ func (r *Rollout) Ignores(index int) bool {
 	return r != nil && r.IgnoreDown && slices.Contains(r.Down, index)
 }
 
+// FailedWhileDown reports whether r has failed, perhaps only because of instances that were down before it. r may be nil.
+func (r *Rollout) FailedWhileDown() bool {
+	return r != nil && r.State == RolloutFailed && len(r.Down) > 0
+}
+
 // SwitchesToRecreate reports whether an update with these options, and no new revision, makes r go on with the
 // strategy Recreate. That frees a rollout whose new instances don't fit beside the old ones. r may be nil.
 func (r *Rollout) SwitchesToRecreate(o RolloutOptions) bool {

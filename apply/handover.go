@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"slices"
 	"time"
 
@@ -33,23 +34,115 @@ func (d *Deployment) planHandovers(apps []app.Status, resolved []app.App) error 
 		}
 
 		for _, other := range apps {
-			data, conflicts := s.Want.ConflictingData(&other.App)
-			_, sharedBefore := s.have.App.CommonData(&other.App)
-			if !conflicts || !other.MayWrite() || (sharedBefore && s.have.MayWrite()) {
-				continue
-			}
-			if !slices.ContainsFunc(d.Steps, func(o Step) bool { return o.App == other.App.Name }) {
+			data, takesOver := d.takesOver(s, other)
+			undoesRename := s.have.App.Stopped && !other.App.Stopped
+			switch {
+			case !takesOver:
+				if err := d.checkSecondWriter(s, other); err != nil {
+					return err
+				}
+			case d.actionFor(other.App.Name) != "" && (other.MayWrite() || undoesRename):
+				d.handovers = append(d.handovers, handover{other.App.Name, s.App, data})
+				if d.options.Preview {
+					d.Notes = append(d.Notes, fmt.Sprintf("%s stops first, because %s takes over %s", other.App.Name, s.App, data))
+				}
+			case other.MayWrite():
 				return fail(BadInput, errors.New(app.DataConflictText(s.App, other.App.Name, data)))
 			}
-			d.handovers = append(d.handovers, handover{other.App.Name, s.App, data})
 		}
 	}
 	return nil
 }
 
+// actionFor returns what the deployment does with an app, or "" if it has no step for it.
+func (d *Deployment) actionFor(name string) Action {
+	if i := slices.IndexFunc(d.Steps, func(s Step) bool { return s.App == name }); i >= 0 {
+		return d.Steps[i].Action
+	}
+	return ""
+}
+
+// takesOver returns the data that the app of a step can only have once another app has stopped.
+func (d *Deployment) takesOver(s Step, other app.Status) (data app.Data, found bool) {
+	if !s.Want.IsSibling(&other.App) || s.Want.AllowOverlap {
+		return data, false
+	}
+
+	isPruned := d.actionFor(other.App.Name) == Remove
+	if common, shares := s.Want.CommonData(&other.App); shares {
+		_, conflicts := s.Want.ConflictingData(&other.App)
+		_, sharedBefore := s.have.App.CommonData(&other.App)
+		runTogether := sharedBefore && s.have.MayWrite()
+		mayGetItsJob := isPruned && s.recreates() && !s.have.App.Stopped
+		return common, mayGetItsJob || (conflicts && !runTogether)
+	}
+
+	// The directory may have been renamed together with the service, or one path may be a link to the other.
+	mayBeRenamed := isPruned || (d.files.isOrphan(other) && !isFromOtherFiles(s.Want, other.App) && looksRenamed(other.App, s.Want))
+	if s.Action != Create || !mayBeRenamed {
+		return data, false
+	}
+	for _, own := range s.Want.WrittenData(0) {
+		if own.Kind != app.DataVolume && slices.ContainsFunc(other.App.WrittenData(0), own.Excludes) {
+			return own, true
+		}
+	}
+	return data, false
+}
+
+// checkSecondWriter looks at a new app that runs the same image on the same data as an app of another project or set. It fails if
+// the project or its file seems to have been renamed. Otherwise it only adds a note, because two projects may share a checkout.
+func (d *Deployment) checkSecondWriter(s Step, other app.Status) error {
+	old := &other.App
+	isForeign := !s.Want.IsSibling(old) && !old.Origin.OneOff
+	if s.Action != Create || !isForeign || s.Want.MayShareData(old) || !other.MayWrite() {
+		return nil
+	}
+	data, shares := s.Want.CommonData(old)
+	if !shares || repositoryOf(s.Want) != repositoryOf(*old) {
+		return nil
+	}
+
+	files := d.files.Compose.Files
+	projectIsChosen := d.files.source.Project != "" || files == nil || files.NamedByVariable
+	renamesProject := !projectIsChosen && s.Want.AppliedFrom == old.AppliedFrom && s.Want.ServiceName() == old.ServiceName()
+	sameJob := slices.Equal(s.Want.Command, old.Command) && slices.Equal(s.Want.Args, old.Args) && hasAllDataOf(s.Want, *old)
+	renamesFile := sameJob && old.ApplySet != "" && app.ProjectOf(s.App) == app.ProjectOf(old.Name)
+	if renamesProject || renamesFile {
+		return fail(BadInput, errors.New(app.DataConflictText(s.App, old.Name, data)))
+	}
+
+	d.Notes = append(d.Notes, fmt.Sprintf("%s and %s both write to %s: unless that is safe, run 'ltc stop %[2]s'", s.App, old.Name, data))
+	return nil
+}
+
+// isFromOtherFiles reports whether two services come from different Compose files of a project, rather than from two versions of
+// one. Only the last file of each counts, because they may extend the same base.
+func isFromOtherFiles(a, b app.App) bool {
+	lacksLast := func(own, others []string) bool {
+		return len(own) > 0 && !slices.ContainsFunc(others, func(file string) bool {
+			return filepath.Base(file) == filepath.Base(own[len(own)-1])
+		})
+	}
+	return lacksLast(a.Origin.Files, b.Origin.Files) && lacksLast(b.Origin.Files, a.Origin.Files)
+}
+
+// hasAllDataOf reports whether a mounts everything that other writes to, at the same paths.
+func hasAllDataOf(a, other app.App) bool {
+	for _, theirs := range other.WrittenData(0) {
+		isSame := func(own app.Data) bool { return own.Overlaps(theirs) && own.Mount.Path == theirs.Mount.Path }
+		if canBeShared(theirs) && !slices.ContainsFunc(a.WrittenData(0), isSame) {
+			return false
+		}
+	}
+	return true
+}
+
+// canBeShared reports whether another app can mount the data.
+func canBeShared(data app.Data) bool { return data.Kind != app.DataVolume || data.Volume.IsShared() }
+
 // dataPeers returns app.App.DataPeers for a step. resolved are all apps of the files, also those that the command leaves out.
 func (d *Deployment) dataPeers(s *Step, apps []app.Status, resolved []app.App) []string {
-	canBeShared := func(data app.Data) bool { return data.Kind != app.DataVolume || data.Volume.IsShared() }
 	if !slices.ContainsFunc(s.Want.WrittenData(0), canBeShared) {
 		return nil
 	}
@@ -67,7 +160,8 @@ func (d *Deployment) dataPeers(s *Step, apps []app.Status, resolved []app.App) [
 
 		_, sharedBefore := s.have.App.CommonData(&other.App)
 		_, conflictedBefore := s.have.App.ConflictingData(&other.App)
-		if d.files.Compose.disables(other.App.Name) || (sharedBefore && !conflictedBefore) {
+		isAddition := d.actionFor(other.App.Name) == "" && isFromOtherFiles(s.Want, other.App) && !hasAllDataOf(s.Want, other.App)
+		if isAddition || d.files.Compose.disables(other.App.Name) || (sharedBefore && !conflictedBefore) {
 			peers = append(peers, other.App.Name)
 		}
 	}
@@ -105,11 +199,13 @@ func (c *convergence) stopPredecessors(ctx context.Context, d *Deployment) error
 
 		c.stopped = append(c.stopped, h)
 		c.Progress.Info("Stopping %s first, because %s takes over %s.", h.predecessor, h.successor, h.data)
-		now, err := c.awaitStatus(ctx, h.predecessor, c.timeout(), func(s app.Status, _ time.Time) (bool, error) {
-			return !s.MayWrite(), nil
-		})
+		now, err := c.awaitStatus(ctx, h.predecessor, c.timeout(), hasStoppedWriting)
 		if err != nil {
-			return err
+			return fail(Failed, fmt.Errorf("%s hasn't stopped, so %s wasn't started: %v", h.predecessor, h.successor, err))
+		}
+
+		if s := c.find(h.successor); s != nil {
+			s.start = true // also if an earlier handover has stopped it
 		}
 		if s := c.find(h.predecessor); s != nil {
 			s.have = now
@@ -118,9 +214,9 @@ func (c *convergence) stopPredecessors(ctx context.Context, d *Deployment) error
 	return nil
 }
 
-// resume starts an app that stopPredecessors has stopped, and that has now been updated.
+// resume starts an app that has handed over or taken over data, once it has been updated.
 func (c *convergence) resume(ctx context.Context, name string) error {
-	if !slices.ContainsFunc(c.stopped, func(h handover) bool { return h.predecessor == name }) {
+	if !slices.ContainsFunc(c.stopped, func(h handover) bool { return h.predecessor == name || h.successor == name }) {
 		return nil
 	}
 	if _, err := c.Brain.SetStopped(ctx, name, false); err != nil {
@@ -129,15 +225,54 @@ func (c *convergence) resume(ctx context.Context, name string) error {
 	return nil
 }
 
-// resumePredecessors starts the stopped apps again after a failure. The brain refuses that for those whose successors run.
+// resumePredecessors starts the stopped apps again after a failure, unless their successors have had the data.
 func (c *convergence) resumePredecessors(ctx context.Context) {
+	if c.BeforePrune != nil {
+		return // the caller reverts the whole deploy
+	}
 	for _, h := range c.stopped {
-		switch err := c.resume(context.WithoutCancel(ctx), h.predecessor); {
-		case errors.Is(err, app.ErrConflict):
-			c.Progress.Warn("%[2]s is stopped while %[3]s has %[4]s; to go back, run '%[1]s stop %[3]s' and '%[1]s start %[2]s'",
-				c.program(), h.predecessor, h.successor, h.data)
-		case err != nil:
+		if err := c.handBack(context.WithoutCancel(ctx), h); err != nil {
 			c.Progress.Warn("%v", err)
 		}
 	}
 }
+
+// handBack undoes a handover whose successor has never had a cell. Otherwise the error says how the user can.
+func (c *convergence) handBack(ctx context.Context, h handover) error {
+	if old, err := c.Brain.App(ctx, h.predecessor); err != nil || !old.App.Stopped {
+		return ignoreNotFound(err)
+	}
+	next, err := c.Brain.App(ctx, h.successor)
+	if ignoreNotFound(err) != nil {
+		return fmt.Errorf("%s stays stopped: %w", h.predecessor, err)
+	}
+
+	if slices.Contains(next.App.DataPeers, h.predecessor) {
+		return c.resume(ctx, h.predecessor) // they ran together before
+	}
+
+	mayHaveRun := slices.ContainsFunc(next.Instances, func(in app.Instance) bool {
+		return in.State != app.Unclaimed && in.Cause != app.CauseImage && !(in.Halted() && in.Exits == 0)
+	})
+	if mayHaveRun {
+		snapshot := ""
+		if name := next.App.TakeoverSnapshot; name != "" {
+			snapshot = "; the snapshot " + name + " has the data from before"
+		}
+		return fmt.Errorf("%[2]s stays stopped, because %[3]s may have changed %[4]s%[5]s; "+
+			"to go back, run '%[1]s stop %[3]s' and '%[1]s start %[2]s'", c.program(), h.predecessor, h.successor, h.data, snapshot)
+	}
+
+	if next.MayWrite() {
+		if _, err := c.Brain.SetStopped(ctx, h.successor, true); err != nil {
+			return fmt.Errorf("%s stays stopped: stop %s: %w", h.predecessor, h.successor, err)
+		}
+		if _, err := c.awaitStatus(ctx, h.successor, c.timeout(), hasStoppedWriting); err != nil {
+			return fmt.Errorf("%s stays stopped: wait for %s: %w", h.predecessor, h.successor, err)
+		}
+	}
+	c.Progress.Info("Starting %s again, because %s hasn't started.", h.predecessor, h.successor)
+	return c.resume(ctx, h.predecessor)
+}
+
+func hasStoppedWriting(s app.Status, _ time.Time) (bool, error) { return !s.MayWrite(), nil }

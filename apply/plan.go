@@ -215,7 +215,7 @@ func planApp(spec manifest.Spec, live map[string]app.App, set string, env map[st
 		}
 		s.Action = Keep
 		have.AppliedFrom = cmp.Or(have.AppliedFrom, want.AppliedFrom) // an app without one gets it with its next change
-		if len(have.FileProtections) == 0 { // likewise, so an exported file is no change
+		if len(have.FileProtections) == 0 {                           // likewise, so an exported file is no change
 			have.FileProtections = want.FileProtections
 		}
 		if s.Changes = app.Diff(have, want.Inherit(have)); len(s.Changes) > 0 {

@@ -87,6 +87,11 @@ func (c *convergence) setUp(ctx context.Context, d *Deployment) (err error) {
 func (e *Engine) reportSteps(ctx context.Context, begun []*Step) {
 	for _, s := range begun {
 		e.Progress.StepEnded(ctx, *s)
+		for _, d := range s.Stored.UnusedVolumes(&s.have.App) { // Plan knows of all others
+			if s.Stored.Name != "" && slices.Contains(s.have.App.ImplicitVolumes(), d.Mount) && volumeAt(s.Stored, d.Mount.Path) < 0 {
+				e.Progress.Warn("the new image of %s leaves %s unused; its data is kept", s.App, d)
+			}
+		}
 	}
 	e.warnOfConflicts(ctx, begun)
 }

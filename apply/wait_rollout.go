@@ -96,6 +96,10 @@ func (c *rolledOutCondition) rolloutError(s app.Status) *Failure {
 		c.rollbackState = fmt.Sprintf("revision %d is not fully back yet: %d of %s running", s.App.Revision, up, app.InstancesText(want))
 	}
 	f := &Failure{Kind: Failed, Err: fmt.Errorf("revision %d of %s failed to start: %s", r.To, s.App.Name, r.Reason)}
+	if r.FailedWhileDown() && !r.IgnoreDown && s.RunningRevision(r.To) == 0 {
+		f.Details = append(f.Details, fmt.Sprintf("instance %d was down before the update: 'ltc update %s --ignore-down' tries again without it",
+			r.Down[0], s.App.Name))
+	}
 	if waits := dataError(s); waits != nil {
 		c.rollbackState, f.Hint = waits.Error(), waits.Hint
 	}

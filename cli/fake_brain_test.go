@@ -439,6 +439,10 @@ func (b *fakeBrain) Volumes() []app.VolumeStatus {
 	return slices.Clone(b.volumes)
 }
 
+func (b *fakeBrain) ForgetHostPath(_ context.Context, _, path, _ string) error {
+	return fmt.Errorf("data in %q %w", path, app.ErrNotFound)
+}
+
 func (b *fakeBrain) RemoveVolume(_ context.Context, id string) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()

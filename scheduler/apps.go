@@ -277,6 +277,9 @@ func (s *Scheduler) prepareUpdate(ctx context.Context, a app.App, o app.RolloutO
 func (s *Scheduler) newRevision(now, a app.App, o app.RolloutOptions, cause string) (app.App, app.StoreChange, error) {
 	revisions := s.revisionsOf(a.Name)
 	a.Revision = revisions[0].App.Revision + 1
+	if !o.RenewVolumes {
+		a.ImageVolumes = a.ImageVolumesAfter(&now)
+	}
 	a.Rollout = s.newRollout(now, a.Revision, o)
 	a.Rollout.Data = s.rolloutData(now, a, cause == "restart")
 	a.Following = a.Following.AfterChange(&now, &a, false, a.Rollout.StartedAt)

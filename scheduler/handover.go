@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"time"
@@ -48,7 +49,9 @@ func (s *Scheduler) checkDataConflicts(a *app.App) error {
 
 // isUndeclaredRename reports whether a new app from a client that doesn't send DataPeers is a sibling under another name.
 func isUndeclaredRename(a, other *app.App) bool {
-	return len(a.DataPeers) == 0 && a.IsSibling(other) && !a.MayShareData(other) && isSameProgram(*a, *other)
+	sameJob := a.HasSameRepository(other) && slices.Equal(a.Command, other.Command) && slices.Equal(a.Args, other.Args) &&
+		slices.Equal(a.Volumes, other.Volumes)
+	return len(a.DataPeers) == 0 && a.IsSibling(other) && !a.MayShareData(other) && sameJob
 }
 
 // writingRevisions returns an app at each revision that has a process or is about to get one. The caller holds s.mu.
@@ -82,6 +85,31 @@ func (s *Scheduler) takeoverSnapshot(a *app.App) string {
 		}
 	}
 	return ""
+}
+
+// GuardData treats a stopped app as if an update of it had failed, because another app has failed on its volumes. It only starts
+// again if they still equal the snapshot, or once the user has chosen. The error is app.ErrNotFound if there is no such app.
+func (s *Scheduler) GuardData(ctx context.Context, name, snapshot, reason string) error {
+	_, err := s.changeApp(name, func(a app.App) (app.App, app.StoreChange, error) {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+
+		now := time.Now().UTC()
+		a.Rollout = &app.Rollout{
+			RolloutOptions: app.RolloutOptions{Strategy: app.Rolling},
+			From:           a.Revision, To: a.Revision, State: app.RolloutFailed, Reason: reason, StartedAt: now, EndedAt: now,
+			Data: app.RolloutData{Snapshot: snapshot, Pending: s.protectedIndexes(&a), Guarded: true},
+		}
+
+		var c app.StoreChange
+		for p := range s.placementsOf(name) { // a cell only compares the volumes before a container's first start
+			c.DeletePlacements = append(c.DeletePlacements, p.ID)
+		}
+		return a, c, nil
+	}, func(_, _ app.App) {
+		s.emitAppEvent(ctx, app.EventAppUpdated, name, "%s, so it only starts if its volumes equal the snapshot %s", reason, snapshot)
+	})
+	return err
 }
 
 // unreportedStartTime is how long a cell may take to report an instance that it was given. Until then, a report without the
@@ -122,7 +150,7 @@ func (s *Scheduler) withHandovers(c app.StoreChange) app.StoreChange {
 	return c
 }
 
-// sharedStorageOf returns the data that a placement writes to, and that other cells can mount. The caller holds s.mu.
+// sharedStorageOf returns the data that a placement writes to, and that other cells may be able to mount. The caller holds s.mu.
 func (s *Scheduler) sharedStorageOf(p app.Placement) []app.Data {
 	spec := s.specs[app.RevisionKey{App: p.App, Number: p.Revision}]
 	if spec == nil || p.Withheld {
@@ -130,6 +158,10 @@ func (s *Scheduler) sharedStorageOf(p app.Placement) []app.Data {
 	}
 
 	return slices.DeleteFunc(spec.WrittenData(p.Index), func(d app.Data) bool {
+		// A path may be shared although nobody has said so, and waiting for a cell that answers costs little.
+		if d.Kind == app.DataHostPath && slices.Contains(spec.BoundPaths(), d.Path) && !s.cellUnavailable(p.Cell) {
+			return false
+		}
 		isSharedPath := d.Kind == app.DataHostPath && slices.ContainsFunc(s.hostPaths[app.ProjectOf(p.App)], func(h app.HostPath) bool {
 			return h.Shared && h.Cell == p.Cell && h.Path == d.Path
 		})
@@ -226,7 +258,9 @@ func (s *Scheduler) downIndexes(a app.App) []int {
 
 	healthy := map[int]bool{}
 	for p := range s.placementsOf(a.Name) {
-		if s.health(s.reportedInstance(p)) == placement.Healthy {
+		in, known := s.reportedInstance(p)
+		justRestarted := in.Crashes > 0 && time.Since(in.Since) < updateWatch
+		if s.health(in, known) == placement.Healthy && !justRestarted {
 			healthy[p.Index] = true
 		}
 	}

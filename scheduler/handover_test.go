@@ -63,7 +63,9 @@ func TestHandoverWaitsWhileTheOldMachineRuns(t *testing.T) {
 	for machineRuns, want := range map[bool]int{true: 0, false: 1} {
 		synctest.Test(t, func(t *testing.T) {
 			members := newFakeMembers(aliveCell("a", 512), aliveCell("b", 512))
-			s := startWith(t, scheduler.Config{Store: storetest.Open(t), Members: members.get, MachineRuns: func(string) bool { return machineRuns }})
+			s := startWith(t, scheduler.Config{
+				Store: storetest.Open(t), Members: members.get, MachineRuns: func(string) bool { return machineRuns },
+			})
 			a := webApp(1)
 			a.Volumes = []app.Volume{{Source: "nfs://nas/db", Path: "/data"}}
 			must(t, errOf(s.Create(t.Context(), a)))

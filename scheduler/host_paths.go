@@ -117,7 +117,8 @@ func (s *Scheduler) applyHostPaths(c app.StoreChange) {
 // missingPath returns data in a host path that an instance needs and a cell lacks. The caller holds s.mu.
 func (s *Scheduler) missingPath(a *app.App, index int, c app.Cell) (missing app.HostPath, lacks bool) {
 	known := func(id string) app.Cell { return s.knownCells[id] }
-	return s.hostPaths[app.ProjectOf(a.Name)].Affinity(a, index, known).Missing(c)
+	runs := func(name string) bool { return s.apps[name].DesiredInstances() > 0 }
+	return s.hostPaths[app.ProjectOf(a.Name)].Affinity(a, index, known, runs).Missing(c)
 }
 
 // ForgetHostPath deletes the records that a project has data in a directory of a cell, or below it, so that its instances may
@@ -135,7 +136,8 @@ func (s *Scheduler) ForgetHostPath(ctx context.Context, project, path, cell stri
 	}
 	s.mu.Unlock()
 	if c.Empty() {
-		return fmt.Errorf("data of project %.100q in %.200q on cell %.100q %w: 'ltc status APP' shows where an app has its data",
+		return fmt.Errorf("data of project %.100q in %.200q on cell %.100q %w: "+
+			"'ltc status APP' shows where an app has its data, and --project chooses another project",
 			project, path, cell, app.ErrNotFound)
 	}
 

@@ -55,7 +55,8 @@ func (s *Scheduler) rolledBack(ctx context.Context, now app.App, revision uint64
 	if err != nil {
 		return now, err
 	}
-	a.Rollout = s.newRollout(now, to.Revision, app.RolloutOptions{})
+	triesAgain := now.Rollout.FailedWhileDown() && now.Rollout.To == to.Revision
+	a.Rollout = s.newRollout(now, to.Revision, app.RolloutOptions{IgnoreDown: triesAgain && now.Rollout.IgnoreDown})
 	a.Rollout.Data = s.rolloutData(now, a, false)
 	return a, nil
 }

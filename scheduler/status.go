@@ -152,7 +152,9 @@ func (s *Scheduler) instancesIn(buffer []app.Instance, name string) []app.Instan
 		}
 		if r := s.unplaceable[instanceKey{p.App, p.Index}]; r.Reason != "" && in.State == app.Running {
 			in.Reason, in.Cause = r.Reason, r.Cause
-			if in.WaitsForRoom() {
+			if r.Cause == app.CauseHostPath {
+				in.Reason = "stays where it is: " + r.Reason
+			} else if in.WaitsForRoom() {
 				in.Reason = "waits for room to move to: " + r.Reason
 			}
 		}

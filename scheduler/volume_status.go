@@ -85,6 +85,9 @@ func (s *Scheduler) volumeProblem(v placement.Volume, g *volumeGroup, cells map[
 	switch primary := cells[v.Cell]; {
 	case v.Fence != 0:
 		return "it's failing over"
+	case primary.State == app.CellDead && len(v.Copies) > 0 && slices.ContainsFunc(g.users, s.needsItsMachine):
+		return fmt.Sprintf("it's unavailable on cell %s, and a failover alone doesn't help, because a service that uses it "+
+			"also mounts files from that machine", v.Cell)
 	case primary.State == app.CellDead || s.volumeState(v.StoredVolume, true) == app.VolumeLost:
 		return failoverAdvice(v, s.observedGroup(g, cells))
 	case primary.State != app.CellAlive || primary.Report.Volumes == nil:

@@ -54,8 +54,9 @@ func (c claim) blocks(want claim, retired bool) bool {
 		return true // one of them expects to have the volume to itself
 	}
 
-	bothWrite := c.data.Writable() && want.data.Writable() && c.data.Overlaps(want.data)
-	return bothWrite && retired && !want.user.MayShareData(c.user)
+	bothWrite := c.data.Writable() && want.data.Writable()
+	mayBeSame := c.data.Overlaps(want.data) || (want.user.IsSibling(c.user) && c.data.Excludes(want.data))
+	return bothWrite && mayBeSame && retired && !want.user.MayShareData(c.user)
 }
 
 // isSame reports whether two claims of one holder are for the same mount.

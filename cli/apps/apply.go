@@ -24,7 +24,7 @@ Compose file in the current directory is used.
 
 A file has one app per document, with the fields that 'export' prints, or it is a
 Compose file, whose services become apps. New apps are created, changed ones are
-updated without downtime, and the rest is left alone. If a file doesn't set the
+updated, and the rest is left alone. If a file doesn't set the
 number of instances, the current number is kept. A variable without a value keeps
 its current value, or is copied from your environment.
 

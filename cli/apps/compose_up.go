@@ -41,7 +41,8 @@ func (c *composeCmd) up() *cobra.Command {
 		Use:   "up [SERVICE…]",
 		Short: "Create, update and start the services",
 		Long: `Create or update the services and those they depend on, and start those that don't run. A running service
-is updated without downtime. If its new version fails, the old one is kept and the command fails.
+is updated without downtime, unless it writes to a volume or a directory: then it stops first.
+If its new version fails, the old one is kept and the command fails.
 
 Without --detach, show their output until they have ended, or until Ctrl-C stops them. A second Ctrl-C kills them.`,
 		Example: c.st.Program + " compose up -d\n" + c.st.Program + " compose up -d --wait --scale web=3\n" +

@@ -22,8 +22,8 @@ func newUpdate(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "update APP [-- COMMAND ARGS…]",
 		Aliases: []string{"upd"},
-		Short:   "Update an app without downtime",
-		Long: `Update an app without downtime, and wait until all instances are updated.
+		Short:   "Update an app",
+		Long: `Update an app, and wait until all instances are updated.
 
 Only the settings that you pass are changed. If the change needs new containers, it makes a
 new revision, and Lattice replaces a few instances at a time: each old one keeps running until
@@ -165,7 +165,7 @@ func (u *updateCmd) run(cmd *cobra.Command, name string, command []string) error
 	}
 	list := app.Diff(before.App.WithDefaults(), after.Inherit(before.App))
 	_, waits := before.WaitsForPeer()
-	resumes := u.ignoreDown && (waits || rollingOut(before.App))
+	resumes := u.ignoreDown && (waits || rollingOut(before.App) || before.App.Rollout.FailedWhileDown())
 	switches := resumes || before.App.Rollout.SwitchesToRecreate(u.options())
 	switch {
 	case len(list) == 0 && !u.pull && !u.login.Given() && !switches && !(u.Follow.Given() && after.Follow.IsOn()): // that checks again now
@@ -189,12 +189,20 @@ func (u *updateCmd) run(cmd *cobra.Command, name string, command []string) error
 	if err != nil {
 		return fmt.Errorf("update %s: %w", name, err)
 	}
+	for _, d := range a.UnusedVolumes(&before.App) {
+		u.st.Warn("%s no longer mounts %s; its data is kept", name, d)
+	}
 	if !slices.Equal(a.PortRoutes, before.App.PortRoutes) {
 		showPorts(ctx, u.st, u.brain, a)
 	}
 	if u.Follow.Given() {
 		warnIfNotFollowed(u.st, a, a.Follow)
 		warnIfNoTagMatches(ctx, u.st, u.brain, a.Follow, a)
+	}
+	if resumes && !waits && a.Rollout != nil && a.Rollout.State == app.RolloutFailed {
+		if a, err = u.brain.Rollback(ctx, name, a.Rollout.To); err != nil {
+			return fmt.Errorf("try the update of %s again: %w", name, err)
+		}
 	}
 	if resumes && a.Rollout != nil && a.Rollout.Ended() { // it is going back after a failure
 		before.App = a

@@ -56,7 +56,8 @@ func (f *updateFlags) register(cmd *cobra.Command) {
 	fl.StringVar(&f.strategy, "strategy", "", "rollout `STRATEGY`: rolling (start new before stopping old), recreate (stop old first) "+
 		"or canary (update one, then wait for --promote) (default: rolling)")
 	fl.IntVar(&f.maxInFlight, "max-in-flight", 0, "update `N` instances at a time (default: a quarter of them)")
-	fl.BoolVar(&f.ignoreDown, "ignore-down", false, "replace healthy instances although others are down, also in a rollout that is waiting")
+	fl.BoolVar(&f.ignoreDown, "ignore-down", false,
+		"replace healthy instances although others are down; by itself, it continues a rollout that waits for them or has failed")
 	f.AppFlags.Register(cmd)
 	fl.VisitAll(func(fl *pflag.Flag) {
 		if t := fl.Value.Type(); t == "int" || t == "duration" || t == "MB" {

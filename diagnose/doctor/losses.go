@@ -99,7 +99,7 @@ func splitInstances(st app.Status, machine string) (here []int, elsewhere bool) 
 // fateOf returns the list of loss that an instance belongs in. If it can start on one of the other cells, it takes room there.
 func (in ClusterInput) fateOf(loss *app.MachineLoss, st *app.Status, index int, others []app.Cell) *[]string {
 	a := &st.App
-	affinity := app.HostPaths(st.HostPaths).Affinity(a, index, in.cell)
+	affinity := app.HostPaths(st.HostPaths).Affinity(a, index, in.cell, func(string) bool { return true })
 	i := slices.IndexFunc(others, func(c app.Cell) bool {
 		_, lacksData := affinity.Missing(c)
 		return !lacksData && !a.Global && a.UnmetConstraint(c) == "" && a.UnmetHostResource(c.HostResources) == "" && !a.HasGrants() &&

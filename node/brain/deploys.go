@@ -17,7 +17,8 @@ import (
 func (l *leader) openDeploys() (err error) {
 	l.deploys, err = deploys.Open(deploys.Config{
 		Dir: filepath.Join(l.cfg.DataDir, "deploys"), Disk: l.disk, Store: l.store, Apps: appsAPI{l.sched, l},
-		RestoreSecret: l.sched.RestoreSecret, Caller: l.directory.Caller, Emit: l.journal.Emit, Log: l.log.With("part", "deploys"),
+		RestoreSecret: l.sched.RestoreSecret, GuardData: l.sched.GuardData,
+		Caller: l.directory.Caller, Emit: l.journal.Emit, Log: l.log.With("part", "deploys"),
 	})
 	return err
 }

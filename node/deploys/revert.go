@@ -85,6 +85,7 @@ func (r *Runner) revert(rec record, out *output) (rolling []string) {
 			return x.App.Revision == s.App.Revision && x.Commit == rec.Commit
 		}))
 		if plan.remove {
+			r.guardPredecessors(ctx, s, rec.Before, out)
 			err = r.cfg.Apps.Remove(ctx, b.Name, false)
 		} else if plan.rollBack {
 			_, err = r.cfg.Apps.Rollback(ctx, b.Name, b.App.Revision)
@@ -123,6 +124,32 @@ func (r *Runner) revert(rec record, out *output) (rolling []string) {
 		}
 	}
 	return rolling
+}
+
+// guardPredecessors keeps the apps whose data a new app has taken over from starting unnoticed on what it has changed there.
+func (r *Runner) guardPredecessors(ctx context.Context, next app.Status, all []before, out *output) {
+	for _, b := range all {
+		old, err := r.cfg.Apps.Status(b.Name)
+		if err != nil || b.App == nil || b.App.Stopped || !old.App.Stopped {
+			continue
+		}
+		data, tookOver := next.App.ConflictingData(&old.App)
+		hasWorked := next.RunningCount() > 0 && !slices.ContainsFunc(next.Instances, func(in app.Instance) bool { return in.Crashes > 0 })
+
+		switch snapshot := next.App.TakeoverSnapshot; {
+		case !tookOver:
+		case hasWorked && next.App.PinnedImage() == old.App.PinnedImage():
+			out.printf("%s starts again.", b.Name)
+		case snapshot == "":
+			out.printf("warning: %s starts again, but %s may have changed %s, which has no snapshot from before", b.Name, next.App.Name, data)
+		default:
+			if err := r.cfg.GuardData(ctx, b.Name, snapshot, "the deploy of "+next.App.Name+" on its data has failed"); err != nil {
+				out.printf("warning: %s starts again, perhaps on changed data: %v", b.Name, err)
+				continue
+			}
+			out.printf("%s starts again unless %s has changed its volumes. If it has, %s.", b.Name, next.App.Name, app.DataChangedAdvice(b.Name))
+		}
+	}
 }
 
 // restore gives an app its former settings if asked to, and starts it if the engine has stopped it and didn't get to start it.

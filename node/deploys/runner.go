@@ -70,6 +70,7 @@ type Config struct {
 	Apps  server.Apps
 
 	RestoreSecret func(ctx context.Context, name, version string, since time.Time) (bool, error) // as the scheduler's
+	GuardData     func(ctx context.Context, name, snapshot, reason string) error                 // as the scheduler's
 
 	Caller func(user string) (server.Caller, bool) // with the rights that the user has now
 	Emit   func(app.Event)

@@ -44,6 +44,12 @@ func (p *Planner) cellByID(id string) app.Cell {
 	return app.Cell{}
 }
 
+// runs reports whether an app exists and isn't stopped.
+func (p *Planner) runs(name string) bool {
+	state := p.apps[name]
+	return state != nil && state.spec != nil && state.spec.DesiredInstances() > 0
+}
+
 // pathAffinity returns where an instance, and the instances that use its network, have data in host paths.
 func (p *Planner) pathAffinity(spec *app.App, index int) app.DataAffinity {
 	if len(p.hostPaths)+len(p.newHostPaths) == 0 {
@@ -54,9 +60,9 @@ func (p *Planner) pathAffinity(spec *app.App, index int) app.DataAffinity {
 	}
 
 	records := p.hostPathsOf(spec)
-	affinity := records.Affinity(spec, index, p.cellByID)
+	affinity := records.Affinity(spec, index, p.cellByID, p.runs)
 	for _, guest := range slices.Sorted(maps.Keys(p.guests[spec.Name])) {
-		affinity = append(affinity, records.Affinity(p.apps[guest].spec, index, p.cellByID)...)
+		affinity = append(affinity, records.Affinity(p.apps[guest].spec, index, p.cellByID, p.runs)...)
 	}
 	return affinity
 }
@@ -161,6 +167,7 @@ func pathCellGone(h app.HostPath) rejection {
 
 // waitsForPath is the reason of an instance that can't run where its data is. why continues the sentence after the cell's name.
 func waitsForPath(h app.HostPath, why string) rejection {
-	return rejection{app.CauseHostPath, fmt.Sprintf("its data in %s is on cell %s%s; 'ltc %s' lets it start elsewhere, without that data",
+	return rejection{app.CauseHostPath, fmt.Sprintf("its data in %s is on cell %s%s; 'ltc %s' lets it start elsewhere, without that data, "+
+		"and storage that cells share needs --allow-path PATH:shared",
 		h.Path, h.Cell, why, h.ForgetCommand())}
 }

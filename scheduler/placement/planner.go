@@ -2,6 +2,7 @@ package placement
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -336,7 +337,11 @@ func (p *Planner) selectCell(pending pendingInstance) (*cellCapacity, rejection)
 		return nil, r
 	}
 	if h, lacks := affinity.Missing(cell.Cell); lacks {
-		return nil, waitsForPath(h, ", but its volumes or the network that it uses are on cell "+cell.ID)
+		why := ", but an app with the same network is on cell " + cell.ID
+		if volume, bound := p.boundVolume(pending.spec, pending.index); bound {
+			why = fmt.Sprintf(", but its volumes are on cell %s: 'ltc volumes move %s --to %s' brings them together", cell.ID, volume, h.Cell)
+		}
+		return nil, waitsForPath(h, why)
 	}
 	return cell, rejection{}
 }

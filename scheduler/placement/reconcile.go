@@ -70,7 +70,7 @@ func (p *Planner) indices(state *appState) iter.Seq2[int, []*Instance] {
 				switch {
 				case state.cells[i] != nil, state.instances[i].Ended != nil:
 					p.indexInstances = append(p.indexInstances, &state.instances[i])
-				case p.keepForVolume(state, &state.instances[i]), p.keepForPath(state, &state.instances[i]),
+				case p.keepForPath(state, &state.instances[i]), p.keepForVolume(state, &state.instances[i]),
 					p.keepOnCell(state, &state.instances[i]):
 					held = true
 				default:

@@ -242,7 +242,7 @@ func (g VolumeGroup) MoveTarget() (string, error) {
 		return g.CheckTarget(c.ID) != nil || !c.hasRoom || !g.fits(c.ID)
 	})
 	if len(all) == 0 {
-		return "", errors.New("no other cell supports snapshots and has room for the volume and its instances")
+		return "", errors.New("no other cell supports snapshots, has room for the volume, and can run its instances")
 	}
 	return all[g.best(all, nil)].ID, nil
 }

@@ -89,7 +89,8 @@ func (g VolumeGroup) PlanFailover(to string) (app.VolumeFailover, error) {
 		f.Warnings = append(f.Warnings, "The copy is from before the last rollback, move or failover.")
 	}
 	if !usable(f.To) {
-		f.Warnings = append(f.Warnings, fmt.Sprintf("The instances can't run on cell %s: it's draining, or their rules exclude it.", f.To))
+		f.Warnings = append(f.Warnings,
+			fmt.Sprintf("The instances can't run on cell %s: it's draining, their rules exclude it, or it lacks their host paths.", f.To))
 	} else if !g.fits(f.To) {
 		f.Warnings = append(f.Warnings, fmt.Sprintf("Cell %s lacks the memory or CPU for the instances, so they will wait for room.", f.To))
 	}

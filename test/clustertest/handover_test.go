@@ -21,11 +21,12 @@ type writerProject struct {
 	*clustertest.Cluster
 	t        *testing.T
 	dir      string
+	name     string
 	overlaps atomic.Int32
 }
 
 func newWriterProject(t *testing.T) *writerProject {
-	w := &writerProject{Cluster: clustertest.New(t), t: t, dir: t.TempDir()}
+	w := &writerProject{Cluster: clustertest.New(t), t: t, dir: t.TempDir(), name: "shop"}
 	var running atomic.Int32
 	w.Program("writer", func(p *clustertest.Process) int {
 		if running.Add(1) > 1 {
@@ -45,7 +46,7 @@ func newWriterProject(t *testing.T) *writerProject {
 
 // deploy applies a file in which each service mounts source.
 func (w *writerProject) deploy(o apply.Options, source string, services ...string) error {
-	text := "name: shop\nvolumes: {data: {}}\nservices:\n"
+	text := "name: " + w.name + "\nvolumes: {data: {}}\nservices:\n"
 	for _, name := range services {
 		text += fmt.Sprintf("  %s: {image: cluster/test, command: [writer], restart: always, volumes: ['%s:/data']}\n", name, source)
 	}
@@ -155,5 +156,32 @@ func TestSharedPathIsHandedToAnotherCell(t *testing.T) {
 	w.waitOn("db.shop", "c")
 	if w.overlaps.Load() > 0 {
 		t.Error("the new container started before the old one had ended")
+	}
+}
+
+func TestRenameWithItsDirectoryAndBack(t *testing.T) {
+	t.Parallel()
+	w := newWriterProject(t)
+	w.AddCell("a", "--allow-path", "/srv")
+	w.must(w.deploy(apply.Options{}, "/srv/db", "db"))
+	if err := w.deploy(apply.Options{}, "/srv/pg", "pg"); err == nil || !strings.Contains(err.Error(), "'ltc stop db.shop'") {
+		t.Fatalf("a rename that leaves the old service: got %v, want a refusal", err)
+	}
+	w.must(w.deploy(apply.Options{Prune: true}, "/srv/pg", "pg"))
+
+	// Going back to a service that has been stopped for its successor starts it again.
+	_, err := w.SetStopped(t.Context(), "pg.shop", true)
+	w.must(err)
+	w.Wait("pg has stopped", func() bool { return !w.Status("pg.shop").MayWrite() })
+	w.must(w.deploy(apply.Options{}, "/srv/pg", "sql"))
+	w.must(w.deploy(apply.Options{Prune: true}, "/srv/pg", "pg"))
+	w.waitOn("pg.shop", "a")
+
+	w.name = "store"
+	if err := w.deploy(apply.Options{Prune: true}, "/srv/pg", "pg"); err == nil || !strings.Contains(err.Error(), "'ltc stop pg.shop'") {
+		t.Errorf("a renamed project: got %v, want a refusal", err)
+	}
+	if n := w.overlaps.Load(); n > 0 {
+		t.Errorf("%d containers started beside another writer", n)
 	}
 }
