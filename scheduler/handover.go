@@ -94,6 +94,10 @@ func (s *Scheduler) GuardData(ctx context.Context, name, snapshot, reason string
 		s.mu.Lock()
 		defer s.mu.Unlock()
 
+		if a.GuardsData() { // an earlier attempt may have changed the data before this snapshot was taken
+			snapshot = a.Rollout.Data.Snapshot
+		}
+
 		now := time.Now().UTC()
 		a.Rollout = &app.Rollout{
 			RolloutOptions: app.RolloutOptions{Strategy: app.Rolling},

@@ -165,6 +165,41 @@ volumes: {data: {}}`)
 	}
 }
 
+func TestFailedRenameGuardsTheData(t *testing.T) {
+	t.Parallel()
+	c, repo := newSnapshotCluster(t, "a"), gittest.New(t)
+	must(0, c.PushImage("cluster/shop/web", c.Ready.Token))(t)
+	const file = "{volumes: {data: {}}, services: {%s: {image: cluster/shop/web, command: [notebook], restart: always, " +
+		"ports: ['%d:8080'], volumes: ['data:/data'], environment: {%s}}}}"
+	port := porttest.Reserve(t)
+	failRename := func(convert string) {
+		t.Helper()
+		commit := syncCommit(t, c, repo, fmt.Sprintf(file, "new", port, "FAIL: '1', CONVERT: '"+convert+"'"))
+		if st := waitForCommit(t, c, commit); !strings.Contains(st.Error, "code 1") {
+			t.Fatalf("got %q, want a crash", st.Error)
+		}
+	}
+
+	first := repo.Commit("compose.yaml", fmt.Sprintf(file, "old", port, ""))
+	must(c.PutRepository(t.Context(), repositoryOf(repo, "shop")))(t)
+	if st := waitForCommit(t, c, first); st.Error != "" {
+		t.Fatal(st.Error)
+	}
+	waitForNotes(c, "old-shop", "/write/good", "good;")
+
+	failRename("")
+	waitForNotes(c, "old-shop", "/write/better", "better;")
+	c.Wait("the old service is known to run", func() bool { return !c.Status("old.shop").App.GuardsData() })
+
+	// The second attempt changes nothing, but finds what the first one has left.
+	for _, convert := range []string{"half", ""} {
+		failRename(convert)
+		waitForChoice(t, c, "old.shop")
+	}
+	must(c.RollbackData(t.Context(), "old.shop", app.RestoreData))(t)
+	waitForNotes(c, "old-shop", "/", "better;")
+}
+
 // A renamed service takes over the port. Once the old one is being removed, the new one has to stay.
 func TestCommitRenamesAService(t *testing.T) {
 	t.Parallel()
