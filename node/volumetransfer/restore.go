@@ -49,8 +49,8 @@ func (b *Backups) Restore(
 	for i, v := range all {
 		err := b.receive(ctx, backups[i], v.StoredVolume, progress)
 		if old, exists := b.currentData(v); exists && old.Cell == v.Cell && errors.Is(err, app.ErrDiskFull) {
-			return result, fmt.Errorf("%w; to give up the current data instead, stop its apps, run 'ltc volumes remove %s', and restore again",
-				err, v.VolumeKey)
+			return result, fmt.Errorf("%w; as a last resort, and only if 'ltc volumes' shows that the current data is large enough to make "+
+				"that room, delete it for good: stop its apps, run 'ltc volumes remove %s', and restore again", err, v.VolumeKey)
 		}
 		if err != nil {
 			return result, err
