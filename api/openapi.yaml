@@ -6703,6 +6703,9 @@ components:
         error:
           description: why it would fail, and what to do.
           type: string
+        refused:
+          description: '`error` is a conflict with what the project has, such as its data.'
+          type: boolean
     DeployRequest:
       description: A DeployRequest deploys files that are part of the request. It removes no apps.
       type: object
@@ -6866,6 +6869,9 @@ components:
           type: string
         project_directory:
           description: on that cell's machine.
+          type: string
+        moved_from:
+          description: '`moved_from` is the `App.applied_from` of the deploy that has moved a mounted file into the volume. It is empty for other copies.'
           type: string
     DrainRequest:
       description: A DrainRequest moves all instances off a cell.

@@ -80,6 +80,7 @@ type DeployPlan struct {
 	Steps     []DeployStep     `json:"steps,omitempty"`     // in order
 	Warnings  []string         `json:"warnings,omitempty"`  // and notes
 	Error     string           `json:"error,omitempty"`     // why it would fail, and what to do
+	Refused   bool             `json:"refused,omitempty"`   // Error is a conflict with what the project has, such as its data
 }
 
 // A DeployVariable is a variable that a Compose file uses.

@@ -20,6 +20,9 @@ type DirectoryUse struct {
 
 	Cell string `json:"cell,omitempty"`              // on which it was mounted
 	Dir  string `json:"project_directory,omitempty"` // on that cell's machine
+
+	// MovedFrom is the App.AppliedFrom of the deploy that has moved a mounted file into the volume. It is empty for other copies.
+	MovedFrom string `json:"moved_from,omitempty"`
 }
 
 // SingleFileDir is the directory in which a volume has its file, if it is the copy of a single one.
@@ -82,10 +85,14 @@ func RecordDirectories(records []DirectoryUse, before, after *App) []DirectoryUs
 	var result []DirectoryUse
 	for _, old := range slices.Concat(records, had, has) {
 		if !slices.Contains(has, old) {
-			if slices.ContainsFunc(has, func(u DirectoryUse) bool { return !slices.Contains(had, u) && u.replaces(old) }) {
+			i := slices.IndexFunc(has, func(u DirectoryUse) bool { return !slices.Contains(had, u) && u.replaces(old) })
+			movesFile := i >= 0 && has[i].File && old.IsMounted() && !has[i].IsMounted()
+			switch {
+			case movesFile:
+				old = DirectoryUse{Name: old.Name, File: true, Set: old.Set, Volume: has[i].Volume, MovedFrom: after.AppliedFrom}
+			case i >= 0:
 				continue
-			}
-			if old.App == after.Name {
+			case old.App == after.Name:
 				old.App, old.Path = "", ""
 			}
 		}

@@ -153,6 +153,11 @@ func (b *binder) packVolume(holder *directory) (string, error) {
 	default:
 		files, err = archive.PackParts(parts, func(name, why string) { b.note("skipped %s: %s", name, why) })
 	}
+	if err == nil && b.mayBeOlderThanCopy(holder, files.Digest) {
+		b.remind("%s may be older than the mounted file that was moved into the volume %s, so the services keep that one; "+
+			"append :ro if they only read it", holder.name, holder.stored.VolumeKey)
+		files, err = archive.PackNothing() // the cell then treats the file as the services' own, also in later deploys
+	}
 	if err != nil {
 		return "", fail(BadFile, fmt.Errorf("read the files for the volume %s: %w", holder.volume, err))
 	}
@@ -160,6 +165,31 @@ func (b *binder) packVolume(holder *directory) (string, error) {
 	b.uploads.add(files, cmp.Or(holder.Path, holder.name))
 	b.digests[holder] = files.Digest
 	return files.Digest, nil
+}
+
+// mayBeOlderThanCopy reports whether a single file with this digest may lack what services wrote while it was mounted from another
+// checkout, as the empty database in a repository does. The cell would take it for an edit, and overwrite the copy.
+func (b *binder) mayBeOlderThanCopy(d *directory, digest string) bool {
+	movedFrom := ""
+	for _, r := range b.records[d.project] {
+		if r.Volume == d.volume {
+			movedFrom = cmp.Or(r.MovedFrom, movedFrom)
+		}
+	}
+	if movedFrom == "" || d.stored.ID == "" || isMissing(d.Source) || len(d.uses) == 0 || d.uses[0].app.AppliedFrom == movedFrom {
+		return false
+	}
+
+	for _, a := range b.live {
+		for _, v := range a.NamedVolumes() {
+			isCopy := v.Files != "" && d.stored.Is(v.Key(a.Name, 0))
+			checkedBefore := a.AppliedFrom != movedFrom
+			if isCopy && (v.Files == digest || checkedBefore) {
+				return false
+			}
+		}
+	}
+	return true
 }
 
 // partsOf returns what the files name of a directory. Inner directories that don't exist are added, so that they can be mounted.

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"lattice/app"
+	"lattice/registry/archive"
 )
 
 // A history is the state of the project shop after some deploys, each from a new checkout on a machine without a cell.
@@ -208,4 +209,44 @@ func TestACopiedFileStaysAFileInACheckoutWithoutIt(t *testing.T) {
 	want := h.deploy("a ./app.db:/f")
 	h.files = nil
 	h.expect("a ./app.db:/f", want)
+}
+
+func TestAnotherCheckoutDoesNotOverwriteAFileThatWasMounted(t *testing.T) {
+	nothing, err := archive.PackNothing()
+	if err != nil {
+		t.Fatal(err)
+	}
+	uploaded := func(h *history) string {
+		h.expect("a ./app.db:/d", "app-db/.lattice-file/app.db")
+		return h.Apps[0].App.Volumes[0].Files
+	}
+	local := uploaded(newHistory(t))
+
+	for _, c := range []struct {
+		name          string
+		mounted, down bool
+		copied, want  string
+	}{
+		{"other content", true, false, "rows", nothing.Digest},
+		{"after down", true, true, "rows", nothing.Digest},
+		{"the same content", true, false, local, local},
+		{"never mounted", false, false, "rows", local},
+	} {
+		h := newHistory(t)
+		if c.mounted {
+			h.has("a", app.Volume{Source: "/srv/shop/app.db", Grant: app.Grant{Dir: "/srv/shop", File: true, Proof: "x"}})
+			h.down()
+		}
+		h.has("a", app.Volume{Source: "app-db", Subpath: ".lattice-file/app.db", Shared: true, CopyOf: "./app.db", Files: c.copied})
+		if c.down {
+			h.down()
+		}
+
+		if got := uploaded(h); got != c.want {
+			t.Errorf("%s: got %s, want %s", c.name, got, c.want)
+		}
+		if got := uploaded(h); got != local {
+			t.Errorf("%s: the next deploy got %s, want the file, for the cell to compare", c.name, got)
+		}
+	}
 }

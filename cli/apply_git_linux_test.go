@@ -56,6 +56,32 @@ func TestApplyGit(t *testing.T) {
 	quiet("deploys cancel "+stuck.ID, stuck.ID)
 }
 
+func TestRefusedApplyGitFollowsNothing(t *testing.T) {
+	t.Parallel()
+	c := clustertest.NewWithCell(t)
+	repo, dir := gittest.New(t), t.TempDir()
+	u := newUser(t, c)
+	if err := c.PushImage("cluster/shop/web", c.Ready.Token); err != nil {
+		t.Fatal(err)
+	}
+	const file = "{volumes: {first: {}}, services: {db: {image: cluster/shop/web, volumes: ['first:/data']}}}"
+	for name, text := range map[string]string{"ca": repo.CA, "compose.yaml": file} {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	u.run("ltc compose -p shop -f " + dir + "/compose.yaml up -d")
+	repo.Commit("compose.yaml", strings.ReplaceAll(file, "first", "second"))
+
+	add := "echo " + gittest.Token + " | ltc apply --git " + repo.URL + " --token-file - --ca " + dir + "/ca"
+	for _, flag := range []string{"", " --force", " --no-wait"} {
+		u.says("! "+add+flag, "--leave-data first.shop", "exit 0")
+		if got := u.run("ltc -q repositories"); got != "" {
+			t.Fatalf("after a refusal with %q, these projects follow a repository: %s", flag, got)
+		}
+	}
+}
+
 func TestFollowWarnsIfNoTagMatches(t *testing.T) {
 	t.Parallel()
 	c := clustertest.NewWithCell(t)

@@ -168,19 +168,23 @@ func (a *applyCmd) applyGit(cmd *cobra.Command, g *gitFlags, dry bool) error {
 }
 
 // confirmRepository asks before a repository replaces another one, or removes apps that came from elsewhere. The project's name
-// may be a coincidence.
+// may be a coincidence. It fails if the first deploy would be refused.
 func (a *applyCmd) confirmRepository(ctx context.Context, c *client.Client, old, want app.Repository) error {
+	plan, err := planNewSource(ctx, c, old, want)
+	if err != nil {
+		return err
+	}
+	if plan.Refused {
+		return cmdutil.Fail(cmdutil.ExitCommand, errors.New(plan.Error))
+	}
+
 	var conflict string
 	switch {
 	case a.force:
 	case old.URL != "" && (old.URL != want.URL || old.Path != want.Path):
 		conflict = fmt.Sprintf("the project %s is deployed from %s", want.Project, repositoryText(old))
 	case old.URL == "" && !a.prune:
-		gone, err := removedBy(ctx, c, want)
-		if err != nil {
-			return err
-		}
-		if len(gone) > 0 {
+		if gone := removedBy(plan); len(gone) > 0 {
 			conflict = fmt.Sprintf("the project %s has apps that aren't in the repository: %s", want.Project, strings.Join(gone, ", "))
 		}
 	}
@@ -191,19 +195,28 @@ func (a *applyCmd) confirmRepository(ctx context.Context, c *client.Client, old,
 		Hint: "choose another project with --project, or use --force to go on and remove the apps that the new files don't have"}
 }
 
-// removedBy returns the apps that the first deploy of a repository would remove.
-func removedBy(ctx context.Context, c *client.Client, r app.Repository) (names []string, err error) {
-	all, err := c.Apps(ctx)
-	if err != nil || !slices.ContainsFunc(all, func(s app.Status) bool { return app.ProjectOf(s.App.Name) == r.Project }) {
-		return nil, err
+// planNewSource returns the first deploy from another repository, branch or path. The plan is empty if those stay the same, or
+// the project doesn't exist yet.
+func planNewSource(ctx context.Context, c *client.Client, old, want app.Repository) (app.DeployPlan, error) {
+	if old.URL == want.URL && old.Branch == want.Branch && old.Path == want.Path {
+		return app.DeployPlan{}, nil
 	}
-	plan, err := c.PlanRepository(ctx, r)
+
+	projects, err := c.Projects(ctx)
+	if err != nil || !slices.ContainsFunc(projects, func(p app.Project) bool { return p.Name == want.Project }) {
+		return app.DeployPlan{}, err
+	}
+	return c.PlanRepository(ctx, want)
+}
+
+// removedBy returns the apps that a deploy would remove.
+func removedBy(plan app.DeployPlan) (names []string) {
 	for _, s := range plan.Steps {
 		if apply.Action(s.Action) == apply.Remove {
 			names = append(names, s.App)
 		}
 	}
-	return names, err
+	return names
 }
 
 // planRepository prints what the first deploy of a repository would do.

@@ -245,7 +245,12 @@ func (c *child) prepare(ctx context.Context) (*apply.Deployment, error) {
 	for _, note := range files.Notes {
 		c.Progress.Info("note: %s", note)
 	}
-	return c.Prepare(ctx, files, apply.Options{Prune: c.Prune, Preview: c.Preview, Images: apply.ImageOptions{Build: true}})
+
+	deployment, err := c.Prepare(ctx, files, apply.Options{Prune: c.Prune, Preview: c.Preview, Images: apply.ImageOptions{Build: true}})
+	if f, ok := errors.AsType[*apply.Failure](err); ok && c.Preview {
+		c.result.Refused = f.Kind == apply.BadInput
+	}
+	return deployment, err
 }
 
 // findVariables adds the variables of Compose files to a preview. If the files can't be read, Load says why.
