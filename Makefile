@@ -93,7 +93,7 @@ docs: ## write the reference of the commands to docs/reference, and api/openapi.
 # What the tests need from Debian: musl to look up names, a registry, nft to look at rules, a browser,
 # OpenSSH, an image with a shell, and real clients and servers to talk to.
 TEST_PACKAGES := apparmor musl-tools docker-registry nftables iptables iproute2 curl openssl chromium nghttp2-client openssh-client \
-  btrfs-progs restic openssh-sftp-server python3-aiosmtpd knot \
+  btrfs-progs restic openssh-sftp-server python3-aiosmtpd knot procps \
   busybox-static jq redis-server redis-tools skopeo rsyslog rsyslog-openssl shellcheck $(if $(shell command -v npm),,npm)
 
 # The long tests also need Vagrant, machines with systemd as init, and real programs for Compose services.
@@ -216,15 +216,15 @@ LONG_TESTS = ^($(shell sed 's/\#.*//' test/e2e/long.txt | xargs | tr ' ' '|'))$$
 # Go's tools are faster if they collect garbage less often. The tests themselves keep the default.
 GO_TEST = GOGC=400 $(GO) test -exec 'env -u GOGC' -count=1 -vet=off
 
-# All packages but test/e2e. The slowest start first.
-UNIT_TESTS = $$($(GO) list ./router ./cli ./test/clustertest ./cells/containerd ./logs/drain ./... | grep -v /test/e2e)
+# All packages but test/e2e and test/sequences. The slowest start first.
+UNIT_TESTS = $$($(GO) list ./router ./cli ./test/clustertest ./cells/containerd ./logs/drain ./... | grep -v -e /test/e2e -e /test/sequences)
 
 .PHONY: test
 test: ## lint, unit tests, and end-to-end tests of the main features with real containers
 	@$(call announce,$(TEST_PACKAGES),$(TEST_TOOLS))
 	@$(call timed,dependencies and build,$(MAKE) --jobs=2 test-deps build)
-	@$(MAKE) test-unit build/e2e.test
-	@$(MAKE) --jobs=3 test-e2e lint NICE='nice -n 19'
+	@$(MAKE) test-unit build/e2e.test build/sequences.test
+	@$(MAKE) --jobs=4 test-e2e test-sequences lint NICE='nice -n 19'
 
 .PHONY: test-long
 test-long: ## the other tests: race detector, upgrades, machines with systemd, long faults, other systems
@@ -279,8 +279,8 @@ test-clients:
 	@$(call timed,ltc for macOS and Windows,GOOS=darwin $(BUILD) -o /dev/null . && GOOS=windows $(BUILD) -o /dev/null .)
 
 # The race detector would see nothing but the tests themselves.
-build/e2e.test: FORCE
-	@GOGC=400 $(GO) test -c -vet=off -o $@ ./test/e2e
+build/e2e.test build/sequences.test: build/%.test: FORCE
+	@GOGC=400 $(GO) test -c -vet=off -o $@ ./test/$*
 
 E2E = env -C test/e2e ../../build/e2e.test -test.timeout 45m
 
@@ -297,6 +297,12 @@ test-e2e-others: build/e2e.test
 .PHONY: test-e2e-long
 test-e2e-long: build/e2e.test
 	@$(call timed,long end-to-end tests,$(E2E) -test.parallel 4 -test.run '$(LONG_TESTS)')
+
+SEQUENCES = env -C test/sequences PATH="$$($(GO) env GOROOT)/bin:$$PATH" ../../build/sequences.test
+
+.PHONY: test-sequences
+test-sequences: build/sequences.test
+	@$(call timed,fixed sequences,$(SEQUENCES) -test.timeout 20m)
 
 gofmt    = $$($(GO) env GOROOT)/bin/gofmt $(1) $(wildcard *.go) $(filter-out bin/ build/ dist/,$(wildcard */))
 prettier = node $(PRETTIER)/package/bin/prettier.cjs --log-level warn $(1) web/static '!web/static/assets/vendor'
@@ -355,6 +361,12 @@ chaos: test-deps build ## random faults on BRAINS (default 3) brains and 3 cells
 	@mkdir -p build; rm -f build/chaos.txt
 	CHAOS_QUIET=$(QUIET) CHAOS_BRAINS=$(BRAINS) CHAOS_MINUTES=$(MINUTES) CHAOS_SEED=$(SEED) CHAOS_OUT=$(CURDIR)/build/chaos.txt \
 	  $(GO) test -count=1 -timeout 0 -run '^TestChaos$$' -v ./test/e2e; code=$$?; cat build/chaos.txt; exit $$code
+
+.PHONY: sequences
+sequences: $(if $(LATTICE),,build) build/sequences.test ## random sequences of deploys and faults for MINUTES (default 10), with SEED, on the binary LATTICE
+	@$(call apt,btrfs-progs restic git openssh-client nftables iproute2 procps)
+	@$(SEQUENCES) -test.run '^TestSequences$$' -minutes $(MINUTES) -lattice '$(abspath $(LATTICE))' -replay '$(REPLAY)' \
+	  $(addprefix -seed ,$(SEED)) $(addprefix -workers ,$(WORKERS)) $(addprefix -shrink ,$(SHRINK)) $(if $(TRACE),-trace)
 
 FAULTS ?= 100
 

@@ -3,6 +3,7 @@ package gittest
 
 import (
 	"encoding/pem"
+	"net"
 	"net/http"
 	"net/http/cgi"
 	"net/http/httptest"
@@ -32,6 +33,12 @@ type Repo struct {
 // New starts a server with an empty repository. /moved redirects to the URL in its path, such as /moved/https/HOST/PATH.
 func New(t testing.TB) *Repo {
 	t.Helper()
+	return NewOn(t, nil)
+}
+
+// NewOn is New with a listener at 127.0.0.1, which may be in another network namespace. If ln is nil, the server opens its own.
+func NewOn(t testing.TB, ln net.Listener) *Repo {
+	t.Helper()
 	program, err := exec.LookPath("git")
 	if err != nil {
 		t.Fatal(err)
@@ -43,7 +50,7 @@ func New(t testing.TB) *Repo {
 	}
 	r.Git("init", "--initial-branch=main")
 	backend := &cgi.Handler{Path: program, Args: []string{"http-backend"}, Env: []string{"GIT_PROJECT_ROOT=" + root, "GIT_HTTP_EXPORT_ALL=1"}}
-	server := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
+	server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
 		_, password, _ := req.BasicAuth()
 		switch to, moved := strings.CutPrefix(req.RequestURI, "/moved/"); {
 		case moved:
@@ -60,6 +67,11 @@ func New(t testing.TB) *Repo {
 			backend.ServeHTTP(w, req)
 		}
 	}))
+	if ln != nil {
+		server.Listener.Close()
+		server.Listener = ln
+	}
+	server.StartTLS()
 	t.Cleanup(server.Close)
 	r.URL, r.CA = server.URL+"/shop", string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}))
 	return r

@@ -1,0 +1,239 @@
+package sequences
+
+import (
+	"errors"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"lattice/app"
+)
+
+// An operation is something that a user does, or that happens to a cluster. README.md says how to add one.
+type operation struct {
+	name     string
+	variants []string // nil: there is only the variant ""
+	rolling  bool     // it replaces instances one by one, and must begin with those that are down
+
+	possible func(r *run, variant string) bool  // nil: always
+	do       func(r *run, variant string) error // returns errRefused or a violation
+}
+
+// operations returns all operations. Any of them can follow any other, in a suitable project.
+func operations() []operation {
+	return []operation{
+		redeploy("up"),
+		redeploy("apply"),
+		redeploy("push"),
+		redeploy("follow"),
+		redeploy("dashboard"),
+		{name: "auto-update", rolling: true, do: (*run).updateAutomatically},
+		{name: "variable", variants: ways, rolling: true, possible: (*run).canDeploy, do: (*run).changeVariable},
+		{name: "image", variants: ways, rolling: true, possible: (*run).canDeploy, do: (*run).changeImage},
+		{name: "rename", variants: ways, possible: (*run).canDeploy, do: (*run).rename},
+		{name: "broken", variants: ways, possible: (*run).canDeploy, do: (*run).deployBroken},
+		{name: "protect", variants: []string{"password", "allow-list"}, do: (*run).protect},
+		{name: "scale", do: (*run).scale},
+		{name: "stop", do: (*run).stop},
+		{name: "rollback", variants: []string{"revision", "data", "name"}, possible: (*run).canRollBack, do: (*run).rollBack},
+		{name: "backup", possible: (*run).canBackUp, do: (*run).backUp},
+		{name: "restore", possible: (*run).canRestore, do: (*run).restore},
+		{name: "sleep", variants: []string{"freeze", "stop"}, do: (*run).sleep},
+		{name: "crash", do: (*run).crash},
+		{name: "drain", possible: (*run).canDrain, do: (*run).drain},
+		{name: "kill", variants: []string{"brain", "cell"}, do: (*run).kill},
+		{name: "lose", variants: []string{"home", "other", "failover"}, possible: (*run).canLose, do: (*run).lose},
+	}
+}
+
+// operationNamed returns the zero operation for an unknown name.
+func operationNamed(name string) operation {
+	for _, op := range operations() {
+		if op.name == name {
+			return op
+		}
+	}
+	return operation{}
+}
+
+// steps returns a step for each variant.
+func (op operation) steps() (steps []step) {
+	if op.variants == nil {
+		return []step{{operation: op.name}}
+	}
+	for _, variant := range op.variants {
+		steps = append(steps, step{op.name, variant})
+	}
+	return steps
+}
+
+// can reports whether a step makes sense now. Lattice may still refuse it.
+func (r *run) can(s step) bool {
+	if r.way == "" && !slices.Contains(ways, s.operation) {
+		return false
+	}
+	op := operationNamed(s.operation)
+	return op.possible == nil || op.possible(r, s.variant)
+}
+
+func (r *run) protect(protection string) error {
+	option := "allow=" + r.visitor.Addr
+	if protection == "password" {
+		option = "basic-auth=ann:" + passwordHash
+	}
+	if err := r.sh("ltc update %s --route-option '%s'", r.source.app(), option); err != nil {
+		return err
+	}
+	if err := r.recover(); err != nil {
+		return err
+	}
+
+	r.protections[protection] = true
+	return r.await("the route has its "+protection, func() bool {
+		code := r.trespass(protection)
+		return code == http.StatusUnauthorized || code == http.StatusForbidden
+	})
+}
+
+// scale adds an instance, or takes it away again. Later versions of the file have the new number.
+func (r *run) scale(string) error {
+	n := r.source.instances + 1
+	if r.source.instances%2 == 0 {
+		n = r.source.instances - 1
+	}
+
+	// As in Docker, an added container gets new anonymous volumes.
+	r.witness.allowRewind(nil, func(k storeKey) bool { return k.mount == "anonymous" && k.index >= r.source.instances })
+	if err := r.sh("ltc scale %s %d", r.source.app(), n); err != nil {
+		return err
+	}
+	r.source.instances = n
+	return nil
+}
+
+func (r *run) stop(string) error {
+	if err := r.sh("ltc stop %s", r.source.app()); err != nil {
+		return err
+	}
+
+	r.leave(false, func() error {
+		if !r.status().App.Stopped {
+			return nil
+		}
+		return r.sh("ltc start %s --no-wait", r.source.app())
+	})
+	return nil
+}
+
+func (r *run) canRollBack(what string) bool {
+	a := r.status().App
+	switch what {
+	case "name":
+		return r.formerName != "" && a.Rollout == nil
+	case "data":
+		return a.Rollout != nil && a.Rollout.State == app.RolloutDone && a.Rollout.Data.Snapshot != "" && r.source.has("snapshots")
+	}
+	return r.earlierRevision() != 0
+}
+
+// earlierRevision returns the newest revision that isn't broken or current, or 0.
+func (r *run) earlierRevision() (number uint64) {
+	current := r.status().App.Revision
+	revisions, _ := r.api.Revisions(r.ctx, r.source.app())
+	for _, revision := range revisions {
+		if _, broken := revision.App.Env["BROKEN"]; !broken && revision.App.Revision != current {
+			number = max(number, revision.App.Revision)
+		}
+	}
+	return number
+}
+
+func (r *run) rollBack(what string) error {
+	switch what {
+	case "name": // a renamed service has no earlier revision, so the user reverts the file
+		return r.renameTo(r.way, r.formerName)
+	case "data":
+		r.witness.allowRewind(r.snapshots[r.status().App.Rollout.Data.Snapshot], r.isVolume)
+		return r.sh("ltc rollback %s --restore-data", r.source.app())
+	}
+	return r.sh("ltc rollback %s %d", r.source.app(), r.earlierRevision())
+}
+
+func (r *run) canBackUp(string) bool {
+	return len(r.volumes()) > 0 || (r.mounted && r.source.keepsData(inProject))
+}
+
+func (r *run) backUp(string) error {
+	mark := r.witness.mark()
+	began := time.Now()
+	if err := r.sh("ltc volumes backup %s", r.source.app()); err != nil {
+		return err
+	}
+
+	all, err := r.api.VolumeBackups(r.ctx)
+	r.backups = slices.DeleteFunc(all, func(b app.VolumeBackup) bool { return b.At.Before(began) })
+	r.backedUp = mark
+	return err
+}
+
+// restorable returns the names of the last backups of the volumes that the service still has.
+func (r *run) restorable() (names []string) {
+	for _, v := range r.volumes() {
+		for _, b := range r.backups {
+			if b.Volume == v.VolumeKey && !slices.Contains(names, b.Name) {
+				names = append(names, b.Name)
+			}
+		}
+	}
+	return names
+}
+
+func (r *run) canRestore(string) bool { return len(r.restorable()) > 0 }
+
+func (r *run) restore(string) error {
+	before := r.keptStates()
+	r.witness.allowRewind(r.backedUp, r.isVolume)
+	if err := r.sh("ltc volumes restore --force %s", strings.Join(r.restorable(), " ")); err != nil {
+		return err
+	}
+	if err := errors.Join(r.inherited.stop(), r.settle()); err != nil {
+		return err
+	}
+
+	if r.keptStates() <= before {
+		return violated(noWayBack, "no volume or snapshot has the data that the restore has replaced")
+	}
+	return nil
+}
+
+// keptStates counts the volumes, and the snapshots of data that was replaced.
+func (r *run) keptStates() (n int) {
+	volumes, err := r.api.Volumes(r.ctx)
+	must(r.t, err)
+	for _, v := range volumes {
+		if v.Removing {
+			continue
+		}
+		n++
+		if v.Image != nil {
+			n += len(slices.DeleteFunc(v.Image.Snapshots, func(s app.Snapshot) bool { return s.Kind != app.SnapshotReplaced }))
+		}
+	}
+	return n
+}
+
+func (r *run) sleep(mode string) error {
+	if err := r.recover(); err != nil {
+		return err
+	}
+	if err := r.sh("ltc update --project %s --sleep-after 1s --sleep-mode %s", r.source.project, mode); err != nil {
+		return err
+	}
+
+	r.witness.locked(func() { r.witness.idle = true })
+	defer r.witness.locked(func() { r.witness.idle = false })
+	r.leave(false, func() error { return r.sh("ltc update --project %s --sleep-after 0", r.source.project) })
+	r.note("# wait until it sleeps")
+	return r.await("the service sleeps", func() bool { return r.status().SleepingCount() == r.source.instances })
+}
