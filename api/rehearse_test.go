@@ -21,7 +21,7 @@ func TestDryRun(t *testing.T) {
 	web := app.App{Name: "web", Spec: app.Spec{Image: "nginx"}, AppStatus: app.AppStatus{Revision: 3}, Scale: app.Scale{Instances: 2}}
 	for want, call := range map[string]func() (app.DryRun, error){
 		"rehearse createweb": func() (app.DryRun, error) { return b.user.DryRunCreate(t.Context(), web) },
-		"rehearse updateweb{canary 1 false}": func() (app.DryRun, error) {
+		"rehearse updateweb{canary 1 false false}": func() (app.DryRun, error) {
 			return b.user.DryRunUpdate(t.Context(), web, app.RolloutOptions{Strategy: app.Canary, MaxInFlight: 1})
 		},
 		"rehearse scaleweb7": func() (app.DryRun, error) { return b.user.DryRunScale(t.Context(), "web", 7) },

@@ -103,8 +103,9 @@ func TestPlansOfOlderVersionsGoOnWithArchives(t *testing.T) {
 		t.Errorf("nobody is asked for a passphrase: %v", all)
 	}
 	c.SetPassphrase()
+	c.Wait("it has started after the power cut", func() bool { return countLines(t, c, "db", written) == 2 })
 	must(c.RestoreVolume(ctx, backupsOf(t, c, "db/data/0")[0].Name, api.VolumeRestoreRequest{}, func(app.VolumeProgress) {}))(t)
-	c.Wait("it starts on the archive's file", func() bool { return countLines(t, c, "db", written) == 2 })
+	c.Wait("it starts on the archive's file", func() bool { return countLines(t, c, "db", written) == 3 })
 
 	// A backup by hand that fails is a problem until the next one succeeds, also for the next term.
 	backUp := func() error {

@@ -39,6 +39,7 @@ var notOfAProject = []string{
 	"Drains", "Features", "Network", "Damaged", "VolumeSettings", "/volume-settings",
 	"/ping", "/info", "/doctor", "/support", "/debug-logs", "/cells", "/rebalance", "/strays", "/session", "/history", "/registries",
 	"/images/allowed", "/domains", "/features", "/tokens", "/store", "/openapi.yaml", "/brains",
+	"Writers", // they only exist while an instance stops, and no path shows or changes them
 }
 
 // validBodies has a body for each path with which users of a project can change something. The server would
@@ -128,7 +129,7 @@ func must[T any](v T, err error) func(*testing.T) T {
 
 func newVictim(t *testing.T) *victim {
 	c, ctx := clustertest.New(t), t.Context()
-	c.AddCell("a")
+	c.AddCell("a", "--allow-path", "/srv")
 	v := &victim{Cluster: c, t: t, admin: caller{c.Client, c.Ready.Token}, owner: addUser(t, c, "editor", "zebra")}
 	const image = "cluster/zebra/web"
 	must(0, c.PushImage(image, v.owner.token))(t)
@@ -147,6 +148,9 @@ func newVictim(t *testing.T) *victim {
 	must(0, v.owner.TagImage(ctx, api.TagRequest{TagName: api.TagName{Project: "zebra", Name: "zebra-tool"}, Image: web.PinnedImage()}))(t)
 	spec.Command = []string{"exit", "0"}
 	must(v.owner.CreateTask(ctx, app.Task{Name: "job.zebra", App: app.App{Spec: spec}}))(t)
+	export := spec
+	export.Volumes = []app.Volume{{Source: "/srv/zebra", Path: "/out"}}
+	must(c.CreateTask(ctx, app.Task{Name: "export.zebra", App: app.App{Spec: export}}))(t)
 	spec.Command = []string{"exit", "1"}
 	c.Wait("a yearly schedule is about to run", func() bool {
 		soon := time.Now().UTC().Add(2 * time.Second).Format("5 4 15 2 1 *")
