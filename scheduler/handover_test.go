@@ -110,3 +110,19 @@ func TestHostPathsOfExistingPlacementsAreRecorded(t *testing.T) {
 	s := start(t, st, newFakeMembers(aliveCell("a", 512)), 0)
 	until(t, s, "it waits for b", func() bool { return s.Statuses()[0].Instances[0].Cause == app.CauseHostPath })
 }
+
+func TestRollbackKeepsTheCurrentData(t *testing.T) {
+	for source, want := range map[string]error{"data": nil, "/srv/db": app.ErrInvalid, "older": app.ErrInvalid} {
+		s := start(t, storetest.Open(t), newFakeMembers(aliveCell("a", 512)), time.Minute)
+		a := webApp(0)
+		a.Volumes = []app.Volume{{Source: source, Path: "/data"}}
+		must(t, errOf(s.Create(t.Context(), a)))
+		a.Volumes = []app.Volume{{Source: "data", Path: "/data", Shared: true}}
+		must(t, errOf(s.Update(t.Context(), a, app.RolloutOptions{})))
+		until(t, s, "updated", func() bool { return s.Statuses()[0].App.Rollout.Ended() })
+
+		if _, err := s.Rollback(t.Context(), "web", 0); !errors.Is(err, want) {
+			t.Errorf("back to %s: got %v, want %v", source, err, want)
+		}
+	}
+}

@@ -51,6 +51,9 @@ func (s *Scheduler) rolledBack(ctx context.Context, now app.App, revision uint64
 	if err != nil {
 		return now, err
 	}
+	if err := checkRollbackKeepsData(now, to); err != nil {
+		return now, err
+	}
 	a, err := s.claimNames(ctx, now, wentBack(now, to)) // its ports have hosts
 	if err != nil {
 		return now, err
@@ -59,6 +62,28 @@ func (s *Scheduler) rolledBack(ctx context.Context, now app.App, revision uint64
 	a.Rollout = s.newRollout(now, to.Revision, app.RolloutOptions{IgnoreDown: triesAgain && now.Rollout.IgnoreDown})
 	a.Rollout.Data = s.rolloutData(now, a, false)
 	return a, nil
+}
+
+// checkRollbackKeepsData returns an app.ErrInvalid if an earlier revision mounts something else in the place of the app's data,
+// such as the directory from which a volume was made. A rollout that hasn't ended can always be called off.
+func checkRollbackKeepsData(now, to app.App) error {
+	if to.Revision == lastGoodRevision(now) {
+		return nil
+	}
+
+	earlier := to.Data(0)
+	for _, current := range now.WrittenData(0) {
+		stays := slices.ContainsFunc(earlier, func(d app.Data) bool {
+			return d.Overlaps(current) || (d.Kind == app.DataVolume && d.Volume.Name == current.Volume.Name)
+		})
+		i := slices.IndexFunc(earlier, func(d app.Data) bool { return d.Mount.Path == current.Mount.Path })
+		if i >= 0 && !stays {
+			return app.Invalid("nothing was rolled back, because revision %d of %s has %s at %s, without what has been written to %s: "+
+				"deploy its image and settings again instead; 'ltc revisions %[2]s' shows them",
+				to.Revision, now.Name, earlier[i], current.Mount.Path, current)
+		}
+	}
+	return nil
 }
 
 // rollbackTarget returns the revision for Rollback.

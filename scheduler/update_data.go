@@ -180,6 +180,11 @@ func (s *Scheduler) UpdateVolumes(name string) (snapshot string, all []app.Store
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if from := s.specs[app.RevisionKey{App: name, Number: r.From}]; from != nil && !r.Data.Guarded {
+		if err := checkRollbackKeepsData(a, *from); err != nil { // before its instances are stopped
+			return "", nil, err
+		}
+	}
 	all = s.writtenVolumes(&a, s.specs[app.RevisionKey{App: name, Number: r.From}], s.specs[app.RevisionKey{App: name, Number: r.To}])
 	return r.Data.Snapshot, slices.DeleteFunc(all, func(v app.StoredVolume) bool {
 		return !s.volumePolicy(v).Snapshots || a.GuardsData() && !v.IsShared() && !slices.Contains(r.Data.Pending, v.Index)
