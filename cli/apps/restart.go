@@ -19,8 +19,8 @@ func newRestart(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "restart APP[/INDEX]…",
 		Aliases: []string{"rs"},
-		Short:   "Restart apps or single instances without downtime",
-		Long: `Restart apps or single instances without downtime: each old container keeps running until
+		Short:   "Restart apps or single instances",
+		Long: `Restart apps or single instances. Unless it writes to data, each old container keeps running until
 its replacement is healthy. What it wrote outside of volumes is lost; 'compose restart' keeps the
 containers of a Compose service.`,
 		Example: st.Program + " restart web\n" + st.Program + " restart web/2\n" +

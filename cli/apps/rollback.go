@@ -20,7 +20,7 @@ func newRollback(st *cmdutil.Streams) *cobra.Command {
 		Use:     "rollback APP [REVISION]",
 		Aliases: []string{"rb"},
 		Short:   "Roll an app back to an earlier revision",
-		Long: `Roll an app back to an earlier revision without downtime, by default to the previous one.
+		Long: `Roll an app back to an earlier revision, by default to the previous one.
 Routes and the number of instances don't change, and neither does the data in its volumes.
 
 Volumes with snapshots get one before each update. --restore-data undoes the last update and rolls the
