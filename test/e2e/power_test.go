@@ -125,20 +125,25 @@ func (p *powerTest) files(n int) map[string]string {
 
 // apply returns a step that makes an app serve the files of round n in dir, but only if they are intact.
 // condition is a further shell command that must succeed, and settings are lines of an app file.
-func (p *powerTest) apply(name string, n int, dir, condition, settings string) powerStep {
+func (p *powerTest) apply(name string, n int, dir, condition, settings string, flags ...string) powerStep {
 	p.want[name] = n
 	script := fmt.Sprintf("cd %s && test -s sums && sha256sum -c -s sums && %s && exec /bin/busybox httpd -f -p 8080", dir, condition)
 	file := fmt.Sprintf("name: %s\nuser: root\nports: [8080]\ncommand: [sh, -c, %q]\n%s\n", name, script, settings)
-	return p.step("", "apply", "-f", filepath.Join(p.folder("apps", map[string]string{name + ".yaml": file}), name+".yaml"))
+	path := filepath.Join(p.folder("apps", map[string]string{name + ".yaml": file}), name+".yaml")
+	return p.step("", append([]string{"apply", "-f", path}, flags...)...)
 }
 
 // push deploys a new image, with a new volume that is filled from it.
 func (p *powerTest) push(n int) []powerStep {
 	ref, file := fmt.Sprint("pushed:", n), filepath.Join(p.dir, "pushed.tar")
 	saveImage(p.t, file, ref, withLayerOf(p.t, boxImage(p.t), "files/", p.files(n)))
+	var leave []string
+	for earlier := range n {
+		leave = append(leave, fmt.Sprintf("--leave-data=pushed/v%d/0", earlier))
+	}
 	return []powerStep{
 		p.step("", "push", file, ref),
-		p.apply("pushed", n, "/files", "true", fmt.Sprintf("image: cluster/%s\nvolumes: [{source: v%d, path: /files/dir1}]", ref, n)),
+		p.apply("pushed", n, "/files", "true", fmt.Sprintf("image: cluster/%s\nvolumes: [{source: v%d, path: /files/dir1}]", ref, n), leave...),
 	}
 }
 
