@@ -72,9 +72,9 @@ func (c Container) StatusText(now time.Time) string {
 // Containers returns the containers of services, ordered by name. While an instance is being replaced, it returns the
 // one that gets the requests.
 func Containers(services []app.Status) (all []Container) {
-	rank := func(in app.Instance) int {
+	rank := func(a *app.App, in app.Instance) int {
 		switch {
-		case in.Draining || in.Stopping:
+		case in.Draining || in.Stopping || in.IsRolledBack(a.Revision):
 			return 0
 		case in.State == app.Running && !in.Unready:
 			return 2
@@ -88,7 +88,7 @@ func Containers(services []app.Status) (all []Container) {
 		}
 		for _, in := range services[i].Instances {
 			other, taken := byIndex[in.Index]
-			if !in.Stray && (!taken || cmp.Or(cmp.Compare(rank(in), rank(other)), cmp.Compare(in.Revision, other.Revision)) > 0) {
+			if !in.Stray && (!taken || cmp.Or(cmp.Compare(rank(a, in), rank(a, other)), cmp.Compare(in.Revision, other.Revision)) > 0) {
 				byIndex[in.Index] = in
 			}
 		}

@@ -17,11 +17,17 @@ func TestContainersShowOneInstanceForEachNumber(t *testing.T) {
 	draining.Draining = true
 	exited.Index, exited.State, exited.Exits, exited.LastExit = 1, app.Completed, 1, &app.Exit{Code: 3, At: now.Add(-2 * time.Minute)}
 	web := app.App{Name: "web.shop", Spec: app.Spec{Compose: true}}
+	web.Revision = 2
+	failed := app.Instance{Revision: 3, State: app.Running, Health: app.HealthStarting}
+	paused := old
+	paused.Revision = 2
+	paused.PausedFor = "a backup"
 	former := app.App{Name: "db.shop", Scale: app.Scale{Instances: 1}, AppStatus: app.AppStatus{Stopped: true, CreatedAt: kept.CreatedAt}}
 	for want, s := range map[string]app.Status{
 		"shop-web-1 Up 5 minutes; ":                                      {App: web, Instances: []app.Instance{starting, old}},
 		"shop-web-1 Up 5 minutes (health: starting); ":                   {App: web, Instances: []app.Instance{draining, starting}},
 		"shop-web-1 Up 5 minutes; shop-web-2 Exited (3) 2 minutes ago; ": {App: web, Instances: []app.Instance{exited, old}},
+		"shop-web-1 Up 5 minutes (Paused); ":                             {App: web, Instances: []app.Instance{paused, failed}},
 		"shop-db-1 Exited (0) About an hour ago; ":                       {App: former},
 		"": {App: web, Instances: []app.Instance{{State: app.Running, Stray: true}}},
 	} {

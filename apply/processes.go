@@ -44,7 +44,7 @@ func (e *Engine) ServiceContainers(ctx context.Context, p ComposeProject, servic
 		if app.ProjectOf(s.App.Name) != p.Name || s.App.Image == "" || len(services) > 0 && !named {
 			continue
 		}
-		for i, in := range s.Instances { // by index, and the one that stays first
+		for i, in := range s.Instances { // in the order of app.SortInstances
 			leaving := in.Stopping && !(in.IsKept() && s.App.Stopped) // one that is only being stopped stays
 			switch c := (ServiceContainer{s.App, in}); {
 			case in.Stray, leaving, in.State == app.Unclaimed, i > 0 && s.Instances[i-1].Index == in.Index:

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"lattice/app"
@@ -161,19 +160,8 @@ func (s *Scheduler) instancesIn(buffer []app.Instance, name string) []app.Instan
 		all = append(all, in)
 	}
 	all = s.withUnclaimed(all, name)
-	slices.SortFunc(all, func(a, b app.Instance) int {
-		return cmp.Or(cmp.Compare(a.Index, b.Index), cmp.Compare(leavingRank(a), leavingRank(b)),
-			cmp.Compare(b.Revision, a.Revision), strings.Compare(a.ID, b.ID))
-	})
+	app.SortInstances(all, a.Revision)
 	return all
-}
-
-// leavingRank sorts instances that are being replaced after the others of their index.
-func leavingRank(in app.Instance) int {
-	if in.Stopping || in.Draining {
-		return 1
-	}
-	return 0
 }
 
 // withUnclaimed adds the desired instances that have no cell, with the reason.
