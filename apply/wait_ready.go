@@ -130,7 +130,7 @@ func hookError(s app.Status) error {
 
 // whatIsMissing says what instances that fit on no cell are waiting for, to follow "no".
 func whatIsMissing(reasons []string) string {
-	if slices.ContainsFunc(reasons, isAboutPlatform) || slices.ContainsFunc(reasons, isAboutHostPath) {
+	if slices.ContainsFunc(reasons, isAboutPlatform) || slices.ContainsFunc(reasons, isAboutOneCell) {
 		return "suitable cell"
 	}
 	return "room"
@@ -141,8 +141,11 @@ func isAboutPlatform(reason string) bool {
 	return strings.Contains(reason, " linux/") && !strings.Contains(reason, "needs ")
 }
 
-// isAboutHostPath reports whether an instance waits for the cell that has its host path. Such a reason has its own advice.
-func isAboutHostPath(reason string) bool { return strings.Contains(reason, "its data in /") }
+// isAboutOneCell reports whether an instance waits for the only cell that can run it, because that has its host path, or has its volume
+// and is gone. Such a reason has its own advice.
+func isAboutOneCell(reason string) bool {
+	return strings.Contains(reason, "its data in /") || strings.Contains(reason, ", which is gone")
+}
 
 // placementError returns an error if instances could not be placed for a while.
 func (c *readyCondition) placementError(s app.Status, now time.Time) error {
@@ -177,8 +180,8 @@ func (c *readyCondition) placementError(s app.Status, now time.Time) error {
 // placementHint says what to do if instances fit nowhere.
 func placementHint(reasons []string) string {
 	switch all := strings.Join(reasons, "\n"); {
-	case slices.ContainsFunc(reasons, isAboutHostPath):
-		return "it starts by itself when that cell can run it, see docs/host-access.md"
+	case slices.ContainsFunc(reasons, isAboutOneCell):
+		return "it starts by itself when that cell can run it"
 	case slices.ContainsFunc(reasons, isAboutPlatform):
 		return "use an image and a --platform that match a cell, or add a cell of that platform"
 	case strings.Contains(all, "permission to use"):

@@ -113,7 +113,8 @@ func (c converter) bind(a *app.App, v types.ServiceVolumeConfig) bool {
 		return false
 	case err != nil || info.IsDir() && (!v.ReadOnly || c.isWritten(v.Source)):
 		if err != nil && path.Ext(v.Source) != "" {
-			c.addNote("volumes %s: there is no such file, so the service gets an empty directory, as with Docker", v.Source)
+			c.addNote("volumes %s: there is no such file, so the service gets an empty directory, as with Docker, "+
+				"unless a volume has the file already", v.Source)
 		}
 		a.Volumes = append(a.Volumes, app.Volume{
 			Source: c.dirVolume(v.Source), Path: path.Clean(v.Target), ReadOnly: v.ReadOnly, Shared: true, Folder: v.Source,

@@ -68,7 +68,7 @@ deleted. For a cell that is up, use 'volumes move', which loses nothing.` + volu
 			if f, err = c.FailOverVolume(cmd.Context(), v.ID, app.VolumeFailoverRequest{Cell: cell, CurrentAt: f.CurrentAt}); err != nil {
 				return err
 			}
-			st.Success(v.VolumeKey.String(), "%s failed over from %s to %s, where the instances are starting. "+
+			st.Success(v.VolumeKey.String(), "%s failed over from %s to %s. "+
 				"If %[2]s comes back, its newer data is kept as a stranded snapshot.", keysText(f.Volumes), f.From, f.To)
 			return nil
 		})
