@@ -163,7 +163,7 @@ func start(t *testing.T, b *fakeBackend, change ...func(*server.Config)) *testSe
 	text := &logBuffer{}
 	cfg := server.Config{
 		Apps: b, Cells: b, Logs: b, Enrollment: b, Tasks: newTaskList(b.notifyChanged),
-		Auth: servertest.Tokens{userToken: server.RoleAdmin, joinToken: server.RoleJoin},
+		Auth: servertest.Tokens{userToken: app.RoleAdmin, joinToken: app.RoleJoin},
 		Info: api.Info{Version: "1.2.3", Domain: "example.com"},
 		Log:  slog.New(slog.NewTextHandler(text, &slog.HandlerOptions{Level: slog.LevelDebug})),
 		Done: done,

@@ -135,7 +135,7 @@ func TestStreamsEndWhenCellRevoked(t *testing.T) {
 	in, putOut := context.WithCancelCause(t.Context())
 	b := start(t, &fakeBackend{work: func(string) (app.CellDesiredState, error) { return app.CellDesiredState{}, nil }},
 		func(cfg *server.Config) {
-			cfg.Auth = revocableAuth{Tokens: servertest.Tokens{userToken: server.RoleAdmin}, in: in}
+			cfg.Auth = revocableAuth{Tokens: servertest.Tokens{userToken: app.RoleAdmin}, in: in}
 		})
 	ctx := contextWithin(t, 20*time.Second)
 	err := b.cell.WatchDesiredState(ctx, "c", func(app.CellDesiredState) error {

@@ -304,7 +304,7 @@ func FuzzCreate(f *testing.F) {
 	}
 	b := &fakeBackend{create: func(a app.App) (app.App, error) { return a, a.Validate() }}
 	h := server.New(server.Config{
-		Apps: b, Cells: b, Logs: b, Auth: servertest.Tokens{userToken: server.RoleAdmin}, Log: discard(), Done: context.Background(),
+		Apps: b, Cells: b, Logs: b, Auth: servertest.Tokens{userToken: app.RoleAdmin}, Log: discard(), Done: context.Background(),
 	})
 	f.Fuzz(func(t *testing.T, body []byte) {
 		req := httptest.NewRequest("POST", "/api/v1/apps", strings.NewReader(string(body)))

@@ -17,11 +17,11 @@ import (
 // fakeUsers are Users in memory, whose passwords are their names backwards.
 type fakeUsers struct {
 	mu  sync.Mutex
-	all map[string]server.Caller
+	all map[string]app.Principal
 }
 
 func newFakeUsers() *fakeUsers {
-	return &fakeUsers{all: map[string]server.Caller{"vic": {Name: "vic", Role: server.RoleViewer, CredentialsSince: time.Unix(1, 0)}}}
+	return &fakeUsers{all: map[string]app.Principal{"vic": {Name: "vic", Role: app.RoleViewer, CredentialsSince: time.Unix(1, 0)}}}
 }
 
 func (f *fakeUsers) Users() []api.UserStatus                      { return nil }
@@ -43,7 +43,7 @@ func (f *fakeUsers) RemoveUser(name string) error {
 	return nil
 }
 
-func (f *fakeUsers) Login(name, password string) (server.Caller, error) {
+func (f *fakeUsers) Login(name, password string) (app.Principal, error) {
 	c, ok := f.UserByName(name)
 	if !ok || password != "the right one" {
 		return c, app.Unauthorized("wrong")
@@ -51,7 +51,7 @@ func (f *fakeUsers) Login(name, password string) (server.Caller, error) {
 	return c, nil
 }
 
-func (f *fakeUsers) UserByToken(token string) (server.Caller, error) {
+func (f *fakeUsers) UserByToken(token string) (app.Principal, error) {
 	name, ok := strings.CutPrefix(token, "token-of-")
 	c, known := f.UserByName(name)
 	if !ok || !known {
@@ -60,7 +60,7 @@ func (f *fakeUsers) UserByToken(token string) (server.Caller, error) {
 	return c, nil
 }
 
-func (f *fakeUsers) UserByName(name string) (server.Caller, bool) {
+func (f *fakeUsers) UserByName(name string) (app.Principal, bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	c, ok := f.all[name]

@@ -133,7 +133,7 @@ func TestThousandWatchers(t *testing.T) {
 	done, stop := context.WithCancel(context.Background())
 	srv := httptest.NewServer(server.New(server.Config{
 		Apps: c.fakeBackend, Cells: c.fakeBackend, Logs: c.fakeBackend, Log: discard(), Done: done,
-		Auth: servertest.Tokens{userToken: server.RoleAdmin},
+		Auth: servertest.Tokens{userToken: app.RoleAdmin},
 	}))
 	defer srv.Close()
 	defer stop() // before Close, which waits for the streams
@@ -197,7 +197,7 @@ func TestHTTP2(t *testing.T) {
 	done, stop := context.WithCancel(context.Background())
 	srv := httptest.NewUnstartedServer(server.New(server.Config{
 		Apps: c.fakeBackend, Cells: c.fakeBackend, Logs: c.fakeBackend, Log: discard(), Done: done, Heartbeat: 10 * time.Millisecond,
-		Auth: servertest.Tokens{userToken: server.RoleAdmin},
+		Auth: servertest.Tokens{userToken: app.RoleAdmin},
 	}))
 	srv.EnableHTTP2 = true
 	srv.StartTLS()

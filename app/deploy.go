@@ -1,7 +1,6 @@
 package app
 
 import (
-	"context"
 	"maps"
 	"slices"
 	"strings"
@@ -55,6 +54,14 @@ const (
 
 // Ended reports whether d is over, successfully or not.
 func (d Deploy) Ended() bool { return d.State != DeployQueued && d.State != DeployRunning }
+
+// Actor returns who has chosen what d deploys, as events name it. On a followed branch, that is whoever can commit to it.
+func (d Deploy) Actor() string {
+	if d.Trigger == TriggerGit {
+		return "repository of " + d.Project
+	}
+	return d.User
+}
 
 // ShortCommit returns the beginning of a commit's hash, as Git shows it.
 func ShortCommit(hash string) string { return hash[:min(len(hash), 7)] }
@@ -147,17 +154,4 @@ func (p Project) CheckRepository(repository string, a App) error {
 		}
 	}
 	return nil
-}
-
-type commitKey struct{}
-
-// WithCommit returns a context that carries the commit from which a change comes.
-func WithCommit(ctx context.Context, hash string) context.Context {
-	return context.WithValue(ctx, commitKey{}, hash)
-}
-
-// CommitFromContext returns the commit from which a change comes, or "".
-func CommitFromContext(ctx context.Context) string {
-	hash, _ := ctx.Value(commitKey{}).(string)
-	return hash
 }

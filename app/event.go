@@ -2,7 +2,6 @@ package app
 
 import (
 	"cmp"
-	"context"
 	"path"
 	"slices"
 	"strings"
@@ -142,21 +141,6 @@ const (
 
 	EventAudit = "audit" // prefix of kinds such as audit.login: a user's change that no other event records
 )
-
-type actorKey struct{}
-
-// WithActor returns a context that carries the user on whose behalf a change
-// is made.
-func WithActor(ctx context.Context, actor string) context.Context {
-	return context.WithValue(ctx, actorKey{}, actor)
-}
-
-// ActorFromContext returns the user on whose behalf a change is made, or ""
-// for lattice itself.
-func ActorFromContext(ctx context.Context) string {
-	actor, _ := ctx.Value(actorKey{}).(string)
-	return actor
-}
 
 // An EventQuery selects events. Empty fields match everything.
 type EventQuery struct {

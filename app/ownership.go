@@ -131,7 +131,7 @@ func (n *Names) claims(a *App) []claim {
 // check decides whether who may give a name to a. Users of all projects may have any name that is free. The error is
 // ErrInvalid if the name is taken, and ErrForbidden if it takes an admin. Errors never name another project or its
 // apps, and have a colon between the problem and the advice.
-func (n *Names) check(who Rights, a *App, c claim) error {
+func (n *Names) check(who Principal, a *App, c claim) error {
 	project := ProjectOf(a.Name)
 	switch {
 	case c.isHost() && c.name == n.reserved:
@@ -141,7 +141,7 @@ func (n *Names) check(who Rights, a *App, c claim) error {
 			"'ltc routes' lists the routes", c.name)
 	case c.kind == aliasClaim && hasOther(n.aliases[c.name], project):
 		return Invalid("the name %s belongs to an app in another project: use another one", c.name)
-	case len(who.Projects) == 0:
+	case who.HasAllProjects():
 		return nil
 	}
 	switch c.kind {
@@ -177,7 +177,7 @@ func (n *Names) isTaken(host, project string) bool {
 }
 
 // checkHost decides whether a limited user may choose a host, which may be a wildcard, for an app of the project.
-func (n *Names) checkHost(who Rights, host, project string) error {
+func (n *Names) checkHost(who Principal, host, project string) error {
 	name, isWildcard := strings.CutPrefix(host, "*.")
 	zone, owners := n.zoneOf(name)
 	switch {
@@ -189,7 +189,7 @@ func (n *Names) checkHost(who Rights, host, project string) error {
 		return Forbidden("the wildcard %s would match hosts of another project: use single hosts, or ask an admin to add the route", host)
 	case slices.Contains(owners, project):
 		return nil
-	case who.OfAllProjects && (len(owners) == 0 || slices.Equal(owners, []string{DefaultProject})) &&
+	case who.DeployRights().CommonHosts && (len(owners) == 0 || slices.Equal(owners, []string{DefaultProject})) &&
 		!(isWildcard && n.othersHaveNamesBelow(name, project)):
 		return nil
 	}
@@ -260,7 +260,7 @@ func (n *Names) othersHaveNamesBelow(parent, project string) bool {
 // mayJoin reports whether a shared network belongs to one of who's projects. PROJECT_default belongs to PROJECT even
 // before that exists, because its apps will join it without asking. Other networks belong to the longest project name
 // that they begin with, as in PROJECT_NAME, unless a project with a shorter one got there first.
-func (n *Names) mayJoin(who Rights, network string) bool {
+func (n *Names) mayJoin(who Principal, network string) bool {
 	if project, ok := strings.CutSuffix(network, "_default"); ok {
 		return who.HasProject(project) && !n.hasRival(who, network)
 	}
@@ -274,7 +274,7 @@ func (n *Names) mayJoin(who Rights, network string) bool {
 }
 
 // hasRival reports whether a network has apps of another project that it could be named after.
-func (n *Names) hasRival(who Rights, network string) bool {
+func (n *Names) hasRival(who Principal, network string) bool {
 	return slices.ContainsFunc(n.networks[network], func(p string) bool { return !who.HasProject(p) && strings.HasPrefix(network, p+"_") })
 }
 

@@ -12,7 +12,7 @@ import (
 // If it gets default routes whose host it can't have, that gets a random suffix.
 //
 // The error is ErrInvalid if a name is taken, and ErrForbidden if only an admin can give it to the app.
-func (n *Names) Claim(who Rights, before, after App) (App, error) {
+func (n *Names) Claim(who Principal, before, after App) (App, error) {
 	project := ProjectOf(after.Name)
 	var had []claim
 	if before.Name != "" {
@@ -27,13 +27,13 @@ func (n *Names) Claim(who Rights, before, after App) (App, error) {
 		if isNew {
 			rights := who
 			if n.isInProject(c, project) {
-				rights = Rights{}
+				rights = System()
 			}
 			if err := n.check(rights, &after, c); err != nil {
 				return App{}, err
 			}
 		}
-		byLimitedUser := isNew && len(who.Projects) > 0 || slices.Contains(before.ProjectHosts, c.name)
+		byLimitedUser := isNew && !who.HasAllProjects() || slices.Contains(before.ProjectHosts, c.name)
 		if byLimitedUser && c.kind == routeHost && !isWithin(c.name, n.domain) {
 			after.ProjectHosts = append(after.ProjectHosts, c.name)
 		}
@@ -49,7 +49,7 @@ func (n *Names) isInProject(c claim, project string) bool {
 }
 
 // freeLabel returns a HostLabel with which a may have its default routes.
-func (n *Names) freeLabel(who Rights, a App) string {
+func (n *Names) freeLabel(who Principal, a App) string {
 	project := ProjectOf(a.Name)
 	refused := func(c claim) bool { return c.kind == defaultHost && n.check(who, &a, c) != nil }
 	for range 10 { // no suffix helps against a project that is named like a port: then Claim refuses the host
@@ -65,11 +65,11 @@ func (n *Names) freeLabel(who Rights, a App) string {
 // since. lost has these hosts.
 func (n *Names) Adopt(a App) (_ App, lost []string) {
 	if a.HasDefaultRoutes() {
-		a.HostLabel = n.freeLabel(Rights{}, a)
+		a.HostLabel = n.freeLabel(System(), a)
 		return a, nil
 	}
 	a.Routes = slices.DeleteFunc(slices.Clone(a.Routes), func(r Route) bool {
-		taken := n.check(Rights{}, &a, claim{routeHost, n.qualify(r.Host)}) != nil
+		taken := n.check(System(), &a, claim{routeHost, n.qualify(r.Host)}) != nil
 		if taken {
 			lost = append(lost, r.Host)
 		}
@@ -81,7 +81,7 @@ func (n *Names) Adopt(a App) (_ App, lost []string) {
 
 // Findings returns a warning for each name of a that would be refused if it were new. who has the rights of the project's
 // most limited editor. What admins commonly add, such as a shared network, is left out.
-func (n *Names) Findings(who Rights, a App) []Finding {
+func (n *Names) Findings(who Principal, a App) []Finding {
 	var all []Finding
 	project := ProjectOf(a.Name)
 	warn := func(message, fix string) {

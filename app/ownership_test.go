@@ -57,11 +57,11 @@ func testNames() *app.Names {
 	return app.NewNames("apps.test", "receptor.apps.test", projects, slices.Values(apps))
 }
 
-var editorOfShop = app.Rights{Projects: []string{"shop"}}
+var editorOfShop = app.ProjectPrincipal("shop")
 
-func editorOf(a app.App) app.Rights {
+func editorOf(a app.App) app.Principal {
 	_, project := app.SplitName(a.Name)
-	return app.Rights{Projects: []string{project}}
+	return app.ProjectPrincipal(project)
 }
 
 func TestWhoMayHaveAName(t *testing.T) {
@@ -94,7 +94,7 @@ func TestWhoMayHaveAName(t *testing.T) {
 			if !errors.Is(err, want) {
 				t.Errorf("%s: got %v, want %v", text, err, want)
 			}
-			if _, err := names.Claim(app.Rights{}, app.App{}, a); (err != nil) != (want == app.ErrInvalid) {
+			if _, err := names.Claim(app.AdminToken(), app.App{}, a); (err != nil) != (want == app.ErrInvalid) {
 				t.Errorf("%s, by an admin: got %v", text, err)
 			}
 			if _, err := names.Claim(editorOf(a), a, a); err != nil {
@@ -159,9 +159,9 @@ func TestRandomClaims(t *testing.T) {
 
 func TestProjectHosts(t *testing.T) {
 	names := testNames()
-	first, _ := names.Claim(app.Rights{}, app.App{}, named("x.shop admin.example.com"))
+	first, _ := names.Claim(app.AdminToken(), app.App{}, named("x.shop admin.example.com"))
 	second, _ := names.Claim(editorOfShop, first, named("x.shop admin.example.com x-shop ann.example.com gone.example.com"))
-	third, err := names.Claim(app.Rights{}, second, named("x.shop admin.example.com x-shop ann.example.com"))
+	third, err := names.Claim(app.AdminToken(), second, named("x.shop admin.example.com x-shop ann.example.com"))
 	if err != nil || !slices.Equal(third.ProjectHosts, []string{"ann.example.com"}) {
 		t.Errorf("got %v, %v", third.ProjectHosts, err)
 	}
@@ -187,7 +187,7 @@ func TestNameFindings(t *testing.T) {
 	if strings.Count(got, "names of old.shop") != 3 || !strings.Contains(got, "*.org") || !strings.Contains(got, "shop_eu_back") {
 		t.Errorf("got %s", got)
 	}
-	if got := testNames().Findings(app.Rights{}, named("old.shop *.org net=proxy")); got != nil {
+	if got := testNames().Findings(app.AdminToken(), named("old.shop *.org net=proxy")); got != nil {
 		t.Errorf("without limited editors: got %v", got)
 	}
 }
@@ -202,17 +202,17 @@ func TestRouteLimits(t *testing.T) {
 	pages := app.RouteOptions{ErrorPages: map[string]string{"503": strings.Repeat("x", app.MaxErrorPageBytes)}}
 	ann, full := editorOfShop, []app.App{with(app.MaxProjectRoutes, app.RouteOptions{})}
 	for i, tt := range []struct {
-		who           app.Rights
+		who           app.Principal
 		before, after app.App
 		others        []app.App
 		want          error
 	}{
-		{app.Rights{}, app.App{}, cost(12), nil, nil},
-		{app.Rights{}, app.App{}, cost(13), nil, app.ErrInvalid},
+		{app.AdminToken(), app.App{}, cost(12), nil, nil},
+		{app.AdminToken(), app.App{}, cost(13), nil, app.ErrInvalid},
 		{ann, cost(14), cost(14), nil, nil},
 		{ann, cost(14), cost(31), nil, app.ErrInvalid},
 		{ann, app.App{}, named("web.shop"), full, app.ErrForbidden},
-		{app.Rights{}, app.App{}, named("web.shop"), full, nil},
+		{app.AdminToken(), app.App{}, named("web.shop"), full, nil},
 		{ann, named("web.shop a b"), named("web.shop c d"), full, nil},
 		{ann, app.App{}, with(100, pages), []app.App{with(200, pages)}, app.ErrForbidden},
 	} {

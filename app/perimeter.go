@@ -1,55 +1,9 @@
 package app
 
 import (
-	"context"
 	"net/netip"
-	"path"
 	"slices"
-	"strings"
 )
-
-// Rights are the permissions of the user on whose behalf Lattice acts. The zero value has an admin's.
-type Rights struct {
-	// Restricted is set for everybody but admins: connections that Lattice makes for them follow the
-	// rules of their project, see Perimeter.Check.
-	Restricted bool
-
-	Projects []string // the only projects that the user has access to; empty: all
-
-	// A deploy on the brain is always Restricted, and has one project. These say what its user has beyond that.
-	OfAdmin       bool // it gets no images that other users have built
-	OfAllProjects bool // it may have host names, and use images, that belong to no project
-}
-
-// HasProject reports whether the user has access to a project.
-func (r Rights) HasProject(name string) bool {
-	return len(r.Projects) == 0 || slices.Contains(r.Projects, name)
-}
-
-// HasRepo reports whether the user has access to a repository of the cluster's registry. A project's
-// repositories begin with its name and a slash. Users who are limited to projects have no others.
-func (r Rights) HasRepo(name string) bool {
-	project, rest, _ := strings.Cut(name, "/")
-	return len(r.Projects) == 0 || rest != "" && path.Clean(name) == name && r.HasProject(project)
-}
-
-// MayPull reports whether the user can run the images of a repository of the cluster's registry, and build on them.
-func (r Rights) MayPull(name string) bool {
-	return r.HasRepo(name) || r.OfAllProjects && !strings.Contains(name, "/") && !IsFilesRepo(name)
-}
-
-type rightsKey struct{}
-
-// WithRights returns a context that carries the rights of the user who makes a request.
-func WithRights(ctx context.Context, r Rights) context.Context {
-	return context.WithValue(ctx, rightsKey{}, r)
-}
-
-// RightsFromContext returns the rights that ctx carries. Without any, Lattice acts for itself.
-func RightsFromContext(ctx context.Context) Rights {
-	r, _ := ctx.Value(rightsKey{}).(Rights)
-	return r
-}
 
 // A Perimeter says which addresses belong to the cluster. They trust connections from its machines, so a
 // machine must not connect to them merely because a user names them.

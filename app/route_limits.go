@@ -16,14 +16,14 @@ const (
 // CheckRouteLimits returns an error if who may not change an app's routes from before to after, because of what they
 // cost the routers. before is the zero App for a new one, and others are the remaining apps of its project. A
 // change that adds nothing is always allowed. The error is ErrInvalid for a password hash, and otherwise ErrForbidden.
-func CheckRouteLimits(who Rights, before, after App, others []App) error {
+func CheckRouteLimits(who Principal, before, after App, others []App) error {
 	had := costlyPasswords(before)
 	for _, p := range costlyPasswords(after) {
 		if !slices.ContainsFunc(had, func(h costlyPassword) bool { return h.hash == p.hash }) {
 			return Invalid("%s: the limit is %d; make a new hash with 'htpasswd -nB -C %d USER'", p, MaxPasswordCost, MaxPasswordCost)
 		}
 	}
-	if len(who.Projects) == 0 {
+	if who.HasAllProjects() {
 		return nil
 	}
 	project := ProjectOf(after.Name)

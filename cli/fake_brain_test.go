@@ -94,7 +94,7 @@ func startFakeBrain(t testing.TB, done func(func())) (b *fakeBrain, url, ca stri
 		Apps: b, Cells: b, Volumes: b, VolumeTransfers: copies, Backups: copies, Projects: b,
 		Secrets: &fakeSecrets{brain: b, known: map[string]string{}}, Logs: b.logs,
 		LogDrains: &fakeLogDrains{}, CLIDownloads: b, Tasks: tasks, Builds: &fakeBuilds{tasks}, Enrollment: newFakeTrust(b), Done: ctx,
-		Auth: servertest.Tokens{testToken: server.RoleAdmin}, Users: &fakeUsers{},
+		Auth: servertest.Tokens{testToken: app.RoleAdmin}, Users: &fakeUsers{},
 		Info: api.Info{Version: cmdutil.CurrentVersion(), Domain: "lattice.test", RouterURL: "http://lattice.test:8080",
 			HTTPSURL: "https://lattice.test:8443", AppsCA: "-----BEGIN CERTIFICATE-----\n",
 			SSH:           &api.SSH{Port: 2222, HostKey: "ssh-ed25519 AAAA", Fingerprint: "SHA256:abc"},

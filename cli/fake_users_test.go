@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"lattice/api"
-	"lattice/api/server"
 	"lattice/app"
 )
 
@@ -80,19 +79,19 @@ func (u *fakeUsers) RemoveUser(name string) error {
 	return err
 }
 
-func (u *fakeUsers) Login(string, string) (server.Caller, error) {
-	return server.Caller{}, app.Unauthorized("nobody has a password here")
+func (u *fakeUsers) Login(string, string) (app.Principal, error) {
+	return app.Principal{}, app.Unauthorized("nobody has a password here")
 }
 
 // UserByToken knows the newest token, which belongs to the newest user.
-func (u *fakeUsers) UserByToken(token string) (server.Caller, error) {
+func (u *fakeUsers) UserByToken(token string) (app.Principal, error) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if len(u.all) == 0 || token != fmt.Sprintf("lat1.hash.token-%d", u.n) {
-		return server.Caller{}, app.Unauthorized("not known")
+		return app.Principal{}, app.Unauthorized("not known")
 	}
 	newest := u.all[len(u.all)-1]
-	return server.Caller{Name: newest.Name, Role: server.Role(newest.Role), Projects: newest.Projects, CredentialsSince: time.Unix(1, 0)}, nil
+	return app.Principal{Name: newest.Name, Role: app.Role(newest.Role), Projects: newest.Projects, CredentialsSince: time.Unix(1, 0)}, nil
 }
 
-func (u *fakeUsers) UserByName(string) (server.Caller, bool) { return server.Caller{}, false }
+func (u *fakeUsers) UserByName(string) (app.Principal, bool) { return app.Principal{}, false }

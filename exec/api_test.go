@@ -79,7 +79,7 @@ func newCluster(t *testing.T) *cluster {
 	c.ca = ca
 	done, streams := context.WithCancel(context.Background())
 	srv := httptest.NewUnstartedServer(server.New(server.Config{
-		ExecSessions: execs{c.broker}, Auth: servertest.Tokens{testToken: server.RoleAdmin}, Done: done, Log: slog.New(slog.DiscardHandler),
+		ExecSessions: execs{c.broker}, Auth: servertest.Tokens{testToken: app.RoleAdmin}, Done: done, Log: slog.New(slog.DiscardHandler),
 	}))
 	srv.TLS = &tls.Config{Certificates: []tls.Certificate{cert}, ClientAuth: tls.VerifyClientCertIfGiven, ClientCAs: pool}
 	srv.StartTLS()

@@ -13,9 +13,7 @@ import (
 
 // A Caller is the authenticated sender of a request: a user, a build or a cell.
 type Caller struct {
-	Name       string // of the user, or of the build's task
-	app.Rights        // of the user; for a build, of the one who started it
-	ReadOnly   bool   // a viewer
+	app.Principal // a build has its task's name, and the rights of whoever started it
 
 	Cell  string     // its ID, if the caller is a cell
 	Build *app.Build // if the caller is a build
@@ -115,13 +113,15 @@ func (c Caller) authorize(q request) error {
 		return app.Unauthorized("cells can only pull images")
 	case c.Cell != "":
 		return nil
-	case c.ReadOnly && !q.isRead():
+	case !c.CanView():
+		return app.Unauthorized("this token has no access to the registry")
+	case !c.CanEdit() && !q.isRead():
 		return app.Unauthorized("%s has read-only access and can't push images", c.Name)
 	case c.Build != nil:
 		return c.authorizeBuild(q)
 	case app.IsFilesRepo(q.repo):
 		return c.authorizeFiles(q)
-	case len(c.Projects) == 0, q.what != repoList && !isCache(q.repo) && c.HasRepo(q.repo):
+	case c.HasAllProjects(), q.what != repoList && !isCache(q.repo) && c.HasRepo(q.repo):
 		return nil
 	}
 	return c.errOtherProject(c.Name)
@@ -153,11 +153,11 @@ func (c Caller) builds(repo string) bool {
 
 func (c Caller) authorizeFiles(q request) error {
 	switch {
-	case c.ReadOnly:
+	case !c.CanEdit():
 		return app.Unauthorized("%s can't read the files of apps, which may contain passwords", c.Name)
 	case q.isDelete():
 		return app.Unauthorized("the files of apps can't be deleted one by one: 'ltc images prune' deletes those that no app needs")
-	case len(c.Projects) > 0 && (q.repo != filesRepo(c.Rights) || q.what != uploadResource && !q.byDigest()):
+	case !c.HasAllProjects() && (q.repo != filesRepo(c.Principal) || q.what != uploadResource && !q.byDigest()):
 		return app.Unauthorized("%s can only use the files of apps by their digest in %s", c.Name, app.FilesRepo)
 	}
 	return nil
@@ -169,7 +169,7 @@ func (c Caller) errOtherProject(name string) error {
 
 // puller returns on whose behalf the caller's requests go to other registries.
 func (c Caller) puller() puller {
-	p := puller{Rights: c.Rights, forCell: c.Cell != ""}
+	p := puller{Principal: c.Principal, forCell: c.Cell != ""}
 	if c.Build != nil {
 		_, p.project = app.SplitName(c.Name)
 	}

@@ -17,10 +17,11 @@ import (
 )
 
 func TestAuthorize(t *testing.T) {
-	shop, build := app.Rights{Restricted: true, Projects: []string{"shop"}}, &app.Build{Image: "cluster/shop/web:1"}
+	shop, build := app.ProjectPrincipal("shop"), &app.Build{Image: "cluster/shop/web:1"}
 	callers := map[string]Caller{
-		"admin": {}, "cell": {Cell: "a"}, "viewer": {ReadOnly: true}, "ann": {Rights: shop},
-		"build": {Build: build}, "ann's": {Rights: shop, Build: build},
+		"admin": {Principal: app.AdminToken()}, "cell": {Cell: "a"}, "viewer": {Principal: app.Principal{Role: app.RoleViewer}},
+		"ann":   {Principal: shop},
+		"build": {Principal: app.AdminToken(), Build: build}, "ann's": {Principal: shop, Build: build},
 	}
 	d := "sha256:" + strings.Repeat("0", 64)
 	for line, allowed := range map[string]string{

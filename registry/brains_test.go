@@ -106,7 +106,7 @@ func (g *group) elect(n int) *testBrain {
 
 // background calls run until stop is called or the test ends.
 func (g *group) background(run func(context.Context) error) (stop func()) {
-	ctx, cancel := context.WithCancel(g.t.Context())
+	ctx, cancel := context.WithCancel(asAdmin(g.t))
 	var wg sync.WaitGroup
 	wg.Go(func() { _ = run(ctx) })
 	stop = func() { cancel(); wg.Wait() }
@@ -152,7 +152,7 @@ func TestPushSurvivesItsLeader(t *testing.T) {
 		g.machines[0].down.Store(true)
 		g.machines[2].down.Store(false)
 		b := g.elect(next)
-		must(t, b.UseFiles(t.Context(), files))
+		must(t, b.UseFiles(asAdmin(t), files))
 		b.wantImage(t, "cluster/web:1", dgst)
 		b.wantSource(t, "a", "the code")
 	}
@@ -259,7 +259,7 @@ func TestLeaderKeepsThePartsOfAnImageThatItLacks(t *testing.T) {
 	if b.prune(t, registry.PruneOptions{}); !slices.Equal(g.blobs(1), before) {
 		t.Errorf("%d of %d blobs are left", len(g.blobs(1)), len(before))
 	}
-	if all, err := b.List(t.Context()); err != nil || len(all) != 1 || !all[0].Partial {
+	if all, err := b.List(asAdmin(t)); err != nil || len(all) != 1 || !all[0].Partial {
 		t.Errorf("got %+v, %v, want one partial image", all, err)
 	}
 	g.machines[0].down.Store(false)
@@ -271,7 +271,7 @@ func TestDamagedCopiesAreReplaced(t *testing.T) {
 	g := threeBrains(t)
 	dgst := g.leader.pushNew(t, "web:1")
 	brains, _ := g.all()
-	must(t, g.leader.CopyTo(t.Context(), brains...))
+	must(t, g.leader.CopyTo(asAdmin(t), brains...))
 	for _, m := range g.machines[:2] {
 		for _, file := range findFiles(t, m.dir, isBlob) {
 			must(t, os.WriteFile(file, []byte("garbage"), 0o600))
@@ -285,11 +285,11 @@ func TestCopyToANewBrain(t *testing.T) {
 	dgst := g.leader.pushNew(t, "web:1")
 	joined := g.add(app.BrainLearner)
 	g.machines[1].down.Store(true)
-	if err := g.leader.CopyTo(t.Context(), joined); err == nil {
+	if err := g.leader.CopyTo(asAdmin(t), joined); err == nil {
 		t.Error("no error although the brain is down")
 	}
 	g.machines[1].down.Store(false)
-	must(t, g.leader.CopyTo(t.Context(), joined))
+	must(t, g.leader.CopyTo(asAdmin(t), joined))
 	g.machines[0].down.Store(true)
 	g.elect(1).wantImage(t, "cluster/web:1", dgst)
 }
@@ -298,12 +298,12 @@ func TestNextLeaderHasTheCachedImagesOfApps(t *testing.T) {
 	u, g := newTestRegistry(t), threeBrains(t)
 	image, _, _ := u.push(t, "team/db:1", 1000, 2)
 	unused, _, _ := u.push(t, "team/unused:1", 1000, 2)
-	tag, err := g.leader.Pull(t.Context(), "shop", image, registry.PullOptions{Platforms: []string{"linux/amd64"}})
+	tag, err := g.leader.Pull(asAdmin(t), "shop", image, registry.PullOptions{Platforms: []string{"linux/amd64"}})
 	must(t, err)
 	needed := g.blobs(0)
 	g.follow(1)
 	g.waitForSameBlobs(1, 0)
-	must(t, g.leader.pull(t.Context(), unused))
+	must(t, g.leader.pull(asAdmin(t), unused))
 	u.Close()
 	g.elect(1).wantImage(t, image, tag.Digest)
 	g.follow(0)

@@ -75,11 +75,11 @@ func (b *testBrain) pushNew(t *testing.T, image string) string {
 // wantImage checks that a name stands for a digest, and that a cell can pull it.
 func (b *testBrain) wantImage(t *testing.T, image, dgst string) {
 	t.Helper()
-	if got, err := b.Resolve(t.Context(), image, "", app.PullCredentials{}); got != dgst {
+	if got, err := b.Resolve(asAdmin(t), image, "", app.PullCredentials{}); got != dgst {
 		t.Fatalf("%s: got %q, %v, want %q", image, got, err, dgst)
 	}
 	if dgst != "" {
-		must(t, b.pull(t.Context(), image))
+		must(t, b.pull(asAdmin(t), image))
 	}
 }
 
@@ -132,7 +132,7 @@ func TestPushFailsIfTheStoreDoes(t *testing.T) {
 	if _, err := b.tryPush(t, "web:1"); err == nil || !strings.Contains(err.Error(), "nothing was changed") {
 		t.Errorf("got %v", err)
 	}
-	if _, err := b.Prune(t.Context(), registry.PruneOptions{IncludePushed: true}); !errors.Is(err, app.ErrNoLeader) {
+	if _, err := b.Prune(asAdmin(t), registry.PruneOptions{IncludePushed: true}); !errors.Is(err, app.ErrNoLeader) {
 		t.Errorf("prune after the term: got %v", err)
 	}
 	b.wantImage(t, "cluster/web:1", first)
@@ -164,12 +164,12 @@ func TestMissingImages(t *testing.T) {
 func (b *testBrain) saveSource(t *testing.T, name, text string) {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "source.zip")
-	must(t, os.WriteFile(file, []byte(text), 0o600), b.SaveSource(t.Context(), name, file), os.Remove(file))
+	must(t, os.WriteFile(file, []byte(text), 0o600), b.SaveSource(asAdmin(t), name, file), os.Remove(file))
 }
 
 func (b *testBrain) wantSource(t *testing.T, name, want string) {
 	t.Helper()
-	f, err := b.OpenSource(t.Context(), name)
+	f, err := b.OpenSource(asAdmin(t), name)
 	must(t, err)
 	defer f.Close()
 	if got, err := io.ReadAll(f); string(got) != want || b.SourceSize(name) != int64(len(want)) {
@@ -178,7 +178,7 @@ func (b *testBrain) wantSource(t *testing.T, name, want string) {
 }
 
 func TestSources(t *testing.T) {
-	dir, ctx := t.TempDir(), t.Context()
+	dir, ctx := t.TempDir(), asAdmin(t)
 	b := newBrain(t, dir)
 	b.saveSource(t, "a", "the code")
 	must(t, b.CopySource(ctx, "a", "b"), b.DeleteSource(ctx, "a"), b.DeleteSource(ctx, "a"))

@@ -47,10 +47,10 @@ func TestAFullDiskOnlyCostsImagesThatNothingNeeds(t *testing.T) {
 	unused := push(":latest")
 	want := map[string]bool{revision: true, push(":latest"): true, push(":v1"): true, push("@DIGEST"): true}
 	want[push(":v2")] = true // it only fits without the unused one
-	if err := b.disk.Need(t.Context(), b.dir, 6<<20); !errors.Is(err, diskspace.ErrFull) {
+	if err := b.disk.Need(asAdmin(t), b.dir, 6<<20); !errors.Is(err, diskspace.ErrFull) {
 		t.Errorf("more room: got %v", err)
 	}
-	all, err := b.List(t.Context())
+	all, err := b.List(asAdmin(t))
 	for _, i := range all {
 		if !want[i.Digest] || i.Partial {
 			t.Errorf("got %+v; %s is unused", i, unused)
@@ -72,7 +72,7 @@ func TestAPushThatDoesNotFitIsRefusedAtOnce(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		_, err = a.Push(t.Context(), archive.Remote{
+		_, err = a.Push(asAdmin(t), archive.Remote{
 			Host: b.host, Repo: repo, Transport: http.DefaultTransport, Progress: func(done, _ int64) { sent = done },
 		})
 		return sent, err
@@ -97,7 +97,7 @@ func TestLayersOfARefusedPushAreDeleted(t *testing.T) {
 	if got := b.upload(t, b.startUpload(t), first+"y"); got != http.StatusInsufficientStorage || b.blob(t, first).Code != http.StatusOK {
 		t.Fatalf("the second layer: got %d", got)
 	}
-	if err := b.disk.Need(t.Context(), b.dir, 18<<20); err != nil {
+	if err := b.disk.Need(asAdmin(t), b.dir, 18<<20); err != nil {
 		t.Error(err)
 	}
 }
@@ -108,7 +108,7 @@ func TestALayerThatAPushHasFoundIsKept(t *testing.T) {
 	b.upload(t, b.startUpload(t), "base")
 	b = newBrain(t, dir) // which knows of no push
 	b.send(t, http.MethodHead, "/v2/shop/web/blobs/"+digest.FromString("base").String(), nil)
-	if _, err := b.Prune(t.Context(), registry.PruneOptions{}); err != nil || b.blob(t, "base").Code != http.StatusOK {
+	if _, err := b.Prune(asAdmin(t), registry.PruneOptions{}); err != nil || b.blob(t, "base").Code != http.StatusOK {
 		t.Errorf("got %v, and %d for the layer", err, b.blob(t, "base").Code)
 	}
 }
@@ -126,7 +126,7 @@ func TestUnfinishedUploadsAreDeleted(t *testing.T) {
 		t.Fatal(err)
 	}
 	b.startUpload(t)
-	if _, err := b.Prune(t.Context(), registry.PruneOptions{}); err != nil || len(uploads()) != 1 {
+	if _, err := b.Prune(asAdmin(t), registry.PruneOptions{}); err != nil || len(uploads()) != 1 {
 		t.Errorf("got %v and %q, want only the recent upload", err, uploads())
 	}
 	if b = newBrain(t, dir); len(uploads()) != 0 {

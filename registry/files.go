@@ -18,8 +18,8 @@ import (
 // filesRepo returns the repository that app.FilesRepo stands for in the requests of a user. Cells pull the files of
 // all projects from app.FilesRepo itself. Users who are limited to projects get one for their set of projects instead,
 // so they can't find out what others have uploaded, even if they guess the content.
-func filesRepo(of app.Rights) string {
-	if len(of.Projects) == 0 {
+func filesRepo(of app.Principal) string {
+	if of.Role == app.RoleCell || of.HasAllProjects() {
 		return app.FilesRepo
 	}
 	return app.FilesRepo + "/" + digest.FromString(strings.Join(slices.Sorted(slices.Values(of.Projects)), " ")).Encoded()[:32]
@@ -28,7 +28,7 @@ func filesRepo(of app.Rights) string {
 // UseFiles makes uploaded files available to cells, and records that an app uses them, so that they are kept. It
 // returns app.ErrInvalid unless the user of ctx has uploaded them, or has an app that uses them.
 func (r *Registry) UseFiles(ctx context.Context, dgst string) error {
-	rights := app.RightsFromContext(ctx)
+	rights := app.PrincipalFromContext(ctx)
 	r.restoreFiles(ctx, filesRepo(rights), dgst)
 	r.restoreFiles(ctx, app.FilesRepo, dgst)
 	r.gcLock.RLock()
@@ -54,7 +54,7 @@ func (r *Registry) restoreFiles(ctx context.Context, repo, dgst string) {
 
 // shareFilesInUse adds files to a user's repository if an app in one of the user's projects has them, no matter who
 // uploaded them. The caller holds gcLock for reading.
-func (r *Registry) shareFilesInUse(ctx context.Context, with app.Rights, dgst string) error {
+func (r *Registry) shareFilesInUse(ctx context.Context, with app.Principal, dgst string) error {
 	to := filesRepo(with)
 	if r.hasManifest(ctx, to, dgst) || !r.hasManifest(ctx, app.FilesRepo, dgst) ||
 		!anyInProject(r.cfg.InUse()[app.FilesRepo+"@"+dgst], with.Projects...) {

@@ -24,7 +24,7 @@ const (
 )
 
 // Newest returns the version that an app of a project should have if it follows the tag of its image, or a pattern unless that
-// is empty. It downloads and stores nothing, and never answers from the cache. ctx carries the user's app.Rights. The error is
+// is empty. It downloads and stores nothing, and never answers from the cache. ctx carries the user's app.Principal. The error is
 // an app.ErrImageUnavailable if the registry fails or has asked for a pause, or if no tag matches.
 func (r *Registry) Newest(ctx context.Context, project, image, pattern string) (v app.ImageVersion, err error) {
 	x, err := parseRef(image)

@@ -35,13 +35,13 @@ func (t grantTable) add(key string, p puller, public bool) error {
 	return t.Change(func(changes map[string]*grant) error {
 		g, _ := t.Get(key)
 		i, had := slices.BinarySearch(g.Projects, p.project)
-		if had && (g.Public || !public) && (g.Admin || p.Restricted) {
+		if had && (g.Public || !public) && (g.Admin || !p.IsAdmin()) {
 			return nil
 		}
 		if !had {
 			g.Projects = slices.Insert(slices.Clone(g.Projects), i, p.project)
 		}
-		g.Public, g.Admin = g.Public || public, g.Admin || !p.Restricted
+		g.Public, g.Admin = g.Public || public, g.Admin || p.IsAdmin()
 		changes[key] = &g
 		return nil
 	})
@@ -61,7 +61,7 @@ func (t grantTable) retain(keep func(key string) bool) error {
 // isGranted reports whether p may have a manifest or blob from the cache: it is part of an image for which its project
 // has a grant, or which that project runs. A user with access to all projects may have everything.
 func (r *Registry) isGranted(ctx context.Context, p puller, repo, dgst string) bool {
-	if len(p.Projects) == 0 {
+	if p.forCell || p.HasAllProjects() {
 		return true
 	}
 	var granted, running []digest.Digest
@@ -120,7 +120,7 @@ func (r *Registry) rulesFor(x ref, p puller) []string {
 		return nil
 	case p.forCell:
 		return r.rulesForCells(x.localRepo())
-	case !p.Restricted:
+	case p.IsAdmin():
 		return nil
 	case p.project == "":
 		return []string{app.DefaultProject}

@@ -55,11 +55,11 @@ func TestImageConfig(t *testing.T) {
 	pushImage(t, up.host+"/plain:1", of())
 	for range 2 {
 		for image, want := range map[string][]string{"/db:1": {"/log", "/var/lib/db"}, "/plain:1": {}} {
-			dgst, err := b.Resolve(t.Context(), up.host+image, "", app.PullCredentials{})
+			dgst, err := b.Resolve(asAdmin(t), up.host+image, "", app.PullCredentials{})
 			if err != nil {
 				t.Fatal(err)
 			}
-			got, err := b.ImageConfig(t.Context(), up.host+image, dgst, "", app.PullCredentials{})
+			got, err := b.ImageConfig(asAdmin(t), up.host+image, dgst, "", app.PullCredentials{})
 			if err != nil || got.Volumes == nil || !slices.Equal(got.Volumes, want) {
 				t.Errorf("%s: got %q %v, want %q", image, got.Volumes, err, want)
 			}

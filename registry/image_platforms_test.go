@@ -52,12 +52,12 @@ func TestImagePlatforms(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			dgst, err := b.Resolve(t.Context(), prefix+tt.name, "", app.PullCredentials{})
+			dgst, err := b.Resolve(asAdmin(t), prefix+tt.name, "", app.PullCredentials{})
 			if err != nil {
 				t.Fatal(err)
 			}
-			got, err := b.ImagePlatforms(t.Context(), prefix+tt.name, dgst, "", app.PullCredentials{})
-			stored := b.StoredImagePlatforms(t.Context(), prefix+tt.name, dgst)
+			got, err := b.ImagePlatforms(asAdmin(t), prefix+tt.name, dgst, "", app.PullCredentials{})
+			stored := b.StoredImagePlatforms(asAdmin(t), prefix+tt.name, dgst)
 			if err != nil || strings.Join(got, " ") != tt.want || strings.Join(stored, " ") != tt.want {
 				t.Errorf("%s: got %q, %v, and %q from the disk; want %q", prefix+tt.name, got, err, stored, tt.want)
 			}
@@ -74,12 +74,12 @@ func TestImagePlatforms(t *testing.T) {
 		t.Fatal(err)
 	}
 	dgst, _ := both.Digest()
-	if got := b.StoredImagePlatforms(t.Context(), "cluster/partial", dgst.String()); strings.Join(got, " ") != "linux/amd64" {
+	if got := b.StoredImagePlatforms(asAdmin(t), "cluster/partial", dgst.String()); strings.Join(got, " ") != "linux/amd64" {
 		t.Errorf("a partial push: got %q", got)
 	}
 
 	up.setHandler(func(_ http.ResponseWriter, r *http.Request, _ http.Handler) { t.Errorf("asked for %s", r.URL) })
-	if got := b.StoredImagePlatforms(t.Context(), up.host+"/never", dgst.String()); got != nil {
+	if got := b.StoredImagePlatforms(asAdmin(t), up.host+"/never", dgst.String()); got != nil {
 		t.Errorf("an image that isn't stored: got %q", got)
 	}
 }

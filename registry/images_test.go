@@ -146,6 +146,10 @@ func newLeader(t *testing.T, dir string, storage *registry.Storage, st registry.
 			if text := r.Header.Get("X-Test-Caller"); text != "" {
 				return who, json.Unmarshal([]byte(text), &who)
 			}
+			who.Principal = app.AdminToken()
+			if who.Cell != "" {
+				who.Principal = app.Principal{Role: app.RoleCell}
+			}
 			return who, nil
 		},
 		CheckDestination: func(_, _ string, to netip.AddrPort) error {

@@ -44,7 +44,7 @@ func acquire(ctx context.Context, from *ratelimit.Slots[string], owner string) (
 
 // checkRoomForName returns an error if a user who is limited to projects can't add a manifest or a tag to a repository.
 func (r *Registry) checkRoomForName(who Caller, repo string) error {
-	if len(who.Projects) == 0 {
+	if who.HasAllProjects() {
 		return nil
 	}
 	project, _, _ := strings.Cut(repo, "/")
@@ -80,13 +80,13 @@ func (r *Registry) startUpload(w http.ResponseWriter, req *http.Request, who Cal
 	params := req.URL.Query()
 	from := request{method: http.MethodGet, what: blobResource, repo: params.Get("from"), target: params.Get("mount")}
 	if from.repo == app.FilesRepo {
-		from.repo = filesRepo(who.Rights)
+		from.repo = filesRepo(who.Principal)
 	}
 	mount := url.Values{} // without it, the client is asked for the content, as if the blob weren't there
 	if isRepoName(from.repo) && r.authorize(who, from) == nil && r.mayReadBlob(req.Context(), who, from.repo, from.target) {
 		mount = url.Values{"from": {from.repo}, "mount": {from.target}}
 	}
-	if !who.Restricted {
+	if who.IsAdmin() {
 		r.change(w, req, who, q, mount)
 		return
 	}

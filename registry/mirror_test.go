@@ -70,7 +70,7 @@ func TestRegistryThatDoesNotAnswer(t *testing.T) {
 	}
 	defer silent.Close()
 	u, b := newTestRegistry(t), newBrain(t, t.TempDir())
-	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+	ctx, cancel := context.WithTimeout(asAdmin(t), time.Second)
 	defer cancel()
 	_, err = b.Resolve(ctx, silent.Addr().String()+"/web:1", "", app.PullCredentials{})
 	if want := "did not respond in time"; !errors.Is(err, app.ErrImageUnavailable) || !strings.Contains(fmt.Sprint(err), want) {

@@ -19,28 +19,30 @@ import (
 	"lattice/registry"
 )
 
-func rightsOf(project string) app.Rights {
-	return app.Rights{Restricted: true, Projects: []string{project}}
+func rightsOf(project string) app.Principal {
+	return app.ProjectPrincipal(project)
 }
 
 func editorOf(project string) registry.Caller {
-	return registry.Caller{Name: project + "-editor", Rights: rightsOf(project)}
+	return registry.Caller{Principal: app.Principal{Name: project + "-editor", Role: app.RoleEditor, Projects: []string{project}}}
 }
 
 func buildOf(project string) registry.Caller {
-	return registry.Caller{Name: "build." + project, Rights: rightsOf(project), Build: &app.Build{Image: "cluster/" + project + "/web"}}
+	who := rightsOf(project)
+	who.Name = "build." + project
+	return registry.Caller{Principal: who, Build: &app.Build{Image: "cluster/" + project + "/web"}}
 }
 
 // resolveFor resolves an image for an editor who is limited to a project.
 func (b *testBrain) resolveFor(t *testing.T, project, image string) (string, error) {
-	return b.Resolve(app.WithRights(t.Context(), rightsOf(project)), image, "app web."+project, app.PullCredentials{})
+	return b.Resolve(app.WithPrincipal(t.Context(), rightsOf(project)), image, "app web."+project, app.PullCredentials{})
 }
 
 // do sends a request such as "GET /v2/", with a form as its body, and returns the status and the response.
 func (b *testBrain) do(t *testing.T, who registry.Caller, line, form string) (int, string) {
 	t.Helper()
 	method, path, _ := strings.Cut(line, " ")
-	req := httptest.NewRequestWithContext(t.Context(), method, path, strings.NewReader(form))
+	req := httptest.NewRequestWithContext(asAdmin(t), method, path, strings.NewReader(form))
 	caller, err := json.Marshal(who)
 	if err != nil {
 		t.Error(err)
@@ -185,7 +187,7 @@ func TestRegistriesOfAdminsAreNotOffLimits(t *testing.T) {
 	u, b := newTestRegistry(t), newBrain(t, t.TempDir())
 	b.offLimits.Store(u.host, true)
 	image, img, _ := u.push(t, "team/web:1", 1000, 1)
-	if _, err := b.Resolve(t.Context(), image, "app web", app.PullCredentials{}); err != nil {
+	if _, err := b.Resolve(asAdmin(t), image, "app web", app.PullCredentials{}); err != nil {
 		t.Fatal(err)
 	}
 	_, layer, repo := firstLayer(t, image, img)
@@ -195,7 +197,7 @@ func TestRegistriesOfAdminsAreNotOffLimits(t *testing.T) {
 	if _, err := b.resolveFor(t, "shop", image); !strings.Contains(fmt.Sprint(err), "ltc registry add "+u.host) {
 		t.Errorf("an editor: got %v", err)
 	}
-	viewer := registry.Caller{Name: "vic", Rights: app.Rights{Restricted: true}, ReadOnly: true}
+	viewer := registry.Caller{Principal: app.Principal{Name: "vic", Role: app.RoleViewer}}
 	if _, text := b.do(t, viewer, "GET /v2/"+repo+"/manifests/2", ""); !strings.Contains(text, "off limits") {
 		t.Errorf("a viewer: got %s", text)
 	}
@@ -255,7 +257,7 @@ func TestUnfinishedUploadsAreLimited(t *testing.T) {
 	if err := os.Chtimes(files[1], time.Time{}, time.Now().Add(-time.Hour)); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := b.Prune(t.Context(), registry.PruneOptions{}); err != nil {
+	if _, err := b.Prune(asAdmin(t), registry.PruneOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := os.Stat(files[1]); err == nil {
@@ -275,7 +277,7 @@ func TestLookupsAreLimited(t *testing.T) {
 		}
 		next.ServeHTTP(w, r)
 	})
-	ctx, cancel := context.WithCancel(app.WithRights(t.Context(), rightsOf("shop")))
+	ctx, cancel := context.WithCancel(app.WithPrincipal(t.Context(), rightsOf("shop")))
 	var lookups sync.WaitGroup
 	for range 20 {
 		lookups.Go(func() { b.Resolve(ctx, u.host+"/slow/web:1", "app web.shop", app.PullCredentials{}) })
@@ -296,7 +298,7 @@ func TestNamesOfAProjectAreLimited(t *testing.T) {
 	child := `{"digest":"sha256:` + strings.Repeat("0", 64) + `"}`
 	put := func(project string, n int) int {
 		index := fmt.Sprintf(`{"schemaVersion":2,"manifests":[%s%s]}`, strings.Repeat(child+",", 45_000+n), child)
-		req := httptest.NewRequestWithContext(t.Context(), "PUT", fmt.Sprintf("/v2/%s/web/manifests/v%d", project, n), strings.NewReader(index))
+		req := httptest.NewRequestWithContext(asAdmin(t), "PUT", fmt.Sprintf("/v2/%s/web/manifests/v%d", project, n), strings.NewReader(index))
 		caller, _ := json.Marshal(editorOf(project))
 		req.Header.Set("X-Test-Caller", string(caller))
 		req.Header.Set("Content-Type", "application/vnd.oci.image.index.v1+json")

@@ -18,7 +18,7 @@ import (
 
 func (b *testBrain) send(t *testing.T, method, path string, body io.Reader) *httptest.ResponseRecorder {
 	w := httptest.NewRecorder()
-	req := httptest.NewRequestWithContext(t.Context(), method, path, body)
+	req := httptest.NewRequestWithContext(asAdmin(t), method, path, body)
 	if strings.Contains(path, "/manifests/") {
 		req.Header.Set("Content-Type", "application/vnd.oci.image.index.v1+json")
 	}
@@ -118,7 +118,7 @@ func TestSlowTransfersDoNotHoldUpPruning(t *testing.T) {
 	b.stall(t, http.MethodPut, "/v2/shop/web/manifests/2")
 	finish := b.stall(t, http.MethodPut, b.startUpload(t)+"&digest="+digest.FromString("second layer").String())
 
-	if p, err := b.Prune(t.Context(), registry.PruneOptions{}); err != nil || len(p.Images) != 1 {
+	if p, err := b.Prune(asAdmin(t), registry.PruneOptions{}); err != nil || len(p.Images) != 1 {
 		t.Fatalf("got %+v, %v", p, err)
 	}
 	if finish("second layer") != http.StatusCreated || b.blob(t, "first layer").Code != http.StatusOK {
@@ -129,7 +129,7 @@ func TestSlowTransfersDoNotHoldUpPruning(t *testing.T) {
 func TestPruneDeletesLayersWithoutImage(t *testing.T) {
 	dir := t.TempDir()
 	b := newBrain(t, dir)
-	if _, err := b.Prune(t.Context(), registry.PruneOptions{}); err != nil {
+	if _, err := b.Prune(asAdmin(t), registry.PruneOptions{}); err != nil {
 		t.Fatalf("empty registry: %v", err)
 	}
 	b.upload(t, b.startUpload(t), "abandoned")
@@ -139,7 +139,7 @@ func TestPruneDeletesLayersWithoutImage(t *testing.T) {
 		t.Fatal(w.Body)
 	}
 	b = newBrain(t, dir) // which knows of no push that is under way
-	if _, err := b.Prune(t.Context(), registry.PruneOptions{UnusedFor: time.Hour}); err != nil {
+	if _, err := b.Prune(asAdmin(t), registry.PruneOptions{UnusedFor: time.Hour}); err != nil {
 		t.Fatal(err)
 	}
 	if got := b.blob(t, "abandoned").Code; got != http.StatusNotFound {
@@ -160,7 +160,7 @@ func TestImagesLeaveRoomOnTheDisk(t *testing.T) {
 	if left := findFiles(t, dir, func(path string) bool { return strings.Contains(path, "_uploads") }); len(left) > 0 {
 		t.Errorf("it has left %v", left)
 	}
-	if err := b.pull(t.Context(), image); err == nil || !strings.Contains(err.Error(), "4 MiB are needed") {
+	if err := b.pull(asAdmin(t), image); err == nil || !strings.Contains(err.Error(), "4 MiB are needed") {
 		t.Errorf("a download: got %v", err)
 	}
 	disktest.Fill(t, dir, 1<<20)
@@ -168,7 +168,7 @@ func TestImagesLeaveRoomOnTheDisk(t *testing.T) {
 		t.Errorf("a new upload: got %d %s", w.Code, w.Body)
 	}
 	free()
-	if err := b.pull(t.Context(), image); err != nil {
+	if err := b.pull(asAdmin(t), image); err != nil {
 		t.Errorf("with room: %v", err)
 	}
 }

@@ -221,7 +221,7 @@ const resolveTimeout = 25 * time.Second
 // Resolve returns the current digest of an image. If its registry is down, the digest
 // that the tag had last is used. If a login is given, only that login is tried, else those
 // that were set for apps, tasks and schedules in the project of owner, as given to SetLogin. ctx carries
-// the app.Rights of the user, which decide about the cache and about connections. Errors
+// the app.Principal of the user, which decide about the cache and about connections. Errors
 // caused by the image or its registry wrap the app's error for unavailable images.
 func (r *Registry) Resolve(ctx context.Context, image, owner string, as app.PullCredentials) (dgst string, err error) {
 	x, err := parseRef(image)

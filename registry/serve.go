@@ -18,13 +18,13 @@ func (r *Registry) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	who, err := r.cfg.Authenticate(req)
 	q, known := parseRequest(req)
 	if q.repo == app.FilesRepo {
-		q.repo = filesRepo(who.Rights)
+		q.repo = filesRepo(who.Principal)
 	}
 	switch {
 	case err != nil:
 	case known:
 		err = r.authorize(who, q)
-	case len(who.Projects) > 0:
+	case who.Cell == "" && !who.HasAllProjects():
 		err = who.errOtherProject(who.Name)
 	}
 	switch {
@@ -36,7 +36,7 @@ func (r *Registry) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 		writeError(w, http.StatusNotFound, "UNSUPPORTED", errors.New("the registry has no such path"))
 		return
 	}
-	if who.Restricted {
+	if who.Cell == "" && !who.IsAdmin() {
 		release, err := r.requests.Acquire(req.Context(), who.Name)
 		if err != nil {
 			return // the client is gone
@@ -93,7 +93,7 @@ func (r *Registry) serveManifest(w http.ResponseWriter, req *http.Request, who C
 	case app.IsFilesRepo(q.repo):
 		r.restoreFiles(req.Context(), app.FilesRepo, q.target)
 		r.gcLock.RLock()
-		err = r.shareFilesInUse(req.Context(), who.Rights, q.target)
+		err = r.shareFilesInUse(req.Context(), who.Principal, q.target)
 		r.gcLock.RUnlock()
 	}
 	if err != nil {

@@ -28,7 +28,7 @@ type source struct {
 
 // A puller is on whose behalf another registry is asked.
 type puller struct {
-	app.Rights
+	app.Principal
 	app.PullCredentials        // if set, only this login is used
 	project             string // otherwise the logins of this project and of the registry; "": of all projects
 	forCell             bool   // which only asks for parts of images that the brain has assigned to it
@@ -36,12 +36,15 @@ type puller struct {
 
 // newPuller returns the puller for the user of ctx. owner is as in SetLogin.
 func newPuller(ctx context.Context, owner string, login app.PullCredentials) puller {
-	p := puller{Rights: app.RightsFromContext(ctx), PullCredentials: login, forCell: owner == ""}
+	p := puller{Principal: app.PrincipalFromContext(ctx), PullCredentials: login, forCell: owner == ""}
 	if owner != "" {
 		_, p.project = app.SplitName(owner)
 	}
 	return p
 }
+
+// isRestricted reports whether the limits of p's project apply to it.
+func (p puller) isRestricted() bool { return !p.forCell && !p.IsAdmin() }
 
 func (p puller) mayUseLoginOf(owner string) bool {
 	return p.project == "" || anyInProject([]string{owner}, p.project)
@@ -49,7 +52,7 @@ func (p puller) mayUseLoginOf(owner string) bool {
 
 // slotOwner returns the projects whose limits apply to what p does with an image; "": none.
 func (r *Registry) slotOwner(x ref, p puller) string {
-	if p.Restricted {
+	if p.isRestricted() {
 		return cmp.Or(p.project, app.DefaultProject)
 	}
 	return strings.Join(r.rulesFor(x, p), " ") // so that no project can use up the slots for an image that others have, too
@@ -229,7 +232,7 @@ func (r *Registry) cacheClient(key string, u *repoClient) {
 func (u *Upstreams) pushSource(x ref, p puller) source {
 	known, password := u.settings(x.host)
 	s := source{Registry: known, password: password, push: true}
-	if p.Username != "" || p.Restricted || known.Mirror != "" {
+	if p.Username != "" || p.isRestricted() || known.Mirror != "" {
 		s.Username, s.password = p.Username, p.Password
 	}
 	s.Mirror = ""

@@ -23,7 +23,7 @@ type PullOptions struct {
 }
 
 // Pull moves the tag of a project to the image that another registry has under that name now. ctx carries the user's
-// app.Rights and app.PullCredentials. For an image of the cluster's registry, it only checks that it's there.
+// app.Principal and app.PullCredentials. For an image of the cluster's registry, it only checks that it's there.
 func (r *Registry) Pull(ctx context.Context, project, image string, o PullOptions) (app.ImageTag, error) {
 	x, err := parseRef(image)
 	if err != nil {
@@ -107,7 +107,7 @@ func (r *Registry) downloadImage(ctx context.Context, x ref, dgst string, p pull
 	return nil
 }
 
-// Push copies the image that a project has under a name to the registry in that name. ctx carries the user's app.Rights and
+// Push copies the image that a project has under a name to the registry in that name. ctx carries the user's app.Principal and
 // app.PullCredentials.
 //
 // What an admin has set up for a registry lets everybody pull. So only admins push with its login, and others only to where
@@ -130,7 +130,7 @@ func (r *Registry) Push(ctx context.Context, project, image string) error {
 	}
 	p := newPuller(ctx, app.JoinName("push", project), app.PullCredentialsFromContext(ctx))
 	s := r.cfg.Upstreams.pushSource(x, p)
-	if p.Restricted {
+	if !p.IsAdmin() {
 		s.rules = []string{project}
 	}
 	release, err := acquire(ctx, &r.transfers, r.slotOwner(x, p))

@@ -36,8 +36,8 @@ func (t projectTag) isBuilt() bool    { return !isCache(t.Repo) }
 
 // isFor reports whether a user gets the tag. An admin doesn't get what others have built: under a name such as postgres, it
 // would run with all the access to the machine that the admin gives to the real one.
-func (t projectTag) isFor(who app.Rights, user string) bool {
-	return !t.isBuilt() || who.HasRepo(t.Repo) && (who.Restricted && (!who.OfAdmin || t.By == user) || !t.Restricted)
+func (t projectTag) isFor(who app.Principal, user string) bool {
+	return !t.isBuilt() || who.HasRepo(t.Repo) && (!who.IsAdmin() && (!who.DeployRights().OfAdmin || t.By == user) || !t.Restricted)
 }
 
 // describe returns the tag for a user of a project, who calls it name.
@@ -112,7 +112,7 @@ func withoutVersion(name string) string {
 // visibleTags returns the tags that the user of ctx has in a project, by name: the project's own, and for other names
 // what the same user has last built in another project.
 func (r *Registry) visibleTags(ctx context.Context, project string) map[string]projectTag {
-	who, user, found := app.RightsFromContext(ctx), app.ActorFromContext(ctx), map[string]projectTag{}
+	who, user, found := app.PrincipalFromContext(ctx), app.ActorFromContext(ctx), map[string]projectTag{}
 	for _, t := range r.tags.All() {
 		have, has := found[t.Name]
 		lent := t.isBuilt() && t.By != "" && t.By == user && who.HasProject(t.Project)
@@ -124,7 +124,7 @@ func (r *Registry) visibleTags(ctx context.Context, project string) map[string]p
 }
 
 // Tags returns the tags with these names that a project has, or without names all that aren't in the cluster's registry.
-// It asks no other registry. ctx carries the user's app.Rights and name.
+// It asks no other registry. ctx carries the user's app.Principal and name.
 func (r *Registry) Tags(ctx context.Context, project string, names ...string) ([]app.ImageTag, error) {
 	visible, tags := r.visibleTags(ctx, project), []app.ImageTag{}
 	if len(names) == 0 {
@@ -136,7 +136,7 @@ func (r *Registry) Tags(ctx context.Context, project string, names ...string) ([
 			return nil, err
 		}
 		t, ok := visible[x.String()]
-		if x.host == "" && app.RightsFromContext(ctx).MayPull(x.repo) && !isCache(x.repo) && !app.IsFilesRepo(x.repo) {
+		if x.host == "" && app.PrincipalFromContext(ctx).MayPull(x.repo) && !isCache(x.repo) && !app.IsFilesRepo(x.repo) {
 			r.restoreImage(ctx, x.repo, x.reference())
 			if dgst := cmp.Or(x.digest, r.localDigest(ctx, x)); dgst != "" && r.hasManifest(ctx, x.repo, dgst) {
 				tags = append(tags, app.ImageTag{Name: name, Image: name, Digest: dgst, Built: ok && t.Project == project && t.Digest == dgst})
@@ -216,7 +216,7 @@ func (r *Registry) TagBuild(ctx context.Context, project, name, built string) er
 		return err
 	}
 	to, err := parseRef(built)
-	who := app.RightsFromContext(ctx)
+	who := app.PrincipalFromContext(ctx)
 	switch {
 	case err != nil:
 		return err
@@ -227,7 +227,7 @@ func (r *Registry) TagBuild(ctx context.Context, project, name, built string) er
 		return fmt.Errorf("image %.200q %w", built, app.ErrNotFound)
 	}
 	_, err = r.setTag(projectTag{Project: project, Name: x.String(), Repo: to.repo, Digest: to.digest, At: time.Now().UTC(),
-		By: app.ActorFromContext(ctx), Restricted: who.Restricted}, moveTag)
+		By: app.ActorFromContext(ctx), Restricted: !who.IsAdmin()}, moveTag)
 	return err
 }
 
@@ -239,7 +239,7 @@ func (r *Registry) RemoveTag(ctx context.Context, project, name string) error {
 	if err != nil {
 		return err
 	}
-	who, key := app.RightsFromContext(ctx), tagKey(project, x.String())
+	who, key := app.PrincipalFromContext(ctx), tagKey(project, x.String())
 	t, found := r.tags.Get(key)
 	inCluster := ref{repo: t.Repo, tag: "latest"} // where builds push
 	if x.host == "" && who.HasRepo(x.repo) && !isCache(x.repo) && !app.IsFilesRepo(x.repo) {

@@ -18,7 +18,11 @@ import (
 
 // asUser returns the context of an editor who is limited to projects, or without any, of an admin.
 func asUser(t *testing.T, name string, projects ...string) context.Context {
-	return app.WithActor(app.WithRights(t.Context(), app.Rights{Restricted: len(projects) > 0, Projects: projects}), name)
+	who := app.Principal{ID: name, Name: name, Role: app.RoleAdmin, Projects: projects}
+	if len(projects) > 0 {
+		who.Role = app.RoleEditor
+	}
+	return app.WithPrincipal(t.Context(), who)
 }
 
 func digestOf(t *testing.T, img v1.Image) string {
@@ -61,7 +65,7 @@ func (b *testBrain) tag(ctx context.Context, t *testing.T, project, name string)
 
 func (b *testBrain) prune(t *testing.T, o registry.PruneOptions) (deleted int) {
 	t.Helper()
-	r, err := b.Prune(t.Context(), o)
+	r, err := b.Prune(asAdmin(t), o)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -111,14 +115,14 @@ func TestTagMovesOnlyWithAPullInItsProject(t *testing.T) {
 		}
 		next.ServeHTTP(w, r)
 	})
-	got, err := b.ResolveTag(t.Context(), image, "app db.bank", app.PullCredentials{})
+	got, err := b.ResolveTag(asAdmin(t), image, "app db.bank", app.PullCredentials{})
 	if err == nil || !strings.Contains(err.Error(), "compose pull") {
 		t.Errorf("with its version gone for good, it gets %s, %v", got, err)
 	}
 }
 
 func TestPullDownloadsLayersAndFailsWithItsRegistry(t *testing.T) {
-	u, b, ctx := newTestRegistry(t), newBrain(t, t.TempDir()), t.Context()
+	u, b, ctx := newTestRegistry(t), newBrain(t, t.TempDir()), asAdmin(t)
 	image, img, _ := u.push(t, "db:1", 1000, 2)
 	if _, err := b.Pull(ctx, "shop", image, registry.PullOptions{Platforms: []string{"linux/amd64"}}); err != nil {
 		t.Fatal(err)
@@ -140,7 +144,8 @@ func TestWhoGetsABuiltImage(t *testing.T) {
 	admin, ann, bob := asUser(t, "root"), asUser(t, "ann", "shop", "blog"), asUser(t, "bob", "shop", "blog")
 	anns, admins := b.build(ann, t, "shop/web", "shop", "postgres:17"), b.build(admin, t, "bank-web", "bank", "app")
 	deployOf := func(user string) context.Context {
-		return app.WithRights(asUser(t, user), app.Rights{Restricted: true, Projects: []string{"shop"}, OfAdmin: true})
+		who, _ := app.PrincipalFromContext(asUser(t, user)).ForDeploy(app.Deploy{Project: "shop", User: user, Trigger: app.TriggerPush})
+		return app.WithPrincipal(t.Context(), who)
 	}
 	for _, c := range []struct {
 		what                string
@@ -176,7 +181,7 @@ func TestWhoGetsABuiltImage(t *testing.T) {
 }
 
 func TestRemoveTag(t *testing.T) {
-	b, ctx := newBrain(t, t.TempDir()), t.Context()
+	b, ctx := newBrain(t, t.TempDir()), asAdmin(t)
 	old := b.build(ctx, t, "shop-web", "shop", "app:1")
 	b.build(ctx, t, "shop-web", "shop", "app:2")
 	if b.prune(t, registry.PruneOptions{}) != 0 {
@@ -196,7 +201,7 @@ func TestRemoveTag(t *testing.T) {
 }
 
 func TestTagsAreBounded(t *testing.T) {
-	b, ctx := newBrain(t, t.TempDir()), t.Context()
+	b, ctx := newBrain(t, t.TempDir()), asAdmin(t)
 	used := b.build(ctx, t, "shop-web", "shop", "app:used")
 	b.inUse["shop-web@"+used] = []string{"web.shop"}
 	image := "cluster/shop-web@" + b.build(ctx, t, "shop-web", "shop", "other")
@@ -228,7 +233,7 @@ func TestDamagedTagsAreKeptAside(t *testing.T) {
 		`"repo": "docker.io/library/b", "digest": "sha256:0"}}`), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	got := newBrain(t, dir).tag(t.Context(), t, "shop", "b:1")
+	got := newBrain(t, dir).tag(asAdmin(t), t, "shop", "b:1")
 	if copies, _ := filepath.Glob(filepath.Join(dir, "tags.json?*")); got != "sha256:0" || len(copies) != 1 {
 		t.Errorf("got %q, and the copies %q", got, copies)
 	}

@@ -95,7 +95,7 @@ func TestOldPasswordsAreImported(t *testing.T) {
 			t.Fatal(err)
 		}
 		leftOut := importUpstreams(t, dir)
-		err = newBrain(t, dir).pull(t.Context(), image)
+		err = newBrain(t, dir).pull(asAdmin(t), image)
 		if lost := name != ""; lost != (err != nil) || lost != strings.Contains(fmt.Sprint(leftOut), "can't be decrypted; add it again") {
 			t.Errorf("%q: the import says %v, and a pull %v", name, leftOut, err)
 		}
@@ -136,7 +136,7 @@ func TestDamagedSettings(t *testing.T) {
 		if text != "{" && len(s.List()) != 1 {
 			t.Errorf("%s: the good registry is lost: %v", text, s.List())
 		}
-		_, err := newBrain(t, dir).Resolve(t.Context(), image, "", app.PullCredentials{})
+		_, err := newBrain(t, dir).Resolve(asAdmin(t), image, "", app.PullCredentials{})
 		if allowed := !strings.Contains(want, "allowed images"); allowed != (err == nil) {
 			t.Errorf("%s: a new image: %v", text, err)
 		}

@@ -28,7 +28,7 @@ func TestRoutersKnowWhetherToWait(t *testing.T) {
 	}
 	web := webApp(1)
 	web.MemoryMB = 2000
-	if _, err := s.Create(t.Context(), web); err != nil {
+	if _, err := s.Create(asAdmin(t), web); err != nil {
 		t.Fatal(err)
 	}
 	until(t, s, "it doesn't fit", func() bool { awaited(); return s.Statuses()[0].Instances[0].Reason != "" })
@@ -69,7 +69,7 @@ func TestRequestsWaitForThePlan(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := s.Create(t.Context(), webApp(1)); err != nil { // s doesn't run, so there is no plan
+	if _, err := s.Create(asAdmin(t), webApp(1)); err != nil { // s doesn't run, so there is no plan
 		t.Fatal(err)
 	}
 	if st := s.Statuses()[0]; st.Instances[0].State != app.Unclaimed || !st.Awaited {

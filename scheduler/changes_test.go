@@ -19,11 +19,11 @@ func TestFeedHasObservedChanges(t *testing.T) {
 	small, large := app.Spec{Image: "img", MemoryMB: 1}, app.Spec{Image: "img", MemoryMB: 1 << 30}
 	for _, a := range []app.App{{Name: "small", Spec: small}, {Name: "large", Spec: large}} {
 		a.Instances = 1
-		if _, err := s.Create(t.Context(), a.WithDefaults()); err != nil {
+		if _, err := s.Create(asAdmin(t), a.WithDefaults()); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if _, err := s.CreateTask(t.Context(), app.Task{Name: "task", App: app.App{Name: "task", Spec: large}}.WithDefaults()); err != nil {
+	if _, err := s.CreateTask(asAdmin(t), app.Task{Name: "task", App: app.App{Name: "task", Spec: large}}.WithDefaults()); err != nil {
 		t.Fatal(err)
 	}
 	until(t, s, "all are placed or refused", func() bool {
@@ -43,7 +43,7 @@ func TestFeedHasObservedChanges(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := s.Drain(t.Context(), "a", 1); err != nil {
+	if err := s.Drain(asAdmin(t), "a", 1); err != nil {
 		t.Fatal(err)
 	}
 }

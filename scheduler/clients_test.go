@@ -20,7 +20,7 @@ func TestClientsConnectAtTheSameTime(t *testing.T) {
 		if name == "db.reports" {
 			a.Clients = []string{"old"} // all apps of a project
 		}
-		if _, err := s.Create(t.Context(), a.WithDefaults()); err != nil {
+		if _, err := s.Create(asAdmin(t), a.WithDefaults()); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -32,7 +32,7 @@ func TestClientsConnectAtTheSameTime(t *testing.T) {
 		create(client)
 		want = append(want, client+".default")
 		all.Go(func() {
-			if _, err := s.SetClient(t.Context(), "db.reports", client, true); err != nil {
+			if _, err := s.SetClient(asAdmin(t), "db.reports", client, true); err != nil {
 				t.Error(err)
 			}
 		})
@@ -48,11 +48,11 @@ func TestClientsConnectAtTheSameTime(t *testing.T) {
 	if got := clients(); !slices.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}
-	if _, err := s.SetClient(t.Context(), "db.reports", "nobody.old", true); !errors.Is(err, app.ErrNotFound) {
+	if _, err := s.SetClient(asAdmin(t), "db.reports", "nobody.old", true); !errors.Is(err, app.ErrNotFound) {
 		t.Errorf("an app that doesn't exist: %v", err)
 	}
 	for _, client := range []string{"nobody.old", "web00"} {
-		if _, err := s.SetClient(t.Context(), "db.reports", client, false); err != nil {
+		if _, err := s.SetClient(asAdmin(t), "db.reports", client, false); err != nil {
 			t.Error(err)
 		}
 	}

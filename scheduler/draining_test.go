@@ -24,12 +24,12 @@ func TestOpenRequestsAreShownAndCutsReported(t *testing.T) {
 		},
 	})
 	(&fakeCells{crashing: map[string]bool{}}).follow(t, s, "a")
-	a, err := s.Create(t.Context(), webApp(1))
+	a, err := s.Create(asAdmin(t), webApp(1))
 	if err != nil {
 		t.Fatal(err)
 	}
 	until(t, s, "it runs", func() bool { return revisions(s, "web") == "1" })
-	if _, err := s.SetStopped(t.Context(), "web", true); err != nil {
+	if _, err := s.SetStopped(asAdmin(t), "web", true); err != nil {
 		t.Fatal(err)
 	}
 	var in app.Instance
@@ -44,7 +44,7 @@ func TestOpenRequestsAreShownAndCutsReported(t *testing.T) {
 		t.Errorf("got %+v, want one that waits five minutes for an upload and two WebSockets", in)
 	}
 	a.Stopped, a.DrainTimeout = true, app.Duration(time.Millisecond)
-	if _, err := s.Update(t.Context(), a, app.RolloutOptions{}); err != nil { // in force at once
+	if _, err := s.Update(asAdmin(t), a, app.RolloutOptions{}); err != nil { // in force at once
 		t.Fatal(err)
 	}
 	until(t, s, "it is gone", func() bool { st, _ := s.Status("web"); return len(st.Instances) == 0 })

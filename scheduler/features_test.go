@@ -1,7 +1,6 @@
 package scheduler_test
 
 import (
-	"context"
 	"errors"
 	"testing"
 	"time"
@@ -13,7 +12,7 @@ import (
 // Disabling docker-images stops only the apps that need an external registry. They start
 // again when it is enabled, also after a restart of the brain.
 func TestDisabledFeatureStopsApps(t *testing.T) {
-	ctx, st := context.Background(), storetest.Open(t)
+	ctx, st := asAdmin(t), storetest.Open(t)
 	g := newFakeMembers(aliveCell("a", 4096))
 	s := start(t, st, g, time.Minute)
 	const digest = "sha256:aaaa"
@@ -34,7 +33,7 @@ func TestDisabledFeatureStopsApps(t *testing.T) {
 	}
 	until(t, s, "all are placed", func() bool { return placed("other", 2)() && placed("pushed", 1)() && placed("bundled", 1)() })
 
-	f, err := s.SetFeature(app.WithActor(ctx, "ann"), app.FeatureDockerImages, false)
+	f, err := s.SetFeature(app.WithPrincipal(ctx, app.Principal{Name: "ann", Role: app.RoleAdmin}), app.FeatureDockerImages, false)
 	if err != nil || f.Enabled || f.ChangedBy != "ann" {
 		t.Fatalf("disable: %+v %v", f, err)
 	}

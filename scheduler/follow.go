@@ -37,11 +37,11 @@ func (s *Scheduler) concernsFollower(name string) bool {
 func withFollow(ctx context.Context, before, a app.App) (app.App, error) {
 	was, _ := app.SplitImage(before.Image)
 	is, _ := app.SplitImage(a.Image)
-	if a.Follow.HostAccess && (!before.Follow.HostAccess || is != was) && app.RightsFromContext(ctx).Restricted {
+	if a.Follow.HostAccess && (!before.Follow.HostAccess || is != was) && !app.PrincipalFromContext(ctx).IsAdmin() {
 		return a, app.Forbidden("only an admin can let new versions of %s run unasked with access to the host: "+
 			"turn that off with --follow-host-access=false, or ask an admin", is)
 	}
-	a.Follow = a.Follow.SetBy(app.ActorFromContext(ctx), before.Follow, time.Now().UTC())
+	a.Follow = a.Follow.SetBy(app.PrincipalFromContext(ctx).Name, before.Follow, time.Now().UTC())
 	return a, nil
 }
 

@@ -36,11 +36,11 @@ func TestHandoverBetweenCellsOutlastsTheLeader(t *testing.T) {
 		first := start(t, st, members, time.Minute)
 		a := webApp(1)
 		a.Volumes = []app.Volume{{Source: "nfs://nas/db", Path: "/data"}}
-		must(t, errOf(first.Create(t.Context(), a)))
+		must(t, errOf(first.Create(asAdmin(t), a)))
 		until(t, first, "placed", func() bool { return placedOn(first, "web") == "a" })
 		reportRunning(t, first, "a")
 
-		must(t, first.Drain(t.Context(), "a", 0))
+		must(t, first.Drain(asAdmin(t), "a", 0))
 		if assignedCount(t, first, "a")+assignedCount(t, first, "b") != 0 {
 			t.Fatal("a cell is told to run it while the old container stops")
 		}
@@ -68,7 +68,7 @@ func TestHandoverWaitsWhileTheOldMachineRuns(t *testing.T) {
 			})
 			a := webApp(1)
 			a.Volumes = []app.Volume{{Source: "nfs://nas/db", Path: "/data"}}
-			must(t, errOf(s.Create(t.Context(), a)))
+			must(t, errOf(s.Create(asAdmin(t), a)))
 			until(t, s, "placed", func() bool { return placedOn(s, "web") == "a" })
 			reportRunning(t, s, "a")
 
@@ -86,14 +86,14 @@ func TestRenameIsRefusedWhileTheOldNameRuns(t *testing.T) {
 		a := webApp(1)
 		a.ApplySet = "shop"
 		a.Volumes = []app.Volume{{Source: "data", Path: "/data", Shared: true}}
-		must(t, errOf(s.Create(t.Context(), a)))
+		must(t, errOf(s.Create(asAdmin(t), a)))
 
 		a.Name, a.DataPeers = "postgres", peers
-		if _, err := s.Create(t.Context(), a); !errors.Is(err, app.ErrConflict) {
+		if _, err := s.Create(asAdmin(t), a); !errors.Is(err, app.ErrConflict) {
 			t.Errorf("with the peers %q: got %v, want ErrConflict", peers, err)
 		}
 		a.DataPeers = []string{"postgres", "web"}
-		must(t, errOf(s.Create(t.Context(), a)))
+		must(t, errOf(s.Create(asAdmin(t), a)))
 	}
 }
 
@@ -116,12 +116,12 @@ func TestRollbackKeepsTheCurrentData(t *testing.T) {
 		s := start(t, storetest.Open(t), newFakeMembers(aliveCell("a", 512)), time.Minute)
 		a := webApp(0)
 		a.Volumes = []app.Volume{{Source: source, Path: "/data"}}
-		must(t, errOf(s.Create(t.Context(), a)))
+		must(t, errOf(s.Create(asAdmin(t), a)))
 		a.Volumes = []app.Volume{{Source: "data", Path: "/data", Shared: true}}
-		must(t, errOf(s.Update(t.Context(), a, app.RolloutOptions{})))
+		must(t, errOf(s.Update(asAdmin(t), a, app.RolloutOptions{})))
 		until(t, s, "updated", func() bool { return s.Statuses()[0].App.Rollout.Ended() })
 
-		if _, err := s.Rollback(t.Context(), "web", 0); !errors.Is(err, want) {
+		if _, err := s.Rollback(asAdmin(t), "web", 0); !errors.Is(err, want) {
 			t.Errorf("back to %s: got %v, want %v", source, err, want)
 		}
 	}

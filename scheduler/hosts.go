@@ -13,14 +13,17 @@ import (
 // claimNames returns after with its names, if the user of ctx may change an app from before to after. Every change
 // of an app's routing or ports passes it. before is the zero App for a new one. The caller holds s.writeMu.
 func (s *Scheduler) claimNames(ctx context.Context, before, after app.App) (app.App, error) {
+	who := app.PrincipalFromContext(ctx)
+	if err := who.CheckEdit(app.ProjectOf(after.Name)); err != nil {
+		return app.App{}, err
+	}
 	if before.Name != "" && sameRoutes(before, after) {
 		return after, nil
 	}
-	who := app.RightsFromContext(ctx)
 	var others []app.App
-	if len(who.Projects) > 0 {
+	if !who.HasAllProjects() {
 		project := app.ProjectOf(after.Name)
-		others = slices.DeleteFunc(s.appsIn(app.Rights{Projects: []string{project}}), func(a app.App) bool { return a.Name == after.Name })
+		others = slices.DeleteFunc(s.appsIn(app.ProjectPrincipal(project)), func(a app.App) bool { return a.Name == after.Name })
 	}
 	if err := app.CheckRouteLimits(who, before, after, others); err != nil {
 		return app.App{}, err
@@ -34,11 +37,14 @@ func sameRoutes(a, b app.App) bool {
 
 // checkTaskNames returns an error unless the user of ctx may let a task or schedule join the shared networks of its app.
 func (s *Scheduler) checkTaskNames(ctx context.Context, name string, a app.App) error {
+	if err := app.PrincipalFromContext(ctx).CheckEdit(app.ProjectOf(name)); err != nil {
+		return err
+	}
 	if len(a.Networks) == 0 {
 		return nil
 	}
 	task := app.App{Name: name, Routing: app.Routing{NoRoutes: true, Networks: a.Networks}}
-	_, err := s.names().Claim(app.RightsFromContext(ctx), app.App{}, task)
+	_, err := s.names().Claim(app.PrincipalFromContext(ctx), app.App{}, task)
 	return err
 }
 
@@ -59,7 +65,7 @@ func (s *Scheduler) names() *app.Names {
 }
 
 // appsIn returns the apps of who's projects, in no order.
-func (s *Scheduler) appsIn(who app.Rights) []app.App {
+func (s *Scheduler) appsIn(who app.Principal) []app.App {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var all []app.App
@@ -75,10 +81,10 @@ func (s *Scheduler) appsIn(who app.Rights) []app.App {
 func (s *Scheduler) RouteFindings(ctx context.Context) []app.Finding {
 	names, edited := s.names(), s.cfg.EditedProjects()
 	var all []app.Finding
-	for _, a := range s.appsIn(app.RightsFromContext(ctx)) {
-		var editors app.Rights
+	for _, a := range s.appsIn(app.PrincipalFromContext(ctx)) {
+		editors := app.System()
 		if _, project := app.SplitName(a.Name); slices.Contains(edited, project) {
-			editors = app.Rights{Projects: []string{project}}
+			editors = app.ProjectPrincipal(project)
 		}
 		all = append(append(all, names.Findings(editors, a)...), app.PasswordFindings(a)...)
 	}

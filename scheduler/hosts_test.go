@@ -18,7 +18,7 @@ func TestHostsBelongToOneProject(t *testing.T) {
 		for _, h := range hosts {
 			a.Routes = append(a.Routes, app.Route{Host: h})
 		}
-		return s.Create(t.Context(), a)
+		return s.Create(asAdmin(t), a)
 	}
 	for name, hosts := range map[string][]string{"db-shop": nil, "web": {"www.example.com"}, "api": {"www.example.com"}} {
 		if _, err := create(name, hosts...); err != nil {
@@ -36,7 +36,7 @@ func TestHostsBelongToOneProject(t *testing.T) {
 		t.Fatalf("got the host %s, %v", db.DefaultHost(0), err)
 	}
 	db.Instances = 2
-	if again, err := s.Update(t.Context(), db, app.RolloutOptions{}); err != nil || again.DefaultHost(0) != db.DefaultHost(0) {
+	if again, err := s.Update(asAdmin(t), db, app.RolloutOptions{}); err != nil || again.DefaultHost(0) != db.DefaultHost(0) {
 		t.Errorf("after an update the host is %s, %v", again.DefaultHost(0), err)
 	}
 	web, err := create("web.shop")
@@ -44,7 +44,7 @@ func TestHostsBelongToOneProject(t *testing.T) {
 		t.Fatalf("got the host %s, %v", web.DefaultHost(0), err)
 	}
 	web.Routes = []app.Route{{Host: "www.example.com"}}
-	if _, err := s.Update(t.Context(), web, app.RolloutOptions{}); !errors.Is(err, app.ErrInvalid) {
+	if _, err := s.Update(asAdmin(t), web, app.RolloutOptions{}); !errors.Is(err, app.ErrInvalid) {
 		t.Errorf("update to the host of another project: got %v", err)
 	}
 }
@@ -54,7 +54,7 @@ func TestEveryWayInChecksNames(t *testing.T) {
 	s := startWith(t, scheduler.Config{
 		Store: storetest.Open(t), Members: newFakeMembers().get, EditedProjects: func() []string { return []string{"shop", "shop-2"} },
 	})
-	ann := app.WithRights(t.Context(), app.Rights{Projects: []string{"shop"}})
+	ann := app.WithPrincipal(t.Context(), app.ProjectPrincipal("shop"))
 	task := app.Task{Name: "job.shop", App: app.App{Spec: app.Spec{Image: "x"}, Routing: app.Routing{Networks: []string{"bank_default"}}}}
 	if _, err := s.CreateTask(ann, task.WithDefaults()); !errors.Is(err, app.ErrForbidden) {
 		t.Errorf("a task in the network of bank: got %v", err)
@@ -62,7 +62,7 @@ func TestEveryWayInChecksNames(t *testing.T) {
 	if _, err := s.CreateSchedule(ann, app.Schedule{Name: "nightly.shop", Cron: "0 0 * * *", Task: task}); !errors.Is(err, app.ErrForbidden) {
 		t.Errorf("a schedule in the network of bank: got %v", err)
 	}
-	web, err := s.Create(t.Context(), app.App{Name: "web.shop", Spec: app.Spec{Image: "x", Ports: []int{2}}})
+	web, err := s.Create(asAdmin(t), app.App{Name: "web.shop", Spec: app.Spec{Image: "x", Ports: []int{2}}})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -22,7 +22,7 @@ func TestRoomBesideASleepingApp(t *testing.T) {
 			create := func(name string, mb int) {
 				a := webApp(1)
 				a.Name, a.MemoryMB, a.Routes = name, mb, nil
-				if _, err := s.Create(t.Context(), a); err != nil {
+				if _, err := s.Create(asAdmin(t), a); err != nil {
 					t.Fatal(err)
 				}
 			}

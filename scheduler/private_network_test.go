@@ -23,14 +23,14 @@ func TestPrivateNetwork(t *testing.T) {
 		return w.Network.Subnet
 	}
 	until(t, s, "the cell has a subnet", func() bool { return subnet("a").IsValid() })
-	if _, err := s.Create(t.Context(), webApp(1)); err != nil {
+	if _, err := s.Create(asAdmin(t), webApp(1)); err != nil {
 		t.Fatal(err)
 	}
 	web, err := s.Status("web")
 	if err != nil || !web.App.Address.IsValid() {
 		t.Fatalf("the address of web is %v: %v", web.App.Address, err)
 	}
-	db, err := s.Create(t.Context(), app.App{
+	db, err := s.Create(asAdmin(t), app.App{
 		Name: "db.shop", Spec: app.Spec{Image: "img", MemoryMB: 64}, Scale: app.Scale{Instances: 1},
 	}.WithDefaults())
 	if err != nil || !db.Address.IsValid() || db.Address == web.App.Address {
@@ -43,7 +43,7 @@ func TestPrivateNetwork(t *testing.T) {
 		t.Errorf("the subnets are %v and %v, the first was %v", subnet("a"), subnet("b"), first)
 	}
 	web.App.Scale.Instances = 2
-	if a, err := s.Update(t.Context(), web.App, app.RolloutOptions{}); err != nil || a.Address != web.App.Address {
+	if a, err := s.Update(asAdmin(t), web.App, app.RolloutOptions{}); err != nil || a.Address != web.App.Address {
 		t.Errorf("after an update the address is %v, %v, want %v", a.Address, err, web.App.Address)
 	}
 	loaded, err := st.Load()
@@ -132,7 +132,7 @@ func TestCellsLearnWhatProjectsMayConnectTo(t *testing.T) {
 		}
 		feed := s.Subscribe(changes.Key{Kind: changes.DesiredState, Name: "a"})
 		feed.Next()
-		if _, err := s.ChangeProject(t.Context(), "shop", func(p app.Project) app.Project {
+		if _, err := s.ChangeProject(asAdmin(t), "shop", func(p app.Project) app.Project {
 			return p.WithEgress(app.Egress{Allow: []app.EgressRule{r}})
 		}); err != nil {
 			t.Fatal(err)
@@ -141,7 +141,7 @@ func TestCellsLearnWhatProjectsMayConnectTo(t *testing.T) {
 			t.Errorf("the cell isn't told of the rule %s", rule)
 		}
 		feed.Close()
-		if err := s.SetDomain(t.Context(), "example.com", rule == "public"); err != nil {
+		if err := s.SetDomain(asAdmin(t), "example.com", rule == "public"); err != nil {
 			t.Fatal(err)
 		}
 		if got := network().Domains; len(got) != map[string]int{"public": 1}[rule] {
@@ -185,12 +185,12 @@ func TestDefaultEgressReachesTheCell(t *testing.T) {
 		_, ok := w.Network.Egress[app.DefaultProject]
 		return ok
 	}
-	if _, err := s.Create(t.Context(), webApp(1)); err != nil {
+	if _, err := s.Create(asAdmin(t), webApp(1)); err != nil {
 		t.Fatal(err)
 	}
 	until(t, s, "the project is limited", limited)
 	reportRunning(t, s, "a")
-	if err := s.Remove(t.Context(), "web", false); err != nil {
+	if err := s.Remove(asAdmin(t), "web", false); err != nil {
 		t.Fatal(err)
 	}
 	if !limited() || s.Project("unknown").Egress == nil {

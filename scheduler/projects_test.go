@@ -19,28 +19,28 @@ func TestProjectSettingsOutliveApps(t *testing.T) {
 			return p
 		}
 	}
-	if _, err := s.ChangeProject(t.Context(), "shop", allow("everything")); !errors.Is(err, app.ErrInvalid) {
+	if _, err := s.ChangeProject(asAdmin(t), "shop", allow("everything")); !errors.Is(err, app.ErrInvalid) {
 		t.Errorf("an unknown permission: got %v", err)
 	}
-	if _, err := s.ChangeProject(t.Context(), "Shop!", allow()); !errors.Is(err, app.ErrInvalid) {
+	if _, err := s.ChangeProject(asAdmin(t), "Shop!", allow()); !errors.Is(err, app.ErrInvalid) {
 		t.Errorf("an invalid name: got %v", err)
 	}
 	for _, name := range []string{"db.shop", "web"} {
-		if _, err := s.Create(t.Context(), app.App{Name: name, Spec: app.Spec{Image: "x"}}.WithDefaults()); err != nil {
+		if _, err := s.Create(asAdmin(t), app.App{Name: name, Spec: app.Spec{Image: "x"}}.WithDefaults()); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if _, err := s.ChangeProject(t.Context(), "shop", allow(app.PermissionPorts)); err != nil {
+	if _, err := s.ChangeProject(asAdmin(t), "shop", allow(app.PermissionPorts)); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := s.ChangeProject(t.Context(), "empty", allow()); err != nil {
+	if _, err := s.ChangeProject(asAdmin(t), "empty", allow()); err != nil {
 		t.Fatal(err)
 	}
 	shop := app.Project{Name: "shop", Allowed: []app.Permission{app.PermissionPorts}}
 	if got, want := s.Projects(), []app.Project{{Name: "default"}, shop}; !reflect.DeepEqual(got, want) {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
-	if err := s.Remove(t.Context(), "db.shop", false); err != nil {
+	if err := s.Remove(asAdmin(t), "db.shop", false); err != nil {
 		t.Fatal(err)
 	}
 	again := start(t, st, newFakeMembers(aliveCell("a", 4096)), time.Minute)

@@ -39,7 +39,7 @@ func withQuota(t *testing.T, q app.Quota, test func(quotaTest)) {
 
 func (s quotaTest) setQuota(q app.Quota) {
 	s.t.Helper()
-	s.ok(s.ChangeProject(s.t.Context(), app.DefaultProject, func(p app.Project) app.Project { p.Quota = q; return p }))
+	s.ok(s.ChangeProject(asAdmin(s.t), app.DefaultProject, func(p app.Project) app.Project { p.Quota = q; return p }))
 }
 
 func (s quotaTest) ok(_ any, err error) {
@@ -101,7 +101,7 @@ func (s quotaTest) update(name string, how app.Strategy, change func(*app.App)) 
 	a := s.app(name)
 	a.Name = name
 	change(&a)
-	return s.Update(s.t.Context(), a, app.RolloutOptions{Strategy: how})
+	return s.Update(asAdmin(s.t), a, app.RolloutOptions{Strategy: how})
 }
 
 func sized(name string, instances, memoryMB int, volumes ...string) app.App {
@@ -119,7 +119,7 @@ func sizedTask(name string, memoryMB int) app.Task {
 
 func TestQuotaOnEveryPath(t *testing.T) {
 	withQuota(t, app.Quota{MemoryMB: new(1024)}, func(s quotaTest) {
-		ctx := s.t.Context()
+		ctx := asAdmin(s.t)
 		s.ok(s.Create(ctx, sized("stopped", 1, 256)))
 		s.ok(s.SetStopped(ctx, "stopped", true))
 		s.ok(s.Create(ctx, sized("web", 2, 512)))
@@ -160,7 +160,7 @@ func TestQuotaOnEveryPath(t *testing.T) {
 
 func TestFailedRolloutStaysWithinTheQuota(t *testing.T) {
 	withQuota(t, app.Quota{MemoryMB: new(1024)}, func(s quotaTest) {
-		s.ok(s.Create(s.t.Context(), sized("web", 2, 512)))
+		s.ok(s.Create(asAdmin(s.t), sized("web", 2, 512)))
 		s.settle()
 		split := func(image string) func(*app.App) {
 			return func(a *app.App) { a.Instances, a.MemoryMB, a.Image = 8, 128, image }
@@ -180,16 +180,16 @@ func TestFailedRolloutStaysWithinTheQuota(t *testing.T) {
 
 func TestStoppingInstancesCanOnlyDoubleTheQuota(t *testing.T) {
 	for name, change := range map[string]func(quotaTest){
-		"restart": func(s quotaTest) { s.ok(s.Restart(s.t.Context(), "web", -1)) },
+		"restart": func(s quotaTest) { s.ok(s.Restart(asAdmin(s.t), "web", -1)) },
 		"remove": func(s quotaTest) {
-			s.ok(nil, s.Remove(s.t.Context(), "web", false))
-			s.ok(s.Create(s.t.Context(), sized("web", 2, 512)))
+			s.ok(nil, s.Remove(asAdmin(s.t), "web", false))
+			s.ok(s.Create(asAdmin(s.t), sized("web", 2, 512)))
 		},
 	} {
 		for _, q := range []app.Quota{{MemoryMB: new(1024)}, {Instances: new(2)}} {
 			withQuota(t, q, func(s quotaTest) {
 				s.neverStop = map[string]app.Instance{}
-				s.ok(s.Create(s.t.Context(), sized("web", 2, 512)))
+				s.ok(s.Create(asAdmin(s.t), sized("web", 2, 512)))
 				for range 4 {
 					s.settle()
 					change(s)
@@ -212,7 +212,7 @@ func TestStoppingInstancesCanOnlyDoubleTheQuota(t *testing.T) {
 // The old instances of each rollout stay, and are joined by more instances with less memory each.
 func TestStalledRolloutsCanOnlyDoubleTheQuota(t *testing.T) {
 	withQuota(t, app.Quota{MemoryMB: new(1024)}, func(s quotaTest) {
-		s.ok(s.Create(s.t.Context(), sized("web", 1, 1024)))
+		s.ok(s.Create(asAdmin(s.t), sized("web", 1, 1024)))
 		s.settle()
 		s.stalls = func(as app.Assignment) bool { return as.Index < 1024/as.App.MemoryMB/2 } // replacements never become healthy
 		for n := 2; n <= 64; n *= 2 {
@@ -231,15 +231,15 @@ func TestStalledRolloutsCanOnlyDoubleTheQuota(t *testing.T) {
 func TestInstancesThatFitNowhereAreLimited(t *testing.T) {
 	withQuota(t, app.Quota{}, func(s quotaTest) {
 		for i := range 10 {
-			s.ok(s.Create(s.t.Context(), sized(fmt.Sprint("app", i), 1000, 1<<21)))
+			s.ok(s.Create(asAdmin(s.t), sized(fmt.Sprint("app", i), 1000, 1<<21)))
 		}
-		if _, err := s.Create(s.t.Context(), sized("more", 0, 16)); !errors.Is(err, app.ErrInvalid) {
+		if _, err := s.Create(asAdmin(s.t), sized("more", 0, 16)); !errors.Is(err, app.ErrInvalid) {
 			s.t.Errorf("beyond the limit: got %v", err)
 		}
-		s.ok(s.Create(s.t.Context(), sized("more.other", 1, 16)))
-		s.ok(s.Restart(s.t.Context(), "app0", -1))
-		s.ok(s.SetStopped(s.t.Context(), "app0", true))
-		s.ok(s.Create(s.t.Context(), sized("more", 999, 1<<21)))
+		s.ok(s.Create(asAdmin(s.t), sized("more.other", 1, 16)))
+		s.ok(s.Restart(asAdmin(s.t), "app0", -1))
+		s.ok(s.SetStopped(asAdmin(s.t), "app0", true))
+		s.ok(s.Create(asAdmin(s.t), sized("more", 999, 1<<21)))
 	})
 }
 
@@ -248,7 +248,7 @@ func TestBuildsOfAProjectWaitForTheirTurn(t *testing.T) {
 		build := func(project string) {
 			b := app.BuildRequest{Build: app.Build{Image: "cluster/x"}, Project: project, DiskMB: 1}.Task().WithDefaults()
 			b.Restricted = true
-			s.ok(s.CreateTask(s.t.Context(), b))
+			s.ok(s.CreateTask(asAdmin(s.t), b))
 		}
 		running := func(want int) []app.Assignment {
 			time.Sleep(time.Second)
@@ -264,14 +264,14 @@ func TestBuildsOfAProjectWaitForTheirTurn(t *testing.T) {
 		first := running(app.MaxProjectBuilds)[0]
 		build("bank")
 		running(app.MaxProjectBuilds + 1)
-		s.ok(s.CancelTask(s.t.Context(), first.App.Name))
+		s.ok(s.CancelTask(asAdmin(s.t), first.App.Name))
 		running(app.MaxProjectBuilds + 1)
 	})
 }
 
 func TestDefaultMemoryLimit(t *testing.T) {
 	withQuota(t, app.Quota{}, func(s quotaTest) {
-		ctx := s.t.Context()
+		ctx := asAdmin(s.t)
 		for _, name := range []string{"kept", "scaled", "restarted", "started"} {
 			s.ok(s.Create(ctx, sized(name, 1, 0)))
 		}
@@ -306,7 +306,7 @@ func TestGlobalAppsGrowUpToTheQuota(t *testing.T) {
 			a.Global = true
 			return a
 		}
-		s.ok(s.Create(s.t.Context(), global("agent")))
+		s.ok(s.Create(asAdmin(s.t), global("agent")))
 		s.cells.set(aliveCell("a", 512), aliveCell("b", 512), aliveCell("c", 512))
 		s.settle()
 		if n := s.app("agent").Instances; n != 2 {
@@ -314,7 +314,7 @@ func TestGlobalAppsGrowUpToTheQuota(t *testing.T) {
 		}
 		s.setQuota(app.Quota{Instances: new(5)})
 		s.settle()
-		s.refused(s.Create(s.t.Context(), global("second")))
+		s.refused(s.Create(asAdmin(s.t), global("second")))
 		if n := s.app("agent").Instances; n != 3 {
 			s.t.Errorf("after raising the quota: got %d instances, want 3", n)
 		}
@@ -323,7 +323,7 @@ func TestGlobalAppsGrowUpToTheQuota(t *testing.T) {
 
 func TestVolumeQuota(t *testing.T) {
 	withQuota(t, app.Quota{Volumes: new(3)}, func(s quotaTest) {
-		ctx := s.t.Context()
+		ctx := asAdmin(s.t)
 		s.ok(s.Create(ctx, sized("db", 2, 16, "data")))
 		s.refused(s.Create(ctx, sized("two", 2, 16, "data"))) // before the first ones exist
 		s.settle()
@@ -350,7 +350,7 @@ func TestVolumeQuota(t *testing.T) {
 // The canary is of neither the old nor the new revision, and stays for as long as its replacement crashes.
 func TestQuotaCountsInstancesOfAbandonedRevisions(t *testing.T) {
 	withQuota(t, app.Quota{MemoryMB: new(1024)}, func(s quotaTest) {
-		s.ok(s.Create(s.t.Context(), sized("web", 1, 128)))
+		s.ok(s.Create(asAdmin(s.t), sized("web", 1, 128)))
 		s.settle()
 		s.ok(s.update("web", app.Canary, func(a *app.App) { a.MemoryMB = 512 }))
 		s.step()
@@ -398,7 +398,7 @@ func testRandomChanges(t *testing.T, seed uint64) {
 
 // randomChange ignores errors, since most changes are refused.
 func (s quotaTest) randomChange(r *rand.Rand) {
-	ctx, name := s.t.Context(), fmt.Sprint("app", r.IntN(3))
+	ctx, name := asAdmin(s.t), fmt.Sprint("app", r.IntN(3))
 	a := sized(name, r.IntN(7), []int{0, 64, 512}[r.IntN(3)], []string{"data"}[:r.IntN(2)]...)
 	switch r.IntN(8) {
 	case 0:

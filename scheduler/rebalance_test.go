@@ -1,7 +1,6 @@
 package scheduler_test
 
 import (
-	"context"
 	"strings"
 	"testing"
 
@@ -13,7 +12,7 @@ import (
 // TestRebalanceStartsNewBeforeOld rebalances an app whose instances are all on one of two
 // cells.
 func TestRebalanceStartsNewBeforeOld(t *testing.T) {
-	ctx := context.Background()
+	ctx := asAdmin(t)
 	s, _ := cluster(t, nil)
 	if err := s.Drain(ctx, "a", 10); err != nil {
 		t.Fatal(err)
@@ -54,7 +53,7 @@ func TestNewCellIsRebalanced(t *testing.T) {
 	for _, id := range []string{"a", "b"} {
 		o.follow(t, s, id)
 	}
-	if _, err := s.Create(context.Background(), webApp(4)); err != nil {
+	if _, err := s.Create(asAdmin(t), webApp(4)); err != nil {
 		t.Fatal(err)
 	}
 	until(t, s, "four run", func() bool { return revisions(s, "web") == "1 1 1 1" })

@@ -88,7 +88,7 @@ func cluster(t *testing.T, open func(app.Instance, time.Time) app.OpenRequests) 
 	for _, id := range []string{"a", "b"} {
 		o.follow(t, s, id)
 	}
-	if _, err := s.Create(context.Background(), webApp(3)); err != nil {
+	if _, err := s.Create(asAdmin(t), webApp(3)); err != nil {
 		t.Fatal(err)
 	}
 	until(t, s, "three run", func() bool { return revisions(s, "web") == "1 1 1" })
@@ -104,7 +104,7 @@ func updateImage(t *testing.T, s *scheduler.Scheduler, image string, o app.Rollo
 	}
 	a := st.App
 	a.Image = image
-	if a, err = s.Update(context.Background(), a, o); err != nil {
+	if a, err = s.Update(asAdmin(t), a, o); err != nil {
 		t.Fatal(err)
 	}
 	return a
@@ -119,7 +119,7 @@ func rolloutState(s *scheduler.Scheduler) app.RolloutState {
 }
 
 func TestUpdateAndRollback(t *testing.T) {
-	ctx := context.Background()
+	ctx := asAdmin(t)
 	s, _ := cluster(t, nil)
 	for _, strategy := range []app.Strategy{app.Rolling, app.Recreate} {
 		a := updateImage(t, s, "img-"+string(strategy), app.RolloutOptions{Strategy: strategy, MaxInFlight: 3})
@@ -186,7 +186,7 @@ func TestDrainingInstanceKeptWhileRequestsOpen(t *testing.T) {
 		}
 		return all
 	})
-	if _, err := s.Scale(context.Background(), "web", 2); err != nil {
+	if _, err := s.Scale(asAdmin(t), "web", 2); err != nil {
 		t.Fatal(err)
 	}
 	draining := func() bool {
@@ -203,7 +203,7 @@ func TestDrainingInstanceKeptWhileRequestsOpen(t *testing.T) {
 }
 
 func TestDrainCell(t *testing.T) {
-	ctx := context.Background()
+	ctx := asAdmin(t)
 	s, _ := cluster(t, nil)
 	if err := s.Drain(ctx, "nobody", 0); !errors.Is(err, app.ErrNotFound) {
 		t.Errorf("drain of no cell: %v", err)
@@ -229,7 +229,7 @@ func TestDrainCell(t *testing.T) {
 }
 
 func TestStopStartAndRestart(t *testing.T) {
-	ctx := context.Background()
+	ctx := asAdmin(t)
 	s, _ := cluster(t, nil)
 	if _, err := s.SetStopped(ctx, "web", true); err != nil {
 		t.Fatal(err)
@@ -262,7 +262,7 @@ func TestStopStartAndRestart(t *testing.T) {
 }
 
 func TestAdoptAndDiscardStrays(t *testing.T) {
-	ctx := context.Background()
+	ctx := asAdmin(t)
 	s := start(t, storetest.Open(t), newFakeMembers(aliveCell("a", 2048)), 0)
 	report := app.CellReport{Cell: "a"}
 	for i := range 2 {
@@ -313,14 +313,14 @@ func TestRollbackSkipsFailedRevisions(t *testing.T) {
 	huge := st.App
 	for _, mb := range []int{1 << 20, 1 << 21} {
 		huge.MemoryMB = mb
-		if huge, err = s.Update(t.Context(), huge, app.RolloutOptions{}); err != nil {
+		if huge, err = s.Update(asAdmin(t), huge, app.RolloutOptions{}); err != nil {
 			t.Fatal(err)
 		}
 		if huge.Rollout.From != 1 {
 			t.Errorf("revision %d: goes back to %d, want 1", huge.Revision, huge.Rollout.From)
 		}
 	}
-	a, err := s.Rollback(t.Context(), "web", 0)
+	a, err := s.Rollback(asAdmin(t), "web", 0)
 	if err != nil || a.Revision != 1 || a.MemoryMB != st.App.MemoryMB {
 		t.Fatalf("rollback: %+v %v, want revision 1", a, err)
 	}
@@ -348,7 +348,7 @@ func TestLiveFieldsReachRunningInstances(t *testing.T) {
 		t.Fatal(err)
 	}
 	st.App.StopGrace = app.Duration(time.Minute)
-	if a, err := s.Update(t.Context(), st.App, app.RolloutOptions{}); err != nil || a.Revision != 1 {
+	if a, err := s.Update(asAdmin(t), st.App, app.RolloutOptions{}); err != nil || a.Revision != 1 {
 		t.Fatalf("update: %+v %v, want revision 1", a, err)
 	}
 	if got := graces(); got != "1m0s 1m0s 1m0s" {
@@ -358,10 +358,10 @@ func TestLiveFieldsReachRunningInstances(t *testing.T) {
 	until(t, s, "rolled out", func() bool { return rolloutState(s) == app.RolloutDone })
 	st, _ = s.Status("web")
 	st.App.StopGrace = app.Duration(2 * time.Minute)
-	if _, err := s.Update(t.Context(), st.App, app.RolloutOptions{}); err != nil {
+	if _, err := s.Update(asAdmin(t), st.App, app.RolloutOptions{}); err != nil {
 		t.Fatal(err)
 	}
-	if a, err := s.Rollback(t.Context(), "web", 1); err != nil || a.StopGrace != app.Duration(2*time.Minute) || a.Image != "img" {
+	if a, err := s.Rollback(asAdmin(t), "web", 1); err != nil || a.StopGrace != app.Duration(2*time.Minute) || a.Image != "img" {
 		t.Errorf("rollback: %+v %v, want the previous image and a stop grace of 2m0s", a, err)
 	}
 }

@@ -43,7 +43,7 @@ func newLargeCluster(b testing.TB, apps, each int) *largeCluster {
 	}
 	l.Scheduler, l.feed = s, s.Subscribe(changes.Key{Kind: changes.Routes})
 	for i := range apps {
-		if _, err := s.Create(context.Background(), app.App{
+		if _, err := s.Create(app.WithPrincipal(context.Background(), app.System()), app.App{
 			Name: fmt.Sprintf("app-%05d", i), Spec: app.Spec{Image: "img", MemoryMB: 128}, Scale: app.Scale{Instances: each},
 		}.WithDefaults()); err != nil {
 			b.Fatal(err)

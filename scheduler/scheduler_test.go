@@ -122,7 +122,7 @@ func reportRunning(t *testing.T, s *scheduler.Scheduler, cell string) app.CellDe
 // An app that has run keeps its name when it fails later, however long it fails.
 func TestProvenAppIsNotReplaced(t *testing.T) {
 	s := start(t, storetest.Open(t), newFakeMembers(aliveCell("a", 512)), time.Minute)
-	if _, err := s.Create(t.Context(), webApp(1)); err != nil {
+	if _, err := s.Create(asAdmin(t), webApp(1)); err != nil {
 		t.Fatal(err)
 	}
 	until(t, s, "placed", func() bool { return placedOn(s, "web") == "a" })
@@ -139,13 +139,13 @@ func TestProvenAppIsNotReplaced(t *testing.T) {
 	report(app.Running, 0)
 	until(t, s, "proven", func() bool { x, _ := s.Status("web"); return !x.App.Unproven })
 	report(app.Crashed, 9)
-	if _, err := s.Create(t.Context(), webApp(1)); !errors.Is(err, app.ErrExists) {
+	if _, err := s.Create(asAdmin(t), webApp(1)); !errors.Is(err, app.ErrExists) {
 		t.Errorf("created again: %v, want ErrExists", err)
 	}
 }
 
 func TestAppLifecycle(t *testing.T) {
-	ctx, st := context.Background(), storetest.Open(t)
+	ctx, st := asAdmin(t), storetest.Open(t)
 	s := start(t, st, newFakeMembers(aliveCell("a", 512), aliveCell("b", 512)), time.Minute)
 	if _, err := s.Create(ctx, webApp(2)); err != nil {
 		t.Fatal(err)
@@ -193,7 +193,7 @@ func errOf[T any](_ T, err error) error { return err }
 func TestDeadCellIsReplacedAndItsReportIgnored(t *testing.T) {
 	g := newFakeMembers(aliveCell("a", 512), aliveCell("b", 512))
 	s := start(t, storetest.Open(t), g, time.Minute) // the grace is for cells it has not met
-	if _, err := s.Create(context.Background(), webApp(1)); err != nil {
+	if _, err := s.Create(asAdmin(t), webApp(1)); err != nil {
 		t.Fatal(err)
 	}
 	until(t, s, "placed", func() bool { return placedOn(s, "web") == "a" })
@@ -227,7 +227,7 @@ func TestRestartMovesNothing(t *testing.T) {
 	st := storetest.Open(t)
 	g := newFakeMembers(aliveCell("a", 512), aliveCell("b", 512))
 	first := start(t, st, g, time.Minute)
-	if _, err := first.Create(context.Background(), webApp(2)); err != nil {
+	if _, err := first.Create(asAdmin(t), webApp(2)); err != nil {
 		t.Fatal(err)
 	}
 	until(t, first, "placed", func() bool { return placedOn(first, "web") == "a b" })
@@ -280,7 +280,7 @@ func (failingStore) Commit(app.StoreChange) error { return errors.New("no space 
 
 func TestFailedWriteChangesNothing(t *testing.T) {
 	s := start(t, failingStore{storetest.Open(t)}, newFakeMembers(aliveCell("a", 512)), 0)
-	if _, err := s.Create(context.Background(), webApp(1)); err == nil {
+	if _, err := s.Create(asAdmin(t), webApp(1)); err == nil {
 		t.Error("create succeeded on a full disk")
 	}
 	if sts := s.Statuses(); len(sts) != 0 {

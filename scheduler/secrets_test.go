@@ -13,7 +13,7 @@ import (
 func TestSecrets(t *testing.T) {
 	g := newFakeMembers(aliveCell("a", 1024))
 	s := start(t, storetest.Open(t), g, 0)
-	ctx := t.Context()
+	ctx := asAdmin(t)
 	set := func(name, version string) (changed bool, apps []string) {
 		t.Helper()
 		changed, apps, err := s.SetSecret(ctx, app.StoredSecret{Name: name, Version: version, Encrypted: []byte(name + version)}, false)
@@ -139,7 +139,7 @@ func TestOldSecretsAreDeleted(t *testing.T) {
 	s := start(t, st, newFakeMembers(aliveCell("a", 1024)), 0)
 	set := func(version string) {
 		t.Helper()
-		if _, _, err := s.SetSecret(t.Context(), app.StoredSecret{Name: "key", Version: version}, false); err != nil {
+		if _, _, err := s.SetSecret(asAdmin(t), app.StoredSecret{Name: "key", Version: version}, false); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -162,7 +162,7 @@ func TestOldSecretsAreDeleted(t *testing.T) {
 	stored("b")
 	web := webApp(1)
 	web.Secrets = []app.SecretFile{{Secret: "key"}}
-	if _, err := s.Create(t.Context(), web); err != nil {
+	if _, err := s.Create(asAdmin(t), web); err != nil {
 		t.Fatal(err)
 	}
 	set("c")
@@ -172,7 +172,7 @@ func TestOldSecretsAreDeleted(t *testing.T) {
 	if a, err := s.Status("web"); err != nil || a.App.SecretVersions["key"] != "d" {
 		t.Errorf("got %+v, %v", a.App, err)
 	}
-	if err := s.Remove(t.Context(), "web", false); err != nil {
+	if err := s.Remove(asAdmin(t), "web", false); err != nil {
 		t.Fatal(err)
 	}
 	stored("d")
@@ -183,7 +183,7 @@ func TestChangedTaskWithSecret(t *testing.T) {
 	s := start(t, storetest.Open(t), newFakeMembers(aliveCell("a", 1024)), 0)
 	set := func(version string) {
 		t.Helper()
-		if _, _, err := s.SetSecret(t.Context(), app.StoredSecret{Name: "key", Version: version}, false); err != nil {
+		if _, _, err := s.SetSecret(asAdmin(t), app.StoredSecret{Name: "key", Version: version}, false); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -192,11 +192,11 @@ func TestChangedTaskWithSecret(t *testing.T) {
 	submit(t, s, migrate)
 	reportAttempt(t, s, "a", attempt(t, s, "a", "migrate"), app.Completed, nil)
 	until(t, s, "it has succeeded", func() bool { x, err := s.Task("migrate"); return err == nil && x.State == app.Completed && !x.Failed })
-	if x, err := s.CreateTask(t.Context(), migrate); err != nil || x.State != app.Completed {
+	if x, err := s.CreateTask(asAdmin(t), migrate); err != nil || x.State != app.Completed {
 		t.Errorf("the same task: got %+v, %v", x, err)
 	}
 	set("b")
-	if x, err := s.CreateTask(t.Context(), migrate); err != nil || x.State != app.Pending {
+	if x, err := s.CreateTask(asAdmin(t), migrate); err != nil || x.State != app.Pending {
 		t.Errorf("with another value of its secret: got %+v, %v", x, err)
 	}
 }

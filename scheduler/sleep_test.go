@@ -22,7 +22,7 @@ func TestSleepOrders(t *testing.T) {
 		case "blog", "wiki":
 			a.SleepAfter = app.Duration(time.Hour)
 		}
-		if _, err := s.Create(t.Context(), a); err != nil {
+		if _, err := s.Create(asAdmin(t), a); err != nil {
 			t.Fatal(err)
 		}
 		until(t, s, name+" is placed", func() bool { return placedOn(s, name) == cell })
@@ -56,7 +56,7 @@ func TestSleepOrders(t *testing.T) {
 				p.SleepAfter, p.SleepMode = app.Duration(after), app.SleepStop
 				return p
 			}
-			if _, err := s.ChangeProject(t.Context(), "shop", change); err != nil {
+			if _, err := s.ChangeProject(asAdmin(t), "shop", change); err != nil {
 				t.Fatal(err)
 			}
 		}

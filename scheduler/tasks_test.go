@@ -26,7 +26,7 @@ func job(name string, change ...func(*app.Task)) app.Task {
 
 func submit(t *testing.T, s *scheduler.Scheduler, x app.Task) {
 	t.Helper()
-	if _, err := s.CreateTask(context.Background(), x); err != nil {
+	if _, err := s.CreateTask(asAdmin(t), x); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -83,7 +83,7 @@ func waitTaskState(t *testing.T, s *scheduler.Scheduler, name string, state app.
 }
 
 func TestTaskLifecycle(t *testing.T) {
-	ctx, st := context.Background(), storetest.Open(t)
+	ctx, st := asAdmin(t), storetest.Open(t)
 	s := start(t, st, newFakeMembers(aliveCell("a", 512)), time.Minute)
 	submit(t, s, job("job", func(x *app.Task) { x.Timeout, x.ResultFile = app.Duration(time.Hour), "/r" }))
 	if _, err := s.CreateTask(ctx, job("job")); !errors.Is(err, app.ErrExists) {
@@ -208,7 +208,7 @@ func TestTaskOnLostCellFails(t *testing.T) {
 }
 
 func TestCancelledTaskStops(t *testing.T) {
-	ctx := context.Background()
+	ctx := asAdmin(t)
 	s := start(t, storetest.Open(t), newFakeMembers(aliveCell("a", 200)), time.Minute)
 	submit(t, s, job("runs", func(x *app.Task) { x.Retries = 3 }))
 	as := attempt(t, s, "a", "runs")
@@ -341,7 +341,7 @@ func TestTasksExpire(t *testing.T) {
 }
 
 func TestScheduleConcurrency(t *testing.T) {
-	ctx := context.Background()
+	ctx := asAdmin(t)
 	s := start(t, storetest.Open(t), newFakeMembers(aliveCell("a", 1<<20)), time.Minute)
 	for _, c := range []app.ConcurrencyPolicy{app.AllowConcurrent, app.ForbidConcurrent, app.ReplaceConcurrent} {
 		sch := app.Schedule{Name: string(c), Cron: "@every 1s", Concurrency: c, KeepTasks: 1, Task: job("x")}.WithDefaults()

@@ -30,7 +30,7 @@ func withKilledCell(t *testing.T, a app.App) (s *scheduler.Scheduler, g *fakeMem
 	g, runs = newFakeMembers(aliveCell("a", 512)), new(atomic.Bool)
 	runs.Store(true)
 	s = startWith(t, scheduler.Config{Store: storetest.Open(t), Members: g.get, MachineRuns: func(string) bool { return runs.Load() }})
-	if _, err := s.Create(t.Context(), a); err != nil {
+	if _, err := s.Create(asAdmin(t), a); err != nil {
 		t.Fatal(err)
 	}
 	until(t, s, "placed", func() bool { return placedOn(s, "web") == "a" })
@@ -71,7 +71,7 @@ func TestUnsupervisedInstanceWithAVolume(t *testing.T) {
 	})
 	t.Run("it is stopped", func(t *testing.T) {
 		s, _, _ := withKilledCell(t, db)
-		if _, err := s.SetStopped(t.Context(), "web", true); err != nil {
+		if _, err := s.SetStopped(asAdmin(t), "web", true); err != nil {
 			t.Fatal(err)
 		}
 		until(t, s, "it gets no requests", func() bool { return routedTo(s, "web") == "" })

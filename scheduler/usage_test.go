@@ -13,7 +13,7 @@ import (
 // A report with only the usage applies to the instances of the last whole one, and to no others.
 func TestUsageReports(t *testing.T) {
 	s := start(t, storetest.Open(t), newFakeMembers(aliveCell("a", 512)), time.Minute)
-	if _, err := s.Create(t.Context(), webApp(2)); err != nil {
+	if _, err := s.Create(asAdmin(t), webApp(2)); err != nil {
 		t.Fatal(err)
 	}
 	until(t, s, "placed", func() bool { return placedOn(s, "web") == "a a" })
@@ -53,7 +53,7 @@ func TestUpdateOfAnAppWithoutALimit(t *testing.T) {
 	s := start(t, storetest.Open(t), newFakeMembers(aliveCell("a", 512)), time.Minute)
 	a := webApp(1)
 	a.MemoryMB = 0
-	a, err := s.Create(t.Context(), a)
+	a, err := s.Create(asAdmin(t), a)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -71,14 +71,14 @@ func TestUpdateOfAnAppWithoutALimit(t *testing.T) {
 	}
 
 	a.Image = "new"
-	if a, err = s.Update(t.Context(), a, app.RolloutOptions{}); err != nil {
+	if a, err = s.Update(asAdmin(t), a, app.RolloutOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	until(t, s, "the update waits", func() bool {
 		st, _ := s.Status("web")
 		return len(st.Instances) == 1 && strings.Contains(st.Instances[0].Reason, "'ltc update web --strategy recreate'")
 	})
-	if _, err = s.Update(t.Context(), a, app.RolloutOptions{Strategy: app.Recreate}); err != nil {
+	if _, err = s.Update(asAdmin(t), a, app.RolloutOptions{Strategy: app.Recreate}); err != nil {
 		t.Fatal(err)
 	}
 	until(t, s, "the new revision is placed", func() bool {

@@ -117,7 +117,7 @@ func newCopiedApp(t *testing.T, auto bool) *copyRig {
 	web := webApp(1)
 	web.Volumes = []app.Volume{{Source: "data", Path: "/data"}, {Source: "wal", Path: "/wal"}}
 	web.VolumeSettings = map[string]app.VolumeSettings{"data": {Copies: new(1), AutoFailover: &auto}}
-	if _, err := r.Create(t.Context(), web); err != nil {
+	if _, err := r.Create(asAdmin(t), web); err != nil {
 		t.Fatal(err)
 	}
 	r.wait("it's placed", func() bool { return placedOn(r.Scheduler, "web") == "a" })
@@ -161,7 +161,7 @@ func TestAutomaticFailoverOfAGroup(t *testing.T) {
 		sts, _ := r.StatusesOf([]string{"web"})
 		return slices.ContainsFunc(sts[0].Instances, func(in app.Instance) bool { return strings.Contains(in.Reason, "failing over") })
 	})
-	if _, err := r.Scale(t.Context(), "web", 1); err != nil || r.Volumes()[0].Cell != "a" {
+	if _, err := r.Scale(asAdmin(t), "web", 1); err != nil || r.Volumes()[0].Cell != "a" {
 		t.Fatalf("it has failed over although c only knows the first fence: %v", err)
 	}
 	r.obey("c", nil)
@@ -188,7 +188,7 @@ func TestAutomaticFailoverOfAGroup(t *testing.T) {
 		t.Errorf("got %+v", all)
 	}
 	restored := []scheduler.NewEpoch{{Volume: r.Volumes()[0].StoredVolume, Cell: "b", Replacement: "restored"}}
-	if err := r.BeginEpoch(t.Context(), restored, app.EventVolumeMoved, ""); !errors.Is(err, app.ErrConflict) {
+	if err := r.BeginEpoch(asAdmin(t), restored, app.EventVolumeMoved, ""); !errors.Is(err, app.ErrConflict) {
 		t.Errorf("a restore that would delete them: got %v", err)
 	}
 }
@@ -197,7 +197,7 @@ func TestManualFailover(t *testing.T) {
 	t.Parallel()
 	r := newCopiedApp(t, false)
 	id := r.Volumes()[0].ID
-	if _, err := r.FailOver(t.Context(), id, app.VolumeFailoverRequest{}); !errors.Is(err, app.ErrConflict) {
+	if _, err := r.FailOver(asAdmin(t), id, app.VolumeFailoverRequest{}); !errors.Is(err, app.ErrConflict) {
 		t.Errorf("while the cell is up: got %v", err)
 	}
 	r.alive("b", "c")
@@ -209,7 +209,7 @@ func TestManualFailover(t *testing.T) {
 	if err != nil || plan.To != "b" || len(plan.Volumes) != 2 || plan.LostAt.IsZero() || r.fence() != 0 {
 		t.Fatalf("got %+v, %v", plan, err)
 	}
-	if _, err := r.FailOver(t.Context(), id, app.VolumeFailoverRequest{CurrentAt: plan.CurrentAt.Add(time.Minute)}); err == nil {
+	if _, err := r.FailOver(asAdmin(t), id, app.VolumeFailoverRequest{CurrentAt: plan.CurrentAt.Add(time.Minute)}); err == nil {
 		t.Error("it has lost more than the user agreed to")
 	}
 	done := make(chan error)
@@ -217,13 +217,13 @@ func TestManualFailover(t *testing.T) {
 		go func() { done <- errOf(r.FailOver(ctx, id, app.VolumeFailoverRequest{CurrentAt: plan.CurrentAt})) }()
 		r.wait("it's fenced", func() bool { return r.fence() != 0 })
 	}
-	ctx, giveUp := context.WithCancel(t.Context())
+	ctx, giveUp := context.WithCancel(asAdmin(t))
 	failOver(ctx)
 	if giveUp(); <-done == nil {
 		t.Fatal("it didn't wait for the copy")
 	}
 	r.wait("the fence is dropped", func() bool { return r.fence() == 0 })
-	failOver(t.Context())
+	failOver(asAdmin(t))
 	if r.obey("b", freshCopy(0)); <-done != nil {
 		t.Fatal("it has failed")
 	}
@@ -234,7 +234,7 @@ func TestManualFailover(t *testing.T) {
 	r.obey("b", live)
 	restored := app.StoredVolume{ID: app.NewGUID(), VolumeKey: r.Volumes()[0].VolumeKey, Cell: "b"}
 	replacing := []scheduler.RestoredVolume{{StoredVolume: restored, Replaces: id, DeleteReplaced: true}}
-	if err := r.AddRestoredVolumes(t.Context(), replacing); err != nil {
+	if err := r.AddRestoredVolumes(asAdmin(t), replacing); err != nil {
 		t.Fatal(err)
 	}
 	r.wait("the replaced volume is forgotten", func() bool {
@@ -260,7 +260,7 @@ func TestCellComesBackWithAnEmptyDisk(t *testing.T) {
 func TestVolumeIsDeletedWithAllCopies(t *testing.T) {
 	t.Parallel()
 	r := newCopiedApp(t, false)
-	if err := r.Remove(t.Context(), "web", true); err != nil {
+	if err := r.Remove(asAdmin(t), "web", true); err != nil {
 		t.Fatal(err)
 	}
 	r.obey("a", nil)
@@ -291,7 +291,7 @@ func TestLostStoreFindsThePrimary(t *testing.T) {
 	has("a", &app.VolumeImage{Epoch: 3, Live: true})
 	web := webApp(1)
 	web.Volumes = []app.Volume{{Source: "data", Path: "/data"}}
-	if _, err := r.Create(t.Context(), web); err != nil {
+	if _, err := r.Create(asAdmin(t), web); err != nil {
 		t.Fatal(err)
 	}
 	r.wait("the app waits", func() bool {
@@ -311,7 +311,7 @@ func TestLostStoreFindsThePrimary(t *testing.T) {
 func TestMoveIsRefusedAfterAnotherEpoch(t *testing.T) {
 	t.Parallel()
 	r := newCopiedApp(t, false)
-	if err := r.Drain(t.Context(), "a", 0); err != nil {
+	if err := r.Drain(asAdmin(t), "a", 0); err != nil {
 		t.Fatal(err)
 	}
 	drains := r.VolumeDrains()
@@ -331,7 +331,7 @@ func TestMoveIsRefusedAfterAnotherEpoch(t *testing.T) {
 		for _, v := range volumes {
 			all = append(all, scheduler.NewEpoch{Volume: v, Cell: cell, Base: "s"})
 		}
-		return r.BeginEpoch(t.Context(), all, app.EventVolumeMoved, "")
+		return r.BeginEpoch(asAdmin(t), all, app.EventVolumeMoved, "")
 	}
 	if err := begin("a", m.Images[1]); err != nil {
 		t.Fatal(err)
@@ -340,7 +340,7 @@ func TestMoveIsRefusedAfterAnotherEpoch(t *testing.T) {
 		t.Errorf("a move from before a rollback: got %v, %+v", err, r.Volumes())
 	}
 	r.alive("a", "b")
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(asAdmin(t), time.Minute)
 	defer cancel()
 	if err := m.WaitForFailure(ctx); err == nil || !strings.Contains(err.Error(), "cell c is lost") {
 		t.Errorf("without its target: got %v", err)

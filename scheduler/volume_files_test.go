@@ -36,7 +36,7 @@ func TestVolumeHasFilesOfTheLastChange(t *testing.T) {
 	for _, name := range []string{"web", "worker"} {
 		a := webApp(1)
 		a.Name, a.Volumes = name, files("1")
-		if _, err := s.Create(t.Context(), a); err != nil {
+		if _, err := s.Create(asAdmin(t), a); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -46,7 +46,7 @@ func TestVolumeHasFilesOfTheLastChange(t *testing.T) {
 		t.Fatal(err)
 	}
 	a.App.Volumes = files("2")
-	if _, err := s.Update(t.Context(), a.App, app.RolloutOptions{}); err != nil {
+	if _, err := s.Update(asAdmin(t), a.App, app.RolloutOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	expect("both have the newer files", "2")

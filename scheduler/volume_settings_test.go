@@ -20,7 +20,7 @@ type settingsTest struct {
 func withVolume(t *testing.T, settings map[string]app.VolumeSettings, test func(settingsTest)) {
 	withQuota(t, app.Quota{}, func(q quotaTest) {
 		q.ok(nil, q.Report(app.CellReport{Cell: "a", Snapshots: true}))
-		q.ok(q.Create(q.t.Context(), appWithVolume("web", settings)))
+		q.ok(q.Create(asAdmin(q.t), appWithVolume("web", settings)))
 		time.Sleep(time.Minute)
 		s := settingsTest{q, q.Volumes()[0].ID}
 		s.has(nil, 0)
@@ -53,14 +53,14 @@ func (s settingsTest) change(r app.VolumeSettingsChange) error {
 	if !r.Cluster && r.Project == "" {
 		r.Volumes = []string{s.id}
 	}
-	return s.ChangeVolumeSettings(s.t.Context(), r)
+	return s.ChangeVolumeSettings(asAdmin(s.t), r)
 }
 
 func (s settingsTest) edit(settings map[string]app.VolumeSettings) error {
 	st, err := s.Status("web")
 	s.ok(nil, err)
 	st.App.VolumeSettings = settings
-	after, err := s.Update(s.t.Context(), st.App, app.RolloutOptions{})
+	after, err := s.Update(asAdmin(s.t), st.App, app.RolloutOptions{})
 	if err == nil && after.Revision != st.App.Revision {
 		s.t.Error("a change of volume settings has made a new revision")
 	}
@@ -100,7 +100,7 @@ func TestTheMostSpecificVolumeSettingApplies(t *testing.T) {
 		s.expect("snapshots, a limit of 500M")
 		s.ok(nil, s.change(app.VolumeSettingsChange{Inherit: []string{"size"}}))
 		s.expect("snapshots, a limit of 400M")
-		s.ok(nil, s.Remove(s.t.Context(), "web", false))
+		s.ok(nil, s.Remove(asAdmin(s.t), "web", false))
 		s.expect("snapshots, a limit of 400M")
 	})
 }
@@ -109,7 +109,7 @@ func TestVolumeSettingsSurviveARestart(t *testing.T) {
 	st, cells := storetest.Open(t), newFakeMembers()
 	s, end := run(t, st, cells)
 	set := app.VolumeSettings{Copies: new(0), SizeMB: new(64)}
-	err := s.ChangeVolumeSettings(t.Context(), app.VolumeSettingsChange{Cluster: true, Set: set})
+	err := s.ChangeVolumeSettings(asAdmin(t), app.VolumeSettingsChange{Cluster: true, Set: set})
 	if end(); err != nil {
 		t.Fatal(err)
 	}
@@ -125,7 +125,7 @@ func TestKeepingData(t *testing.T) {
 		return map[string]app.VolumeSettings{"data": {KeepSnapshots: &keep, Copies: &copies}}
 	}
 	withVolume(t, nil, func(s settingsTest) {
-		ctx := scheduler.KeepingData(s.t.Context())
+		ctx := scheduler.KeepingData(asAdmin(s.t))
 		deploy := func(settings map[string]app.VolumeSettings) error {
 			st, err := s.Status("web")
 			s.ok(nil, err)
@@ -184,7 +184,7 @@ func TestAVolumeKeepsItsSnapshotsWhileItsGroupHasCopies(t *testing.T) {
 	withQuota(t, app.Quota{}, func(q quotaTest) {
 		a := appWithVolume("web", map[string]app.VolumeSettings{"log": {Copies: new(1)}})
 		a.Volumes = append(a.Volumes, app.Volume{Source: "log", Path: "/log"})
-		q.ok(q.Create(q.t.Context(), a))
+		q.ok(q.Create(asAdmin(q.t), a))
 		q.ok(nil, q.Report(app.CellReport{Cell: "a", Snapshots: true}))
 		time.Sleep(time.Minute)
 		s := settingsTest{q, q.Volumes()[0].ID}
@@ -210,7 +210,7 @@ func TestVolumeSettingsThatCantWork(t *testing.T) {
 
 func TestQuotaForTheSizesOfVolumes(t *testing.T) {
 	withVolume(t, nil, func(s settingsTest) {
-		ctx, quota := s.t.Context(), app.Quota{VolumeMB: new(2000)}
+		ctx, quota := asAdmin(s.t), app.Quota{VolumeMB: new(2000)}
 		_, err := s.ChangeProject(ctx, app.DefaultProject, func(p app.Project) app.Project { p.Quota = quota; return p })
 		s.fails(err, app.ErrInvalid, "1 volume without a size limit")
 		s.ok(nil, s.change(app.VolumeSettingsChange{Set: limitedTo(500)}))

@@ -30,7 +30,7 @@ func TestVolumesPersist(t *testing.T) {
 	st := open()
 	g := newFakeMembers(aliveCell("a", 1024), aliveCell("b", 1024))
 	s, end := run(t, st, g)
-	ctx := t.Context()
+	ctx := asAdmin(t)
 	web := webApp(2)
 	web.Volumes = []app.Volume{{Source: "data", Path: "/data"}}
 	if _, err := s.Create(ctx, web); err != nil {
@@ -150,7 +150,7 @@ func TestVolumesBecomeShared(t *testing.T) {
 	defer st.Close()
 	s, end := run(t, st, g)
 	defer end()
-	ctx := t.Context()
+	ctx := asAdmin(t)
 	web := webApp(1)
 	web.Volumes = []app.Volume{{Source: "data", Path: "/data"}}
 	web, err = s.Create(ctx, web)
@@ -236,7 +236,7 @@ func TestImageVolumes(t *testing.T) {
 	defer st.Close()
 	s, end := run(t, st, g)
 	defer end()
-	ctx := t.Context()
+	ctx := asAdmin(t)
 	web := webApp(1)
 	web.Digest, web.ImageVolumes = "sha256:1", []string{"/data"}
 	web, err = s.Create(ctx, web)

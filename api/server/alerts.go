@@ -30,27 +30,27 @@ type Alerts interface {
 }
 
 // seesAlertsOf reports whether the caller sees the alerts, receivers and silences of a project, or with "" those of the cluster.
-func (who Caller) seesAlertsOf(project string) bool {
-	return len(who.Projects) == 0 || project != "" && who.HasProject(project)
+func seesAlertsOf(who app.Principal, project string) bool {
+	return who.HasAllProjects() || project != "" && who.HasProject(project)
 }
 
 // checkAlertsOf returns an ErrForbidden unless the caller may change the receivers and silences of a project, or with "" those of
 // the cluster.
-func (who Caller) checkAlertsOf(project string) error {
+func checkAlertsOf(who app.Principal, project string) error {
 	switch {
-	case project == "" && who.Role != RoleAdmin:
+	case project == "" && !who.IsAdmin():
 		return app.Forbidden("only admins can do this for the whole cluster: choose a project with --project")
 	case project != "" && !who.HasProject(project):
 		return api.Errorf(api.ErrForbidden, "%s has no access to the project %s, only to %s: choose it with --project",
-			who.Name, project, who.projectsText())
+			who.Name, project, who.ProjectsText())
 	}
 	return nil
 }
 
 // ownProject returns the project for a request that names none. For an admin it's "", the whole cluster.
-func (who Caller) ownProject(named string) string {
+func ownProject(who app.Principal, named string) string {
 	switch {
-	case named != "" || who.Role == RoleAdmin:
+	case named != "" || who.IsAdmin():
 		return named
 	case len(who.Projects) == 1 && !strings.ContainsAny(who.Projects[0], "*?["):
 		return who.Projects[0]
@@ -61,7 +61,7 @@ func (who Caller) ownProject(named string) string {
 func (s *server) listAlerts(c *gin.Context) {
 	who := callerOf(c)
 	all := slices.DeleteFunc(s.cfg.Alerts.Alerts(), func(a app.Alert) bool {
-		return !who.seesAlertsOf(a.Project) || len(who.Projects) == 0 && a.PartOf != ""
+		return !seesAlertsOf(who, a.Project) || who.HasAllProjects() && a.PartOf != ""
 	})
 	for i, a := range all {
 		if mustRedact(c) && a.Rule == app.AlertDeploy { // as in shownDeploy
@@ -72,7 +72,7 @@ func (s *server) listAlerts(c *gin.Context) {
 }
 
 func (s *server) visibleReceivers(c *gin.Context) []app.AlertReceiver {
-	return slices.DeleteFunc(s.cfg.Alerts.Receivers(), func(r app.AlertReceiver) bool { return !callerOf(c).seesAlertsOf(r.Project) })
+	return slices.DeleteFunc(s.cfg.Alerts.Receivers(), func(r app.AlertReceiver) bool { return !seesAlertsOf(callerOf(c), r.Project) })
 }
 
 func (s *server) listReceivers(c *gin.Context) {
@@ -82,16 +82,16 @@ func (s *server) listReceivers(c *gin.Context) {
 func (s *server) addReceiver(c *gin.Context) {
 	var r app.AlertReceiver
 	who, err := callerOf(c), readStrict(c, &r)
-	if r.User = ""; who.Role != RoleAdmin {
+	if r.User = ""; !who.IsAdmin() {
 		r.User = who.Name
 	}
 	if r.Heartbeat == 0 {
-		r.Project = who.ownProject(r.Project)
+		r.Project = ownProject(who, r.Project)
 	}
 	if r.Name != "" && !strings.Contains(r.Name, ".") {
 		r.Name = app.JoinName(r.Name, r.Project)
 	}
-	if err = cmp.Or(err, who.checkAlertsOf(r.Project), r.Validate()); err == nil {
+	if err = cmp.Or(err, checkAlertsOf(who, r.Project), r.Validate()); err == nil {
 		r, err = s.cfg.Alerts.AddReceiver(r)
 	}
 	s.respond(c, http.StatusCreated, r, err)
@@ -101,9 +101,9 @@ func (s *server) addReceiver(c *gin.Context) {
 func (s *server) checkReceiver(c *gin.Context) error {
 	name, all := c.Param("name"), s.visibleReceivers(c)
 	if i := slices.IndexFunc(all, func(r app.AlertReceiver) bool { return r.Name == name }); i >= 0 {
-		return callerOf(c).checkAlertsOf(all[i].Project)
+		return checkAlertsOf(callerOf(c), all[i].Project)
 	}
-	if callerOf(c).Role == RoleAdmin { // it may be damaged
+	if callerOf(c).IsAdmin() { // it may be damaged
 		return nil
 	}
 	return fmt.Errorf("receiver %.200q %w", name, app.ErrNotFound)
@@ -126,7 +126,7 @@ func (s *server) testReceiver(c *gin.Context) {
 }
 
 func (s *server) visibleSilences(c *gin.Context) []app.Silence {
-	return slices.DeleteFunc(s.cfg.Alerts.Silences(), func(v app.Silence) bool { return !callerOf(c).seesAlertsOf(v.Project) })
+	return slices.DeleteFunc(s.cfg.Alerts.Silences(), func(v app.Silence) bool { return !seesAlertsOf(callerOf(c), v.Project) })
 }
 
 func (s *server) listSilences(c *gin.Context) {
@@ -136,8 +136,8 @@ func (s *server) listSilences(c *gin.Context) {
 func (s *server) addSilence(c *gin.Context) {
 	var v app.Silence
 	who, err := callerOf(c), readStrict(c, &v)
-	v.User, v.Project = who.Name, who.ownProject(v.Project)
-	if err = cmp.Or(err, who.checkAlertsOf(v.Project), v.Validate(time.Now())); err == nil {
+	v.User, v.Project = who.Name, ownProject(who, v.Project)
+	if err = cmp.Or(err, checkAlertsOf(who, v.Project), v.Validate(time.Now())); err == nil {
 		v, err = s.cfg.Alerts.AddSilence(v)
 	}
 	s.respond(c, http.StatusCreated, v, err)
@@ -147,7 +147,7 @@ func (s *server) removeSilence(c *gin.Context) {
 	id, all := c.Param("id"), s.visibleSilences(c)
 	err := fmt.Errorf("silence %.200q %w", id, app.ErrNotFound)
 	if i := slices.IndexFunc(all, func(v app.Silence) bool { return v.ID == id }); i >= 0 {
-		if err = callerOf(c).checkAlertsOf(all[i].Project); err == nil {
+		if err = checkAlertsOf(callerOf(c), all[i].Project); err == nil {
 			err = s.cfg.Alerts.RemoveSilence(id)
 		}
 	}

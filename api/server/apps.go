@@ -206,7 +206,7 @@ func nonNil[T any](list []T) []T {
 
 func (s *server) updateApp(c *gin.Context) {
 	r, err := readUpdate(c)
-	if err == nil && callerOf(c).Role != RoleAdmin {
+	if err == nil && !callerOf(c).IsAdmin() {
 		var now app.Status
 		if now, err = s.cfg.Apps.Status(r.App.Name); err == nil {
 			err = s.checkChange(c, now.App, r.App)

@@ -18,7 +18,6 @@ func (s *server) audit(c *gin.Context) {
 	if actor == "" || isReadOnly(c.Request.Method) {
 		return
 	}
-	c.Request = c.Request.WithContext(app.WithActor(c.Request.Context(), actor))
 	c.Next()
 	path := c.FullPath()
 	if callerOf(c).Role == "" || c.Writer.Status() >= http.StatusBadRequest || c.Query("dry_run") != "" || hasOwnEvent(path) {
@@ -48,7 +47,7 @@ func truncatePath(path string) string { return path[:min(len(path), 200)] }
 // actorName returns the name of the user or cell that makes the request.
 func actorName(c *gin.Context) string {
 	if who := callerOf(c); who.Name != "" {
-		return who.Name
+		return who.Actor()
 	}
 	if clientCertificate(c) != nil {
 		return "cell " + c.Param("id")

@@ -6,7 +6,6 @@ import (
 	"crypto/x509"
 	"errors"
 	"strings"
-	"time"
 
 	"github.com/gin-gonic/gin"
 
@@ -14,36 +13,17 @@ import (
 	"lattice/app"
 )
 
-// A Caller is an authenticated user.
-type Caller struct {
-	Name             string    // "admin" for the admin token
-	Role             Role      // RoleAdmin, RoleEditor or RoleViewer
-	Projects         []string  // the only projects that the caller has access to; empty: all
-	CredentialsSince time.Time // when the password, token or rights were last changed; zero for the admin token
-
-	Deploy *DeployCaller // nil: the user makes the request; see ForDeploy
-}
-
-// A Role is what a caller is allowed to do.
-type Role string
-
-// Roles.
+// Roles that paths require, but that nobody has.
 const (
-	RoleAdmin  Role = "user"   // by token or session: everything except joining and acting as a cell
-	RoleEditor Role = "editor" // by token or session: change apps, tasks and volumes, but not the cluster
-	RoleViewer Role = "viewer" // by token or session: read access, without secrets
-	RoleJoin   Role = "join"   // by join token: become a cell
-	RoleCell   Role = "cell"   // by certificate: act as this cell
-
-	rolePublic      Role = "anyone" // paths only: no authentication
-	roleAdminOrCell Role = "both"   // paths only: an admin, or the cell itself
+	rolePublic      app.Role = "anyone" // paths only: no authentication
+	roleAdminOrCell app.Role = "both"   // paths only: an admin, or the cell itself
 )
 
 // Auth authenticates callers. Its errors are ErrUnauthorized and say why.
 type Auth interface {
 	// Role returns the role of a token. To prevent timing attacks, it must
 	// take the same time for wrong and right tokens.
-	Role(token string) (Role, error)
+	Role(token string) (app.Role, error)
 
 	// Cell returns the ID of the cell that owns a verified certificate. The
 	// context is cancelled when the cell is revoked; its cause says why.
@@ -67,7 +47,7 @@ func (s *server) authorize(c *gin.Context) {
 	switch {
 	case want == rolePublic:
 		return
-	case clientCertificate(c) != nil && (want == RoleCell || want == roleAdminOrCell && token == ""):
+	case clientCertificate(c) != nil && (want == app.RoleCell || want == roleAdminOrCell && token == ""):
 		s.authorizeCell(c)
 		return
 	}
@@ -79,7 +59,7 @@ func (s *server) authorize(c *gin.Context) {
 		s.respondError(c, err)
 	case role != "":
 		s.authorizeUser(c, who, r, known)
-	case token == "" && want == RoleCell:
+	case token == "" && want == app.RoleCell:
 		s.respondError(c, app.Unauthorized("only cells can do this: a client certificate from joining the cluster is required"))
 	case token == "" && clientCertificate(c) != nil:
 		s.respondError(c, api.Errorf(api.ErrForbidden, "cells can't do this: use a user's token"))
@@ -93,42 +73,42 @@ func (s *server) authorize(c *gin.Context) {
 // identifyCaller authenticates the request by its token, or else by its
 // session cookie. Cross-site requests with a cookie are ErrForbidden. An
 // anonymous caller has no Role.
-func (s *server) identifyCaller(c *gin.Context, token string) (Caller, error) {
+func (s *server) identifyCaller(c *gin.Context, token string) (app.Principal, error) {
 	if token != "" {
 		return s.callerByToken(token)
 	}
 	sess, ok := s.sessionFromCookie(c.Request)
 	if !ok {
-		return Caller{}, nil
+		return app.Principal{}, nil
 	}
 	if err := checkSameSite(c.Request); err != nil {
-		return Caller{}, err
+		return app.Principal{}, err
 	}
 	c.Set(callerContextKey, sess.ctx)
 	return sess.caller, nil
 }
 
 // authorizeUser lets the request pass if the caller's role and projects allow it.
-func (s *server) authorizeUser(c *gin.Context, who Caller, r route, known bool) {
+func (s *server) authorizeUser(c *gin.Context, who app.Principal, r route, known bool) {
 	want := r.role
 	switch {
-	case known && roleAllows(who.Role, want), c.FullPath() == "" && roleAllows(who.Role, RoleViewer): // unknown paths are answered with 404
+	case known && roleAllows(who.Role, want), c.FullPath() == "" && roleAllows(who.Role, app.RoleViewer): // unknown paths are answered with 404
 		if err := checkScope(c, who, r.scope); known && err != nil {
 			s.respondError(c, err)
 			return
 		}
 		c.Set(callerKey, who)
-		c.Request = c.Request.WithContext(app.WithRights(c.Request.Context(), who.Rights()))
+		c.Request = c.Request.WithContext(app.WithPrincipal(c.Request.Context(), who))
 		if _, ok := c.Get(callerContextKey); !ok && who.Name != "" && !who.CredentialsSince.IsZero() {
 			c.Set(callerContextKey, s.userContexts.get(who.Name))
 		}
-	case want == RoleCell:
+	case want == app.RoleCell:
 		s.respondError(c, api.Errorf(api.ErrForbidden, "only cells can do this: a client certificate from joining the cluster is required"))
-	case who.Role == RoleJoin:
+	case who.Role == app.RoleJoin:
 		s.respondError(c, api.Errorf(api.ErrForbidden, "join tokens only allow cells to join: use a user's token"))
-	case who.Role == RoleViewer:
+	case who.Role == app.RoleViewer:
 		s.respondError(c, api.Errorf(api.ErrForbidden, "%s has read-only access: ask an admin to do this", who.Name))
-	case who.Role == RoleEditor:
+	case who.Role == app.RoleEditor:
 		s.respondError(c,
 			api.Errorf(api.ErrForbidden, "this concerns the whole cluster, and %s can only change apps: ask an admin to do it", who.Name))
 	default:
@@ -138,14 +118,14 @@ func (s *server) authorizeUser(c *gin.Context, who Caller, r route, known bool) 
 
 // roleAllows reports whether a caller's role satisfies the role that a path
 // requires. Editors can do what viewers can, and admins what editors can.
-func roleAllows(role, want Role) bool {
+func roleAllows(role, want app.Role) bool {
 	switch want {
 	case roleAdminOrCell:
-		return role == RoleAdmin
-	case RoleEditor:
-		return role == RoleAdmin || role == RoleEditor
-	case RoleViewer:
-		return role == RoleAdmin || role == RoleEditor || role == RoleViewer
+		return role == app.RoleAdmin
+	case app.RoleEditor:
+		return role == app.RoleAdmin || role == app.RoleEditor
+	case app.RoleViewer:
+		return role == app.RoleAdmin || role == app.RoleEditor || role == app.RoleViewer
 	case rolePublic:
 		return false // public paths skip authentication
 	}
@@ -153,15 +133,15 @@ func roleAllows(role, want Role) bool {
 }
 
 // Keys of values in the request's context: the context that ends when the
-// caller loses access, and the Caller.
+// caller loses access, and the app.Principal.
 const (
 	callerContextKey = "caller"
 	callerKey        = "who"
 )
 
-// callerOf returns the user who makes the request, or the zero Caller.
-func callerOf(c *gin.Context) Caller {
-	who, _ := c.Value(callerKey).(Caller)
+// callerOf returns the user who makes the request, or the zero app.Principal.
+func callerOf(c *gin.Context) app.Principal {
+	who, _ := c.Value(callerKey).(app.Principal)
 	return who
 }
 
@@ -175,7 +155,8 @@ func (s *server) authorizeCell(c *gin.Context) {
 		s.respondError(c,
 			api.Errorf(api.ErrForbidden, "cell %.100q can't act for cell %.100q: use the cell's own certificate", cell, c.Param("id")))
 	default:
-		claimConn(c.Request, Caller{Role: RoleCell})
+		claimConn(c.Request, app.Principal{Role: app.RoleCell})
+		c.Request = c.Request.WithContext(app.WithPrincipal(c.Request.Context(), app.Principal{Name: cell, Role: app.RoleCell}))
 		c.Set(callerContextKey, in)
 	}
 }

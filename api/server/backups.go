@@ -73,10 +73,10 @@ func (s *server) backUp(c *gin.Context) {
 	})
 }
 
-func (s *server) checkBackupRequest(who Caller, r api.BackupRequest) error {
+func (s *server) checkBackupRequest(who app.Principal, r api.BackupRequest) error {
 	switch named := len(r.Volumes)+len(r.Apps) > 0; {
 	case !named:
-		return who.checkBackupScope(r.BackupScope)
+		return checkBackupScope(who, r.BackupScope)
 	case r.BackupScope != app.BackupScope{}:
 		return app.Invalid("name either volumes, a project or the cluster")
 	}
@@ -98,14 +98,14 @@ func (s *server) checkBackupRequest(who Caller, r api.BackupRequest) error {
 }
 
 // checkBackupScope returns an error unless the caller may back up a scope. The cluster's state has all secrets.
-func (who Caller) checkBackupScope(scope app.BackupScope) error {
+func checkBackupScope(who app.Principal, scope app.BackupScope) error {
 	switch err := scope.Validate(); {
 	case err != nil:
 		return err
-	case scope.Cluster && who.Role != RoleAdmin:
+	case scope.Cluster && !who.IsAdmin():
 		return app.Forbidden("only an admin manages the backups of the whole cluster: name a project with --project")
 	case !scope.Cluster && !who.HasProject(scope.Project):
-		return api.Errorf(app.ErrNotFound, "project not found: %s only has access to %s", who.Name, who.projectsText())
+		return api.Errorf(app.ErrNotFound, "project not found: %s only has access to %s", who.Name, who.ProjectsText())
 	}
 	return nil
 }
@@ -155,7 +155,7 @@ func (s *server) findBackups(c *gin.Context, names []string) (found []app.Volume
 		switch {
 		case i < 0:
 			err = fmt.Errorf("backup %.200q %w", name, app.ErrNotFound)
-		case callerOf(c).Role == RoleAdmin:
+		case callerOf(c).IsAdmin():
 		case all[i].State:
 			err = app.Forbidden("only an admin manages the backups of the cluster's state")
 		case all[i].Directory != "": // or its files could be read in a volume
@@ -194,7 +194,7 @@ func (s *server) planVolumeBackups(c *gin.Context) {
 func (s *server) planBackups(c *gin.Context) {
 	var r api.BackupPlanRequest
 	err := readStrict(c, &r)
-	if err = cmp.Or(err, callerOf(c).checkBackupScope(r.BackupScope)); err == nil {
+	if err = cmp.Or(err, checkBackupScope(callerOf(c), r.BackupScope)); err == nil {
 		err = s.cfg.Backups.Plan(r.BackupScope, r.Plan)
 	}
 	s.respondNoContent(c, err)
@@ -203,7 +203,7 @@ func (s *server) planBackups(c *gin.Context) {
 func (s *server) checkBackups(c *gin.Context) {
 	var scope app.BackupScope
 	err := readStrict(c, &scope)
-	if err = cmp.Or(err, callerOf(c).checkBackupScope(scope)); err != nil {
+	if err = cmp.Or(err, checkBackupScope(callerOf(c), scope)); err != nil {
 		s.respondError(c, err)
 		return
 	}

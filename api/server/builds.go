@@ -47,11 +47,11 @@ func (s *server) createBuild(c *gin.Context) {
 		return
 	}
 	who := callerOf(c)
-	if err := who.checkBuild(r); err != nil {
+	if err := checkBuild(who, r); err != nil {
 		s.respondError(c, err)
 		return
 	}
-	r.Projects, r.CommonImages = who.Projects, who.Rights().OfAllProjects
+	r.Projects, r.CommonImages = who.Projects, who.DeployRights().CommonImages
 	if who.Deploy != nil {
 		r.Source = DeploySource + who.Deploy.ID
 	}

@@ -11,37 +11,17 @@ import (
 	"lattice/app"
 )
 
-// A DeployCaller is what a Caller has in addition if it is a deploy that the brain runs for a user.
-type DeployCaller struct {
-	app.Deploy
-	admin, allProjects bool // its user's rights
-}
-
-// ForDeploy returns the caller that carries out d for who: an editor of that project alone, who can only use deployPaths.
-// The error is ErrForbidden if who can't deploy there.
-func (who Caller) ForDeploy(d app.Deploy) (Caller, error) {
-	switch {
-	case !roleAllows(who.Role, RoleEditor):
-		return Caller{}, app.Forbidden("%s has read-only access and can't deploy: ask an admin", who.Name)
-	case !who.HasProject(d.Project):
-		return Caller{}, app.Forbidden("%s has no access to the project %s, only to %s", who.Name, d.Project, who.projectsText())
-	}
-	who.Deploy = &DeployCaller{Deploy: d, admin: who.Role == RoleAdmin, allProjects: len(who.Projects) == 0}
-	who.Role, who.Projects = RoleEditor, []string{d.Project}
-	return who, nil
-}
-
 type deployCallerKey struct{}
 
 // WithDeployCaller returns the context for requests of a deploy, which need no token. identify is called for each of them, so that
 // they have the rights that the user has by then.
-func WithDeployCaller(ctx context.Context, identify func() (Caller, error)) context.Context {
+func WithDeployCaller(ctx context.Context, identify func() (app.Principal, error)) context.Context {
 	return context.WithValue(ctx, deployCallerKey{}, identify)
 }
 
 // DeployCallerOf returns the caller of a request, if it comes from a deploy.
-func DeployCallerOf(r *http.Request) (who Caller, isDeploy bool, err error) {
-	identify, isDeploy := r.Context().Value(deployCallerKey{}).(func() (Caller, error))
+func DeployCallerOf(r *http.Request) (who app.Principal, isDeploy bool, err error) {
+	identify, isDeploy := r.Context().Value(deployCallerKey{}).(func() (app.Principal, error))
 	if isDeploy {
 		who, err = identify()
 	}
@@ -82,7 +62,7 @@ const deployPaths = `
 `
 
 // authorizeDeploy is authorize for the request of a deploy.
-func (s *server) authorizeDeploy(c *gin.Context, who Caller, r route, known bool) {
+func (s *server) authorizeDeploy(c *gin.Context, who app.Principal, r route, known bool) {
 	path := r.method + " " + strings.TrimPrefix(r.path, "/api/v1")
 	switch _, volumes := c.GetQuery("volumes"); {
 	case !known || !strings.Contains(deployPaths, "\t"+path+"\n"):
@@ -90,7 +70,6 @@ func (s *server) authorizeDeploy(c *gin.Context, who Caller, r route, known bool
 	case volumes && c.Query("volumes") != "false":
 		s.respondError(c, app.Forbidden("a deploy on the brain never deletes a volume: use 'ltc volumes remove VOLUME'"))
 	default:
-		c.Request = c.Request.WithContext(app.WithCommit(app.WithActor(c.Request.Context(), who.Name), who.Deploy.Commit))
 		s.authorizeUser(c, who, r, known)
 	}
 }
@@ -117,12 +96,12 @@ func withoutCheckout(a app.App) app.App {
 
 // checkDeploy returns an error if the caller is a deploy that may not have an app, or else the app's project with
 // the permissions that the caller has in it.
-func (s *server) checkDeploy(who Caller, a app.App) (app.Project, error) {
+func (s *server) checkDeploy(who app.Principal, a app.App) (app.Project, error) {
 	p := s.cfg.Projects.Project(app.ProjectOf(a.Name))
 	if who.Deploy == nil {
 		return p, nil
 	}
-	if who.Deploy.admin {
+	if who.Deploy.OfAdmin {
 		p.Allowed = slices.Concat(p.Allowed, app.Permissions())
 	}
 	return p, p.CheckRepository(who.Deploy.Repository, a)

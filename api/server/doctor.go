@@ -29,7 +29,7 @@ func (s *server) diagnose(c *gin.Context) {
 func (s *server) listProblems(c *gin.Context) {
 	who := callerOf(c)
 	all := slices.DeleteFunc(s.cfg.Doctor.Problems(), func(p app.Problem) bool {
-		return len(who.Projects) > 0 && (p.Project == "" || !who.HasProject(p.Project))
+		return !who.HasAllProjects() && (p.Project == "" || !who.HasProject(p.Project))
 	})
 	s.writeJSON(c, http.StatusOK, nonNil(all))
 }

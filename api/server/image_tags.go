@@ -34,7 +34,7 @@ func tagContext(c *gin.Context, project string, names ...string) (context.Contex
 	}
 	if !who.HasProject(project) {
 		return ctx, api.Errorf(api.ErrForbidden, "%s has no access to the project %s, only to %s: choose it with --project",
-			who.Name, project, who.projectsText())
+			who.Name, project, who.ProjectsText())
 	}
 	if len(names) > app.MaxProjectTags {
 		return ctx, app.Invalid("too many images: %d (maximum %d)", len(names), app.MaxProjectTags)
@@ -44,7 +44,7 @@ func tagContext(c *gin.Context, project string, names ...string) (context.Contex
 			return ctx, err
 		}
 	}
-	return app.WithActor(ctx, who.Name), nil
+	return ctx, nil
 }
 
 // readTagRequest decodes the body into r, which contains t.

@@ -88,19 +88,19 @@ func (s *server) setAllowedImages(c *gin.Context) {
 
 func (s *server) listImages(c *gin.Context) {
 	list, err := s.cfg.Images.Images(c.Request.Context())
-	s.respond(c, http.StatusOK, nonNil(callerOf(c).visibleImages(list)), err)
+	s.respond(c, http.StatusOK, nonNil(visibleImages(callerOf(c), list)), err)
 }
 
 // visibleImages returns the images of the caller's projects, and those that their apps use.
-func (who Caller) visibleImages(all []app.StoredImage) []app.StoredImage {
-	if len(who.Projects) == 0 {
+func visibleImages(who app.Principal, all []app.StoredImage) []app.StoredImage {
+	if who.HasAllProjects() {
 		return all
 	}
 	var list []app.StoredImage
 	for _, i := range all {
 		i.UsedBy = slices.DeleteFunc(slices.Clone(i.UsedBy), func(name string) bool { return !who.Sees(name) })
 		i.TaggedIn = slices.DeleteFunc(slices.Clone(i.TaggedIn), func(project string) bool { return !who.HasProject(project) })
-		if repo, own := app.ClusterRepo(i.Name); len(i.UsedBy) > 0 || !own && len(i.TaggedIn) > 0 || own && who.Rights().HasRepo(repo) {
+		if repo, own := app.ClusterRepo(i.Name); len(i.UsedBy) > 0 || !own && len(i.TaggedIn) > 0 || own && who.HasRepo(repo) {
 			list = append(list, i)
 		}
 	}

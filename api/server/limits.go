@@ -9,6 +9,7 @@ import (
 	"github.com/gin-gonic/gin"
 
 	"lattice/api"
+	"lattice/app"
 	"lattice/internal/ratelimit"
 )
 
@@ -51,13 +52,15 @@ func newUserLimits() *userLimits {
 }
 
 // isLimited reports whether the caller is a user to whom limits apply.
-func (who Caller) isLimited() bool { return who.Role == RoleEditor || who.Role == RoleViewer }
+func isLimited(who app.Principal) bool {
+	return who.Role == app.RoleEditor || who.Role == app.RoleViewer
+}
 
 // limit refuses a request, before its body is read, if its user has too many open. It runs after
 // authorize, so every path has these limits.
 func (s *server) limit(c *gin.Context) {
 	who := callerOf(c)
-	if !who.isLimited() {
+	if !isLimited(who) {
 		return
 	}
 	release, ok := s.limits.requests.TryAcquire(who.Name)
@@ -123,19 +126,19 @@ func (t *readTurn) end() {
 }
 
 // waitForSlot takes one of a user's slots as soon as one is free. It only fails if ctx ends.
-func waitForSlot(ctx context.Context, slots *ratelimit.Slots[string], who Caller) (release func(), err error) {
-	if !who.isLimited() {
+func waitForSlot(ctx context.Context, slots *ratelimit.Slots[string], who app.Principal) (release func(), err error) {
+	if !isLimited(who) {
 		return func() {}, nil
 	}
 	return slots.Acquire(ctx, who.Name)
 }
 
 // claimConn counts the connection of a request for its caller instead of its address.
-func claimConn(r *http.Request, who Caller) {
+func claimConn(r *http.Request, who app.Principal) {
 	switch conn := ratelimit.ConnFromContext(r.Context()); {
-	case who.isLimited():
+	case isLimited(who):
 		conn.SetUser(who.Name)
-	case who.Role == RoleAdmin, who.Role == RoleCell:
+	case who.IsAdmin(), who.Role == app.RoleCell:
 		conn.Exempt()
 	}
 }
@@ -144,7 +147,7 @@ func claimConn(r *http.Request, who Caller) {
 func (s *server) claimRegistryConn(r *http.Request) {
 	if r.TLS != nil && len(r.TLS.VerifiedChains) > 0 {
 		if _, _, err := s.cfg.Auth.Cell(r.TLS.VerifiedChains[0][0]); err == nil {
-			claimConn(r, Caller{Role: RoleCell})
+			claimConn(r, app.Principal{Role: app.RoleCell})
 		}
 		return
 	}

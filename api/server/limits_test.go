@@ -47,7 +47,7 @@ func TestExpensiveRequestsWaitForTheirUser(t *testing.T) {
 			finish := make(chan struct{})
 			work := func() { begun.Add(1); <-finish }
 			s := &server{limits: newUserLimits(), cfg: Config{Logs: slowLogs{work: work}, Done: t.Context(), Heartbeat: time.Hour}}
-			send := func(who Caller, want int32) {
+			send := func(who app.Principal, want int32) {
 				for range 20 {
 					c, _ := gin.CreateTestContext(httptest.NewRecorder())
 					c.Request = httptest.NewRequest(http.MethodGet, "/?dry_run=true", nil)
@@ -58,9 +58,9 @@ func TestExpensiveRequestsWaitForTheirUser(t *testing.T) {
 					t.Errorf("%s: after the requests of %s, %d have begun, want %d", name, who.Name, begun.Load(), want)
 				}
 			}
-			send(Caller{Name: "ann", Role: RoleEditor}, tt.limit)
-			send(Caller{Name: "bob", Role: RoleEditor}, 2*tt.limit)
-			send(Caller{Name: "admin", Role: RoleAdmin}, 2*tt.limit+20)
+			send(app.Principal{Name: "ann", Role: app.RoleEditor}, tt.limit)
+			send(app.Principal{Name: "bob", Role: app.RoleEditor}, 2*tt.limit)
+			send(app.Principal{Name: "admin", Role: app.RoleAdmin}, 2*tt.limit+20)
 			close(finish)
 			if synctest.Wait(); begun.Load() != 60 {
 				t.Errorf("%s: %d of 60 had their turn", name, begun.Load())
@@ -74,7 +74,7 @@ func TestRightPasswordsAreLimitedForEachAddress(t *testing.T) {
 		l, password := newLoginLimiter(), api.LoginRequest{Name: "ann", Password: "right"}
 		login := func(addr string, r api.LoginRequest, want error) {
 			t.Helper()
-			if _, err := l.try(t.Context(), addr, r, func() (Caller, error) { return Caller{}, nil }); !errors.Is(err, want) {
+			if _, err := l.try(t.Context(), addr, r, func() (app.Principal, error) { return app.Principal{}, nil }); !errors.Is(err, want) {
 				t.Fatalf("from %s: got %v, want %v", addr, err, want)
 			}
 		}

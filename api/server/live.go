@@ -93,7 +93,7 @@ type liveFeeds struct {
 }
 
 // of returns the feed for a caller.
-func (fs *liveFeeds) of(who Caller, cfg *Config) *liveFeed {
+func (fs *liveFeeds) of(who app.Principal, cfg *Config) *liveFeed {
 	fs.mu.Lock()
 	defer fs.mu.Unlock()
 	key := strings.Join(who.Projects, " ")
@@ -101,7 +101,7 @@ func (fs *liveFeeds) of(who Caller, cfg *Config) *liveFeed {
 		fs.byProjects = map[string]*liveFeed{}
 	}
 	if fs.byProjects[key] == nil {
-		fs.byProjects[key] = &liveFeed{cfg: cfg, as: Caller{Projects: who.Projects}}
+		fs.byProjects[key] = &liveFeed{cfg: cfg, as: app.Principal{Role: app.RoleViewer, Projects: who.Projects}}
 	}
 	return fs.byProjects[key]
 }
@@ -109,7 +109,7 @@ func (fs *liveFeeds) of(who Caller, cfg *Config) *liveFeed {
 // A liveFeed computes and encodes changes once for all its readers.
 type liveFeed struct {
 	cfg *Config
-	as  Caller // has the projects that the readers see
+	as  app.Principal // has the projects that the readers see
 
 	mu          sync.Mutex // guards all fields below
 	readers     int
@@ -198,7 +198,7 @@ func (f *liveFeed) refresh(now time.Time) {
 // refreshApps updates the apps with these names, and adds the differences to
 // change and gone.
 func (f *liveFeed) refreshApps(names []string, change *api.LiveState, gone *api.LiveRemoved) {
-	if len(f.as.Projects) > 0 {
+	if !f.as.HasAllProjects() {
 		names = slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !f.as.Sees(name) })
 	}
 	statuses, missing := f.cfg.Apps.StatusesOf(names)
@@ -262,7 +262,7 @@ func (f *liveFeed) points() *api.LatestMetrics {
 
 // visibleMetrics returns the metrics of the apps that the readers see.
 func visibleMetrics[T any](f *liveFeed, byApp map[string]T) map[string]T {
-	if len(f.as.Projects) == 0 {
+	if f.as.HasAllProjects() {
 		return byApp
 	}
 	byApp = maps.Clone(byApp)

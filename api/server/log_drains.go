@@ -33,7 +33,7 @@ func (s *server) putLogDrain(c *gin.Context) {
 	err := readStrict(c, &d)
 	dryRun, flagErr := boolQuery(c, "dry_run")
 	if err = errors.Join(err, flagErr); err == nil {
-		d.Name, d.Restricted = c.Param("name"), callerOf(c).Rights().Restricted
+		d.Name, d.Restricted = c.Param("name"), !callerOf(c).IsAdmin()
 		d = d.WithDefaults()
 		if err = d.Validate(); err == nil {
 			err = s.checkLogDrain(c, d.AllProjects)
@@ -57,7 +57,7 @@ func (s *server) removeLogDrain(c *gin.Context) {
 // checkLogDrain returns an error unless the caller may change the log drain of the request. Only admins can change
 // one that is for all projects, or becomes so.
 func (s *server) checkLogDrain(c *gin.Context, all bool) error {
-	if callerOf(c).Role == RoleAdmin {
+	if callerOf(c).IsAdmin() {
 		return nil
 	}
 	name := c.Param("name")

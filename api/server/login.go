@@ -25,7 +25,7 @@ func (s *server) login(c *gin.Context) {
 		s.respondError(c, err)
 		return
 	}
-	who, err := s.loginLimiter.try(c.Request.Context(), c.Request.RemoteAddr, r, func() (Caller, error) {
+	who, err := s.loginLimiter.try(c.Request.Context(), c.Request.RemoteAddr, r, func() (app.Principal, error) {
 		who, err := s.authenticate(r)
 		if err != nil {
 			s.cfg.Log.Warn("login refused", "addr", c.Request.RemoteAddr, "reason", err)
@@ -44,48 +44,48 @@ func (s *server) login(c *gin.Context) {
 	http.SetCookie(c.Writer, newSessionCookie(secret, ends))
 	s.cfg.Log.Info("logged in", "user", who.Name, "addr", c.Request.RemoteAddr)
 	s.emit(app.Event{Kind: app.EventAudit + ".login", Actor: who.Name, Message: "logged in from " + c.Request.RemoteAddr})
-	s.writeJSON(c, http.StatusOK, api.LoginSession{Name: who.Name, Role: roleName(who.Role), Projects: who.Projects, ExpiresAt: ends})
+	s.writeJSON(c, http.StatusOK, api.LoginSession{Name: who.Name, Role: string(who.Role), Projects: who.Projects, ExpiresAt: ends})
 }
 
 // authenticate returns the user that r identifies.
-func (s *server) authenticate(r api.LoginRequest) (Caller, error) {
+func (s *server) authenticate(r api.LoginRequest) (app.Principal, error) {
 	switch {
 	case r.Code != "":
 		return s.loginSessions.redeemLink(r.Code)
 	case r.Token != "":
 		who, err := s.callerByToken(r.Token)
-		if err == nil && !roleAllows(who.Role, RoleViewer) {
+		if err == nil && !roleAllows(who.Role, app.RoleViewer) {
 			err = app.Unauthorized("join tokens only allow cells to join: use a user's token")
 		}
 		return who, err
 	case r.Name == "" || r.Password == "":
-		return Caller{}, app.Invalid("missing credentials: log in with a token, or with name and password")
+		return app.Principal{}, app.Invalid("missing credentials: log in with a token, or with name and password")
 	case s.cfg.Users == nil:
-		return Caller{}, app.Unauthorized("wrong user name or password")
+		return app.Principal{}, app.Unauthorized("wrong user name or password")
 	}
 	return s.cfg.Users.Login(r.Name, r.Password)
 }
 
 // callerByToken returns the caller that a token identifies.
-func (s *server) callerByToken(token string) (Caller, error) {
+func (s *server) callerByToken(token string) (app.Principal, error) {
 	role, err := s.cfg.Auth.Role(token)
 	if err == nil {
-		return Caller{Name: "admin", Role: role}, nil
+		return app.Principal{ID: app.AdminName, Name: app.AdminName, Role: role}, nil
 	}
 	if s.cfg.Users == nil {
-		return Caller{}, err
+		return app.Principal{}, err
 	}
 	if who, userErr := s.cfg.Users.UserByToken(token); userErr == nil {
 		return who, nil
 	}
-	return Caller{}, err
+	return app.Principal{}, err
 }
 
 func (s *server) showSession(c *gin.Context) {
 	who := callerOf(c)
-	out := api.LoginSession{Name: who.Name, Role: roleName(who.Role), Projects: who.Projects}
-	if who.Rights().OfAdmin { // it may publish ports as its user may
-		out.Role = roleName(RoleAdmin)
+	out := api.LoginSession{Name: who.Name, Role: string(who.Role), Projects: who.Projects}
+	if who.DeployRights().OfAdmin { // it may publish ports as its user may
+		out.Role = string(app.RoleAdmin)
 	}
 	if sess, ok := s.sessionFromCookie(c.Request); ok {
 		out.ExpiresAt = sess.expiresAt
@@ -144,11 +144,4 @@ func checkSameSite(r *http.Request) error {
 		return nil
 	}
 	return api.Errorf(api.ErrForbidden, "refused: the request comes from a page of another site")
-}
-
-func roleName(r Role) string {
-	if r == RoleAdmin {
-		return "admin"
-	}
-	return string(r)
 }

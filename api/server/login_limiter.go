@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"lattice/api"
+	"lattice/app"
 	"lattice/internal/ratelimit"
 )
 
@@ -33,11 +34,11 @@ func newLoginLimiter() *loginLimiter {
 
 // try calls authenticate for a login from addr, unless there were too many. A login counts as failed
 // until it has succeeded, so that concurrent attempts don't get around the limits.
-func (l *loginLimiter) try(ctx context.Context, addr string, r api.LoginRequest, authenticate func() (Caller, error)) (Caller, error) {
+func (l *loginLimiter) try(ctx context.Context, addr string, r api.LoginRequest, authenticate func() (app.Principal, error)) (app.Principal, error) {
 	client, name := ratelimit.Client(addr), strings.Clone(r.Name[:min(len(r.Name), maxLimitedName)])
 	release, err := l.turns.Acquire(ctx, client)
 	if err != nil {
-		return Caller{}, err
+		return app.Principal{}, err
 	}
 	defer release()
 	now := time.Now()
@@ -46,9 +47,9 @@ func (l *loginLimiter) try(ctx context.Context, addr string, r api.LoginRequest,
 		wait = l.byName.Take(name, now)
 	}
 	if wait > 0 {
-		return Caller{}, api.Errorf(api.ErrTooManyRequests, "too many failed logins: try again in %s", wholeSeconds(wait))
+		return app.Principal{}, api.Errorf(api.ErrTooManyRequests, "too many failed logins: try again in %s", wholeSeconds(wait))
 	}
-	var who Caller
+	var who app.Principal
 	if r.Password != "" && l.passwords.Take(client, now) > 0 {
 		err = api.Errorf(api.ErrTooManyRequests, "too many logins with a password from your address: wait a second, or use a token")
 	} else if who, err = authenticate(); err != nil {

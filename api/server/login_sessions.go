@@ -54,14 +54,14 @@ func OpenLogins(store table.Store) (Logins, error) {
 
 // A storedLogin is the row of a session.
 type storedLogin struct {
-	Caller    Caller    `json:"caller"`
-	ExpiresAt time.Time `json:"expires_at"`
-	LastUsed  time.Time `json:"last_used"` // up to saveUseInterval too early
+	Caller    app.Principal `json:"caller"`
+	ExpiresAt time.Time     `json:"expires_at"`
+	LastUsed  time.Time     `json:"last_used"` // up to saveUseInterval too early
 }
 
 // A loginSession is the session of a logged-in browser.
 type loginSession struct {
-	caller    Caller
+	caller    app.Principal
 	expiresAt time.Time
 	lastUsed  time.Time
 	savedUse  time.Time // lastUsed as it was last written
@@ -72,7 +72,7 @@ type loginSession struct {
 
 // A loginLink logs a browser in once.
 type loginLink struct {
-	caller    Caller
+	caller    app.Principal
 	expiresAt time.Time
 }
 
@@ -99,7 +99,7 @@ func startSession(row storedLogin, parent context.Context) *loginSession {
 
 // create starts a session and returns the value of its cookie. The session ends when parent does. On a full disk it
 // isn't stored, because people have to log in to make room.
-func (ss *loginSessions) create(who Caller, parent context.Context) (secret string, ends time.Time, err error) {
+func (ss *loginSessions) create(who app.Principal, parent context.Context) (secret string, ends time.Time, err error) {
 	ss.writeMu.Lock()
 	defer ss.writeMu.Unlock()
 	secret, now := rand.Text()+rand.Text(), ss.now()
@@ -218,7 +218,7 @@ func (ss *loginSessions) evict(user string, now time.Time) (unused []string) {
 }
 
 // createLink returns a code that logs a browser in once as the given caller.
-func (ss *loginSessions) createLink(who Caller) (code string, ends time.Time, err error) {
+func (ss *loginSessions) createLink(who app.Principal) (code string, ends time.Time, err error) {
 	ss.mu.Lock()
 	defer ss.mu.Unlock()
 	now, own := ss.now(), 0
@@ -238,14 +238,14 @@ func (ss *loginSessions) createLink(who Caller) (code string, ends time.Time, er
 }
 
 // redeemLink uses up the login link with the given code.
-func (ss *loginSessions) redeemLink(code string) (Caller, error) {
+func (ss *loginSessions) redeemLink(code string) (app.Principal, error) {
 	ss.mu.Lock()
 	defer ss.mu.Unlock()
 	key := hashOf(code)
 	l, ok := ss.links[key]
 	delete(ss.links, key)
 	if !ok || !ss.now().Before(l.expiresAt) {
-		return Caller{},
+		return app.Principal{},
 			app.Unauthorized("the login link was already used or is older than %s: run 'ltc dashboard' to get a new one", loginLinkTTL)
 	}
 	return l.caller, nil

@@ -40,7 +40,7 @@ func restartSessions(t *testing.T, db table.Store) *loginSessions {
 
 func logIn(t *testing.T, ss *loginSessions) string {
 	t.Helper()
-	secret, _, err := ss.create(Caller{Name: "ann", Role: RoleViewer, Projects: []string{"shop"}}, t.Context())
+	secret, _, err := ss.create(app.Principal{Name: "ann", Role: app.RoleViewer, Projects: []string{"shop"}}, t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -71,7 +71,7 @@ func TestLoginsSurviveRestarts(t *testing.T) {
 		}
 		ss = restartSessions(t, db)
 		s, open := ss.get(used)
-		if _, idleOpen := ss.get(idle); !open || idleOpen || s.caller.Role != RoleViewer || len(s.caller.Projects) != 1 {
+		if _, idleOpen := ss.get(idle); !open || idleOpen || s.caller.Role != app.RoleViewer || len(s.caller.Projects) != 1 {
 			t.Fatalf("after a restart: got %+v; the idle one is open: %v", s, idleOpen)
 		}
 		time.Sleep(14*time.Hour + time.Second)

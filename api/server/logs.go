@@ -86,7 +86,7 @@ func (s *server) streamLogs(c *gin.Context, named []string, apps func(string) bo
 }
 
 // searchInTurn is Logs.Search, as soon as the caller has fewer than maxLogSearches running.
-func (s *server) searchInTurn(ctx context.Context, who Caller, q app.LogQuery, n int, fn func([]app.LogLine) error) error {
+func (s *server) searchInTurn(ctx context.Context, who app.Principal, q app.LogQuery, n int, fn func([]app.LogLine) error) error {
 	release, err := waitForSlot(ctx, &s.limits.logSearches, who)
 	if err != nil {
 		return err
@@ -96,7 +96,7 @@ func (s *server) searchInTurn(ctx context.Context, who Caller, q app.LogQuery, n
 }
 
 // checkLog returns an error unless name is an app or task, or was one of which lines are kept.
-func (s *server) checkLog(who Caller, name string) error {
+func (s *server) checkLog(who app.Principal, name string) error {
 	if !who.Sees(name) {
 		return who.NotFound(name)
 	}

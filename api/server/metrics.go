@@ -51,7 +51,7 @@ func (s *server) showMetrics(c *gin.Context) {
 	c.Header("Content-Type", "text/plain; version=0.0.4; charset=utf-8")
 	c.Status(http.StatusOK)
 	if s.cfg.WriteMetrics != nil {
-		s.cfg.WriteMetrics(c.Writer, callerOf(c).Rights())
+		s.cfg.WriteMetrics(c.Writer, callerOf(c))
 	}
 }
 

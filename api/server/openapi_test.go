@@ -21,6 +21,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"lattice/api"
+	"lattice/app"
 )
 
 var update = flag.Bool("update", false, "write api/openapi.yaml")
@@ -117,14 +118,14 @@ func (g *generator) paths() object {
 }
 
 // roles has for each role of a route its name in x-role, a sentence, and its security schemes.
-var roles = map[Role]struct{ name, text, schemes string }{
+var roles = map[app.Role]struct{ name, text, schemes string }{
 	rolePublic:      {"public", "Needs no authentication.", ""},
-	RoleViewer:      {"viewer", "For viewers, editors and admins.", "token cookie"},
-	RoleEditor:      {"editor", "For editors and admins.", "token cookie"},
-	RoleAdmin:       {"admin", "For admins.", "token cookie"},
+	app.RoleViewer:  {"viewer", "For viewers, editors and admins.", "token cookie"},
+	app.RoleEditor:  {"editor", "For editors and admins.", "token cookie"},
+	app.RoleAdmin:   {"admin", "For admins.", "token cookie"},
 	roleAdminOrCell: {"admin-or-cell", "For admins, and for the cell itself.", "token cookie cellCertificate"},
-	RoleJoin:        {"join", "Needs a join token.", "joinToken"},
-	RoleCell:        {"cell", "For the cell itself.", "cellCertificate"},
+	app.RoleJoin:    {"join", "Needs a join token.", "joinToken"},
+	app.RoleCell:    {"cell", "For the cell itself.", "cellCertificate"},
 }
 
 func (g *generator) operation(r route, tag string, op operation) object {

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/gin-gonic/gin"
@@ -78,77 +77,29 @@ func (s *server) changeProjectSleep(c *gin.Context) {
 	s.respond(c, http.StatusOK, p, err)
 }
 
-// Rights returns what the brain needs to know to act for the caller.
-func (who Caller) Rights() app.Rights {
-	r := app.Rights{Restricted: who.Role != RoleAdmin, Projects: who.Projects}
-	if who.Deploy != nil {
-		r.OfAdmin, r.OfAllProjects = who.Deploy.admin, who.Deploy.allProjects
-	}
-	return r
-}
-
-// HasProject reports whether the caller has access to a project.
-func (who Caller) HasProject(name string) bool { return who.Rights().HasProject(name) }
-
-// Sees reports whether the caller has access to the project of an app, task or schedule with
-// this unique name, which need not exist.
-func (who Caller) Sees(name string) bool {
-	return who.HasProject(app.ProjectOf(name))
-}
-
-// NotFound is the error for an app, task or schedule that the caller doesn't see, whether it
-// exists or not.
-func (who Caller) NotFound(name string) error {
-	return api.Errorf(app.ErrNotFound, "%.200q not found: %s only has access to %s", name, who.Name, who.projectsText())
-}
-
 // checkBuild returns an ErrForbidden unless the caller may build an image in its project.
-func (who Caller) checkBuild(r app.BuildRequest) error {
+func checkBuild(who app.Principal, r app.BuildRequest) error {
 	project := cmp.Or(r.Project, app.DefaultProject)
 	if !who.HasProject(project) {
 		return api.Errorf(api.ErrForbidden, "%s has no access to the project %s, only to %s: choose it with --project",
-			who.Name, project, who.projectsText())
+			who.Name, project, who.ProjectsText())
 	}
-	may := who.Rights().HasRepo // the first image is written, the second only read
+	may := who.HasRepo // the first image is written, the second only read
 	for _, image := range []string{r.Image, r.Builder} {
 		if repo, own := app.ClusterRepo(image); image != "" && own && !may(repo) {
 			return api.Errorf(api.ErrForbidden,
 				"%s can't use the image %s: of the cluster's images, only those named %s%s/NAME belong to the project",
 				who.Name, image, app.ClusterImagePrefix, project)
 		}
-		may = who.Rights().MayPull
+		may = who.MayPull
 	}
 	return nil
-}
-
-// CheckSession returns an ErrForbidden if the caller may not run code in the container of a task, in a session or as
-// the source of a build: a build uses the registry with the rights of the user who started it.
-func (who Caller) CheckSession(t app.Task) error {
-	if t.Build == nil || who.Role == RoleAdmin {
-		return nil
-	}
-	foreign := slices.ContainsFunc(t.Build.Projects, func(p string) bool { return !who.HasProject(p) })
-	wider := len(t.Build.Projects) == 0 || t.Build.CommonImages && !who.Rights().OfAllProjects
-	if !t.Restricted || foreign || wider && len(who.Projects) > 0 {
-		return app.Forbidden("%s is a build of a user with more rights than %s: ask an admin to look into it", t.Name, who.Name)
-	}
-	return nil
-}
-
-func (who Caller) projectsText() string {
-	if who.Deploy != nil {
-		return "the project " + who.Deploy.Project + " in this deploy"
-	}
-	if len(who.Projects) == 1 {
-		return "the project " + who.Projects[0]
-	}
-	return "the projects " + strings.Join(who.Projects, ", ")
 }
 
 // checkScope returns an error if a user who is limited to projects may not use a path.
-func checkScope(c *gin.Context, who Caller, of scope) error {
+func checkScope(c *gin.Context, who app.Principal, of scope) error {
 	switch {
-	case len(who.Projects) == 0 || of == noProject || of == ofHandler:
+	case who.Role == app.RoleJoin || who.HasAllProjects() || of == noProject || of == ofHandler:
 		return nil
 	case of == ofName && who.Sees(c.Param("name")):
 		return nil
@@ -156,14 +107,14 @@ func checkScope(c *gin.Context, who Caller, of scope) error {
 		return who.NotFound(c.Param("name"))
 	}
 	return api.Errorf(api.ErrForbidden, "%s only has access to %s, and this concerns all projects: ask an admin to do it",
-		who.Name, who.projectsText())
+		who.Name, who.ProjectsText())
 }
 
 // visible returns the elements of list that the caller has access to. name returns the unique
 // name of the app, task or schedule that an element belongs to.
 func visible[T any](c *gin.Context, list []T, name func(T) string) []T {
 	who := callerOf(c)
-	if len(who.Projects) == 0 {
+	if who.HasAllProjects() {
 		return list
 	}
 	return slices.DeleteFunc(slices.Clone(list), func(v T) bool { return !who.Sees(name(v)) })
@@ -174,7 +125,7 @@ func visible[T any](c *gin.Context, list []T, name func(T) string) []T {
 // decided when the change is stored, see app.Names.
 func (s *server) checkChange(c *gin.Context, before, after app.App) error {
 	who := callerOf(c)
-	if who.Role == RoleAdmin {
+	if who.IsAdmin() {
 		return nil
 	}
 	project := app.ProjectOf(after.Name)
@@ -184,10 +135,10 @@ func (s *server) checkChange(c *gin.Context, before, after app.App) error {
 	}
 	if !who.HasProject(project) {
 		return api.Errorf(api.ErrForbidden, "%s has no access to the project %s, only to %s: choose it with --project, or add it to the name",
-			who.Name, project, who.projectsText())
+			who.Name, project, who.ProjectsText())
 	}
 	for _, image := range imagesOf(after) {
-		if repo, own := app.ClusterRepo(image); own && !slices.Contains(imagesOf(before), image) && !who.Rights().MayPull(repo) {
+		if repo, own := app.ClusterRepo(image); own && !slices.Contains(imagesOf(before), image) && !who.MayPull(repo) {
 			return api.Errorf(api.ErrForbidden,
 				"%s can't use the image %s: of the cluster's images, only those named %s%s/NAME belong to the project",
 				who.Name, image, app.ClusterImagePrefix, project)
@@ -232,7 +183,7 @@ func imagesOf(a app.App) []string {
 // checkEntry returns an error if an app exists, and the caller may not change what runs in it. See app.Project.CheckEntry.
 func (s *server) checkEntry(c *gin.Context, name string) error {
 	st, err := s.cfg.Apps.Status(name)
-	if err != nil || callerOf(c).Role == RoleAdmin {
+	if err != nil || callerOf(c).IsAdmin() {
 		return nil
 	}
 	p, err := s.checkDeploy(callerOf(c), st.App)
@@ -241,7 +192,7 @@ func (s *server) checkEntry(c *gin.Context, name string) error {
 
 // checkSecretUsers is checkEntry for the apps that would get new containers if a secret had this content.
 func (s *server) checkSecretUsers(c *gin.Context, name string, content []byte) error {
-	if callerOf(c).Role == RoleAdmin {
+	if callerOf(c).IsAdmin() {
 		return nil
 	}
 	change, err := s.cfg.Secrets.SetSecret(c.Request.Context(), name, content, true)
@@ -254,7 +205,7 @@ func (s *server) checkSecretUsers(c *gin.Context, name string, content []byte) e
 // checkNewTask is checkChange for a new task or the one of a new schedule.
 func (s *server) checkNewTask(c *gin.Context, name string, t app.Task) error {
 	t.App.Name = name
-	if err := s.checkChange(c, app.App{}, t.App); err != nil || callerOf(c).Role == RoleAdmin || t.CallbackURL == "" {
+	if err := s.checkChange(c, app.App{}, t.App); err != nil || callerOf(c).IsAdmin() || t.CallbackURL == "" {
 		return err
 	}
 	project := app.ProjectOf(name)
@@ -264,7 +215,7 @@ func (s *server) checkNewTask(c *gin.Context, name string, t app.Task) error {
 // checkRollback returns an error unless the caller may return an app to a revision; 0 is the one
 // before the current, or the one before its rollout.
 func (s *server) checkRollback(c *gin.Context, name string, revision uint64) error {
-	if callerOf(c).Role == RoleAdmin {
+	if callerOf(c).IsAdmin() {
 		return nil
 	}
 	now, err := s.cfg.Apps.Status(name)

@@ -37,7 +37,7 @@ func (s *server) repositoryProject(c *gin.Context) (project string, ok bool) {
 	project, who := c.Param("project"), callerOf(c)
 	if ok = who.HasProject(project); !ok {
 		s.respondError(c, api.Errorf(app.ErrNotFound, "%s has no access to the project %.100s, only to %s: choose it with --project",
-			who.Name, project, who.projectsText()))
+			who.Name, project, who.ProjectsText()))
 	}
 	return project, ok
 }

@@ -23,7 +23,7 @@ import (
 func TestEveryPathChecksRole(t *testing.T) {
 	const user, join = "token of a user", "token to join"
 	s := New(Config{ // without backends: a request that gets past the check panics
-		Auth: tokens{user: RoleAdmin, join: RoleJoin}, Users: viewers{},
+		Auth: tokens{user: app.RoleAdmin, join: app.RoleJoin}, Users: viewers{},
 		Log: slog.New(slog.DiscardHandler), Done: context.Background(),
 	}).(*server)
 	s.engine.GET("/api/v1/not/in/the/table", func(c *gin.Context) { panic("reached") })
@@ -88,16 +88,16 @@ type noUsers = Users
 // viewers implements Users. Everybody with the right token is a viewer.
 type viewers struct{ noUsers }
 
-func (viewers) UserByToken(token string) (Caller, error) {
+func (viewers) UserByToken(token string) (app.Principal, error) {
 	if token == viewerToken {
-		return Caller{Name: "vic", Role: RoleViewer, CredentialsSince: time.Unix(1, 0)}, nil
+		return app.Principal{Name: "vic", Role: app.RoleViewer, CredentialsSince: time.Unix(1, 0)}, nil
 	}
-	return Caller{}, app.Unauthorized("no")
+	return app.Principal{}, app.Unauthorized("no")
 }
 
 func TestUnknownPathsCheckRole(t *testing.T) {
 	s := New(Config{
-		Auth: tokens{"u": RoleAdmin, "c": RoleJoin},
+		Auth: tokens{"u": app.RoleAdmin, "c": app.RoleJoin},
 		Log:  slog.New(slog.DiscardHandler), Done: context.Background(),
 	}).(*server)
 	for _, tt := range []struct {
@@ -121,9 +121,9 @@ func TestUnknownPathsCheckRole(t *testing.T) {
 }
 
 // tokens is an Auth like servertest.Tokens.
-type tokens map[string]Role
+type tokens map[string]app.Role
 
-func (t tokens) Role(token string) (Role, error) {
+func (t tokens) Role(token string) (app.Role, error) {
 	if role, ok := t[token]; ok {
 		return role, nil
 	}
@@ -135,7 +135,7 @@ func (tokens) Cell(cert *x509.Certificate) (string, context.Context, error) {
 }
 
 func TestRoleAllowsOnlyItsPaths(t *testing.T) {
-	for _, role := range []Role{rolePublic, roleAdminOrCell, "admin"} {
+	for _, role := range []app.Role{rolePublic, roleAdminOrCell, "user"} {
 		s := New(Config{Auth: tokens{"x": role}, Log: slog.New(slog.DiscardHandler), Done: context.Background()}).(*server)
 		for _, path := range []string{"/api/v1/info", "/api/v1/nothing", "/api/v1/cells/x/work", "/api/v1/cells/x/drain"} {
 			method := "GET"

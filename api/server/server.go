@@ -84,7 +84,7 @@ type Config struct {
 	// MetricsHistory is optional.
 	MetricsHistory MetricsHistory
 	// WriteMetrics writes what a user with these rights may see, in the Prometheus text format. It is optional.
-	WriteMetrics func(io.Writer, app.Rights)
+	WriteMetrics func(io.Writer, app.Principal)
 
 	// Web serves everything outside /api, without authentication; nil: 404.
 	Web http.Handler

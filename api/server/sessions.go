@@ -214,9 +214,9 @@ func (s *server) listSSHKeys(c *gin.Context) {
 
 // sshKeysFor returns the keys that the caller may see and remove: all for admins, and for others
 // their own.
-func (s *server) sshKeysFor(who Caller) []api.SSHKey {
+func (s *server) sshKeysFor(who app.Principal) []api.SSHKey {
 	return slices.DeleteFunc(slices.Clone(s.cfg.SSHKeys.SSHKeys()), func(k api.SSHKey) bool {
-		return who.Role != RoleAdmin && k.User != who.Name
+		return !who.IsAdmin() && k.User != who.Name
 	})
 }
 

@@ -24,13 +24,13 @@ type Users interface {
 
 	// Login returns ErrUnauthorized if name or password is wrong. It must
 	// take the same time for unknown names.
-	Login(name, password string) (Caller, error)
+	Login(name, password string) (app.Principal, error)
 
 	// UserByToken returns ErrUnauthorized if no user has the token.
-	UserByToken(token string) (Caller, error)
+	UserByToken(token string) (app.Principal, error)
 
 	// UserByName returns the current state of a user.
-	UserByName(name string) (Caller, bool)
+	UserByName(name string) (app.Principal, bool)
 }
 
 func (s *server) listUsers(c *gin.Context) {

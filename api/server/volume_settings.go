@@ -26,8 +26,8 @@ func (s *server) changeVolumeSettings(c *gin.Context) {
 }
 
 // checkVolumeSettings returns an error unless who may make a change. Editors decide for their projects, within the quotas.
-func (s *server) checkVolumeSettings(who Caller, r app.VolumeSettingsChange) error {
-	if r.Cluster && who.Role != RoleAdmin {
+func (s *server) checkVolumeSettings(who app.Principal, r app.VolumeSettingsChange) error {
+	if r.Cluster && !who.IsAdmin() {
 		return app.Forbidden("only an admin can change the volume settings of the cluster: change a project's or a volume's instead")
 	}
 	if r.Project != "" && !who.HasProject(r.Project) {

@@ -8,7 +8,7 @@ import (
 
 func TestDamagedBackupIsInNoProject(t *testing.T) {
 	owner := (app.VolumeBackup{Name: "marker", Problem: "damaged"}).Owner()
-	if (Caller{Projects: []string{app.DefaultProject}}).Sees(owner) || !(Caller{}).Sees(owner) {
+	if (app.Principal{Role: app.RoleViewer, Projects: []string{app.DefaultProject}}).Sees(owner) || !app.AdminToken().Sees(owner) {
 		t.Error("only users with access to all projects must see it")
 	}
 }

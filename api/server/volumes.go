@@ -64,7 +64,7 @@ func (s *server) forgetHostPath(c *gin.Context) {
 	if err == nil && !who.HasProject(project) {
 		err = who.NotFound(project)
 	}
-	if err == nil && who.Role != RoleAdmin {
+	if err == nil && !who.IsAdmin() {
 		err = s.cfg.Projects.Project(project).Check(app.PermissionFolders, "directories of cells")
 	}
 	if err == nil {

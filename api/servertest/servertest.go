@@ -5,16 +5,15 @@ import (
 	"context"
 	"crypto/x509"
 
-	"lattice/api/server"
 	"lattice/app"
 )
 
 // Tokens is a server.Auth with fixed tokens. A client certificate belongs to the cell named
 // by its common name.
-type Tokens map[string]server.Role
+type Tokens map[string]app.Role
 
 // Role implements server.Auth.
-func (t Tokens) Role(token string) (server.Role, error) {
+func (t Tokens) Role(token string) (app.Role, error) {
 	if role, ok := t[token]; ok {
 		return role, nil
 	}

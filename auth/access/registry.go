@@ -18,7 +18,7 @@ import (
 // certificate, users and builds with their token as the password and any user name. task finds a build by its name.
 func (d Directory) RegistryCaller(r *http.Request, task func(name string) (app.Task, error)) (registry.Caller, error) {
 	if who, isDeploy, err := server.DeployCallerOf(r); isDeploy {
-		return registry.Caller{Name: who.Name, Rights: who.Rights()}, err
+		return registry.Caller{Principal: who}, err
 	}
 	_, token, ok := r.BasicAuth()
 	if !ok {
@@ -30,26 +30,32 @@ func (d Directory) RegistryCaller(r *http.Request, task func(name string) (app.T
 		if err != nil {
 			return registry.Caller{}, err
 		}
-		rights := app.Rights{Restricted: t.Restricted, Projects: t.Build.Projects, OfAllProjects: t.Build.CommonImages}
-		return registry.Caller{Name: t.Name, Rights: rights, Build: t.Build}, nil
+		who := app.Principal{Name: t.Name, Role: app.RoleEditor, Projects: t.Build.Projects}
+		if !t.Restricted {
+			who.Role = app.RoleAdmin
+		}
+		if t.Build.CommonImages {
+			who.Deploy = &app.DeployRights{CommonImages: true}
+		}
+		return registry.Caller{Principal: who, Build: t.Build}, nil
 	case r.TLS != nil && len(r.TLS.VerifiedChains) > 0:
 		id, in, err := d.secrets.Cell(r.TLS.VerifiedChains[0][0])
 		if err == nil {
 			err = context.Cause(in)
 		}
-		return registry.Caller{Cell: id}, err
+		return registry.Caller{Principal: app.Principal{Name: id, Role: app.RoleCell}, Cell: id}, err
 	case token == "":
 		return registry.Caller{}, app.Unauthorized("log in with any user name and your token as the password")
 	}
 	role, err := d.Role(token)
-	who := server.Caller{Name: AdminName, Role: role}
+	who := app.Principal{ID: app.AdminName, Name: app.AdminName, Role: role}
 	if err != nil {
 		who, err = d.UserByToken(token)
 	}
-	if err == nil && who.Role == server.RoleJoin {
+	if err == nil && who.Role == app.RoleJoin {
 		err = app.Unauthorized("this token has no access to the registry")
 	}
-	return registry.Caller{Name: who.Name, Rights: who.Rights(), ReadOnly: who.Role == server.RoleViewer}, err
+	return registry.Caller{Principal: who}, err
 }
 
 // BuildToken returns a token with which one attempt of a build can use the

@@ -36,7 +36,7 @@ func TestRegistryCaller(t *testing.T) {
 		what, token, want string // want is empty if the caller is refused
 		build, readOnly   bool
 	}{
-		{what: "the admin", token: string(secrets.Admin()), want: access.AdminName},
+		{what: "the admin", token: string(secrets.Admin()), want: app.AdminName},
 		{what: "a viewer", token: string(viewer), want: "vic", readOnly: true},
 		{what: "a join token", token: string(join)},
 		{what: "no token"},
@@ -51,7 +51,7 @@ func TestRegistryCaller(t *testing.T) {
 		}
 		who, err := d.RegistryCaller(r, func(name string) (app.Task, error) { return builds[name], nil })
 		if tt.want == "" && !errors.Is(err, app.ErrUnauthorized) ||
-			tt.want != "" && (err != nil || who.Name != tt.want || who.ReadOnly != tt.readOnly) {
+			tt.want != "" && (err != nil || who.Name != tt.want || !who.CanEdit() != tt.readOnly) {
 			t.Errorf("%s: got %+v, %v", tt.what, who, err)
 		}
 	}

@@ -10,7 +10,7 @@ import (
 // SSHUserByToken authenticates a user by token. Viewers are refused.
 func (d Directory) SSHUserByToken(token string) (sshd.User, error) {
 	if role, err := d.secrets.Role(token); err == nil && role == auth.RoleAdmin {
-		return d.SSHUserByName(AdminName)
+		return d.SSHUserByName(app.AdminName)
 	}
 	user, err := d.users.ByToken(token)
 	if err != nil {
@@ -22,9 +22,9 @@ func (d Directory) SSHUserByToken(token string) (sshd.User, error) {
 }
 
 // SSHUserByName returns the owner of an SSH key. Viewers are refused. Keys
-// added with the admin token belong to AdminName.
+// added with the admin token belong to app.AdminName.
 func (d Directory) SSHUserByName(name string) (sshd.User, error) {
-	if name == AdminName {
+	if name == app.AdminName {
 		return sshd.User{Name: name, CheckAccess: func() error { return nil }}, nil
 	}
 	user, _ := d.users.Find(name)

@@ -8,12 +8,9 @@ import (
 	"crypto/x509"
 
 	"lattice/api"
-	"lattice/api/server"
+	"lattice/app"
 	"lattice/auth"
 )
-
-// AdminName is the user name of the admin token.
-const AdminName = "admin"
 
 // A Directory implements server.Auth and server.Users. It is safe for concurrent use.
 type Directory struct {
@@ -27,10 +24,10 @@ func New(secrets *auth.Secrets, users *auth.Users, ca *auth.CA) Directory {
 	return Directory{secrets, users, ca}
 }
 
-// Caller returns the user with a name, which may be AdminName.
-func (d Directory) Caller(name string) (server.Caller, bool) {
-	if name == AdminName {
-		return server.Caller{Name: AdminName, Role: server.RoleAdmin}, true
+// Caller returns the user with a name, which may be app.AdminName.
+func (d Directory) Caller(name string) (app.Principal, bool) {
+	if name == app.AdminName {
+		return app.AdminToken(), true
 	}
 	return d.UserByName(name)
 }
@@ -46,14 +43,14 @@ func (d Directory) EditedProjects() []string {
 	return all
 }
 
-func (d Directory) Role(token string) (server.Role, error) {
+func (d Directory) Role(token string) (app.Role, error) {
 	switch role, err := d.secrets.Role(token); {
 	case err != nil:
 		return "", err
 	case role == auth.RoleAdmin:
-		return server.RoleAdmin, nil
+		return app.RoleAdmin, nil
 	}
-	return server.RoleJoin, nil
+	return app.RoleJoin, nil
 }
 
 func (d Directory) Cell(cert *x509.Certificate) (string, context.Context, error) {
@@ -110,28 +107,21 @@ func (d Directory) ChangeUser(name string, r api.UserChange) (api.NewUser, error
 
 func (d Directory) RemoveUser(name string) error { return d.users.Remove(name) }
 
-func (d Directory) Login(name, password string) (server.Caller, error) {
+func (d Directory) Login(name, password string) (app.Principal, error) {
 	user, err := d.users.Login(name, password)
 	return toCaller(user), err
 }
 
-func (d Directory) UserByToken(token string) (server.Caller, error) {
+func (d Directory) UserByToken(token string) (app.Principal, error) {
 	user, err := d.users.ByToken(token)
 	return toCaller(user), err
 }
 
-func (d Directory) UserByName(name string) (server.Caller, bool) {
+func (d Directory) UserByName(name string) (app.Principal, bool) {
 	user, ok := d.users.Find(name)
 	return toCaller(user), ok
 }
 
-func toCaller(u auth.User) server.Caller {
-	role := server.RoleViewer
-	switch u.Role {
-	case auth.RoleAdmin:
-		role = server.RoleAdmin
-	case auth.RoleEditor:
-		role = server.RoleEditor
-	}
-	return server.Caller{Name: u.Name, Role: role, Projects: u.Projects, CredentialsSince: u.Changed}
+func toCaller(u auth.User) app.Principal {
+	return app.Principal{Name: u.Name, Role: app.Role(u.Role), Projects: u.Projects, CredentialsSince: u.Changed}
 }

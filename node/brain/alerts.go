@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"lattice/api/server"
 	"lattice/app"
 	"lattice/diagnose/alertrules"
 	"lattice/diagnose/doctor"
@@ -20,7 +19,7 @@ func (l *leader) openAlerts() (err error) {
 		Observe: l.observe, Dialer: l.receiverDialer, Emit: l.journal.Emit, Log: l.log.With("part", "alerts"), Speed: l.cfg.AlertSpeed,
 		MayEdit: func(user, project string) bool {
 			who, exists := l.directory.Caller(user)
-			return exists && who.Role != server.RoleViewer && who.HasProject(project)
+			return exists && who.Role != app.RoleViewer && who.HasProject(project)
 		},
 	})
 	return err

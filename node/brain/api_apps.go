@@ -147,7 +147,7 @@ func (s tasksAPI) CreateTask(ctx context.Context, t app.Task) (app.Task, error) 
 	if err != nil {
 		return t, err
 	}
-	t.App, t.Restricted = spec, app.RightsFromContext(ctx).Restricted
+	t.App, t.Restricted = spec, !app.PrincipalFromContext(ctx).IsAdmin()
 	if t.Build != nil { // its user is waiting
 		err = t.App.CheckPlatform(s.Cells())
 	}
@@ -173,7 +173,7 @@ func (s tasksAPI) CreateSchedule(ctx context.Context, x app.Schedule) (app.Sched
 	if err != nil {
 		return x, err
 	}
-	x.Task.App, x.Task.Restricted = spec, app.RightsFromContext(ctx).Restricted
+	x.Task.App, x.Task.Restricted = spec, !app.PrincipalFromContext(ctx).IsAdmin()
 	if x, err = s.Scheduler.CreateSchedule(ctx, x); err != nil {
 		undo()
 	}

@@ -80,7 +80,7 @@ const nfsPort = 2049
 // checkNFSServers returns an error if the user of ctx adds a volume to an app whose server is off limits for the
 // project. It is checked here because the kernel of the cell makes the connection.
 func (l *leader) checkNFSServers(ctx context.Context, name string, before, after []app.Volume) error {
-	if !app.RightsFromContext(ctx).Restricted {
+	if app.PrincipalFromContext(ctx).IsAdmin() {
 		return nil
 	}
 	project := app.ProjectOf(name)

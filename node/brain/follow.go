@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"lattice/api"
-	"lattice/api/server"
 	"lattice/app"
 	"lattice/node/follow"
 )
@@ -22,17 +21,17 @@ func (l *leader) followTags(ctx context.Context) error {
 }
 
 // followRights is follow.Follower.Rights. A new user doesn't inherit what a former one of that name has set up.
-func (l *leader) followRights(f app.Follow, project string) (app.Rights, error) {
+func (l *leader) followRights(f app.Follow, project string) (app.Principal, error) {
 	who, exists := l.directory.Caller(f.By)
 	namesake := func(u api.UserStatus) bool { return u.Name == f.By && u.CreatedAt.After(f.Since) }
 	if who.CredentialsSince.After(f.Since) && slices.ContainsFunc(l.directory.Users(), namesake) {
 		exists = false
 	}
-	if !exists || who.Role == server.RoleViewer || !who.HasProject(project) {
-		return app.Rights{}, fmt.Errorf("%s has set it up, and may no longer change the project %s: "+
+	if !exists || who.Role == app.RoleViewer || !who.HasProject(project) {
+		return app.Principal{}, fmt.Errorf("%s has set it up, and may no longer change the project %s: "+
 			"pass --follow to 'ltc update APP' again to take it over", f.By, project)
 	}
-	return who.Rights(), nil
+	return who, nil
 }
 
 // followProblems returns the apps that can't be kept up to date.

@@ -21,12 +21,12 @@ func (b *brain) metricsState() (s metrics.State) {
 
 // writeMetrics is ingress.Ingress.MoreMetrics.
 func (b *brain) writeMetrics(w io.Writer) {
-	_ = b.metricsState().For(app.Rights{}).Write(w, time.Now()) // fails only if the client disconnected
+	_ = b.metricsState().For(app.System()).Write(w, time.Now()) // fails only if the client disconnected
 }
 
 // writeMetricsFor is server.Config.WriteMetrics. Writing fails only if the client disconnected.
-func (b *brain) writeMetricsFor(w io.Writer, r app.Rights) {
-	if len(r.Projects) == 0 {
+func (b *brain) writeMetricsFor(w io.Writer, r app.Principal) {
+	if r.HasAllProjects() {
 		_ = router.WriteMetrics(w, b.countsByRouter())
 	} else {
 		_ = router.WriteAppMetrics(w, b.countsByRouter(), func(name string) bool { return r.HasProject(app.ProjectOf(name)) })

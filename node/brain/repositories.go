@@ -6,7 +6,6 @@ import (
 	"path/filepath"
 	"strings"
 
-	"lattice/api/server"
 	"lattice/internal/egress"
 	"lattice/node/repositories"
 )
@@ -43,7 +42,7 @@ func (l *leader) repositoryUser(name, project string) (egress.Dialer, string) {
 	who, _ := l.directory.Caller(name)
 	return egress.Dialer{Check: func(protocol string, to netip.AddrPort) error {
 		p := l.sched.Project(project)
-		if who.Role != server.RoleAdmin || p.Egress != nil && !p.Egress.Allows(protocol, to) {
+		if !who.IsAdmin() || p.Egress != nil && !p.Egress.Allows(protocol, to) {
 			return l.checkDestination(p, protocol, to)
 		}
 		return nil

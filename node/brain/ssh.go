@@ -7,7 +7,6 @@ import (
 	"fmt"
 
 	"lattice/api"
-	"lattice/api/server"
 	"lattice/app"
 	"lattice/exec"
 	"lattice/exec/sshd"
@@ -42,12 +41,12 @@ func (e execAPI) Open(ctx, in context.Context, o app.SessionSpec) (app.SessionCo
 		return nil, err
 	}
 	who, _ := e.l.directory.Caller(o.Actor)
-	if cf := e.l.cloudFoundry.Load(); cf != nil && o.Target.Task == nil && who.Role != server.RoleAdmin {
+	if cf := e.l.cloudFoundry.Load(); cf != nil && o.Target.Task == nil && !who.IsAdmin() {
 		if err := cf.CheckSession(o.Target.App); err != nil {
 			return nil, err
 		}
 	}
-	if who.Role != server.RoleAdmin {
+	if !who.IsAdmin() {
 		if err := e.checkEntry(o.Target); err != nil {
 			return nil, err
 		}

@@ -27,12 +27,12 @@ func TestSSHTargetsOfLimitedUsers(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, name := range []string{"web.shop", "web.zebra"} {
-		if _, err := l.sched.Create(t.Context(), app.App{Name: name, Spec: app.Spec{Image: "x"}}.WithDefaults()); err != nil {
+		if _, err := l.sched.Create(app.WithPrincipal(t.Context(), app.AdminToken()), app.App{Name: name, Spec: app.Spec{Image: "x"}}.WithDefaults()); err != nil {
 			t.Fatal(err)
 		}
 	}
 	build := app.BuildRequest{Build: app.Build{Image: "cluster/zebra/web"}, Project: "shop"}.Task().WithDefaults()
-	if _, err := l.sched.CreateTask(t.Context(), build); err != nil {
+	if _, err := l.sched.CreateTask(app.WithPrincipal(t.Context(), app.AdminToken()), build); err != nil {
 		t.Fatal(err)
 	}
 	if _, _, err := users.Add("ann", auth.RoleEditor, []string{"shop"}, ""); err != nil {
@@ -51,9 +51,9 @@ func TestSSHTargetsOfLimitedUsers(t *testing.T) {
 		{"ann", "nothing.zebra", app.ErrNotFound},
 		{"ann", "web", app.ErrNotFound},
 		{"bob", "web.shop", app.ErrUnauthorized},
-		{access.AdminName, "web.zebra", app.ErrConflict},
+		{app.AdminName, "web.zebra", app.ErrConflict},
 		{"ann", build.Name, app.ErrForbidden},
-		{access.AdminName, build.Name, app.ErrConflict},
+		{app.AdminName, build.Name, app.ErrConflict},
 	} {
 		if _, err := l.sshTarget(tt.user, tt.target, app.NoIndex); !errors.Is(err, tt.want) {
 			t.Errorf("%s to %s: got %v", tt.user, tt.target, err)

@@ -19,7 +19,6 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"lattice/api/server"
 	"lattice/app"
 	"lattice/internal/diskspace"
 	"lattice/internal/table"
@@ -29,8 +28,8 @@ import (
 func newRunner(t *testing.T) *Runner {
 	r, err := Open(Config{
 		Dir: filepath.Join(t.TempDir(), "deploys"), Disk: diskspace.NewKeeper(100), Store: &table.Memory{}, Emit: func(app.Event) {},
-		Caller: func(user string) (server.Caller, bool) {
-			return server.Caller{Name: user, Role: server.RoleAdmin}, true
+		Caller: func(user string) (app.Principal, bool) {
+			return app.Principal{Name: user, Role: app.RoleAdmin}, true
 		},
 		Log: slog.New(slog.DiscardHandler),
 	})

@@ -69,7 +69,10 @@ func isRollingOut(a app.App) bool { return a.Rollout != nil && a.Rollout.State =
 
 // revert undoes what a deploy has changed, last app first. It returns the apps that go back to another revision.
 func (r *Runner) revert(rec record, out *output) (rolling []string) {
-	ctx := app.WithActor(r.term, rec.User)
+	// It only brings back what was there before, so it must work even if the deploy's user has left.
+	who := app.System()
+	who.Name = rec.Actor()
+	ctx := app.WithPrincipal(r.term, who)
 	var stay []before
 	plans := map[string]reversal{}
 	// New apps go first, because they may have taken over the data of the others.

@@ -72,7 +72,7 @@ type Config struct {
 	RestoreSecret func(ctx context.Context, name, version string, since time.Time) (bool, error) // as the scheduler's
 	GuardData     func(ctx context.Context, name, snapshot, reason string) error                 // as the scheduler's
 
-	Caller func(user string) (server.Caller, bool) // with the rights that the user has now
+	Caller func(user string) (app.Principal, bool) // with the rights that the user has now
 	Emit   func(app.Event)
 	Log    *slog.Logger
 }
@@ -170,7 +170,7 @@ func (r *Runner) Check(user, project string) error {
 	return err
 }
 
-func (r *Runner) caller(d app.Deploy) (server.Caller, error) {
+func (r *Runner) caller(d app.Deploy) (app.Principal, error) {
 	who, ok := r.cfg.Caller(d.User)
 	if !ok {
 		return who, app.Forbidden("the user %s, whose rights this has, was removed: set it up again as another user", d.User)

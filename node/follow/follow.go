@@ -36,7 +36,7 @@ type Follower struct {
 	Deploys func(project string) []app.Deploy // those that the brain runs, and has run
 
 	// Rights returns those that the user who has set f up has now, or an error if they may not change the apps of the project.
-	Rights func(f app.Follow, project string) (app.Rights, error)
+	Rights func(f app.Follow, project string) (app.Principal, error)
 }
 
 // A project is checked by one goroutine at a time, so that a slow registry delays no other project.
@@ -51,7 +51,7 @@ type project struct {
 // A question is what a registry is asked. Apps with the same one share the answer.
 type question struct {
 	image, pattern      string
-	restricted, limited bool // as in app.Rights
+	restricted, limited bool // as in app.Principal
 }
 
 type answer struct {
@@ -124,7 +124,7 @@ func (p *project) step(ctx context.Context, a app.App) error {
 		f = p.Scheduler.Project(p.name).Follow
 		status.Inherited = f
 	}
-	ctx = app.WithActor(ctx, f.By)
+	ctx = app.WithPrincipal(ctx, app.Principal{Name: f.By}) // for events; check adds the rights
 	if status.Updating != 0 && (a.Revision != status.Updating || !isRollingOut(a)) {
 		if err := p.finish(ctx, &a); err != nil {
 			return err
@@ -200,8 +200,8 @@ func (p *project) check(ctx context.Context, a app.App, f app.Follow, status *ap
 }
 
 // ask returns the newest version for a, from its registry if the last answer is too old.
-func (p *project) ask(ctx context.Context, a *app.App, f app.Follow, rights app.Rights) *answer {
-	q := question{image: a.Image, restricted: rights.Restricted, limited: len(rights.Projects) > 0}
+func (p *project) ask(ctx context.Context, a *app.App, f app.Follow, rights app.Principal) *answer {
+	q := question{image: a.Image, restricted: !rights.IsAdmin(), limited: !rights.HasAllProjects()}
 	if f.HasPattern() {
 		q.pattern = f.Tags
 	}
@@ -219,9 +219,11 @@ func (p *project) ask(ctx context.Context, a *app.App, f app.Follow, rights app.
 }
 
 // withRights returns the context for requests to the registry of an image. An admin's rights don't cover one that others have chosen.
-func (p *project) withRights(ctx context.Context, rights app.Rights, image string) context.Context {
-	rights.Restricted = rights.Restricted || p.Images.Registry.IsRestricted(image)
-	return registry.Polling(app.WithRights(ctx, rights))
+func (p *project) withRights(ctx context.Context, rights app.Principal, image string) context.Context {
+	if p.Images.Registry.IsRestricted(image) {
+		rights.Role = app.RoleEditor
+	}
+	return registry.Polling(app.WithPrincipal(ctx, rights))
 }
 
 // changedAt returns when a last got another revision.

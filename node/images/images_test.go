@@ -34,7 +34,7 @@ func TestPin(t *testing.T) {
 	if err := errors.Join(err1, err2, remote.Write(ref, image)); err != nil {
 		t.Fatal(err)
 	}
-	dir, quiet, ctx := t.TempDir(), slog.New(slog.DiscardHandler), t.Context()
+	dir, quiet, ctx := t.TempDir(), slog.New(slog.DiscardHandler), app.WithPrincipal(t.Context(), app.AdminToken())
 	noCells := func() ([]app.Cell, <-chan struct{}) { return nil, nil }
 	sched, err1 := scheduler.New(scheduler.Config{Store: storetest.Open(t), Members: noCells, Log: quiet})
 	upstreams, _, err2 := registry.OpenUpstreams(storetest.Open(t))

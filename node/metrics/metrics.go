@@ -25,8 +25,8 @@ type State struct {
 }
 
 // For returns the part of s that a user may see. Users who are limited to projects see nothing of the machines.
-func (s State) For(r app.Rights) State {
-	if len(r.Projects) == 0 {
+func (s State) For(r app.Principal) State {
+	if r.HasAllProjects() {
 		s.Alerts = only(s.Alerts, func(a app.Alert) bool { return a.PartOf == "" }) // the machine's alert stands for them
 		return s
 	}

@@ -48,7 +48,7 @@ func everything(now time.Time) State {
 	}
 }
 
-func written(t *testing.T, r app.Rights) string {
+func written(t *testing.T, r app.Principal) string {
 	var out strings.Builder
 	routers := map[string]app.RouterStats{"": {
 		Apps:       map[string]app.RequestStats{"web.shop": {StatusClasses: [6]uint64{5: 1}}, "db.zebra": {}},
@@ -64,7 +64,7 @@ func written(t *testing.T, r app.Rights) string {
 }
 
 func TestValues(t *testing.T) {
-	got := written(t, app.Rights{})
+	got := written(t, app.AdminToken())
 	const web = `{app="web.shop",project="shop"} `
 	for _, want := range []string{
 		"lattice_app_instances_desired" + web + "2", "lattice_app_instances_ready" + web + "1", "lattice_app_crashes" + web + "2",
@@ -81,7 +81,7 @@ func TestValues(t *testing.T) {
 }
 
 func TestLimitedUsersSeeOnlyTheirProjects(t *testing.T) {
-	got := written(t, app.Rights{Projects: []string{"shop"}})
+	got := written(t, app.ProjectPrincipal("shop"))
 	for _, hidden := range []string{"zebra", "lattice_cell", "lattice_brain"} {
 		if strings.Contains(got, hidden) {
 			t.Errorf("%s is in:\n%s", hidden, got)
@@ -107,7 +107,7 @@ func matches(t *testing.T, file, pattern string) (all []string) {
 }
 
 func TestRulesAndDocsUseMetricsThatExist(t *testing.T) {
-	got := written(t, app.Rights{})
+	got := written(t, app.AdminToken())
 	for _, file := range []string{rulesFile, "../../docs/prometheus.md"} {
 		for _, name := range matches(t, file, `(lattice_\w+)`) {
 			if !regexp.MustCompile(`\n` + name + `[{ ]`).MatchString(got) {
@@ -123,7 +123,7 @@ func TestPromtool(t *testing.T) {
 	}
 	for _, args := range [][]string{{"check", "rules", "--lint-fatal", rulesFile}, {"test", "rules", casesFile}, {"check", "metrics"}} {
 		cmd := exec.CommandContext(t.Context(), "../../build/promtool", args...)
-		cmd.Stdin = strings.NewReader(written(t, app.Rights{}))
+		cmd.Stdin = strings.NewReader(written(t, app.AdminToken()))
 		if out, err := cmd.CombinedOutput(); err != nil {
 			t.Errorf("promtool %s, which `make test-deps` installs: %v\n%s", strings.Join(args, " "), err, out)
 		}

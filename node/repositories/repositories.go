@@ -174,7 +174,7 @@ func (s *Set) Put(ctx context.Context, user string, want app.Repository) (app.Re
 				own++
 			}
 		}
-		if own >= maxPerUser && app.RightsFromContext(ctx).Restricted {
+		if own >= maxPerUser && !app.PrincipalFromContext(ctx).IsAdmin() {
 			return app.Forbidden("%s has added %d repositories, which is the limit: remove one first", user, own)
 		}
 		if !reflect.DeepEqual(now, next) {
@@ -199,7 +199,7 @@ func (s *Set) prepare(ctx context.Context, user string, want app.Repository) (r 
 	old, _ := s.records.Get(want.Project)
 	if old.URL == want.URL {
 		want.HostKey = cmp.Or(want.HostKey, old.HostKey)
-		if old.User == user && !old.Orphaned || !app.RightsFromContext(ctx).Restricted {
+		if old.User == user && !old.Orphaned || app.PrincipalFromContext(ctx).IsAdmin() {
 			had, _ = s.unseal(old) // if they are damaged, keep asks for them
 		}
 	}

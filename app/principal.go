@@ -1,0 +1,204 @@
+package app
+
+import (
+	"context"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+	"time"
+)
+
+// A Role says what a Principal may do. The empty role may do nothing.
+type Role string
+
+// Roles.
+const (
+	RoleAdmin  Role = "admin"  // everything except joining and acting as a cell
+	RoleEditor Role = "editor" // changes apps, tasks and volumes, but not the cluster
+	RoleViewer Role = "viewer" // reads everything except secrets
+	RoleJoin   Role = "join"   // the holder of a join token, who can add a machine
+	RoleCell   Role = "cell"   // a cell, which can only speak for itself
+)
+
+// AdminName is the name and the ID of the admin token's Principal. No user can have it.
+const AdminName = "admin"
+
+// A Principal is the party on whose behalf something is done: a user, a deploy, a cell, or Lattice itself.
+// The zero value may do nothing. Ask its methods rather than its fields, because they take that into account.
+//
+// Work that acts later doesn't store a Principal, whose rights would go stale. It stores an Owner.
+type Principal struct {
+	ID       string   // of the user, and never reused; empty if no user is behind it
+	Name     string   // of the user or cell
+	Role     Role     // a deploy is always an editor
+	Projects []string // the only projects that an editor or viewer has access to; empty: all
+
+	// CredentialsSince is when the user's password, token or rights last changed. It is zero for the admin token.
+	CredentialsSince time.Time
+
+	Deploy *DeployRights // nil unless it is a deploy that the brain runs; see ForDeploy
+}
+
+// DeployRights describe a Principal that is a deploy. The zero value adds nothing to the rights of an editor.
+type DeployRights struct {
+	Deploy
+
+	OfAdmin      bool // an admin has chosen its files, so it has every permission that doesn't give access to the host
+	CommonHosts  bool // it may take host names that belong to no project
+	CommonImages bool // it may read the images that belong to no project
+}
+
+// AdminToken returns the principal of a request with the admin token.
+func AdminToken() Principal {
+	return Principal{ID: AdminName, Name: AdminName, Role: RoleAdmin}
+}
+
+// System returns the principal of Lattice itself. It has all rights, so never use it for something that a user has chosen.
+func System() Principal {
+	return Principal{Role: RoleAdmin}
+}
+
+// ProjectPrincipal returns the principal of work that belongs to a project: it may do what each editor of that project may.
+func ProjectPrincipal(project string) Principal {
+	return Principal{Role: RoleEditor, Projects: []string{project}}
+}
+
+// ForDeploy returns the principal that carries out d for who: an editor of d's project alone. A commit on a followed branch
+// gets neither who's permissions nor who's host names, because who hasn't chosen it. The error is ErrForbidden if who can't
+// deploy to that project.
+func (who Principal) ForDeploy(d Deploy) (Principal, error) {
+	if err := who.CheckEdit(d.Project); err != nil {
+		return Principal{}, err
+	}
+
+	chosenByUser := d.Trigger == TriggerAPI || d.Trigger == TriggerPush
+	who.Deploy = &DeployRights{
+		Deploy:       d,
+		OfAdmin:      chosenByUser && who.IsAdmin(),
+		CommonHosts:  chosenByUser && who.HasAllProjects(),
+		CommonImages: who.HasAllProjects(),
+	}
+	who.Role = RoleEditor
+	who.Projects = []string{d.Project}
+	return who, nil
+}
+
+// DeployRights returns what who has as a deploy, or the zero value if it is none.
+func (who Principal) DeployRights() DeployRights {
+	if who.Deploy == nil {
+		return DeployRights{}
+	}
+	return *who.Deploy
+}
+
+// IsAdmin reports whether who has all rights. Connections that Lattice makes for anybody else follow the rules of
+// their project, see Perimeter.Check.
+func (who Principal) IsAdmin() bool { return who.Role == RoleAdmin }
+
+// CanEdit reports whether who may change things in its projects.
+func (who Principal) CanEdit() bool { return who.IsAdmin() || who.Role == RoleEditor }
+
+// CanView reports whether who may look at its projects.
+func (who Principal) CanView() bool { return who.CanEdit() || who.Role == RoleViewer }
+
+// HasAllProjects reports whether who has access to every project, including future ones.
+func (who Principal) HasAllProjects() bool { return who.CanView() && len(who.Projects) == 0 }
+
+// HasProject reports whether who has access to a project.
+func (who Principal) HasProject(name string) bool {
+	return who.HasAllProjects() || (who.CanView() && slices.Contains(who.Projects, name))
+}
+
+// Sees reports whether who has access to the project of an app, task or schedule with this unique name, which need not exist.
+func (who Principal) Sees(name string) bool { return who.HasProject(ProjectOf(name)) }
+
+// CheckEdit returns an ErrForbidden unless who may change things in a project.
+func (who Principal) CheckEdit(project string) error {
+	switch {
+	case !who.CanView():
+		return Forbidden("this has no user's rights, so it can't change the project %s: do it again as a user", project)
+	case !who.CanEdit():
+		return Forbidden("%s has read-only access and can't change the project %s: ask an admin", who.Name, project)
+	case !who.HasProject(project):
+		return Forbidden("%s has no access to the project %s, only to %s", who.Name, project, who.ProjectsText())
+	}
+	return nil
+}
+
+// HasRepo reports whether who has access to a repository of the cluster's registry. A project's repositories begin with
+// its name and a slash. Principals that are limited to projects have no others.
+func (who Principal) HasRepo(name string) bool {
+	project, rest, _ := strings.Cut(name, "/")
+	isInProject := rest != "" && path.Clean(name) == name
+	return who.HasAllProjects() || (isInProject && who.HasProject(project))
+}
+
+// MayPull reports whether who can run the images of a repository of the cluster's registry, and build on them.
+func (who Principal) MayPull(name string) bool {
+	isCommon := !strings.Contains(name, "/") && !IsFilesRepo(name)
+	return who.HasRepo(name) || (isCommon && who.DeployRights().CommonImages)
+}
+
+// CheckSession returns an ErrForbidden if who may not run code in the container of a task, in a session or as the source
+// of a build. A build uses the registry with the rights of whoever started it.
+func (who Principal) CheckSession(t Task) error {
+	if t.Build == nil || who.IsAdmin() {
+		return nil
+	}
+
+	foreign := slices.ContainsFunc(t.Build.Projects, func(p string) bool { return !who.HasProject(p) })
+	wider := len(t.Build.Projects) == 0 || (t.Build.CommonImages && !who.DeployRights().CommonImages)
+	if !t.Restricted || foreign || (wider && !who.HasAllProjects()) {
+		return Forbidden("%s is a build of a user with more rights than %s: ask an admin to look into it", t.Name, who.Name)
+	}
+	return nil
+}
+
+// NotFound returns the ErrNotFound for an app, task or schedule that who doesn't see, whether it exists or not.
+func (who Principal) NotFound(name string) error {
+	return fmt.Errorf("%.200q %w: %s only has access to %s", name, ErrNotFound, who.Name, who.ProjectsText())
+}
+
+// ProjectsText names the projects that who is limited to, for messages.
+func (who Principal) ProjectsText() string {
+	switch {
+	case who.Deploy != nil:
+		return "the project " + who.Deploy.Project + " in this deploy"
+	case len(who.Projects) == 1:
+		return "the project " + who.Projects[0]
+	}
+	return "the projects " + strings.Join(who.Projects, ", ")
+}
+
+// Actor returns who as events name it: "ann", "cell b", "repository of shop", or "" for Lattice itself.
+func (who Principal) Actor() string {
+	switch {
+	case who.Role == RoleCell:
+		return "cell " + who.Name
+	case who.Deploy != nil:
+		return who.Deploy.Actor()
+	}
+	return who.Name
+}
+
+type principalKey struct{}
+
+// WithPrincipal returns a context for work that is done on behalf of who.
+func WithPrincipal(ctx context.Context, who Principal) context.Context {
+	return context.WithValue(ctx, principalKey{}, who)
+}
+
+// PrincipalFromContext returns the principal that ctx carries, or the zero value, which may do nothing.
+func PrincipalFromContext(ctx context.Context) Principal {
+	who, _ := ctx.Value(principalKey{}).(Principal)
+	return who
+}
+
+// ActorFromContext returns the Actor of the principal that ctx carries.
+func ActorFromContext(ctx context.Context) string { return PrincipalFromContext(ctx).Actor() }
+
+// CommitFromContext returns the commit from which a change comes, or "".
+func CommitFromContext(ctx context.Context) string {
+	return PrincipalFromContext(ctx).DeployRights().Commit
+}
