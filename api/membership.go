@@ -91,6 +91,8 @@ const DefaultJoinTokenTTL = 24 * time.Hour
 
 // A JoinTokenRequest creates a join token.
 type JoinTokenRequest struct {
+	Owner app.Owner `json:"-"` // set by the server to the calling user
+
 	TTL  app.Duration `json:"ttl"`  // 0: DefaultJoinTokenTTL
 	Uses int          `json:"uses"` // number of cells that can join; 0: no limit
 
@@ -100,6 +102,8 @@ type JoinTokenRequest struct {
 
 // A JoinTokenStatus is a join token without its secret.
 type JoinTokenStatus struct {
+	Owner app.Owner `json:"owner,omitzero"` // it is revoked when this user is no longer an admin
+
 	ID        string    `json:"id"`
 	State     string    `json:"state"` // valid, expired, used up or revoked
 	CreatedAt time.Time `json:"created_at"`

@@ -2,6 +2,7 @@ package api_test
 
 import (
 	"bufio"
+	"context"
 	"encoding/json"
 	"net/http"
 	"strings"
@@ -27,7 +28,7 @@ func newFakeUsers() *fakeUsers {
 func (f *fakeUsers) Users() []api.UserStatus                      { return nil }
 func (f *fakeUsers) AddUser(api.UserRequest) (api.NewUser, error) { return api.NewUser{}, nil }
 
-func (f *fakeUsers) ChangeUser(name string, _ api.UserChange) (api.NewUser, error) {
+func (f *fakeUsers) ChangeUser(_ context.Context, name string, _ api.UserChange, _ bool) (api.NewUser, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	c := f.all[name]
@@ -36,11 +37,11 @@ func (f *fakeUsers) ChangeUser(name string, _ api.UserChange) (api.NewUser, erro
 	return api.NewUser{UserStatus: api.UserStatus{Name: name}}, nil
 }
 
-func (f *fakeUsers) RemoveUser(name string) error {
+func (f *fakeUsers) RemoveUser(_ context.Context, name string, _ bool) (api.RemovedUser, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	delete(f.all, name)
-	return nil
+	return api.RemovedUser{Name: name}, nil
 }
 
 func (f *fakeUsers) Login(name, password string) (app.Principal, error) {

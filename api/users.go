@@ -2,10 +2,13 @@ package api
 
 import (
 	"time"
+
+	"lattice/app"
 )
 
 // A UserStatus is a user account.
 type UserStatus struct {
+	ID        string    `json:"id,omitempty"` // never reused, even if the name is
 	Name      string    `json:"name"`
 	Role      string    `json:"role"`               // admin, editor or viewer
 	Projects  []string  `json:"projects,omitempty"` // the only projects that the user has access to; empty: all
@@ -39,6 +42,14 @@ type UserRights struct {
 type NewUser struct {
 	UserStatus
 	Token string `json:"token,omitempty"` // empty: it hasn't changed
+
+	Work []app.Work `json:"work,omitempty"` // what the user has set up, and no longer has the rights for
+}
+
+// A RemovedUser says what the removal of a user does.
+type RemovedUser struct {
+	Name string     `json:"name"`
+	Work []app.Work `json:"work"` // what the user has set up
 }
 
 // A LoginRequest logs in with a token, with name and password, or with the
@@ -78,5 +89,5 @@ type SSHKeyRequest struct {
 	Name string `json:"name"`
 	Key  string `json:"key"` // in the format of OpenSSH's .pub files
 
-	User string `json:"-"` // set by the server to the calling user
+	Owner app.Owner `json:"-"` // set by the server to the calling user
 }

@@ -78,9 +78,10 @@ type AlertReceiver struct {
 
 	Kind string `json:"kind,omitempty"` // webhook, email, ntfy, slack, discord, telegram or heartbeat
 
-	// User has added it, unless an admin did. It follows the project's rules for outgoing connections, and is removed when
-	// that user can no longer change the project.
+	// User has added it, unless an admin did. It follows the project's rules for outgoing connections.
 	User string `json:"user,omitempty"`
+
+	Owner Owner `json:"owner,omitzero"` // who has added it; it is removed when they lose the rights for that
 
 	SentAt       time.Time `json:"sent_at,omitzero"`       // when it last took a message from the current leader
 	Problem      string    `json:"problem,omitempty"`      // why the last attempt failed; empty: it didn't

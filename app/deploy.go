@@ -1,6 +1,7 @@
 package app
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -14,6 +15,8 @@ type Deploy struct {
 	Name    string        `json:"name"`    // of the set of apps, and of the app if the source is a Dockerfile or for buildpacks
 	Trigger DeployTrigger `json:"trigger"` // what has started it
 	User    string        `json:"user"`    // whose rights it has
+
+	UserID string `json:"user_id,omitempty"` // empty before users had IDs
 
 	Repository string `json:"repository,omitempty"` // a URL without credentials, or the name that was pushed to
 	Commit     string `json:"commit,omitempty"`     // the full hash
@@ -106,8 +109,8 @@ type DeployStep struct {
 	Changes []Change `json:"changes,omitempty"` // of an update
 }
 
-// RepositoryPermissions returns the permissions that a Deploy has only if they were granted for its repository, also an admin's.
-func RepositoryPermissions() []Permission {
+// hostPermissions returns the permissions that a Deploy has only if they were granted for its repository, also an admin's.
+func hostPermissions() []Permission {
 	return []Permission{PermissionFolders, PermissionDevices, PermissionHostNetwork, PermissionPrivileged}
 }
 
@@ -131,8 +134,8 @@ func (p Project) validateRepositories() error {
 			return Invalid("invalid repository %s: write it as 'ltc deploys --output json' shows it", quote(repository))
 		}
 		for _, perm := range allowed {
-			if !slices.Contains(RepositoryPermissions(), perm) {
-				return Invalid("%s is no permission of repositories: use %s", quote(string(perm)), joinPermissions(RepositoryPermissions()))
+			if !slices.Contains(Permissions(), perm) {
+				return Invalid("unknown permission %s: use %s", quote(string(perm)), joinPermissions(Permissions()))
 			}
 		}
 	}
@@ -145,7 +148,7 @@ func (p Project) CheckRepository(repository string, a App) error {
 	uses := a.permissionsNeeded()
 	for _, what := range slices.Sorted(maps.Keys(uses)) {
 		switch perm := uses[what]; {
-		case !slices.Contains(RepositoryPermissions(), perm), slices.Contains(p.Repositories[repository], perm):
+		case !slices.Contains(hostPermissions(), perm), slices.Contains(p.Repositories[repository], perm):
 		case repository == "":
 			return Forbidden("%s may not use %s, because its files were sent to the brain: deploy them with 'ltc apply'", a.Name, what)
 		default:
@@ -154,4 +157,58 @@ func (p Project) CheckRepository(repository string, a App) error {
 		}
 	}
 	return nil
+}
+
+// For returns p with the permissions that who has in it, if who is a deploy. These are the project's, and:
+//
+//   - what was granted for its repository, although access to the host only counts if its user is an admin;
+//   - if an admin has pushed or sent the files, the routers' ports;
+//   - if an admin has sent them, also the connections for hosts without a route, which a commit never gets unasked.
+func (p Project) For(who Principal) Project {
+	d := who.Deploy
+	if d == nil {
+		return p
+	}
+
+	var more []Permission
+	for _, perm := range p.Repositories[d.Repository] {
+		if d.OfAdmin || !slices.Contains(hostPermissions(), perm) {
+			more = append(more, perm)
+		}
+	}
+	switch {
+	case d.OfAdmin && d.Trigger == TriggerPush:
+		more = append(more, PermissionPorts)
+	case d.OfAdmin && d.Trigger == TriggerAPI:
+		more = append(more, PermissionPorts, PermissionPassthrough)
+	}
+	return p.WithPermissions(more, nil)
+}
+
+// GrantFindings returns a warning for each permission that the apps of a followed repository use without a grant, as they could
+// in version 0.2.0. They keep what they have, but a commit couldn't add it again.
+func (p Project) GrantFindings(repository string, apps []App) []Finding {
+	var all []Finding
+	for _, perm := range []Permission{PermissionPorts, PermissionPassthrough} {
+		var users []string
+		for _, a := range apps {
+			isFromRepository := ProjectOf(a.Name) == p.Name && strings.HasPrefix(a.AppliedFrom, string(TriggerGit)+":")
+			if isFromRepository && slices.Contains(slices.Collect(maps.Values(a.permissionsNeeded())), perm) {
+				users = append(users, a.Name)
+			}
+		}
+
+		isGranted := slices.Contains(p.Allowed, perm) || slices.Contains(p.Repositories[repository], perm)
+		if len(users) == 0 || isGranted {
+			continue
+		}
+		all = append(all, Finding{
+			Check: "repository of " + p.Name, State: FindingWarning,
+			Message: fmt.Sprintf("it needs the permission %s for %s; what runs now keeps working, but a commit can't add more",
+				perm, strings.Join(users, ", ")),
+			Fix: fmt.Sprintf("if you trust everybody who can commit there, run 'ltc projects allow %s %s --repository %s'",
+				p.Name, perm, repository),
+		})
+	}
+	return all
 }

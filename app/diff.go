@@ -82,7 +82,7 @@ func (a App) Inherit(now App) App {
 		a.ImagePlatforms = now.ImagePlatforms
 	}
 	if a.Follow.Settings() == now.Follow.Settings() {
-		a.Follow.By, a.Follow.Since = now.Follow.By, now.Follow.Since
+		a.Follow = a.Follow.OwnedLike(now.Follow)
 	}
 	if a.Global && now.Global {
 		a.Instances = now.Instances

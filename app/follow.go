@@ -43,6 +43,7 @@ type Follow struct {
 	// By is the user with whose rights it runs. The brain sets it to the caller if the settings change, or if it's sent empty.
 	By     string    `json:"by,omitempty"`
 	Since  time.Time `json:"since,omitzero"`    // when By set it up; set by the brain
+	Owner  Owner     `json:"owner,omitzero"`    // identifies By; set by the brain
 	InFile bool      `json:"in_file,omitempty"` // it comes from a file, and ends when it's removed there; set by apply
 }
 
@@ -77,22 +78,31 @@ func (f Follow) HasPattern() bool { return f.IsOn() && f.Tags != FollowTag }
 
 // Settings returns f without what Lattice sets itself.
 func (f Follow) Settings() Follow {
-	f.By, f.Since, f.InFile = "", time.Time{}, false
+	f.InFile = false
+	return f.OwnedLike(Follow{})
+}
+
+// SetBy returns f as it's stored when who replaces before with it.
+func (f Follow) SetBy(who Principal, before Follow, now time.Time) Follow {
+	switch {
+	case !f.IsOn():
+		return f.OwnedLike(Follow{})
+	case f.By != "" && f.Settings() == before.Settings():
+		return f.OwnedLike(before)
+	}
+	return f.OwnedLike(Follow{By: who.Name, Since: now, Owner: who.Owner()})
+}
+
+// OwnedLike returns f with the owner of other.
+func (f Follow) OwnedLike(other Follow) Follow {
+	f.By = other.By
+	f.Since = other.Since
+	f.Owner = other.Owner
 	return f
 }
 
-// SetBy returns f as it's stored when a user replaces before with it.
-func (f Follow) SetBy(user string, before Follow, now time.Time) Follow {
-	switch {
-	case !f.IsOn():
-		f.By, f.Since = "", time.Time{}
-	case f.By != "" && f.Settings() == before.Settings():
-		f.By, f.Since = before.By, before.Since
-	default:
-		f.By, f.Since = user, now
-	}
-	return f
-}
+// SetUpBy returns the owner of f, also if version 0.2.0 has stored it.
+func (f Follow) SetUpBy() Owner { return cmp.Or(f.Owner, Owner{Name: f.By}) }
 
 // FollowTags returns the value of Follow.Tags for what a user has written, which may also be true or false.
 func FollowTags(text string) string {

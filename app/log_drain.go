@@ -34,6 +34,8 @@ type LogDrain struct {
 	// for outgoing connections.
 	Restricted bool `json:"restricted,omitempty"`
 
+	Owner Owner `json:"owner,omitzero"` // set by the brain; the drain is removed when this user loses the rights for it
+
 	LogReceiver
 }
 

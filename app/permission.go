@@ -52,7 +52,7 @@ type Project struct {
 	Allowed []Permission `json:"allowed,omitempty"` // what editors may use, in order
 	Egress  *Egress      `json:"egress,omitempty"`  // nil: apps may connect to everything outside
 
-	// Repositories has what deploys from a repository may use, in order, by Deploy.Repository. See RepositoryPermissions.
+	// Repositories has what deploys from a repository may use, in order, by Deploy.Repository. See Project.For.
 	Repositories map[string][]Permission `json:"repositories,omitempty"`
 
 	// Domains are those in which users who are limited to projects may add routes, in order. Each includes the names below it.

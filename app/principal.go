@@ -38,13 +38,15 @@ type Principal struct {
 	CredentialsSince time.Time
 
 	Deploy *DeployRights // nil unless it is a deploy that the brain runs; see ForDeploy
+
+	isSystem bool
 }
 
 // DeployRights describe a Principal that is a deploy. The zero value adds nothing to the rights of an editor.
 type DeployRights struct {
 	Deploy
 
-	OfAdmin      bool // an admin has chosen its files, so it has every permission that doesn't give access to the host
+	OfAdmin      bool // its user is an admin, see Project.For
 	CommonHosts  bool // it may take host names that belong to no project
 	CommonImages bool // it may read the images that belong to no project
 }
@@ -56,12 +58,12 @@ func AdminToken() Principal {
 
 // System returns the principal of Lattice itself. It has all rights, so never use it for something that a user has chosen.
 func System() Principal {
-	return Principal{Role: RoleAdmin}
+	return Principal{Role: RoleAdmin, isSystem: true}
 }
 
 // ProjectPrincipal returns the principal of work that belongs to a project: it may do what each editor of that project may.
 func ProjectPrincipal(project string) Principal {
-	return Principal{Role: RoleEditor, Projects: []string{project}}
+	return Principal{Name: "project " + project, Role: RoleEditor, Projects: []string{project}}
 }
 
 // ForDeploy returns the principal that carries out d for who: an editor of d's project alone. A commit on a followed branch
@@ -75,7 +77,7 @@ func (who Principal) ForDeploy(d Deploy) (Principal, error) {
 	chosenByUser := d.Trigger == TriggerAPI || d.Trigger == TriggerPush
 	who.Deploy = &DeployRights{
 		Deploy:       d,
-		OfAdmin:      chosenByUser && who.IsAdmin(),
+		OfAdmin:      who.IsAdmin(),
 		CommonHosts:  chosenByUser && who.HasAllProjects(),
 		CommonImages: who.HasAllProjects(),
 	}
@@ -95,6 +97,9 @@ func (who Principal) DeployRights() DeployRights {
 // IsAdmin reports whether who has all rights. Connections that Lattice makes for anybody else follow the rules of
 // their project, see Perimeter.Check.
 func (who Principal) IsAdmin() bool { return who.Role == RoleAdmin }
+
+// IsSystem reports whether who is Lattice itself.
+func (who Principal) IsSystem() bool { return who.isSystem }
 
 // CanEdit reports whether who may change things in its projects.
 func (who Principal) CanEdit() bool { return who.IsAdmin() || who.Role == RoleEditor }

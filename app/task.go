@@ -65,6 +65,15 @@ type TaskOptions struct {
 	// Restricted is set by the brain unless an admin has created the task: its callback, and the pulls of a build, then
 	// follow the project's rules for outgoing connections.
 	Restricted bool `json:"restricted,omitempty"`
+
+	Owner Owner `json:"owner,omitzero"` // set by the brain; the callback ends when this user loses the rights for it
+}
+
+// For returns t as it is stored when who creates it.
+func (t Task) For(who Principal) Task {
+	t.Owner = who.Owner()
+	t.Restricted = !who.IsAdmin()
+	return t
 }
 
 // A ReplacePolicy says what becomes of a finished task when another one of the same name is created.

@@ -18,7 +18,7 @@ func keepFollowed(a *app.App, have app.App, project app.Project, tag app.ImageTa
 		a.Follow = have.Follow
 	case inFile:
 		if a.Follow.InFile, a.Follow.HostAccess = true, have.Follow.HostAccess; a.Follow.Settings() == have.Follow.Settings() {
-			a.Follow.By, a.Follow.Since = have.Follow.By, have.Follow.Since
+			a.Follow = a.Follow.OwnedLike(have.Follow)
 		}
 	}
 	a.Follow.HostAccess = a.Follow.HostAccess && a.Follow.IsOn() && repository == hadRepository // it's granted for one repository

@@ -17,12 +17,12 @@ const brainPrefix = "forbrain"
 func IsBrainToken(token string) bool { return strings.HasPrefix(secretOf(token), brainPrefix) }
 
 // CreateBrainToken is CreateToken for a token with which one brain can join, and no cell.
-func (s *Secrets) CreateBrainToken(ttl time.Duration, uses int) (JoinToken, Secret, error) {
+func (s *Secrets) CreateBrainToken(owner app.Owner, ttl time.Duration, uses int) (JoinToken, Secret, error) {
 	if ttl > api.BrainTokenTTL || uses != 0 && uses != 1 {
 		return JoinToken{}, "", app.Invalid("a token for a brain gives access to every secret, so it can be used once and within %.0f minutes: "+
 			"create one for each brain, right before it joins", api.BrainTokenTTL.Minutes())
 	}
-	return s.createToken(ttl, 1, true)
+	return s.createToken(owner, ttl, 1, true)
 }
 
 // CheckBrainToken returns app.ErrUnauthorized unless a brain can join with the token.

@@ -12,7 +12,7 @@ import (
 func TestTokensForBrainsAndCellsDontMix(t *testing.T) {
 	c := newCluster(t)
 	_, forCell := c.token(time.Hour, 0)
-	info, secret, err1 := c.CreateBrainToken(10*time.Minute, 0)
+	info, secret, err1 := c.CreateBrainToken(app.Owner{}, 10*time.Minute, 0)
 	csr, _, err2 := auth.NewRequest("b")
 	forBrain := auth.Token{CA: c.ca.Hash(), Secret: secret}.Reveal()
 	parsed, err3 := auth.ParseToken(forBrain)
@@ -36,8 +36,8 @@ func TestTokensForBrainsAndCellsDontMix(t *testing.T) {
 	if _, err := c.JoinBrain(c.ca, forBrain, "b", csr, life); !errors.Is(err, app.ErrUnauthorized) {
 		t.Errorf("the second use: got %v, want a refusal", err)
 	}
-	_, _, tooLong := c.CreateBrainToken(11*time.Minute, 1)
-	_, _, tooOften := c.CreateBrainToken(time.Minute, 2)
+	_, _, tooLong := c.CreateBrainToken(app.Owner{}, 11*time.Minute, 1)
+	_, _, tooOften := c.CreateBrainToken(app.Owner{}, time.Minute, 2)
 	if !errors.Is(tooLong, app.ErrInvalid) || !errors.Is(tooOften, app.ErrInvalid) {
 		t.Errorf("got %v and %v, want both refused", tooLong, tooOften)
 	}

@@ -41,7 +41,7 @@ func newCluster(t *testing.T) cluster {
 // token makes a join token and returns its ID and its text.
 func (c cluster) token(ttl time.Duration, uses int) (string, string) {
 	c.Helper()
-	info, secret, err := c.CreateToken(ttl, uses)
+	info, secret, err := c.CreateToken(app.Owner{}, ttl, uses)
 	if err != nil {
 		c.Fatal(err)
 	}
@@ -149,7 +149,7 @@ func TestCreateTokenRefuses(t *testing.T) {
 		ttl  time.Duration
 		uses int
 	}{{0, 0}, {-time.Hour, 0}, {366 * 24 * time.Hour, 0}, {time.Hour, -1}, {time.Hour, 1001}} {
-		if _, _, err := c.CreateToken(tt.ttl, tt.uses); !errors.Is(err, app.ErrInvalid) {
+		if _, _, err := c.CreateToken(app.Owner{}, tt.ttl, tt.uses); !errors.Is(err, app.ErrInvalid) {
 			t.Errorf("%v: got %v, want app.ErrInvalid", tt, err)
 		}
 	}

@@ -31,6 +31,7 @@ type JoinToken struct {
 	Cells   []string  `json:"cells"` // IDs of the cells that joined with it
 	Revoked time.Time `json:"revoked_at,omitzero"`
 	Brain   bool      `json:"brain,omitempty"` // a brain joins with it, instead of cells
+	Owner   app.Owner `json:"owner,omitzero"`
 }
 
 // State returns "valid", "expired", "used up" or "revoked".
@@ -81,11 +82,11 @@ func (s *Secrets) Tokens() []JoinToken { return slices.Clone(s.state.Load().Toke
 // CreateToken creates a join token that is valid for ttl and can be used the
 // given number of times; 0 means unlimited. The secret can't be retrieved
 // later.
-func (s *Secrets) CreateToken(ttl time.Duration, uses int) (JoinToken, Secret, error) {
-	return s.createToken(ttl, uses, false)
+func (s *Secrets) CreateToken(owner app.Owner, ttl time.Duration, uses int) (JoinToken, Secret, error) {
+	return s.createToken(owner, ttl, uses, false)
 }
 
-func (s *Secrets) createToken(ttl time.Duration, uses int, brain bool) (JoinToken, Secret, error) {
+func (s *Secrets) createToken(owner app.Owner, ttl time.Duration, uses int, brain bool) (JoinToken, Secret, error) {
 	switch {
 	case ttl < time.Second || ttl > maxTokenLife:
 		return JoinToken{}, "", app.Invalid("a join token can't be valid for %s: choose a time from 1s to %s", ttl, maxTokenLife)
@@ -99,6 +100,7 @@ func (s *Secrets) createToken(ttl time.Duration, uses int, brain bool) (JoinToke
 	hash := sha256.Sum256([]byte(secret))
 	t := JoinToken{ID: hex.EncodeToString(hash[:4]), Hash: hash[:], Created: now, Expires: now.Add(ttl), Uses: uses, Cells: []string{}}
 	t.Brain = brain
+	t.Owner = owner
 	err := s.update(func(st *state) error {
 		if slices.ContainsFunc(st.Tokens, func(o JoinToken) bool { return o.ID == t.ID }) {
 			return app.ErrConflict

@@ -33,7 +33,7 @@ func TestSecretsAreCreatedOnce(t *testing.T) {
 func TestDamagedEntriesAreLeftOut(t *testing.T) {
 	db := storetest.Open(t)
 	s := openSecrets(t, db)
-	_, token, err := s.CreateToken(time.Hour, 0)
+	_, token, err := s.CreateToken(app.Owner{}, time.Hour, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -67,7 +67,7 @@ func TestDamagedEntriesAreLeftOut(t *testing.T) {
 
 func TestRole(t *testing.T) {
 	s, other := openSecrets(t, storetest.Open(t)), openSecrets(t, storetest.Open(t))
-	_, join, err := s.CreateToken(time.Hour, 0)
+	_, join, err := s.CreateToken(app.Owner{}, time.Hour, 0)
 	if err != nil {
 		t.Fatal(err)
 	}

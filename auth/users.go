@@ -4,6 +4,7 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"crypto/subtle"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"slices"
@@ -38,12 +39,15 @@ const (
 
 // A User is a person with access to the brain.
 type User struct {
+	ID       string    `json:"id,omitempty"` // random and never reused; derived from Name and Created if BeforeIDs
 	Name     string    `json:"name"`
 	Role     Role      `json:"role"`               // RoleAdmin, RoleEditor or RoleViewer
 	Projects []string  `json:"projects,omitempty"` // the only projects that the user has access to; empty: all
 	Created  time.Time `json:"created_at"`
 	Changed  time.Time `json:"changed_at"` // of the password, token or rights; sessions opened earlier are closed
 	Password bool      `json:"-"`          // the user has a password
+
+	BeforeIDs bool `json:"-"` // version 0.2.0 or earlier has added the user
 }
 
 // Users stores the user accounts of a brain. The admin token is not one of
@@ -79,6 +83,9 @@ func (u *Users) Damaged() (err error) {
 	return err
 }
 
+// IsDamaged reports whether a user's record can't be read.
+func (u *Users) IsDamaged(name string) bool { return slices.Contains(u.accounts.Damaged(), name) }
+
 // List returns the users, sorted by name.
 func (u *Users) List() []User {
 	var list []User
@@ -91,6 +98,10 @@ func (u *Users) List() []User {
 
 func (a account) user() User {
 	a.User.Password = len(a.Hash) > 0
+	if a.ID == "" && a.Name != "" {
+		a.BeforeIDs = true
+		a.ID = hex.EncodeToString(digest(fmt.Sprint(a.Name, " ", a.Created.UnixNano()))[:16])
+	}
 	return a.User
 }
 
@@ -103,6 +114,7 @@ func (u *Users) Add(name string, role Role, projects []string, password Secret) 
 	}
 	now := time.Now().UTC()
 	a, secret := account{User: User{Name: name, Role: role, Projects: projects, Created: now, Changed: now}}, newSecret()
+	a.ID = strings.ReplaceAll(app.NewGUID(), "-", "")
 	a.Token = digest(secret)
 	u.setPassword(&a, password)
 	err := u.accounts.Change(func(changes map[string]*account) error {
@@ -121,7 +133,7 @@ func (u *Users) Add(name string, role Role, projects []string, password Secret) 
 // Remove deletes a user, along with the password and token.
 func (u *Users) Remove(name string) error {
 	return u.accounts.Change(func(changes map[string]*account) error {
-		if _, ok := u.accounts.Get(name); !ok && !slices.Contains(u.accounts.Damaged(), name) {
+		if _, ok := u.accounts.Get(name); !ok && !u.IsDamaged(name) {
 			return fmt.Errorf("user %.100q %w", name, app.ErrNotFound)
 		}
 		changes[name] = nil
@@ -138,6 +150,13 @@ func (u *Users) SetPassword(name string, password Secret) (User, error) {
 		return User{}, err
 	}
 	return u.updateOne(name, func(a *account) { u.setPassword(a, password) })
+}
+
+// WithRights returns the user as SetRights would store them, or an app.ErrInvalid.
+func (u User) WithRights(role Role, projects []string) (User, error) {
+	u.Role = role
+	u.Projects = normalProjects(projects)
+	return u, validRights(u.Role, u.Projects)
 }
 
 // SetRights changes the role and the projects of a user.

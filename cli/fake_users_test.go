@@ -2,6 +2,7 @@ package cli
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"sync"
 	"time"
@@ -48,7 +49,7 @@ func (u *fakeUsers) AddUser(r api.UserRequest) (api.NewUser, error) {
 	return api.NewUser{UserStatus: s, Token: u.token()}, nil
 }
 
-func (u *fakeUsers) ChangeUser(name string, r api.UserChange) (api.NewUser, error) {
+func (u *fakeUsers) ChangeUser(_ context.Context, name string, r api.UserChange, _ bool) (api.NewUser, error) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	i, err := u.find(name)
@@ -69,14 +70,14 @@ func (u *fakeUsers) ChangeUser(name string, r api.UserChange) (api.NewUser, erro
 	return api.NewUser{UserStatus: u.all[i], Token: u.token()}, nil
 }
 
-func (u *fakeUsers) RemoveUser(name string) error {
+func (u *fakeUsers) RemoveUser(_ context.Context, name string, _ bool) (api.RemovedUser, error) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	i, err := u.find(name)
 	if err == nil {
 		u.all = append(u.all[:i], u.all[i+1:]...)
 	}
-	return err
+	return api.RemovedUser{Name: name}, err
 }
 
 func (u *fakeUsers) Login(string, string) (app.Principal, error) {

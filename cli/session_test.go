@@ -132,7 +132,7 @@ func (f fakeExecs) SSHKeys() (all []api.SSHKey) {
 }
 
 func (f fakeExecs) AddSSHKey(r api.SSHKeyRequest) (api.SSHKey, error) {
-	if _, err := f.keys.Add(r.Name, r.User, r.Key); err != nil {
+	if _, err := f.keys.Add(r.Name, r.Owner, r.Key); err != nil {
 		return api.SSHKey{}, err
 	}
 	all := f.SSHKeys()

@@ -9,6 +9,7 @@ import (
 	"net/url"
 	"time"
 
+	"lattice/api/server"
 	"lattice/app"
 )
 
@@ -69,23 +70,25 @@ func (c *call) changeAll(a *cfApp, change func() error) error {
 		return err
 	}
 	defer unlock()
-	before := a.Unsettled
-	if err := c.setUnsettled(a.GUID, true); err != nil {
+	before := a.appRecord
+	if err := c.setUnsettled(a.GUID, true, c.cfg.Account(c.who.Name).Owner()); err != nil {
 		return err
 	}
 	defer c.unsettled.Notify()
 	if err := change(); err != nil {
-		return errors.Join(err, ignoreNotFound(c.setUnsettled(a.GUID, before)))
+		return errors.Join(err, ignoreNotFound(c.setUnsettled(a.GUID, before.Unsettled, before.ChangedBy)))
 	}
 	return c.settle(a.GUID)
 }
 
-func (s *Server) setUnsettled(guid string, unsettled bool) error {
-	if rec, _ := s.apps.get(guid); rec.Unsettled == unsettled {
+func (s *Server) setUnsettled(guid string, unsettled bool, by app.Owner) error {
+	if rec, _ := s.apps.get(guid); rec.Unsettled == unsettled && rec.ChangedBy == by {
 		return nil
 	}
 	_, err := s.apps.update(guid, func(rec *appRecord) error {
-		if rec.Unsettled = unsettled; rec.GUID == "" {
+		rec.Unsettled = unsettled
+		rec.ChangedBy = by
+		if rec.GUID == "" {
 			return notFound("App")
 		}
 		return nil
@@ -97,7 +100,7 @@ func (s *Server) setUnsettled(guid string, unsettled bool) error {
 func (c *call) settle(guid string) error {
 	a, err := c.app(guid)
 	if isNotFound(err) {
-		return c.setUnsettled(guid, false)
+		return c.setUnsettled(guid, false, app.Owner{})
 	} else if err != nil {
 		return err
 	}
@@ -113,7 +116,7 @@ func (c *call) settle(guid string) error {
 	if a.isChanging() || c.r.Context().Err() != nil || errors.Is(err, app.ErrUnavailable) || errors.Is(err, app.ErrConflict) {
 		return err // there is another try
 	}
-	return cmp.Or(err, c.setUnsettled(guid, false))
+	return cmp.Or(err, c.setUnsettled(guid, false, app.Owner{}))
 }
 
 // errNoCommand is wrapped by the error for a process that has nothing to run.
@@ -219,12 +222,12 @@ const settleInterval = time.Second
 
 // FinishProcesses makes the processes of apps follow web when its rollout has ended, whether it has succeeded or gone back, even if the
 // client hasn't waited for that or another brain has begun it. It only gives existing processes what their app has.
-// adminToken returns the current one. FinishProcesses returns when ctx ends.
-func (s *Server) FinishProcesses(ctx context.Context, adminToken func() string) {
+// FinishProcesses returns when ctx ends.
+func (s *Server) FinishProcesses(ctx context.Context) {
 	for ctx.Err() == nil {
 		var again <-chan time.Time
 		for _, rec := range s.apps.where(func(r appRecord) bool { return r.Unsettled }) {
-			if err := s.finishProcesses(ctx, rec.GUID, adminToken()); err != nil && ctx.Err() == nil {
+			if err := s.finishProcesses(ctx, rec.GUID); err != nil && ctx.Err() == nil {
 				s.cfg.Log.Warn("can't update the processes of an app", "app", rec.App, "err", err)
 			}
 			again = time.After(settleInterval)
@@ -237,20 +240,33 @@ func (s *Server) FinishProcesses(ctx context.Context, adminToken func() string) 
 	}
 }
 
-func (s *Server) finishProcesses(ctx context.Context, guid, token string) (err error) {
+func (s *Server) finishProcesses(ctx context.Context, guid string) (err error) {
 	unlock, ok := s.processTurns.TryAcquire(guid)
 	if !ok {
 		return nil
 	}
 	defer unlock()
-	if rec, _ := s.apps.get(guid); !rec.Unsettled { // the request that had the turn was refused, or has done it all
+	rec, _ := s.apps.get(guid)
+	if !rec.Unsettled { // the request that had the turn was refused, or has done it all
 		return nil
 	}
+	ctx = server.WithDeployCaller(ctx, func() (app.Principal, error) { return s.finisher(rec), nil })
 	r := (&http.Request{URL: &url.URL{}, RemoteAddr: "127.0.0.1:0"}).WithContext(ctx)
 	c := s.newCall(&loopbackWriter{header: http.Header{}}, r)
 	c.background = true
-	if c.lattice, err = s.clientWith(r, token); err != nil {
+	if c.lattice, err = s.clientWith(r, ""); err != nil {
 		return err
 	}
 	return c.settle(guid)
+}
+
+// finisher returns with whose rights the processes of an app follow web: those of the user who has changed it, or the project's
+// if that user has left.
+func (s *Server) finisher(rec appRecord) app.Principal {
+	project := app.ProjectOf(rec.App)
+	who := rec.ChangedBy.Principal(s.cfg.Account(rec.ChangedBy.Name), time.Time{})
+	if who.CheckEdit(project) != nil {
+		return app.ProjectPrincipal(project)
+	}
+	return who
 }

@@ -312,6 +312,8 @@ type appRecord struct {
 	Follows   uint64 `json:",omitempty"` // the revision of web that it was last started with
 	Unsettled bool   `json:",omitempty"` // of an app: its processes may not have followed web yet
 
+	ChangedBy app.Owner `json:",omitzero"` // while Unsettled: with whose rights they follow
+
 	BuildMetadata    metadata // of the build that stands for an image from ltc
 	RevisionMetadata map[uint64]metadata
 	BindingMetadata  map[string]metadata // by service

@@ -38,6 +38,8 @@ const (
 // Config configures the server. All fields are required unless
 // noted otherwise.
 type Config struct {
+	Account func(name string) app.Account // returns the user who has a name now, or the zero value
+
 	API     http.Handler // Lattice's API, which also answers all other requests
 	Records table.Store
 	Key     Key    // encrypts passwords in Records

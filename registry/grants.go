@@ -27,21 +27,43 @@ func (t grantTable) isPublic(key string) bool {
 	return g.Public
 }
 
+// isAdminsChoice reports whether p asks for an image of a repository with an admin's rights. It doesn't if only others have brought
+// that repository into the project: an admin who restarts or updates their app hasn't chosen its registry.
+func (t grantTable) isAdminsChoice(repo string, p puller) bool {
+	if !p.IsAdmin() {
+		return false
+	}
+
+	chosenByOthers := false
+	for key, g := range t.Each {
+		if !strings.HasPrefix(key, repo+"@") {
+			continue
+		}
+		if g.Admin {
+			return true
+		}
+		chosenByOthers = chosenByOthers || slices.Contains(g.Projects, p.project)
+	}
+	return !chosenByOthers
+}
+
 // add records that p has got an image.
 func (t grantTable) add(key string, p puller, public bool) error {
 	if p.project == "" {
 		return nil
 	}
+	repo, _, _ := strings.Cut(key, "@")
+	byAdmin := t.isAdminsChoice(repo, p)
 	return t.Change(func(changes map[string]*grant) error {
 		g, _ := t.Get(key)
 		i, had := slices.BinarySearch(g.Projects, p.project)
-		if had && (g.Public || !public) && (g.Admin || !p.IsAdmin()) {
+		if had && (g.Public || !public) && (g.Admin || !byAdmin) {
 			return nil
 		}
 		if !had {
 			g.Projects = slices.Insert(slices.Clone(g.Projects), i, p.project)
 		}
-		g.Public, g.Admin = g.Public || public, g.Admin || p.IsAdmin()
+		g.Public, g.Admin = g.Public || public, g.Admin || byAdmin
 		changes[key] = &g
 		return nil
 	})
@@ -120,7 +142,7 @@ func (r *Registry) rulesFor(x ref, p puller) []string {
 		return nil
 	case p.forCell:
 		return r.rulesForCells(x.localRepo())
-	case p.IsAdmin():
+	case r.grants.isAdminsChoice(x.localRepo(), p):
 		return nil
 	case p.project == "":
 		return []string{app.DefaultProject}

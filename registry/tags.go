@@ -25,7 +25,8 @@ type projectTag struct {
 	Digest  string    `json:"digest"`
 	At      time.Time `json:"at,omitzero"` // zero: it was taken from an app
 
-	By         string `json:"by,omitempty"`         // the user who has built it
+	By         string `json:"by,omitempty"`         // who has built it, as app.Principal.Actor
+	UserID     string `json:"user_id,omitempty"`    // empty if a deploy has, or version 0.2.0
 	Restricted bool   `json:"restricted,omitempty"` // that user isn't an admin
 }
 
@@ -38,6 +39,15 @@ func (t projectTag) isBuilt() bool    { return !isCache(t.Repo) }
 // would run with all the access to the machine that the admin gives to the real one.
 func (t projectTag) isFor(who app.Principal, user string) bool {
 	return !t.isBuilt() || who.HasRepo(t.Repo) && (!who.IsAdmin() && (!who.DeployRights().OfAdmin || t.By == user) || !t.Restricted)
+}
+
+// isOwnBuildOf reports whether a user has built the image themselves, which lets them use its name in their other projects.
+func (t projectTag) isOwnBuildOf(who app.Principal) bool {
+	if t.UserID != "" {
+		return t.UserID == who.ID
+	}
+	// Version 0.2.0 stored an editor's builds just like those of commits, so only an admin's are known to be their own.
+	return t.isBuilt() && !t.Restricted && who.IsAdmin() && t.By != "" && t.By == who.Name
 }
 
 // describe returns the tag for a user of a project, who calls it name.
@@ -115,7 +125,7 @@ func (r *Registry) visibleTags(ctx context.Context, project string) map[string]p
 	who, user, found := app.PrincipalFromContext(ctx), app.ActorFromContext(ctx), map[string]projectTag{}
 	for _, t := range r.tags.All() {
 		have, has := found[t.Name]
-		lent := t.isBuilt() && t.By != "" && t.By == user && who.HasProject(t.Project)
+		lent := t.isOwnBuildOf(who) && who.HasProject(t.Project)
 		if t.isFor(who, user) && (t.Project == project || lent && (!has || have.Project != project && t.At.After(have.At))) {
 			found[t.Name] = t
 		}
@@ -226,8 +236,15 @@ func (r *Registry) TagBuild(ctx context.Context, project, name, built string) er
 		!r.hasImage(ctx, to.repo, to.digest) || !r.use(ctx, to.repo, to.digest):
 		return fmt.Errorf("image %.200q %w", built, app.ErrNotFound)
 	}
-	_, err = r.setTag(projectTag{Project: project, Name: x.String(), Repo: to.repo, Digest: to.digest, At: time.Now().UTC(),
-		By: app.ActorFromContext(ctx), Restricted: !who.IsAdmin()}, moveTag)
+
+	t := projectTag{
+		Project: project, Name: x.String(), Repo: to.repo, Digest: to.digest, At: time.Now().UTC(),
+		By: who.Actor(), Restricted: !who.IsAdmin(),
+	}
+	if who.Deploy == nil {
+		t.UserID = who.ID
+	}
+	_, err = r.setTag(t, moveTag)
 	return err
 }
 

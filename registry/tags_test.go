@@ -266,3 +266,34 @@ func TestWhoMayPush(t *testing.T) {
 	pushes(withLogin, "off limits")
 	pushes(admin, "")
 }
+
+func TestNamesOfACommitStayInItsProject(t *testing.T) {
+	b, ann := newBrain(t, t.TempDir()), asUser(t, "ann", "shop", "bank")
+	for _, trigger := range []app.DeployTrigger{app.TriggerGit, app.TriggerPush} {
+		commit, err := app.PrincipalFromContext(ann).ForDeploy(app.Deploy{Project: "shop", User: "ann", Trigger: trigger})
+		if err != nil {
+			t.Fatal(err)
+		}
+		b.build(app.WithPrincipal(t.Context(), commit), t, "shop/web", "shop", "postgres:17")
+
+		for project, want := range map[string]int{"shop": 1, "bank": 0} {
+			if tags, err := b.Tags(ann, project, "postgres:17"); err != nil || len(tags) != want {
+				t.Errorf("after a deploy by %s, %s has %v, %v", trigger, project, tags, err)
+			}
+		}
+	}
+}
+
+func TestAdminDoesNotVouchForAnEditorsRegistry(t *testing.T) {
+	u, b := newTestRegistry(t), newBrain(t, t.TempDir())
+	image := u.host + "/db"
+	for _, ctx := range []context.Context{asUser(t, "ann", "shop"), asUser(t, "root")} {
+		u.release(t, "db")
+		if _, err := b.Pull(ctx, "shop", image, registry.PullOptions{}); err != nil {
+			t.Fatal(err)
+		}
+		if !b.IsRestricted(image) {
+			t.Errorf("after the pull of %s, the project's rules no longer apply", app.ActorFromContext(ctx))
+		}
+	}
+}

@@ -96,7 +96,8 @@ func (r *Router) HasHost(host string) bool {
 	return t.exactHosts.get(t.seed, normalizeHost(&buf, host)) != nil
 }
 
-// ServesHost reports whether a Host header or TLS server name is the router's own or has a route, for any path. Wildcards count.
+// ServesHost reports whether a Host header or TLS server name is the router's own or has a route, for any path. Wildcards count,
+// and so do the hosts of stopped apps.
 func (r *Router) ServesHost(host string) bool {
 	var buf [maxHostLen]byte
 	t, h := r.table.Load(), normalizeHost(&buf, host)
@@ -105,7 +106,7 @@ func (r *Router) ServesHost(host string) bool {
 			return true
 		}
 	}
-	return t.exactHosts.get(t.seed, h) != nil || r.IsOwnHost(host)
+	return t.exactHosts.get(t.seed, h) != nil || r.IsOwnHost(host) || t.keeperOf(h, len(h)) != ""
 }
 
 // AppsOf returns the sorted names of the apps that have a route for exactly this host, which may be a wildcard.

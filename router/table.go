@@ -23,6 +23,9 @@ type Table struct {
 	routeCount    int
 	guardedCount  int // routes with access rules or a password
 
+	// stopped has the project for each host of a stopped app. Wildcards are in it without their star.
+	stopped map[string]string
+
 	// The difference to the parent table, if a TableBuilder made this one.
 	id, parent     *tableID
 	added, removed []*Route
@@ -91,6 +94,9 @@ func (t *Table) Lookup(host, path string) *Route {
 			continue
 		}
 		if r := t.wildcardHosts.get(t.seed, h[i+1:]).match(path); r != nil {
+			if keeper := t.keeperOf(h, i); keeper != "" && keeper != app.ProjectOf(r.Apps[0]) {
+				return nil
+			}
 			return r
 		}
 	}

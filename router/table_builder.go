@@ -32,6 +32,9 @@ type TableBuilder struct {
 	apps  map[string]*builtApp
 
 	contested map[routeKey][]string // all apps of the routes that some of them don't serve
+
+	stopped        map[string][]string // the hosts of stopped apps, by app
+	stoppedChanged bool                // since the last table
 }
 
 // A routeKey identifies a route.
@@ -54,6 +57,7 @@ func NewTableBuilder(domain string, ports Ports, local func(cell string) bool) *
 	return &TableBuilder{
 		domain: domain, ports: ports, local: local, seed: maphash.MakeSeed(),
 		table: newTable(), dirty: make(map[routeKey]bool), apps: make(map[string]*builtApp), contested: make(map[routeKey][]string),
+		stopped: make(map[string][]string),
 	}
 }
 
@@ -63,6 +67,10 @@ func (b *TableBuilder) Table() *Table {
 		return b.table
 	}
 	t := b.edit.Table
+	if b.stoppedChanged {
+		t.stopped = b.stoppedProjects()
+		b.stoppedChanged = false
+	}
 	for key := range b.dirty {
 		if old := b.table.get(key.host, key.path); old != nil {
 			t.removed = append(t.removed, old)
@@ -92,6 +100,7 @@ func (b *TableBuilder) Set(s *app.Status) {
 		built.defaultHost = qualifyHost(s.App.DefaultHost(0), b.domain)
 	}
 	b.updateRoutes(s.App.Name, before, built.routes)
+	b.setStopped(s.App.Name, stoppedHosts(s, b.domain))
 }
 
 // Remove removes an app. It does nothing if there is no such app.
@@ -100,6 +109,7 @@ func (b *TableBuilder) Remove(name string) {
 		before := built.routes
 		delete(b.apps, name)
 		b.updateRoutes(name, before, nil)
+		b.setStopped(name, nil)
 	}
 }
 
@@ -144,13 +154,17 @@ func findAppRoute(routes []appRoute, host, path string) *appRoute {
 	return nil
 }
 
-// rebuildRoute rebuilds a route from all its apps, after the app with this name
-// has added, changed or removed it.
-func (b *TableBuilder) rebuildRoute(host, path, name string) {
+func (b *TableBuilder) beginEdit() {
 	if b.edit == nil {
 		edit := editTable(b.table)
 		b.edit = &edit
 	}
+}
+
+// rebuildRoute rebuilds a route from all its apps, after the app with this name
+// has added, changed or removed it.
+func (b *TableBuilder) rebuildRoute(host, path, name string) {
+	b.beginEdit()
 	b.dirty[routeKey{host, path}] = true
 	r := &Route{Host: host, Path: path, nextTurn: new(atomic.Uint64)}
 	names := b.contested[routeKey{host, path}]

@@ -21,7 +21,7 @@ type tableEdit struct {
 func editTable(t *Table) tableEdit {
 	next := &Table{
 		seed: t.seed, exactHosts: slices.Clone(t.exactHosts), wildcardHosts: slices.Clone(t.wildcardHosts), routeCount: t.routeCount,
-		guardedCount: t.guardedCount, id: new(tableID), parent: t.id,
+		guardedCount: t.guardedCount, stopped: t.stopped, id: new(tableID), parent: t.id,
 	}
 	return tableEdit{next, make(map[*map[string]*hostRoutes]bool)}
 }

@@ -14,7 +14,7 @@ import (
 // host and path.
 func appRoutes(s *app.Status, domain string, ports Ports, local func(cell string) bool) []appRoute {
 	rules, hosts := localhostRules(s, ports), hostRules(s, domain)
-	if !s.App.Stopped { // otherwise its hosts are unknown, as in Cloud Foundry
+	if !s.App.Stopped { // see table_stopped.go
 		rules = append(hosts, rules...)
 	}
 	routes := make([]appRoute, 0, len(rules))

@@ -73,6 +73,10 @@ func isPortHost(host string) bool {
 // arrived: a client can name any address, and routes for one of them are not for the others.
 func (t *Table) lookupPort(host, path string, local netip.AddrPort) *Route {
 	port := int(local.Port())
+	var buf [maxHostLen]byte
+	if t.stopped[string(normalizeHost(&buf, host))] != "" {
+		return nil
+	}
 	if name, _, err := net.SplitHostPort(host); err == nil {
 		host = name
 	}

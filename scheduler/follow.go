@@ -41,7 +41,13 @@ func withFollow(ctx context.Context, before, a app.App) (app.App, error) {
 		return a, app.Forbidden("only an admin can let new versions of %s run unasked with access to the host: "+
 			"turn that off with --follow-host-access=false, or ask an admin", is)
 	}
-	a.Follow = a.Follow.SetBy(app.PrincipalFromContext(ctx).Name, before.Follow, time.Now().UTC())
+	if app.PrincipalFromContext(ctx).IsSystem() { // it brings back earlier settings, which keep their owner
+		return a, nil
+	}
+	if is != was { // whoever chooses the image lends the rights to follow it
+		a.Follow.By = ""
+	}
+	a.Follow = a.Follow.SetBy(app.PrincipalFromContext(ctx), before.Follow, time.Now().UTC())
 	return a, nil
 }
 

@@ -161,7 +161,7 @@ func (s *Scheduler) RecordCallback(t app.Task, c app.CallbackStatus) error {
 	s.mu.Lock()
 	now, ok := s.tasks.byName[t.Name]
 	s.mu.Unlock()
-	if !ok || !now.CreatedAt.Equal(t.CreatedAt) {
+	if !ok || !now.CreatedAt.Equal(t.CreatedAt) || now.CallbackURL == "" {
 		return nil
 	}
 	now.Callback = &c

@@ -82,6 +82,7 @@ func (s *server) listReceivers(c *gin.Context) {
 func (s *server) addReceiver(c *gin.Context) {
 	var r app.AlertReceiver
 	who, err := callerOf(c), readStrict(c, &r)
+	r.Owner = who.Owner()
 	if r.User = ""; !who.IsAdmin() {
 		r.User = who.Name
 	}

@@ -38,6 +38,9 @@ func (s *server) authorize(c *gin.Context) {
 	if who, isDeploy, err := DeployCallerOf(c.Request); err != nil {
 		s.respondError(c, err)
 		return
+	} else if isDeploy && who.Deploy == nil {
+		s.authorizeUser(c, who, r, known)
+		return
 	} else if isDeploy {
 		s.authorizeDeploy(c, who, r, known)
 		return

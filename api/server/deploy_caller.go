@@ -101,8 +101,5 @@ func (s *server) checkDeploy(who app.Principal, a app.App) (app.Project, error) 
 	if who.Deploy == nil {
 		return p, nil
 	}
-	if who.Deploy.OfAdmin {
-		p.Allowed = slices.Concat(p.Allowed, app.Permissions())
-	}
-	return p, p.CheckRepository(who.Deploy.Repository, a)
+	return p.For(who), p.CheckRepository(who.Deploy.Repository, a)
 }

@@ -135,6 +135,7 @@ func (s *server) createJoinToken(c *gin.Context) {
 	} else if r.TTL == 0 {
 		r.TTL = app.Duration(api.DefaultJoinTokenTTL)
 	}
+	r.Owner = callerOf(c).Owner()
 	t, err := s.cfg.Enrollment.CreateJoinToken(r)
 	s.respond(c, http.StatusCreated, t, err)
 }

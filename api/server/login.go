@@ -84,9 +84,6 @@ func (s *server) callerByToken(token string) (app.Principal, error) {
 func (s *server) showSession(c *gin.Context) {
 	who := callerOf(c)
 	out := api.LoginSession{Name: who.Name, Role: string(who.Role), Projects: who.Projects}
-	if who.DeployRights().OfAdmin { // it may publish ports as its user may
-		out.Role = string(app.RoleAdmin)
-	}
 	if sess, ok := s.sessionFromCookie(c.Request); ok {
 		out.ExpiresAt = sess.expiresAt
 	}

@@ -25,8 +25,11 @@ type Projects interface {
 }
 
 func (s *server) listProjects(c *gin.Context) {
-	s.writeJSON(c, http.StatusOK,
-		nonNil(visible(c, s.cfg.Projects.Projects(), func(p app.Project) string { return app.JoinName("", p.Name) })))
+	all := nonNil(visible(c, s.cfg.Projects.Projects(), func(p app.Project) string { return app.JoinName("", p.Name) }))
+	for i, p := range all {
+		all[i] = p.For(callerOf(c))
+	}
+	s.writeJSON(c, http.StatusOK, all)
 }
 
 func (s *server) changeProject(c *gin.Context) {
@@ -55,7 +58,7 @@ func (s *server) setProjectFollow(c *gin.Context) {
 		f = app.Follow{}
 	}
 	p, err := s.cfg.Projects.ChangeProject(c.Request.Context(), name, func(p app.Project) app.Project {
-		p.Follow = f.SetBy(who.Name, p.Follow, time.Now().UTC())
+		p.Follow = f.SetBy(who, p.Follow, time.Now().UTC())
 		return p
 	})
 	s.respond(c, http.StatusOK, p, err)

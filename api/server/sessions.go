@@ -226,7 +226,7 @@ func (s *server) addSSHKey(c *gin.Context) {
 		s.respondError(c, err)
 		return
 	}
-	r.User = callerOf(c).Name
+	r.Owner = callerOf(c).Owner()
 	k, err := s.cfg.SSHKeys.AddSSHKey(r)
 	s.respond(c, http.StatusCreated, k, err)
 }

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"context"
 	"net/http"
 
 	"github.com/gin-gonic/gin"
@@ -19,8 +20,8 @@ type Users interface {
 
 	// ChangeUser changes the rights or the password, or replaces the token. The
 	// server then ends the user's sessions and streams.
-	ChangeUser(name string, r api.UserChange) (api.NewUser, error)
-	RemoveUser(name string) error
+	ChangeUser(ctx context.Context, name string, r api.UserChange, dryRun bool) (api.NewUser, error)
+	RemoveUser(ctx context.Context, name string, dryRun bool) (api.RemovedUser, error)
 
 	// Login returns ErrUnauthorized if name or password is wrong. It must
 	// take the same time for unknown names.
@@ -53,7 +54,7 @@ func (s *server) changeUser(c *gin.Context) {
 		s.respondError(c, err)
 		return
 	}
-	u, err := s.cfg.Users.ChangeUser(c.Param("name"), r)
+	u, err := s.cfg.Users.ChangeUser(c.Request.Context(), c.Param("name"), r, false)
 	if err == nil {
 		s.userContexts.cancel(u.Name, app.Unauthorized("the password, token or rights of %s were changed: log in again", u.Name))
 	}
@@ -62,7 +63,7 @@ func (s *server) changeUser(c *gin.Context) {
 
 func (s *server) removeUser(c *gin.Context) {
 	name := c.Param("name")
-	if err := s.cfg.Users.RemoveUser(name); err != nil {
+	if _, err := s.cfg.Users.RemoveUser(c.Request.Context(), name, false); err != nil {
 		s.respondError(c, err)
 		return
 	}

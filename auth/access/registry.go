@@ -77,5 +77,13 @@ func (d Directory) buildByToken(token string, task func(name string) (app.Task, 
 	if err != nil || t.Build == nil || t.State == app.Completed || !hmac.Equal([]byte(token), []byte(d.BuildToken(t))) {
 		return t, app.Unauthorized("this is not the token of a running build")
 	}
+	if t.Owner.ID == "" { // it began before the upgrade
+		return t, nil
+	}
+
+	who := d.Resolve(t.Owner, t.CreatedAt)
+	if !who.CanEdit() || who.CheckSession(t) != nil {
+		return t, app.Unauthorized("%s has started this build, and no longer has the rights for it", t.Owner.Name)
+	}
 	return t, nil
 }

@@ -21,7 +21,7 @@ func TestRegistryCaller(t *testing.T) {
 	if err := errors.Join(err1, err2); err != nil {
 		t.Fatal(err)
 	}
-	_, join, err1 := secrets.CreateToken(time.Hour, 1)
+	_, join, err1 := secrets.CreateToken(app.Owner{}, time.Hour, 1)
 	_, viewer, err2 := users.Add("vic", auth.RoleViewer, nil, "")
 	if err := errors.Join(err1, err2); err != nil {
 		t.Fatal(err)

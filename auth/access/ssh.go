@@ -21,8 +21,16 @@ func (d Directory) SSHUserByToken(token string) (sshd.User, error) {
 	return g, err
 }
 
-// SSHUserByName returns the owner of an SSH key. Viewers are refused. Keys
-// added with the admin token belong to app.AdminName.
+// SSHUserByKey returns the owner of an SSH key. Viewers are refused, and so is the key of an earlier user with the same name.
+func (d Directory) SSHUserByKey(key sshd.Key) (sshd.User, error) {
+	user, err := d.SSHUserByName(key.User)
+	if err == nil && !key.Work().IsCoveredBy(d.Account(key.User)) {
+		return sshd.User{}, app.Unauthorized("the user %s was removed", key.User)
+	}
+	return user, err
+}
+
+// SSHUserByName returns the user who has a name now, which may be app.AdminName. Viewers are refused.
 func (d Directory) SSHUserByName(name string) (sshd.User, error) {
 	if name == app.AdminName {
 		return sshd.User{Name: name, CheckAccess: func() error { return nil }}, nil
@@ -59,7 +67,7 @@ func (k SSHKeys) SSHKeys() []api.SSHKey {
 }
 
 func (k SSHKeys) AddSSHKey(r api.SSHKeyRequest) (api.SSHKey, error) {
-	key, err := k.Keys.Add(r.Name, r.User, r.Key)
+	key, err := k.Keys.Add(r.Name, r.Owner, r.Key)
 	if err != nil {
 		return api.SSHKey{}, err
 	}

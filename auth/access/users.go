@@ -6,13 +6,15 @@ import (
 	"cmp"
 	"context"
 	"crypto/x509"
+	"fmt"
+	"time"
 
 	"lattice/api"
 	"lattice/app"
 	"lattice/auth"
 )
 
-// A Directory implements server.Auth and server.Users. It is safe for concurrent use.
+// A Directory implements server.Auth, and has the accounts for server.Users. It is safe for concurrent use.
 type Directory struct {
 	secrets *auth.Secrets
 	users   *auth.Users
@@ -30,6 +32,23 @@ func (d Directory) Caller(name string) (app.Principal, bool) {
 		return app.AdminToken(), true
 	}
 	return d.UserByName(name)
+}
+
+// Account returns the user with a name, which may be app.AdminName, or the zero value.
+func (d Directory) Account(name string) app.Account {
+	if name == app.AdminName {
+		return app.Account{Principal: app.AdminToken(), BeforeIDs: true}
+	}
+	user, _ := d.users.Find(name)
+	return toAccount(user)
+}
+
+// IsDamaged reports whether a user's record can't be read.
+func (d Directory) IsDamaged(name string) bool { return d.users.IsDamaged(name) }
+
+// Resolve returns the rights that the owner of a record has now. See app.Owner.Principal.
+func (d Directory) Resolve(o app.Owner, since time.Time) app.Principal {
+	return o.Principal(d.Account(o.Name), since)
 }
 
 // EditedProjects returns the projects to which editors are limited.
@@ -67,7 +86,8 @@ func (d Directory) Users() []api.UserStatus {
 
 func userStatus(u auth.User) api.UserStatus {
 	return api.UserStatus{
-		Name: u.Name, Role: string(u.Role), Projects: u.Projects, Password: u.Password, CreatedAt: u.Created, ChangedAt: u.Changed,
+		ID: u.ID, Name: u.Name, Role: string(u.Role), Projects: u.Projects,
+		Password: u.Password, CreatedAt: u.Created, ChangedAt: u.Changed,
 	}
 }
 
@@ -84,14 +104,32 @@ func (d Directory) fullToken(secret auth.Secret) string {
 	return auth.Token{CA: d.ca.Hash(), Secret: secret}.Reveal()
 }
 
+// PlanChange returns a user with the rights that ChangeUser would give them. The error is app.ErrNotFound or app.ErrInvalid.
+func (d Directory) PlanChange(name string, r api.UserChange) (app.Account, api.UserStatus, error) {
+	user, exists := d.users.Find(name)
+	if !exists {
+		return app.Account{}, api.UserStatus{}, fmt.Errorf("user %.100q %w", name, app.ErrNotFound)
+	}
+	if r.Rights == nil {
+		return toAccount(user), userStatus(user), nil
+	}
+
+	role := cmp.Or(auth.Role(r.Rights.Role), user.Role)
+	projects := r.Rights.Projects
+	if projects == nil && role != auth.RoleAdmin {
+		projects = user.Projects
+	}
+	user, err := user.WithRights(role, projects)
+	return toAccount(user), userStatus(user), err
+}
+
 func (d Directory) ChangeUser(name string, r api.UserChange) (api.NewUser, error) {
 	if r.Rights != nil {
-		now, _ := d.users.Find(name) // SetRights reports that there is none
-		role, projects := cmp.Or(auth.Role(r.Rights.Role), now.Role, auth.RoleViewer), r.Rights.Projects
-		if projects == nil && role != auth.RoleAdmin {
-			projects = now.Projects
+		after, _, err := d.PlanChange(name, r)
+		if err != nil {
+			return api.NewUser{}, err
 		}
-		user, err := d.users.SetRights(name, role, projects)
+		user, err := d.users.SetRights(name, auth.Role(after.Role), after.Projects)
 		return api.NewUser{UserStatus: userStatus(user)}, err
 	}
 	if r.Password != "" {
@@ -123,5 +161,9 @@ func (d Directory) UserByName(name string) (app.Principal, bool) {
 }
 
 func toCaller(u auth.User) app.Principal {
-	return app.Principal{Name: u.Name, Role: app.Role(u.Role), Projects: u.Projects, CredentialsSince: u.Changed}
+	return app.Principal{ID: u.ID, Name: u.Name, Role: app.Role(u.Role), Projects: u.Projects, CredentialsSince: u.Changed}
+}
+
+func toAccount(u auth.User) app.Account {
+	return app.Account{Principal: toCaller(u), CreatedAt: u.Created, BeforeIDs: u.BeforeIDs}
 }

@@ -81,6 +81,7 @@ func (k HostKey) Fingerprint() string { return ssh.FingerprintSHA256(k.signer.Pu
 type Key struct {
 	Name    string // unique among the keys of User
 	User    string
+	UserID  string // empty if version 0.2.0 or earlier has stored it
 	Created time.Time
 
 	public ssh.PublicKey
@@ -97,7 +98,14 @@ func (k Key) row() string { return k.User + "/" + k.Name }
 
 // MarshalText returns the key as a line for parseLine.
 func (k Key) MarshalText() ([]byte, error) {
-	return fmt.Appendf(bytes.TrimSpace(ssh.MarshalAuthorizedKey(k.public)), " %s %s %s", k.Name, k.User, k.Created.Format(time.RFC3339)), nil
+	line := bytes.TrimSpace(ssh.MarshalAuthorizedKey(k.public))
+	line = fmt.Appendf(line, " %s %s %s %s", k.Name, k.User, k.Created.Format(time.RFC3339), k.UserID)
+	return bytes.TrimSpace(line), nil
+}
+
+// Work returns the key with its owner. Its name is USER:NAME.
+func (k Key) Work() app.Work {
+	return app.Work{Kind: app.WorkSSHKey, Name: k.User + ":" + k.Name, Owner: app.Owner{ID: k.UserID, Name: k.User}, Since: k.Created}
 }
 
 // UnmarshalText is the reverse of MarshalText.
@@ -127,10 +135,13 @@ func (k *AuthorizedKeys) Damaged() (err error) {
 	return err
 }
 
-// parseLine parses a line of the form TYPE BASE64 NAME USER TIME.
+// parseLine parses a line of the form TYPE BASE64 NAME USER TIME [USER-ID].
 func parseLine(line string) (Key, error) {
 	f := strings.Fields(line)
-	if len(f) != 5 {
+	if len(f) == 5 {
+		f = append(f, "")
+	}
+	if len(f) != 6 {
 		return Key{}, errors.New("it must be TYPE KEY NAME USER TIME")
 	}
 	raw, err := base64.StdEncoding.DecodeString(f[1])
@@ -142,7 +153,7 @@ func parseLine(line string) (Key, error) {
 		return Key{}, err
 	}
 	at, err := time.Parse(time.RFC3339, f[4])
-	return Key{Name: f[2], User: f[3], Created: at, public: public}, err
+	return Key{Name: f[2], User: f[3], UserID: f[5], Created: at, public: public}, err
 }
 
 // List returns all keys, sorted by name.
@@ -152,9 +163,19 @@ func (k *AuthorizedKeys) List() []Key {
 	})
 }
 
+// Work returns all keys with their owners.
+func (k *AuthorizedKeys) Work() []app.Work {
+	var all []app.Work
+	for _, key := range k.List() {
+		all = append(all, key.Work())
+	}
+	return all
+}
+
 // Add registers a key; text is the content of an OpenSSH .pub file. If name is empty,
 // the comment of the key is used.
-func (k *AuthorizedKeys) Add(name, user, text string) (Key, error) {
+func (k *AuthorizedKeys) Add(name string, owner app.Owner, text string) (Key, error) {
+	user := owner.Name
 	if len(text) > maxKeyText {
 		return Key{}, app.Invalid("this is too long for a public key")
 	}
@@ -171,7 +192,7 @@ func (k *AuthorizedKeys) Add(name, user, text string) (Key, error) {
 	if name == "" {
 		name = comment
 	}
-	key := Key{Name: name, User: user, Created: time.Now().UTC().Truncate(time.Second), public: public}
+	key := Key{Name: name, User: user, UserID: owner.ID, Created: time.Now().UTC().Truncate(time.Second), public: public}
 	if !isWord(name) || !isWord(user) {
 		return Key{}, app.Invalid("invalid key name %.100q: it must be one word of at most 100 characters", name)
 	}

@@ -40,10 +40,10 @@ type Config struct {
 	HostKey HostKey
 	Keys    *AuthorizedKeys
 
-	// UserByToken returns the owner of an API token, UserByName the owner of a key.
+	// UserByToken returns the owner of an API token, UserByKey the owner of a key.
 	// The error is app.ErrUnauthorized if there is none.
 	UserByToken func(token string) (User, error)
-	UserByName  func(name string) (User, error)
+	UserByKey   func(Key) (User, error)
 
 	// FindTarget returns the container of an instance, for app.NoIndex of any, or of
 	// a task. The error is app.ErrNotFound if there is none to which the user has access.
@@ -169,7 +169,7 @@ func (s *Server) userByKey(public ssh.PublicKey) (User, error) {
 	if !ok {
 		return User{}, app.Unauthorized("unknown key")
 	}
-	g, err := s.cfg.UserByName(key.User)
+	g, err := s.cfg.UserByKey(key)
 	if err != nil {
 		return User{}, err
 	}

@@ -60,7 +60,7 @@ func startServer(t *testing.T, play func(app.SessionRequest, app.SessionConn)) *
 			}
 			return user, nil
 		},
-		UserByName: func(name string) (sshd.User, error) { return user, user.CheckAccess() },
+		UserByKey: func(sshd.Key) (sshd.User, error) { return user, user.CheckAccess() },
 		FindTarget: func(_, name string, index int) (app.Instance, error) {
 			if name != "web" || index > 2 {
 				return app.Instance{}, fmt.Errorf("there is no %s: %w", name, app.ErrNotFound)
@@ -192,7 +192,7 @@ func TestLoginWithKey(t *testing.T) {
 	if _, _, err := p.dial("web", ssh.PublicKeys(signer)); err == nil {
 		t.Error("a key that is not known lets in")
 	}
-	if _, err := p.keys.Add("laptop", "ann", string(ssh.MarshalAuthorizedKey(signer.PublicKey()))); err != nil {
+	if _, err := p.keys.Add("laptop", app.Owner{Name: "ann"}, string(ssh.MarshalAuthorizedKey(signer.PublicKey()))); err != nil {
 		t.Fatal(err)
 	}
 	c, _, err := p.dial("web", ssh.PublicKeys(signer))

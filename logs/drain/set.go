@@ -234,12 +234,16 @@ func (d *Set) PutLogDrain(ctx context.Context, want app.LogDrain, dryRun bool) (
 	if _, err := New(want, d.lines, State{}, d.dialer(want.Name, want.Restricted)); err != nil {
 		return false, err
 	}
+	want.Owner = app.PrincipalFromContext(ctx).Owner()
 	from := State{Position: d.lines.Last()}
 	for _, s := range d.store.LogDrains() {
 		if s.Name != want.Name {
 			continue
 		}
-		if have, err := d.decrypt(s); err == nil && have.Equal(want) && (want.Restricted || !have.Restricted) {
+		have, err := d.decrypt(s)
+		gainsRights := have.Restricted && !want.Restricted
+		gainsOwner := have.Owner.Name == "" && want.Owner.Name != "" && have.Restricted == want.Restricted
+		if err == nil && have.Equal(want) && !gainsRights && !gainsOwner {
 			return false, nil
 		}
 	}
@@ -260,6 +264,17 @@ func (d *Set) PutLogDrain(ctx context.Context, want app.LogDrain, dryRun bool) (
 		d.states[want.Name] = from
 	}
 	return true, nil
+}
+
+// Work returns the log drains with their owners, sorted by name.
+func (d *Set) Work() []app.Work {
+	var all []app.Work
+	for _, s := range d.store.LogDrains() {
+		all = append(all, app.Work{
+			Kind: app.WorkLogDrain, Name: s.Name, Project: app.ProjectOf(s.Name), Owner: s.Owner, NeedsAdmin: !s.Restricted,
+		})
+	}
+	return all
 }
 
 // RemoveLogDrain removes a log drain.

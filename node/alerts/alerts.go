@@ -44,7 +44,6 @@ type Config struct {
 	Cluster string          // names the cluster in messages
 
 	Observe func() alertrules.Input                 // the state of the cluster, without what a Set knows itself
-	MayEdit func(user, project string) bool         // whether a user can change a project now
 	Dialer  func(r app.AlertReceiver) egress.Dialer // for the connections to a receiver
 	Emit    func(app.Event)
 	Log     *slog.Logger
@@ -117,7 +116,6 @@ func (s *Set) checkSoon() {
 
 // check updates the alerts and starts to send what is due. It returns when to check again, or 0 if there are no receivers.
 func (s *Set) check(ctx context.Context, sending *sync.WaitGroup) time.Duration {
-	s.removeOrphans()
 	if len(s.receivers.All()) == 0 {
 		s.mu.Lock()
 		defer s.mu.Unlock()

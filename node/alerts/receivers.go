@@ -170,7 +170,7 @@ func (s *Set) AddReceiver(want app.AlertReceiver) (app.AlertReceiver, error) {
 
 // describe returns the settings of a new receiver with its kind, and with its URL redacted.
 func describe(want app.AlertReceiver) (app.AlertReceiver, error) {
-	r := app.AlertReceiver{Name: want.Name, Project: want.Project, Heartbeat: want.Heartbeat, User: want.User}
+	r := app.AlertReceiver{Name: want.Name, Project: want.Project, Heartbeat: want.Heartbeat, User: want.User, Owner: want.Owner}
 	if r.Heartbeat > 0 {
 		if u, err := url.Parse(want.URL); err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
 			return r, app.Invalid("the URL of a heartbeat must begin with https:// or http://")
@@ -202,19 +202,14 @@ func (s *Set) RemoveReceiver(name string) error {
 	return nil
 }
 
-// removeOrphans removes the receivers whose users can no longer change their projects.
-func (s *Set) removeOrphans() {
-	for name, r := range s.receivers.All() {
-		if r.User == "" || s.cfg.MayEdit(r.User, r.Project) {
-			continue
-		}
-		if err := s.RemoveReceiver(name); err != nil {
-			s.cfg.Log.Warn("can't remove the receiver of a former user", "receiver", name, "err", err)
-			continue
-		}
-		s.cfg.Emit(app.Event{Kind: app.EventBrainWarning, Index: app.NoIndex,
-			Message: fmt.Sprintf("the receiver of alerts %s was removed, because %s can no longer change its project", name, r.User)})
+// Work returns the receivers with their owners, sorted by name.
+func (s *Set) Work() []app.Work {
+	var all []app.Work
+	for _, r := range s.Receivers() {
+		owner := cmp.Or(r.Owner, app.Owner{Name: r.User})
+		all = append(all, app.Work{Kind: app.WorkReceiver, Name: r.Name, Project: r.Project, Owner: owner, NeedsAdmin: r.User == ""})
 	}
+	return all
 }
 
 // TestReceiver sends a receiver a message, or a heartbeat, at once. It returns app.ErrNotFound if there is no such receiver,

@@ -17,10 +17,6 @@ func (l *leader) openAlerts() (err error) {
 	l.alerts, err = alerts.Open(alerts.Config{
 		Store: l.store, Term: l.store.Term(), Key: l.store.SecretsKey(), Leader: l.node, Cluster: l.cfg.Domain,
 		Observe: l.observe, Dialer: l.receiverDialer, Emit: l.journal.Emit, Log: l.log.With("part", "alerts"), Speed: l.cfg.AlertSpeed,
-		MayEdit: func(user, project string) bool {
-			who, exists := l.directory.Caller(user)
-			return exists && who.Role != app.RoleViewer && who.HasProject(project)
-		},
 	})
 	return err
 }

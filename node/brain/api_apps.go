@@ -147,7 +147,8 @@ func (s tasksAPI) CreateTask(ctx context.Context, t app.Task) (app.Task, error) 
 	if err != nil {
 		return t, err
 	}
-	t.App, t.Restricted = spec, !app.PrincipalFromContext(ctx).IsAdmin()
+	t = t.For(app.PrincipalFromContext(ctx))
+	t.App = spec
 	if t.Build != nil { // its user is waiting
 		err = t.App.CheckPlatform(s.Cells())
 	}
@@ -173,7 +174,8 @@ func (s tasksAPI) CreateSchedule(ctx context.Context, x app.Schedule) (app.Sched
 	if err != nil {
 		return x, err
 	}
-	x.Task.App, x.Task.Restricted = spec, !app.PrincipalFromContext(ctx).IsAdmin()
+	x.Task = x.Task.For(app.PrincipalFromContext(ctx))
+	x.Task.App = spec
 	if x, err = s.Scheduler.CreateSchedule(ctx, x); err != nil {
 		undo()
 	}

@@ -32,6 +32,8 @@ func (p doctorAPI) Diagnose(ctx context.Context) []app.Finding {
 	fs = append(fs, l.checkRouter(ctx))
 	fs = append(fs, l.checkFloating()...)
 	fs = append(fs, l.sched.RouteFindings(ctx)...)
+	fs = append(fs, l.owners.Findings(app.PrincipalFromContext(ctx))...)
+	fs = append(fs, l.grantFindings(app.PrincipalFromContext(ctx))...)
 	connections := l.checkConnections(ctx)
 	fs = append(fs, connections.Findings()...)
 	if l.netd != nil {

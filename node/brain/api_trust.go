@@ -179,7 +179,7 @@ func (t trustAPI) CreateJoinToken(r api.JoinTokenRequest) (api.NewJoinToken, err
 	if r.Brain {
 		create = t.l.secrets.CreateBrainToken
 	}
-	token, secret, err := create(time.Duration(r.TTL), r.Uses)
+	token, secret, err := create(r.Owner, time.Duration(r.TTL), r.Uses)
 	if err != nil {
 		return api.NewJoinToken{}, err
 	}
@@ -191,6 +191,6 @@ func (t trustAPI) RevokeJoinToken(id string) error { return t.l.secrets.RevokeTo
 func tokenStatus(t auth.JoinToken) api.JoinTokenStatus {
 	return api.JoinTokenStatus{
 		ID: t.ID, State: t.State(time.Now()), CreatedAt: t.Created, ExpiresAt: t.Expires, Uses: t.Uses, Used: t.Used,
-		Cells: append([]string{}, t.Cells...), Brain: t.Brain,
+		Cells: append([]string{}, t.Cells...), Brain: t.Brain, Owner: t.Owner,
 	}
 }

@@ -10,7 +10,6 @@ import (
 
 	"lattice/api"
 	"lattice/app"
-	"lattice/auth/access"
 	"lattice/cloudfoundry"
 	"lattice/node/peer"
 )
@@ -27,26 +26,6 @@ func (l *leader) defaultEgress(project string) *app.Egress {
 		return cf.Egress(project)
 	}
 	return nil
-}
-
-// usersAPI implements server.Users. A new user doesn't get the roles that an earlier one of that name had in Cloud Foundry's API.
-type usersAPI struct {
-	access.Directory
-	l *leader
-}
-
-func (u usersAPI) AddUser(r api.UserRequest) (api.NewUser, error) {
-	if _, exists := u.Caller(r.Name); !exists && u.l.cloudFoundry.Load() != nil {
-		if err := u.l.cloudFoundry.Load().ForgetUser(r.Name); err != nil {
-			return api.NewUser{}, err
-		}
-	}
-	if _, exists := u.Caller(r.Name); !exists {
-		if err := u.l.repositories.ForgetUser(r.Name); err != nil {
-			return api.NewUser{}, err
-		}
-	}
-	return u.Directory.AddUser(r)
 }
 
 // receptorHost returns the host name of Diego's Receptor API, or "" if that is off.

@@ -3,10 +3,8 @@ package brain
 import (
 	"context"
 	"fmt"
-	"slices"
 	"time"
 
-	"lattice/api"
 	"lattice/app"
 	"lattice/node/follow"
 )
@@ -20,14 +18,10 @@ func (l *leader) followTags(ctx context.Context) error {
 	return f.Run(ctx)
 }
 
-// followRights is follow.Follower.Rights. A new user doesn't inherit what a former one of that name has set up.
+// followRights is follow.Follower.Rights.
 func (l *leader) followRights(f app.Follow, project string) (app.Principal, error) {
-	who, exists := l.directory.Caller(f.By)
-	namesake := func(u api.UserStatus) bool { return u.Name == f.By && u.CreatedAt.After(f.Since) }
-	if who.CredentialsSince.After(f.Since) && slices.ContainsFunc(l.directory.Users(), namesake) {
-		exists = false
-	}
-	if !exists || who.Role == app.RoleViewer || !who.HasProject(project) {
+	who := l.directory.Resolve(f.SetUpBy(), f.Since)
+	if who.CheckEdit(project) != nil {
 		return app.Principal{}, fmt.Errorf("%s has set it up, and may no longer change the project %s: "+
 			"pass --follow to 'ltc update APP' again to take it over", f.By, project)
 	}

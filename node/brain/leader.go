@@ -29,6 +29,7 @@ import (
 	"lattice/node/config"
 	"lattice/node/deploys"
 	"lattice/node/images"
+	"lattice/node/owners"
 	"lattice/node/push"
 	"lattice/node/quorum"
 	"lattice/node/repositories"
@@ -88,6 +89,7 @@ type leader struct {
 	snapshots *volumesnapshots.Keeper
 
 	repositories *repositories.Set
+	owners       *owners.Keeper
 
 	cloudFoundry atomic.Pointer[cloudfoundry.Server] // nil: off, or not started yet
 
@@ -128,7 +130,7 @@ func (b *brain) openLeader(s *store.Store) (_ *leader, err error) {
 		RestartGrace: restartGrace, MachineRuns: l.machineRuns, SeenDead: l.seenDead, Log: log.With("part", "scheduler"),
 		RebalanceNewCells: cfg.Rebalance,
 		Joined:            l.joinedCells(),
-		EditedProjects:    l.directory.EditedProjects,
+		EditedProjects:    l.editedProjects,
 		DefaultEgress:     l.defaultEgress,
 		Placement:         placement.Options{Pack: cfg.Pack, MaxStarts: cfg.MaxStarts, MaxStartsPerCell: cfg.MaxStartsPerCell},
 		Overcommit:        cfg.Overcommit,
@@ -174,7 +176,12 @@ func (b *brain) openLeader(s *store.Store) (_ *leader, err error) {
 	if l.acme, err = certs.OpenExchange(l.store); err != nil {
 		return nil, err
 	}
-	return l, l.openRepositories()
+	if err := l.openRepositories(); err != nil {
+		return nil, err
+	}
+	l.owners = l.newOwners()
+	l.owners.Sweep(l.store.Term())
+	return l, nil
 }
 
 // addParts adds the parts that run for one term to g, each after the ones it needs.
@@ -210,6 +217,7 @@ func (l *leader) addParts(g *run.Group) {
 	}
 	g.Add("routers", l.trackRouters)
 	g.Add("alerts", l.alerts.Run)
+	g.Add("owners", l.owners.Run)
 }
 
 // close ends the term. All its parts must have stopped.
@@ -304,8 +312,8 @@ func (l *leader) serveAPI(ctx context.Context) error {
 		cf, err := cloudfoundry.New(cloudfoundry.Config{
 			API: handler, SSH: l.sshInfo(), Records: l.store, Key: l.store.SecretsKey(), Cluster: l.store.ID(), Log: log,
 			Dir: filepath.Join(l.cfg.DataDir, "brain", "cloudfoundry"), MaxUpload: int64(l.cfg.MaxBuildSourceMB) << 20,
-			Sources: l.images.Registry,
-			Domain:  l.cfg.Domain, Builder: l.cfg.CFBuilder, RunImage: l.cfg.CFRunImage, Disk: l.disk,
+			Sources: l.images.Registry, Account: l.directory.Account,
+			Domain: l.cfg.Domain, Builder: l.cfg.CFBuilder, RunImage: l.cfg.CFRunImage, Disk: l.disk,
 		})
 		if err != nil {
 			return err
@@ -318,7 +326,7 @@ func (l *leader) serveAPI(ctx context.Context) error {
 		}
 		l.cloudFoundry.Store(cf)
 		var finishing sync.WaitGroup
-		finishing.Go(func() { cf.FinishProcesses(streams, func() string { return string(l.secrets.Admin()) }) })
+		finishing.Go(func() { cf.FinishProcesses(streams) })
 		defer func() { endStreams(); finishing.Wait() }()
 		if l.cfg.CloudFoundry {
 			handler = cf

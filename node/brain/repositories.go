@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"lattice/app"
 	"lattice/internal/egress"
 	"lattice/node/repositories"
 )
@@ -15,7 +16,7 @@ func (l *leader) openRepositories() (err error) {
 	l.repositories, err = repositories.Open(repositories.Config{
 		Store: l.store, Key: l.store.SecretsKey(), Deployer: l.deploys, Dir: filepath.Join(l.cfg.DataDir, "git-downloads"),
 		Disk: l.disk, HookURL: func() string { return l.ingress.HTTPURL(l.webhookHost()) },
-		User: l.repositoryUser, Log: l.log.With("part", "repositories"),
+		User: l.repositoryUser, Account: l.directory.Account, Log: l.log.With("part", "repositories"),
 	})
 	return err
 }
@@ -47,4 +48,32 @@ func (l *leader) repositoryUser(name, project string) (egress.Dialer, string) {
 		}
 		return nil
 	}}, fmt.Sprint(name, " ", who.CredentialsSince.UnixNano())
+}
+
+// editedProjects returns the projects in which names are chosen by a party that is limited to them: an editor, or a commit.
+func (l *leader) editedProjects() []string {
+	all := l.directory.EditedProjects()
+	if l.repositories == nil { // the term is only beginning
+		return all
+	}
+	for _, w := range l.repositories.Work() {
+		all = append(all, w.Project)
+	}
+	return all
+}
+
+// grantFindings returns the grants that the followed repositories of who's projects lack.
+func (l *leader) grantFindings(who app.Principal) []app.Finding {
+	var apps []app.App
+	for _, s := range l.sched.Statuses() {
+		apps = append(apps, s.App)
+	}
+
+	var all []app.Finding
+	for _, r := range l.repositories.Repositories() {
+		if who.HasProject(r.Project) {
+			all = append(all, l.sched.Project(r.Project).GrantFindings(r.URL, apps)...)
+		}
+	}
+	return all
 }

@@ -137,7 +137,7 @@ func (l *leader) sshInfo() *api.SSH {
 func (l *leader) serveSSH(ctx context.Context) error {
 	_, ln := l.peers.Lead()
 	return sshd.New(sshd.Config{
-		HostKey: *l.ssh.hostKey, Keys: l.ssh.keys, UserByToken: l.sshUserByToken, UserByName: l.directory.SSHUserByName,
+		HostKey: *l.ssh.hostKey, Keys: l.ssh.keys, UserByToken: l.sshUserByToken, UserByKey: l.directory.SSHUserByKey,
 		FindTarget: l.sshTarget, Open: execAPI{l.broker, l}.Open, Git: l.pushes.Serve, Log: l.log.With("part", "ssh"),
 	}).Serve(ctx, ln)
 }

@@ -160,7 +160,7 @@ func (r *Runner) finish(rec record, out *output, err error) app.Deploy {
 	if rec.Commit != "" {
 		what += " of the commit " + app.ShortCommit(rec.Commit)
 	}
-	e := app.Event{Kind: app.EventDeploySucceeded, App: app.JoinName(rec.Name, rec.Project), Index: app.NoIndex, Actor: rec.User}
+	e := app.Event{Kind: app.EventDeploySucceeded, App: app.JoinName(rec.Name, rec.Project), Index: app.NoIndex, Actor: rec.Actor()}
 	if e.Message = what + " has succeeded"; err != nil { // the error could quote a secret
 		e.Kind, e.Message = app.EventDeployFailed, fmt.Sprintf("%s has ended as %s: 'ltc deploys show %s' says why", what, rec.State, rec.ID)
 	}

@@ -48,6 +48,7 @@ type Request struct {
 	Project string
 	Name    string // see app.Deploy.Name; empty: Project
 	User    string
+	UserID  string // empty: whoever has that name now
 	Trigger app.DeployTrigger
 
 	Repository, Commit, Subject string // see app.Deploy
@@ -172,8 +173,9 @@ func (r *Runner) Check(user, project string) error {
 
 func (r *Runner) caller(d app.Deploy) (app.Principal, error) {
 	who, ok := r.cfg.Caller(d.User)
-	if !ok {
-		return who, app.Forbidden("the user %s, whose rights this has, was removed: set it up again as another user", d.User)
+	isNamesake := d.UserID != "" && d.UserID != who.ID
+	if !ok || isNamesake {
+		return app.Principal{}, app.Forbidden("the user %s, whose rights this has, was removed: set it up again as another user", d.User)
 	}
 	return who.ForDeploy(d)
 }
@@ -195,7 +197,10 @@ func (r *Runner) describe(req Request) (app.Deploy, error) {
 	if req.Path != "" && !filepath.IsLocal(req.Path) {
 		return d, app.Invalid("invalid path %.100q: use a relative path in the repository", req.Path)
 	}
-	return d, r.Check(d.User, d.Project)
+	d.UserID = req.UserID
+	who, err := r.caller(d)
+	d.UserID = who.ID
+	return d, err
 }
 
 // Run deploys, and writes the output to out, which may be nil, in whole lines. The error isn't part of the output, and is nil only if
@@ -321,7 +326,8 @@ func (r *Runner) awaitTurn(ctx context.Context, d app.Deploy, out *output) (rele
 	case <-ctx.Done():
 	}
 	if ctx.Err() == nil && hold(r.projects.Acquire(ctx, d.Project)) && hold(r.turns.acquire(ctx, d.User)) {
-		return release, r.Check(d.User, d.Project)
+		_, err := r.caller(d)
+		return release, err
 	}
 	return release, context.Cause(ctx)
 }

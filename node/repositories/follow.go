@@ -120,7 +120,8 @@ func (s *Set) follow(ctx context.Context, project string, f *follower) {
 
 // look reads the newest commit of a branch, if the repository's user may still deploy.
 func (s *Set) look(ctx context.Context, r record) (commit string, sec secrets, err error) {
-	if err = s.cfg.Deployer.Check(r.User, r.Project); r.Orphaned {
+	err = s.cfg.Deployer.Check(r.User, r.Project)
+	if err == nil && !r.work().IsCoveredBy(s.cfg.Account(r.User)) {
 		err = fmt.Errorf("the user %s was removed", r.User)
 	}
 	if err != nil {

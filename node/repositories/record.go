@@ -18,7 +18,8 @@ type record struct {
 	ID        string `json:"id"`      // new when a project gets a repository, and the same until that is removed
 	Version   string `json:"version"` // new when the newest commit has to be deployed again
 	User      string `json:"user"`
-	Orphaned  bool   `json:"orphaned,omitempty"` // User was removed, and the name is somebody else's now
+	Orphaned  bool   `json:"orphaned,omitempty"` // version 0.2.0 has given the name of User to somebody else
+	UserID    string `json:"user_id,omitempty"`
 	DeployKey string `json:"deploy_key,omitempty"`
 
 	progress
@@ -65,7 +66,7 @@ func (had secrets) keep(want app.Repository) (sec secrets, err error) {
 
 // deploysLike reports whether a commit has the same effect with either record, given the same variables.
 func (r record) deploysLike(other record) bool {
-	return r.URL == other.URL && r.Branch == other.Branch && r.Path == other.Path && r.User == other.User && r.Orphaned == other.Orphaned
+	return r.URL == other.URL && r.Branch == other.Branch && r.Path == other.Path && r.work().Owner == other.work().Owner
 }
 
 // newestDeploy returns the first of a project's deploys that comes from a repository, or the zero value.
@@ -144,4 +145,12 @@ func (o *observation) setProblem(err error, now time.Time) {
 	if o.problem = err.Error(); o.problemSince.IsZero() {
 		o.problemSince = now.UTC()
 	}
+}
+
+func (r record) work() app.Work {
+	owner := app.Owner{ID: r.UserID, Name: r.User, Project: r.Project}
+	if r.Orphaned {
+		owner.ID = "removed"
+	}
+	return app.Work{Kind: app.WorkRepository, Name: r.Project, Project: r.Project, Owner: owner}
 }

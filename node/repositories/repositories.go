@@ -58,6 +58,8 @@ type Config struct {
 
 	// User returns how to connect for a user in a project, and a text that no other user of that name will have.
 	User func(name, project string) (d egress.Dialer, identity string)
+
+	Account func(name string) app.Account // returns the user who has a name now, or the zero value
 }
 
 // A Set has the repositories of all projects during one term. It is safe for concurrent use.
@@ -199,14 +201,14 @@ func (s *Set) prepare(ctx context.Context, user string, want app.Repository) (r 
 	old, _ := s.records.Get(want.Project)
 	if old.URL == want.URL {
 		want.HostKey = cmp.Or(want.HostKey, old.HostKey)
-		if old.User == user && !old.Orphaned || app.PrincipalFromContext(ctx).IsAdmin() {
+		if old.work().IsCoveredBy(s.cfg.Account(user)) || app.PrincipalFromContext(ctx).IsAdmin() {
 			had, _ = s.unseal(old) // if they are damaged, keep asks for them
 		}
 	}
 	if sec, err = had.keep(want); err != nil {
 		return r, sec, err
 	}
-	r = record{Repository: want, User: user}
+	r = record{Repository: want, User: user, UserID: app.PrincipalFromContext(ctx).ID}
 	if address, _ := app.ParseGitAddress(want.URL); address.SSH {
 		if sec.SSHKey == "" { // derived, so that it's the same after the user has told the server about it, although nothing is stored yet
 			_, identity := s.cfg.User(user, want.Project)
@@ -257,17 +259,14 @@ func (s *Set) Remove(project string) error {
 	return s.records.Delete(project)
 }
 
-// ForgetUser keeps a new user with this name from getting the repositories that an earlier one has added.
-func (s *Set) ForgetUser(name string) error {
-	return s.records.Change(func(changes map[string]*record) error {
-		for project, r := range s.records.Each {
-			if r.User == name && !r.Orphaned {
-				r.Orphaned = true
-				changes[project] = &r
-			}
-		}
-		return nil
-	})
+// Work returns the repositories with their owners, sorted by project.
+func (s *Set) Work() []app.Work {
+	var all []app.Work
+	for _, r := range s.records.Each {
+		all = append(all, r.work())
+	}
+	slices.SortFunc(all, func(a, b app.Work) int { return cmp.Compare(a.Name, b.Name) })
+	return all
 }
 
 // Sync reads the branch now, and waits a few seconds for the deploy of a new commit to begin. With again, the newest commit

@@ -56,7 +56,7 @@ func populated(t *testing.T, db table.Store) cluster {
 	c := load(t, db)
 	csr, _, err1 := auth.NewRequest("c1")
 	_, err2 := c.secrets.JoinLocal(c.ca, "c1", csr, time.Hour)
-	_, _, err3 := c.secrets.CreateToken(time.Hour, 1)
+	_, _, err3 := c.secrets.CreateToken(app.Owner{}, time.Hour, 1)
 	_, _, err4 := c.users.Add("ann", auth.RoleViewer, nil, "")
 	must(t, err1, err2, err3, err4)
 	return c

@@ -1,0 +1,91 @@
+package brain
+
+import (
+	"context"
+	"strings"
+	"time"
+
+	"lattice/api"
+	"lattice/app"
+	"lattice/auth/access"
+	"lattice/node/owners"
+)
+
+// usersAPI implements server.Users. It adds to the directory what becomes of a user's work.
+type usersAPI struct {
+	access.Directory
+	l *leader
+}
+
+// AddUser also deletes what an earlier user of that name has left, such as roles in Cloud Foundry's API.
+func (u usersAPI) AddUser(r api.UserRequest) (added api.NewUser, err error) {
+	err = u.l.owners.Change(context.Background(), r.Name, func() (err error) {
+		_, exists := u.Caller(r.Name)
+		if cf := u.l.cloudFoundry.Load(); cf != nil && !exists {
+			if err := cf.ForgetUser(r.Name); err != nil {
+				return err
+			}
+		}
+		added, err = u.Directory.AddUser(r)
+		return err
+	})
+	return added, err
+}
+
+func (u usersAPI) ChangeUser(ctx context.Context, name string, r api.UserChange, dryRun bool) (api.NewUser, error) {
+	after, status, err := u.PlanChange(name, r)
+	if err != nil {
+		return api.NewUser{}, err
+	}
+	affected := u.l.owners.Affected(name, after)
+
+	changed := api.NewUser{UserStatus: status}
+	if !dryRun {
+		err = u.l.owners.Change(ctx, name, func() (err error) {
+			changed, err = u.Directory.ChangeUser(name, r)
+			return err
+		})
+	}
+	changed.Work = affected
+	return changed, err
+}
+
+func (u usersAPI) RemoveUser(ctx context.Context, name string, dryRun bool) (api.RemovedUser, error) {
+	removed := api.RemovedUser{Name: name, Work: u.l.owners.Affected(name, app.Account{})}
+	if dryRun {
+		_, _, err := u.PlanChange(name, api.UserChange{})
+		return removed, err
+	}
+	return removed, u.l.owners.Change(ctx, name, func() error { return u.Directory.RemoveUser(name) })
+}
+
+// newOwners returns the keeper of all stored work. It needs everything that has some.
+func (l *leader) newOwners() *owners.Keeper {
+	removeKey := func(_ context.Context, w app.Work) error {
+		user, name, _ := strings.Cut(w.Name, ":")
+		return l.ssh.keys.Remove(name, user)
+	}
+	return &owners.Keeper{
+		Account: l.directory.Account, IsDamaged: l.directory.IsDamaged, Emit: l.journal.Emit, Log: l.log.With("part", "owners"),
+		Sources: []owners.Source{
+			{List: l.ssh.keys.Work, Release: removeKey},
+			{List: l.joinTokenWork, Release: func(_ context.Context, w app.Work) error { return l.secrets.RevokeToken(w.Name) }},
+			{List: l.alerts.Work, Release: func(_ context.Context, w app.Work) error { return l.alerts.RemoveReceiver(w.Name) }},
+			{List: l.drains.Work, Release: func(ctx context.Context, w app.Work) error { return l.drains.RemoveLogDrain(ctx, w.Name) }},
+			{List: l.sched.TaskWork, Release: l.sched.ReleaseTaskWork},
+			{List: l.sched.FollowWork},
+			{List: l.repositories.Work},
+		},
+	}
+}
+
+// joinTokenWork returns the join tokens that still work.
+func (l *leader) joinTokenWork() []app.Work {
+	var all []app.Work
+	for _, t := range l.secrets.Tokens() {
+		if t.State(time.Now()) == "valid" {
+			all = append(all, app.Work{Kind: app.WorkJoinToken, Name: t.ID, Owner: t.Owner, Since: t.Created, NeedsAdmin: true})
+		}
+	}
+	return all
+}
