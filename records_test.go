@@ -74,23 +74,24 @@ var recordRules = map[string]recordRule{
 	"ssh-host":               ofCluster,
 	"trust":                  ofCluster,
 
-	"alert-silence":   ofProject,
-	"host-paths":      ofProject,
-	"image-tags":      ofProject,
-	"images":          ofProject,
-	"placements":      ofProject,
-	"records/build":   ofProject,
-	"records/diego":   ofProject,
-	"records/package": ofProject,
-	"records/route":   ofProject,
-	"records/service": ofProject,
-	"records/space":   ofProject,
-	"records/task":    ofProject,
-	"registry-logins": ofProject,
-	"revisions":       ofProject,
-	"secrets":         ofProject,
-	"volumes":         ofProject,
-	"writers":         ofProject,
+	"alert-silence":       ofProject,
+	"backup-repositories": ofProject,
+	"host-paths":          ofProject,
+	"image-tags":          ofProject,
+	"images":              ofProject,
+	"placements":          ofProject,
+	"records/build":       ofProject,
+	"records/diego":       ofProject,
+	"records/package":     ofProject,
+	"records/route":       ofProject,
+	"records/service":     ofProject,
+	"records/space":       ofProject,
+	"records/task":        ofProject,
+	"registry-logins":     ofProject,
+	"revisions":           ofProject,
+	"secrets":             ofProject,
+	"volumes":             ofProject,
+	"writers":             ofProject,
 
 	"alert":                history,
 	"backup-failures":      history,
@@ -171,7 +172,7 @@ func kindIn(node ast.Node) (prefix, expr string) {
 	case *ast.CallExpr:
 		function := types.ExprString(n.Fun)
 		switch {
-		case len(n.Args) == 0 || !readsAKind.MatchString(function):
+		case len(n.Args) == 0 || types.ExprString(n.Args[0]) == "ctx" || !readsAKind.MatchString(function):
 		case strings.HasSuffix(function, ".open"): // of Cloud Foundry's API
 			return "records/", types.ExprString(n.Args[0])
 		default:

@@ -28,7 +28,7 @@ func TestOnlyAGrantGivesARepositoryTheMachine(t *testing.T) {
 	if a.Privileged = true; granted.CheckRepository(repository, a) == nil {
 		t.Error("the grant also gives privileged mode")
 	}
-	if p.WithRepositoryPermissions(repository, []app.Permission{app.PermissionPorts}, nil).Validate() == nil {
+	if p.WithRepositoryPermissions(repository, []app.Permission{"everything"}, nil).Validate() == nil {
 		t.Error("a grant that would have no effect is valid")
 	}
 }

@@ -142,7 +142,8 @@ PERMISSION is one of:
   privileged    run containers as root on the host, if the cell allows it
 
 A deploy from Git gets the last four only if they were also granted for its repository, even an admin's.
-The error of a deploy that lacks one has the command, with the repository's name.`
+The error of a deploy that lacks one has the command, with the repository's name. A followed branch
+also needs 'ports' and 'passthrough', for the project or the repository, whoever has added it.`
 	return cmd
 }
 
