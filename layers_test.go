@@ -273,3 +273,21 @@ func TestLinesFitOnAScreen(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyPackageAPISpellsPaths(t *testing.T) {
+	spelled := regexp.MustCompile(`"(https://[^/"]*)?/api/v1(/\w*)?`)
+	for _, f := range sources(t) {
+		if f.test || f.pkg == "api" {
+			continue
+		}
+		text, err := os.ReadFile(f.name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, m := range spelled.FindAllSubmatch(text, -1) {
+			if string(m[2]) != "/read" { // Cloud Foundry's Log Cache has the same prefix
+				t.Errorf("%s has the path %s: use its endpoint in package api", f.name, m[0][1:])
+			}
+		}
+	}
+}

@@ -2,8 +2,10 @@
 // client and server share, and the table that maps errors to HTTP statuses and
 // back. Package client is the Go client, and package server the implementation.
 //
-// openapi.yaml describes the API. `make docs` generates it from the server's route
-// table, the Go types and their comments; see api/server/openapi_test.go.
+// Start reading with Operation. The files endpoints_*.go declare every endpoint.
+//
+// openapi.yaml describes the API. `make docs` generates it from these
+// declarations, the Go types and their comments; see api/server/openapi_test.go.
 package api
 
 import _ "embed"

@@ -100,7 +100,7 @@ func (a actorRecorder) Undrain(ctx context.Context, _ string) error {
 }
 
 // Each change has its author: in the context of what tells of it itself, in an
-// event of the API of all else. Looks and failures are no changes.
+// event of the API of all else. Looks are no changes.
 func TestAudit(t *testing.T) {
 	j, seen := fakeEvents{emitted: make(chan app.Event, 1)}, ""
 	bk := &fakeBackend{

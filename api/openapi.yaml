@@ -27,6 +27,9 @@ info:
     that a misspelled one isn't ignored. Clients must ignore unknown fields in responses, because newer versions add
     some. A missing field means zero, false or empty, unless its description says otherwise.
 
+    Any request other than a GET is refused with the code `invalid` if it has a query parameter that its operation
+    doesn't list. That includes `dry_run`.
+
     ## Streams
 
     A response of type `application/x-ndjson` is a stream with one JSON value per line, and its schema describes one
@@ -181,7 +184,7 @@ paths:
             application/json:
               schema: {$ref: '#/components/schemas/App'}
         "200":
-          description: With `dry_run=true`, a `DryRun` that says where instances would be placed.
+          description: With `dry_run=true`, a `DryRun`.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/DryRun'}
@@ -287,7 +290,7 @@ paths:
             schema: {$ref: '#/components/schemas/UpdateRequest'}
       responses:
         "200":
-          description: The app after the change. With `dry_run=true`, a `DryRun` that says where instances would be placed.
+          description: The app after the change. With `dry_run=true`, a `DryRun`.
           content:
             application/json:
               schema:
@@ -356,7 +359,7 @@ paths:
             schema: {$ref: '#/components/schemas/ScaleRequest'}
       responses:
         "200":
-          description: The app after the change. With `dry_run=true`, a `DryRun` that says where instances would be placed.
+          description: The app after the change. With `dry_run=true`, a `DryRun`.
           content:
             application/json:
               schema:
@@ -5052,8 +5055,11 @@ components:
           description: webhook, email, ntfy, slack, discord, telegram or heartbeat.
           type: string
         user:
-          description: '`user` has added it, unless an admin did. It follows the project''s rules for outgoing connections, and is removed when that user can no longer change the project.'
+          description: '`user` has added it, unless an admin did. It follows the project''s rules for outgoing connections.'
           type: string
+        owner:
+          description: who has added it; it is removed when they lose the rights for that.
+          $ref: '#/components/schemas/Owner'
         sent_at:
           description: when it last took a message from the current leader.
           type: string
@@ -6637,6 +6643,9 @@ components:
         user:
           description: whose rights it has.
           type: string
+        user_id:
+          description: empty before users had IDs.
+          type: string
         repository:
           description: a URL without credentials, or the name that was pushed to.
           type: string
@@ -7130,6 +7139,9 @@ components:
           description: when `by` set it up; set by the brain.
           type: string
           format: date-time
+        owner:
+          description: identifies `by`; set by the brain.
+          $ref: '#/components/schemas/Owner'
         in_file:
           description: it comes from a file, and ends when it's removed there; set by apply.
           type: boolean
@@ -7674,6 +7686,9 @@ components:
       type: object
       required: [id, state, created_at, expires_at, uses, used, cells]
       properties:
+        owner:
+          description: it is revoked when this user is no longer an admin.
+          $ref: '#/components/schemas/Owner'
         id:
           description: The unique ID.
           type: string
@@ -8285,6 +8300,9 @@ components:
         restricted:
           description: '`restricted` is set by the brain unless an admin has set the receiver: the drain then follows the project''s rules for outgoing connections.'
           type: boolean
+        owner:
+          description: set by the brain; the drain is removed when this user loses the rights for it.
+          $ref: '#/components/schemas/Owner'
         url:
           description: '`url` is syslog://HOST[:514], syslog-tls://HOST[:6514], syslog-udp://HOST[:514], or one with http or https.'
           type: string
@@ -8333,6 +8351,9 @@ components:
         restricted:
           description: '`restricted` is set by the brain unless an admin has set the receiver: the drain then follows the project''s rules for outgoing connections.'
           type: boolean
+        owner:
+          description: set by the brain; the drain is removed when this user loses the rights for it.
+          $ref: '#/components/schemas/Owner'
         url:
           description: '`url` is syslog://HOST[:514], syslog-tls://HOST[:6514], syslog-udp://HOST[:514], or one with http or https.'
           type: string
@@ -8592,6 +8613,9 @@ components:
       type: object
       required: [id, state, created_at, expires_at, uses, used, cells, token]
       properties:
+        owner:
+          description: it is revoked when this user is no longer an admin.
+          $ref: '#/components/schemas/Owner'
         id:
           description: The unique ID.
           type: string
@@ -8627,6 +8651,9 @@ components:
       type: object
       required: [name, role, password, created_at, changed_at]
       properties:
+        id:
+          description: never reused, even if the name is.
+          type: string
         name:
           description: The name.
           type: string
@@ -8651,6 +8678,10 @@ components:
         token:
           description: 'empty: it hasn''t changed.'
           type: string
+        work:
+          description: what the user has set up, and no longer has the rights for.
+          type: array
+          items: {$ref: '#/components/schemas/Work'}
     Node:
       description: A Node is where a brain or cell accepts connections that are not for apps. It is zero for one that only listens on loopback, or whose version doesn't report it.
       type: object
@@ -8743,6 +8774,28 @@ components:
           description: 'of the last stop or restart; omitted: `App.stop_grace`.'
           type: string
           examples: [1m30s]
+    Outcome:
+      description: |-
+        An Outcome is what becomes of Work when its owner no longer has the rights for it.
+
+        - `ends`: it is deleted or revoked.
+        - `pauses`: it keeps its settings, but does nothing until somebody takes it over.
+        - `stays`: it passes to its project, and goes on.
+      type: string
+      enum: [ends, pauses, stays]
+    Owner:
+      description: An Owner is how a stored record names its Principal. Its rights are looked up whenever the record acts. The zero value means that an earlier version has stored the record without saying for whom.
+      type: object
+      properties:
+        id:
+          description: of the user; empty in records of version 0.2.0, and if there is no user.
+          type: string
+        name:
+          description: 'of the user; empty: the record has passed to `project`.'
+          type: string
+        project:
+          description: '`project`, if set, limits the record to the rights of an editor of that project: a deploy has made it, or its user has left.'
+          type: string
     PendingSession:
       description: A PendingSession is a session that is waiting for its cell to connect.
       type: object
@@ -10814,6 +10867,9 @@ components:
         restricted:
           description: '`restricted` is set by the brain unless an admin has created the task: its callback, and the pulls of a build, then follow the project''s rules for outgoing connections.'
           type: boolean
+        owner:
+          description: set by the brain; the callback ends when this user loses the rights for it.
+          $ref: '#/components/schemas/Owner'
         schedule:
           description: 'schedule that created it; empty: a user did.'
           type: string
@@ -10889,6 +10945,9 @@ components:
         restricted:
           description: '`restricted` is set by the brain unless an admin has created the task: its callback, and the pulls of a build, then follow the project''s rules for outgoing connections.'
           type: boolean
+        owner:
+          description: set by the brain; the callback ends when this user loses the rights for it.
+          $ref: '#/components/schemas/Owner'
         started:
           description: 'it already started: a cell that doesn''t know it must not start it again.'
           type: boolean
@@ -11033,6 +11092,9 @@ components:
       type: object
       required: [name, role, password, created_at, changed_at]
       properties:
+        id:
+          description: never reused, even if the name is.
+          type: string
         name:
           description: The name.
           type: string
@@ -11641,3 +11703,46 @@ components:
           description: the IDs of other volumes to put back at the same moment.
           type: array
           items: {type: string}
+    Work:
+      description: Work is a stored record that acts later with the rights of its `owner`.
+      type: object
+      required: [kind, name, outcome]
+      properties:
+        kind:
+          description: such as ssh-key, log-drain or schedule.
+          $ref: '#/components/schemas/WorkKind'
+        name:
+          description: unique within `kind`.
+          type: string
+        project:
+          description: 'empty: it belongs to none.'
+          type: string
+        owner:
+          description: who has set it up.
+          $ref: '#/components/schemas/Owner'
+        since:
+          description: 'when; zero: unknown.'
+          type: string
+          format: date-time
+        outcome:
+          description: 'what becomes of it without its owner''s rights: ends, pauses or stays.'
+          $ref: '#/components/schemas/Outcome'
+        needs_admin:
+          description: it does what only admins may, such as connecting to any address.
+          type: boolean
+    WorkKind:
+      description: |-
+        A WorkKind is a kind of stored record that acts later with a user's rights.
+
+        - `ssh-key`
+        - `join-token`
+        - `log-drain`
+        - `alert-receiver`
+        - `task-callback`
+        - `schedule`
+        - `repository`
+        - `app-updates`: automatic updates, see Follow.
+        - `schedule-callback`
+        - `project-updates`
+      type: string
+      enum: [ssh-key, join-token, log-drain, alert-receiver, task-callback, schedule, repository, app-updates, schedule-callback, project-updates]

@@ -2,6 +2,7 @@ package app
 
 import (
 	"cmp"
+	"fmt"
 	"path"
 	"slices"
 	"strings"
@@ -141,6 +142,19 @@ const (
 
 	EventAudit = "audit" // prefix of kinds such as audit.login: a user's change that no other event records
 )
+
+// RequestEvent returns the audit event of a request that changes something, at any port. target must be escaped, and have no secrets.
+func RequestEvent(actor, method, target string) Event {
+	return Event{Kind: EventAudit + ".request", Index: NoIndex, Actor: actor, Message: fmt.Sprintf("%s %.300s", method, target)}
+}
+
+// Failed returns a RequestEvent as that of a request that has failed, maybe half way. Don't pass the text of an error as the
+// reason, because it can quote a secret.
+func (e Event) Failed(reason string) Event {
+	e.Kind = EventAudit + ".failed"
+	e.Message += " failed: " + strings.ToLower(reason)
+	return e
+}
 
 // An EventQuery selects events. Empty fields match everything.
 type EventQuery struct {

@@ -13,6 +13,7 @@ import (
 	"github.com/cloudfoundry/go-cfclient/v3/resource"
 	"golang.org/x/crypto/ssh"
 
+	"lattice/app"
 	"lattice/test/clustertest"
 )
 
@@ -83,4 +84,23 @@ func TestUsageEvents(t *testing.T) {
 	}
 	options.AfterGUID = "guessed"
 	try(p.cf.AppUsageEvents.ListAll(ctx, options)).fails(t, "valid app usage event")
+}
+
+func TestChangesAreInTheAuditLog(t *testing.T) {
+	p := newPlatform(t)
+	ann := p.addUser("ann", "admin")
+	for _, query := range []string{"?dry_run=true", "", ""} {
+		p.send(ann, "POST /v3/organizations"+query, `{"name": "acme"}`)
+	}
+
+	var got []string
+	check(t, p.Events(t.Context(), app.EventQuery{Limit: -1}, false, func(e app.Event) error {
+		if e.Actor == "ann" && strings.HasPrefix(e.Message, "POST /v3/organizations") {
+			got = append(got, e.Kind)
+		}
+		return nil
+	}))
+	if want := []string{"audit.request", "audit.failed"}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
 }

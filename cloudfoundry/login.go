@@ -176,7 +176,7 @@ func (c *call) userInfo() (any, error) {
 
 // logout ends the session of the request.
 func (c *call) logout() (any, error) {
-	req, err := http.NewRequestWithContext(c.r.Context(), http.MethodDelete, "https://lattice/api/v1/session", nil)
+	req, err := http.NewRequestWithContext(c.r.Context(), api.LogOut.Method, "https://lattice"+api.LogOut.URI(), nil)
 	if err != nil {
 		return nil, err
 	}
@@ -202,7 +202,7 @@ func (c *call) login(name, password string) (cookie string, err error) {
 	if err != nil {
 		return "", err
 	}
-	req, err := http.NewRequestWithContext(c.r.Context(), http.MethodPost, "https://lattice/api/v1/session", bytes.NewReader(body))
+	req, err := http.NewRequestWithContext(c.r.Context(), api.LogIn.Method, "https://lattice"+api.LogIn.URI(), bytes.NewReader(body))
 	if err != nil {
 		return "", err
 	}

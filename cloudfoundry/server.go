@@ -55,6 +55,7 @@ type Config struct {
 	MaxUpload int64             // maximum size of an app's source, in bytes
 	Disk      *diskspace.Keeper // makes room in Dir; may be nil
 	Log       *slog.Logger
+	Emit      func(app.Event) // for the audit log; may be nil
 }
 
 // A Key encrypts data.
@@ -121,7 +122,7 @@ func isOurs(r *http.Request) bool {
 	switch path := r.URL.Path; {
 	case path == "/":
 		return !strings.Contains(r.Header.Get("Accept"), "text/html") // which browsers ask for
-	case path == "/api/v1/info": // both APIs have it
+	case path == api.GetInfo.Pattern: // both APIs have it
 		return isJWT(accessToken(r))
 	default:
 		for _, prefix := range []string{"/v3", "/uaa", "/networking", "/routing", "/api/v1/read"} {
@@ -190,7 +191,7 @@ func (c *call) handle(to route, token string) (any, error) {
 	if to.access == upload {
 		// If cf gets an answer while it is still sending, it prints "closed pipe" instead of why the upload was refused.
 		defer func() { _, _ = io.CopyN(io.Discard, body, limit) }() // the answer is the same
-		return to.handle(c)
+		return c.change(to)
 	}
 	var err error
 	if c.body, err = io.ReadAll(c.r.Body); err != nil {
@@ -206,7 +207,7 @@ func (c *call) handle(to route, token string) (any, error) {
 		c.turnBegan, c.endTurn = time.Now(), func() { c.changing.Unlock(); release() }
 		defer c.release()
 	}
-	return to.handle(c)
+	return c.change(to)
 }
 
 // acquireLargeBody takes one of the user's slots for large bodies. Uploads wait for one, so that many apps can be

@@ -27,6 +27,7 @@ type Config struct {
 	Store     Store
 	Upstreams *Upstreams
 	Log       *slog.Logger
+	Emit      func(app.Event) // for the audit log; may be nil
 
 	// Authenticate returns the sender of a request. Its error is shown to the client.
 	Authenticate func(*http.Request) (Caller, error)

@@ -61,7 +61,7 @@ func (r *Registry) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	case q.isRead():
 		r.forward(w, req, q, req.URL.Query())
 	default:
-		r.change(w, req, who, q, req.URL.Query())
+		r.changeAudited(w, req, who, q)
 	}
 }
 

@@ -2,8 +2,6 @@ package client
 
 import (
 	"context"
-	"net/http"
-	"net/url"
 
 	"lattice/api"
 	"lattice/app"
@@ -11,33 +9,33 @@ import (
 
 // Ping checks that a brain responds. It needs no token.
 func (c *Client) Ping(ctx context.Context) error {
-	return c.callJSON(ctx, http.MethodGet, "/ping", nil, nil)
+	return send(ctx, c, api.Ping, nil)
 }
 
 // Info returns general information about the brain.
 func (c *Client) Info(ctx context.Context) (api.Info, error) {
-	return getJSON[api.Info](ctx, c, "/info")
+	return call(ctx, c, api.GetInfo, nil)
 }
 
 // CreateApp creates an app and returns it as stored. It returns ErrExists if
 // the name is taken.
 func (c *Client) CreateApp(ctx context.Context, a app.App) (app.App, error) {
-	return call[app.App](ctx, c, http.MethodPost, "/apps", a)
+	return call(ctx, c, api.CreateApp, a)
 }
 
 // Apps returns all apps, sorted by name.
 func (c *Client) Apps(ctx context.Context) ([]app.Status, error) {
-	return getJSON[[]app.Status](ctx, c, "/apps")
+	return call(ctx, c, api.ListApps, nil)
 }
 
 // App returns one app, or ErrNotFound.
 func (c *Client) App(ctx context.Context, name string) (app.Status, error) {
-	return getJSON[app.Status](ctx, c, appPath(name))
+	return call(ctx, c, api.GetApp.At(name), nil)
 }
 
 // WatchApps streams what Apps returns; see WatchApp.
 func (c *Client) WatchApps(ctx context.Context, fn func([]app.Status) error) error {
-	return c.stream(ctx, "/apps?watch=true", decodeLine(fn))
+	return stream(ctx, c, api.ListApps.With("watch", true), nil, fn)
 }
 
 // WatchApp calls fn with the app's current state and again after changes.
@@ -45,49 +43,50 @@ func (c *Client) WatchApps(ctx context.Context, fn func([]app.Status) error) err
 // returns an error: the one from ctx or fn, ErrNotFound after the app was
 // removed, or ErrUnavailable.
 func (c *Client) WatchApp(ctx context.Context, name string, fn func(app.Status) error) error {
-	return c.stream(ctx, appPath(name)+"?watch=true", decodeLine(fn))
+	return stream(ctx, c, api.GetApp.At(name).With("watch", true), nil, fn)
 }
 
 // Scale sets the number of instances and returns the updated app.
 func (c *Client) Scale(ctx context.Context, name string, instances int) (app.App, error) {
-	return call[app.App](ctx, c, http.MethodPut, appPath(name)+"/instances", api.ScaleRequest{Instances: &instances})
+	return call(ctx, c, api.ScaleApp.At(name), api.ScaleRequest{Instances: &instances})
 }
 
 // SetClient sets whether another app, of another project, may connect to the app.
 func (c *Client) SetClient(ctx context.Context, name, client string, connected bool) (app.App, error) {
-	method := http.MethodPut
-	if !connected {
-		method = http.MethodDelete
+	e := api.DisconnectApp
+	if connected {
+		e = api.ConnectApp
 	}
-	return call[app.App](ctx, c, method, appPath(name)+"/clients/"+url.PathEscape(client), nil)
+	return call(ctx, c, e.At(name, client), nil)
 }
 
 // UpdateApp replaces the app's specification and returns it as stored. It
 // returns ErrConflict if the app has changed since a.Revision. With pull,
 // the brain asks the registry again which digest the image's tag refers to.
 func (c *Client) UpdateApp(ctx context.Context, a app.App, o app.RolloutOptions, pull bool) (app.App, error) {
-	return call[app.App](ctx, c, http.MethodPut, appPath(a.Name), api.UpdateRequest{App: a, RolloutOptions: o, Pull: pull})
+	return call(ctx, c, api.UpdateApp.At(a.Name), api.UpdateRequest{App: a, RolloutOptions: o, Pull: pull})
 }
 
 // RemoveApp deletes an app, and its volumes if volumes is true. Its
 // instances may still be stopping when it returns.
 func (c *Client) RemoveApp(ctx context.Context, name string, volumes bool) error {
-	path := appPath(name)
-	if volumes {
-		path += "?volumes=true"
-	}
-	return c.callJSON(ctx, http.MethodDelete, path, nil, nil)
+	return send(ctx, c, api.RemoveApp.At(name).With("volumes", volumes), nil)
 }
 
 // Revisions returns all revisions of the app, newest first. They contain
 // secrets in their environment.
 func (c *Client) Revisions(ctx context.Context, name string) ([]app.Revision, error) {
-	return getJSON[[]app.Revision](ctx, c, appPath(name)+"/revisions")
+	compared, err := call(ctx, c, api.ListRevisions.At(name), nil)
+	all := make([]app.Revision, len(compared))
+	for i, r := range compared {
+		all[i] = r.Revision
+	}
+	return all, err
 }
 
 // Rollback returns to an earlier revision; 0 is the one before the current.
 func (c *Client) Rollback(ctx context.Context, name string, revision uint64) (app.App, error) {
-	return c.postToApp(ctx, name, "rollback", api.RollbackRequest{Revision: revision})
+	return call(ctx, c, api.RollBackApp.At(name), api.RollbackRequest{Revision: revision})
 }
 
 // Restart replaces the container of one instance, or if index is negative,
@@ -97,86 +96,76 @@ func (c *Client) Restart(ctx context.Context, name string, index int) (app.App, 
 	if index >= 0 {
 		r.Index = &index
 	}
-	return c.postToApp(ctx, name, "restart", r)
+	return call(ctx, c, api.RestartApp.At(name), r)
 }
 
 // SetStopped stops all instances but keeps the app, or starts them again.
 func (c *Client) SetStopped(ctx context.Context, name string, stopped bool) (app.App, error) {
-	what := "start"
+	e := api.StartApp
 	if stopped {
-		what = "stop"
+		e = api.StopApp
 	}
-	return c.postToApp(ctx, name, what, nil)
+	return call(ctx, c, e.At(name), nil)
 }
 
 // Order starts, stops, restarts, signals or pauses the containers of a Compose service. They carry it out after it has returned.
 func (c *Client) Order(ctx context.Context, name string, o app.Order) (app.App, error) {
-	return c.postToApp(ctx, name, "orders", o)
+	return call(ctx, c, api.OrderApp.At(name), o)
 }
 
 // Promote continues a paused canary rollout.
 func (c *Client) Promote(ctx context.Context, name string) (app.App, error) {
-	return c.postToApp(ctx, name, "promote", nil)
-}
-
-func (c *Client) postToApp(ctx context.Context, name, what string, in any) (app.App, error) {
-	return call[app.App](ctx, c, http.MethodPost, appPath(name)+"/"+what, in)
+	return call(ctx, c, api.PromoteApp.At(name), nil)
 }
 
 // DryRunCreate returns the predicted effect of CreateApp without changing
 // anything. It returns the same errors.
 func (c *Client) DryRunCreate(ctx context.Context, a app.App) (app.DryRun, error) {
-	return c.dryRun(ctx, http.MethodPost, "/apps", a)
+	return call(ctx, c, api.DryRunCreateApp, a)
 }
 
 // DryRunUpdate returns the predicted effect of UpdateApp.
 func (c *Client) DryRunUpdate(ctx context.Context, a app.App, o app.RolloutOptions) (app.DryRun, error) {
-	return c.dryRun(ctx, http.MethodPut, appPath(a.Name), api.UpdateRequest{App: a, RolloutOptions: o})
+	return call(ctx, c, api.DryRunUpdateApp.At(a.Name), api.UpdateRequest{App: a, RolloutOptions: o})
 }
 
 // DryRunScale returns the predicted effect of Scale.
 func (c *Client) DryRunScale(ctx context.Context, name string, instances int) (app.DryRun, error) {
-	return c.dryRun(ctx, http.MethodPut, appPath(name)+"/instances", api.ScaleRequest{Instances: &instances})
-}
-
-func (c *Client) dryRun(ctx context.Context, method, path string, in any) (app.DryRun, error) {
-	return call[app.DryRun](ctx, c, method, path+"?dry_run=true", in)
+	return call(ctx, c, api.DryRunScaleApp.At(name), api.ScaleRequest{Instances: &instances})
 }
 
 // Features returns all features, sorted by name.
 func (c *Client) Features(ctx context.Context) ([]app.Feature, error) {
-	return getJSON[[]app.Feature](ctx, c, "/features")
+	return call(ctx, c, api.ListFeatures, nil)
 }
 
 // SetFeature enables or disables a feature. It returns ErrNotFound for an
 // unknown one.
 func (c *Client) SetFeature(ctx context.Context, name string, enabled bool) (app.Feature, error) {
-	return call[app.Feature](ctx, c, http.MethodPut, "/features/"+url.PathEscape(name), api.FeatureRequest{Enabled: &enabled})
+	return call(ctx, c, api.SetFeature.At(name), api.FeatureRequest{Enabled: &enabled})
 }
 
 // Projects returns the projects that have apps or settings, sorted by name.
 func (c *Client) Projects(ctx context.Context) ([]app.Project, error) {
-	return getJSON[[]app.Project](ctx, c, "/projects")
+	return call(ctx, c, api.ListProjects, nil)
 }
 
 // ChangeProject changes settings of a project, which need not have apps.
 func (c *Client) ChangeProject(ctx context.Context, name string, change api.ProjectChange) (app.Project, error) {
-	return call[app.Project](ctx, c, http.MethodPatch, "/projects/"+url.PathEscape(name), change)
+	return call(ctx, c, api.ChangeProject.At(name), change)
 }
 
 // ChangeProjectSleep changes when and how the apps of a project sleep, unless they have settings of their own.
 func (c *Client) ChangeProjectSleep(ctx context.Context, name string, change api.SleepChange) (app.Project, error) {
-	return call[app.Project](ctx, c, http.MethodPatch, "/projects/"+url.PathEscape(name)+"/sleep", change)
+	return call(ctx, c, api.ChangeProjectSleep.At(name), change)
 }
 
 // SetProjectFollow sets what the apps of a project follow, unless they have settings of their own.
 func (c *Client) SetProjectFollow(ctx context.Context, name string, f app.Follow) (app.Project, error) {
-	return call[app.Project](ctx, c, http.MethodPut, "/projects/"+url.PathEscape(name)+"/follow", f)
+	return call(ctx, c, api.SetProjectFollow.At(name), f)
 }
 
 // Routes returns the router's current routes.
 func (c *Client) Routes(ctx context.Context) ([]app.RouteStatus, error) {
-	return getJSON[[]app.RouteStatus](ctx, c, "/routes")
+	return call(ctx, c, api.ListRoutes, nil)
 }
-
-func appPath(name string) string { return "/apps/" + url.PathEscape(name) }

@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"net/http"
 
 	"lattice/api"
 	"lattice/app"
@@ -10,27 +9,27 @@ import (
 
 // BackUp backs up volumes, a project or the cluster. It calls progress now and then, and with each backup that is complete.
 func (c *Client) BackUp(ctx context.Context, r api.BackupRequest, progress func(app.VolumeProgress)) error {
-	_, err := c.copyVolume(ctx, "/volume-backups", r, progress)
+	_, err := copyVolume(ctx, c, api.BackUp, r, progress)
 	return err
 }
 
 // CheckBackups reads all data of the backups in a scope, and returns what is wrong with them.
 func (c *Client) CheckBackups(ctx context.Context, scope app.BackupScope) error {
-	_, err := c.copyVolume(ctx, "/backup-checks", scope, func(app.VolumeProgress) {})
+	_, err := copyVolume(ctx, c, api.CheckBackups, scope, func(app.VolumeProgress) {})
 	return err
 }
 
 // PlanBackups sets when a project or the cluster is backed up. An empty plan ends that.
 func (c *Client) PlanBackups(ctx context.Context, scope app.BackupScope, p app.VolumeBackupPlan) error {
-	return c.callJSON(ctx, http.MethodPut, "/backup-plans", api.BackupPlanRequest{BackupScope: scope, Plan: p}, nil)
+	return send(ctx, c, api.ScheduleBackups, api.BackupPlanRequest{BackupScope: scope, Plan: p})
 }
 
 // BackupStatus returns the plans and checks of backups.
 func (c *Client) BackupStatus(ctx context.Context) (app.BackupStatus, error) {
-	return getJSON[app.BackupStatus](ctx, c, "/backup-status")
+	return call(ctx, c, api.GetBackupStatus, nil)
 }
 
 // SetBackupPassphrase sets the passphrase of all backups.
 func (c *Client) SetBackupPassphrase(ctx context.Context, passphrase string) error {
-	return c.callJSON(ctx, http.MethodPut, "/backup-passphrase", api.BackupPassphrase{Passphrase: passphrase}, nil)
+	return send(ctx, c, api.SetBackupPassphrase, api.BackupPassphrase{Passphrase: passphrase})
 }

@@ -3,8 +3,6 @@ package client
 import (
 	"context"
 	"errors"
-	"net/http"
-	"net/url"
 
 	"lattice/api"
 	"lattice/app"
@@ -12,7 +10,7 @@ import (
 
 // Brains returns the cluster's brains, sorted by name.
 func (c *Client) Brains(ctx context.Context) ([]app.Brain, error) {
-	return getJSON[[]app.Brain](ctx, c, "/brains")
+	return call(ctx, c, api.ListBrains, nil)
 }
 
 // CheckLeader returns an error only if a brain says that there is no leader. Commands call it before a stream that they
@@ -26,10 +24,10 @@ func (c *Client) CheckLeader(ctx context.Context) error {
 
 // JoinBrain admits a brain to the cluster. The client's token must be a join token for a brain.
 func (c *Client) JoinBrain(ctx context.Context, r api.BrainJoinRequest) (api.BrainJoinResponse, error) {
-	return call[api.BrainJoinResponse](ctx, c, http.MethodPost, "/brains", r)
+	return call(ctx, c, api.JoinBrain, r)
 }
 
 // RemoveBrain begins to remove a brain, which is done when Brains no longer lists it.
 func (c *Client) RemoveBrain(ctx context.Context, name string) error {
-	return c.callJSON(ctx, http.MethodDelete, "/brains/"+url.PathEscape(name), nil, nil)
+	return send(ctx, c, api.RemoveBrain.At(name), nil)
 }

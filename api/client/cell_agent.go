@@ -1,13 +1,12 @@
 package client
 
 import (
+	"bytes"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
 	"errors"
-	"net/http"
-	"net/url"
 	"sync"
 
 	"lattice/api"
@@ -19,20 +18,20 @@ import (
 // cell hasn't joined. This and the following methods need the cell's
 // certificate.
 func (c *Client) WatchDesiredState(ctx context.Context, cell string, fn func(app.CellDesiredState) error) error {
-	return c.stream(ctx, cellPath(cell)+"/work", decodeLine(fn))
+	return stream(ctx, c, api.WatchDesiredState.At(cell), nil, fn)
 }
 
 // SendReport reports everything that runs on the cell r.Cell.
 func (c *Client) SendReport(ctx context.Context, r app.CellReport) error {
-	path, short := cellPath(r.Cell)+"/report", usageReport(r)
+	short := usageReport(r)
 	r.Checksum = short.Checksum
 	if c.reported.Swap(r.Checksum) == r.Checksum && len(short.Usage) > 0 {
 		// A brain that has restarted needs the whole report.
-		if err := c.callJSON(ctx, http.MethodPatch, path, short, nil); err == nil || errors.Is(err, app.ErrUnavailable) {
+		if err := send(ctx, c, api.SendUsageReport.At(r.Cell), short); err == nil || errors.Is(err, app.ErrUnavailable) {
 			return err
 		}
 	}
-	return c.callJSON(ctx, http.MethodPost, path, r, nil)
+	return send(ctx, c, api.SendReport.At(r.Cell), r)
 }
 
 // usageReport returns r with Checksum and Usage instead of Instances.
@@ -65,7 +64,7 @@ func (c *Client) SendLogs(ctx context.Context, cell string, lines []app.LogLine)
 		if len(batch) < maxLogBatch && i < len(lines)-1 {
 			continue
 		}
-		if err := c.callBytes(ctx, http.MethodPost, cellPath(cell)+"/logs", "text/plain; charset=utf-8", batch, nil); err != nil {
+		if err := c.exchangeInTime(ctx, api.SendLogs.At(cell).Target, bytes.NewReader(batch), nil); err != nil {
 			return err
 		}
 		batch = batch[:0]
@@ -78,43 +77,40 @@ func (c *Client) SendLogs(ctx context.Context, cell string, lines []app.LogLine)
 // LogCursors returns the Seq of the last line the brain has of each
 // instance. Instances without lines are missing.
 func (c *Client) LogCursors(ctx context.Context, cell string, guids []string) (map[string]uint64, error) {
-	return call[map[string]uint64](ctx, c, http.MethodPost, cellPath(cell)+"/log-cursors", guids)
+	return call(ctx, c, api.GetLogCursors.At(cell), guids)
 }
 
 // WatchRoutes calls fn with the complete route table of a cell's router and
 // then with every change, until ctx is done, the connection breaks or fn
 // fails.
 func (c *Client) WatchRoutes(ctx context.Context, cell string, fn func(app.RouteUpdate) error) error {
-	return c.stream(ctx, cellPath(cell)+"/routing", decodeLine(fn))
+	return stream(ctx, c, api.WatchRoutes.At(cell), nil, fn)
 }
 
 // SendRouterReport reports the state of the router on the cell r.Cell.
 func (c *Client) SendRouterReport(ctx context.Context, r app.RouterReport) error {
-	return c.callJSON(ctx, http.MethodPost, cellPath(r.Cell)+"/router", r, nil)
+	return send(ctx, c, api.SendRouterReport.At(r.Cell), r)
 }
 
 // ShareACME carries out a request of a cell's router for the shared ACME certificates.
 func (c *Client) ShareACME(ctx context.Context, cell string, r app.ACMERequest) (app.ACMEResponse, error) {
-	return call[app.ACMEResponse](ctx, c, http.MethodPost, cellPath(cell)+"/acme", r)
+	return call(ctx, c, api.ShareACME.At(cell), r)
 }
 
 // AppsCertificate requests a certificate (PEM) for the names in the signing
 // request.
 func (c *Client) AppsCertificate(ctx context.Context, cell string, csr []byte) ([]byte, error) {
-	out, err := call[api.CertificateRenewal](ctx, c, http.MethodPost,
-		cellPath(cell)+"/apps-certificate", api.CertificateRenewal{CSR: string(csr)})
+	out, err := call(ctx, c, api.IssueAppsCertificate.At(cell), api.CertificateRenewal{CSR: string(csr)})
 	return []byte(out.Certificate), err
 }
 
 // WatchPendingSessions calls fn with all sessions that wait for the cell, at
 // once and after every change.
 func (c *Client) WatchPendingSessions(ctx context.Context, cell string, fn func([]app.PendingSession) error) error {
-	return c.stream(ctx, "/cells/"+url.PathEscape(cell)+"/sessions", decodeLine(fn))
+	return stream(ctx, c, api.WatchPendingSessions.At(cell), nil, fn)
 }
 
 // ConnectSession connects the cell to a session that waits for it.
 func (c *Client) ConnectSession(ctx context.Context, cell, id string) (app.SessionConn, error) {
-	return c.dialSession(ctx, "/cells/"+url.PathEscape(cell)+"/sessions/"+url.PathEscape(id))
+	return c.dialSession(ctx, api.ConnectSession.At(cell, id).Target)
 }
-
-func cellPath(id string) string { return "/cells/" + url.PathEscape(id) }

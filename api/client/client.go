@@ -164,33 +164,42 @@ func baseURL(text string) (string, error) {
 	return "https://" + u.Host, nil
 }
 
-// callJSON sends in as JSON and decodes the response into out. Either can be
-// nil.
-func (c *Client) callJSON(ctx context.Context, method, path string, in, out any) error {
-	var body []byte
-	if in != nil {
-		var err error
-		if body, err = json.Marshal(in); err != nil {
-			return fmt.Errorf("encode request: %w", err)
-		}
-	}
-	return c.callBytes(ctx, method, path, "application/json", body, out)
+// call sends a request to an endpoint, and returns its response.
+func call[In, Out any](ctx context.Context, c *Client, e api.Endpoint[In, Out], in In) (out Out, err error) {
+	err = c.exchangeInTime(ctx, e.Target, in, &out)
+	return out, err
 }
 
-// callBytes makes a request that is not a stream.
-func (c *Client) callBytes(ctx context.Context, method, path, kind string, body []byte, out any) error {
-	limited, cancel := context.WithTimeoutCause(ctx, c.timeout, c.timeoutError())
+// send is call for a response that is empty or doesn't matter.
+func send[In, Out any](ctx context.Context, c *Client, e api.Endpoint[In, Out], in In) error {
+	return c.exchangeInTime(ctx, e.Target, in, nil)
+}
+
+// callSlow is call without the client's timeout.
+func callSlow[In, Out any](ctx context.Context, c *Client, e api.Endpoint[In, Out], in In) (out Out, err error) {
+	err = c.exchange(ctx, e.Target, in, &out)
+	return out, err
+}
+
+// exchangeInTime is exchange with the client's timeout.
+func (c *Client) exchangeInTime(ctx context.Context, to api.Target, in, out any) error {
+	ctx, cancel := context.WithTimeoutCause(ctx, c.timeout, c.timeoutError())
 	defer cancel()
-	resp, err := c.do(limited, method, path, kind, body)
+	return c.exchange(ctx, to, in, out)
+}
+
+// exchange sends a request as do does, and decodes the response into out, unless that is nil.
+func (c *Client) exchange(ctx context.Context, to api.Target, in, out any) error {
+	resp, err := c.do(ctx, to, in)
 	if err != nil {
 		return err
 	}
 	defer resp.Body.Close()
 	b, err := io.ReadAll(io.LimitReader(resp.Body, maxResponse))
 	if err != nil {
-		return c.networkError(limited, err)
+		return c.networkError(ctx, err)
 	}
-	if out == nil {
+	if out == nil || resp.StatusCode == http.StatusNoContent {
 		return nil
 	}
 	if err := json.Unmarshal(b, out); err != nil {
@@ -199,24 +208,25 @@ func (c *Client) callBytes(ctx context.Context, method, path, kind string, body 
 	return nil
 }
 
-// do sends a request and returns the response if its status is 2xx.
-func (c *Client) do(ctx context.Context, method, path, kind string, body []byte) (*http.Response, error) {
-	if len(body) == 0 {
-		kind = ""
+// do sends a request and returns the response if its status is 2xx. in is the endpoint's input, or an io.Reader if that isn't JSON.
+func (c *Client) do(ctx context.Context, to api.Target, in any) (*http.Response, error) {
+	body, _ := in.(io.Reader)
+	if to.Consumes == api.JSON {
+		encoded, err := json.Marshal(in)
+		if err != nil {
+			return nil, fmt.Errorf("encode request: %w", err)
+		}
+		body = bytes.NewReader(encoded)
 	}
-	return c.doStreaming(ctx, method, path, kind, bytes.NewReader(body))
-}
 
-// doStreaming is do with a body of any length.
-func (c *Client) doStreaming(ctx context.Context, method, path, kind string, body io.Reader) (*http.Response, error) {
-	req, err := http.NewRequestWithContext(ctx, method, c.URL()+"/api/v1"+path, body)
+	req, err := http.NewRequestWithContext(ctx, to.Method, c.URL()+to.URI(), body)
 	if err != nil {
 		return nil, fmt.Errorf("create request: %w", err)
 	}
-	if kind != "" {
-		req.Header.Set("Content-Type", kind)
+	if to.Consumes != "" {
+		req.Header.Set("Content-Type", to.Consumes)
 	}
-	if kind == "application/json" && req.ContentLength > maxJSONRecord {
+	if to.Consumes == api.JSON && req.ContentLength > maxJSONRecord {
 		req.Body = smallRecords{req.Body}
 	}
 	if c.token != "" {
@@ -305,10 +315,6 @@ func (c *Client) timeoutError() error {
 	return api.Errorf(app.ErrUnavailable, "the brain at %s did not respond within %s: it may be overloaded or unreachable", c.URL(), c.timeout)
 }
 
-func getJSON[T any](ctx context.Context, c *Client, path string) (T, error) {
-	return call[T](ctx, c, http.MethodGet, path, nil)
-}
-
 // setPullCredentials sets PullCredentialsHeader to the credentials in ctx,
 // if there are any.
 func setPullCredentials(ctx context.Context, r *http.Request) {
@@ -317,12 +323,6 @@ func setPullCredentials(ctx context.Context, r *http.Request) {
 		as.SetBasicAuth(l.Username, l.Password)
 		r.Header.Set(api.PullCredentialsHeader, as.Header.Get("Authorization"))
 	}
-}
-
-// call is callJSON for a request whose response is a T.
-func call[T any](ctx context.Context, c *Client, method, path string, in any) (out T, err error) {
-	err = c.callJSON(ctx, method, path, in, &out)
-	return out, err
 }
 
 // Token returns the token that c authenticates with.

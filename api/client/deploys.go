@@ -2,26 +2,24 @@ package client
 
 import (
 	"context"
-	"fmt"
-	"net/http"
-	"net/url"
 
+	"lattice/api"
 	"lattice/app"
 )
 
 // Deploys returns the last deploys that the brain has run in each project, newest first.
 func (c *Client) Deploys(ctx context.Context) ([]app.Deploy, error) {
-	return getJSON[[]app.Deploy](ctx, c, "/deploys")
+	return call(ctx, c, api.ListDeploys, nil)
 }
 
 // StartDeploy lets the brain deploy files. It returns before that is done.
 func (c *Client) StartDeploy(ctx context.Context, r app.DeployRequest) (app.Deploy, error) {
-	return call[app.Deploy](ctx, c, http.MethodPost, "/deploys", r)
+	return call(ctx, c, api.StartDeploy, r)
 }
 
 // PlanDeploy says what StartDeploy would do.
 func (c *Client) PlanDeploy(ctx context.Context, r app.DeployRequest) (app.DeployPlan, error) {
-	return call[app.DeployPlan](ctx, c, http.MethodPost, "/deploys/plan", r)
+	return call(ctx, c, api.PlanDeploy, r)
 }
 
 // FollowDeploy passes the output of a deploy to print, in whole lines, and returns the deploy when it has ended.
@@ -29,7 +27,7 @@ func (c *Client) FollowDeploy(ctx context.Context, id string, print func(text st
 	var last app.DeployOutput
 	err := RetryStream(ctx, func(ctx context.Context) error {
 		for {
-			next, err := getJSON[app.DeployOutput](ctx, c, fmt.Sprintf("/deploys/%s/output?wait=true&offset=%d", url.PathEscape(id), last.Offset))
+			next, err := call(ctx, c, api.GetDeployOutput.At(id).With("wait", true).With("offset", last.Offset), nil)
 			if err != nil {
 				return err
 			}
@@ -49,5 +47,5 @@ func (c *Client) FollowDeploy(ctx context.Context, id string, print func(text st
 
 // CancelDeploy cancels a deploy that is queued or running. It returns before its changes are reverted.
 func (c *Client) CancelDeploy(ctx context.Context, id string) error {
-	return c.callJSON(ctx, http.MethodPost, "/deploys/"+url.PathEscape(id)+"/cancel", nil, nil)
+	return send(ctx, c, api.CancelDeploy.At(id), nil)
 }

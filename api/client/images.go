@@ -13,13 +13,13 @@ import (
 
 // CreateBuild starts an image build, which waits for UploadSource.
 func (c *Client) CreateBuild(ctx context.Context, r app.BuildRequest) (app.Task, error) {
-	return call[app.Task](ctx, c, http.MethodPost, "/builds", r)
+	return call(ctx, c, api.CreateBuild, r)
 }
 
 // UploadSource sends the source of a build, a gzipped tar stream. It returns
 // when the build has received it.
 func (c *Client) UploadSource(ctx context.Context, task string, source io.Reader) error {
-	resp, err := c.doStreaming(ctx, http.MethodPut, "/builds/"+url.PathEscape(task)+"/source", "application/gzip", source)
+	resp, err := c.do(ctx, api.UploadSource.At(task).Target, source)
 	if err != nil {
 		return fmt.Errorf("upload the source: %w", err)
 	}
@@ -28,46 +28,40 @@ func (c *Client) UploadSource(ctx context.Context, task string, source io.Reader
 
 // Images returns the images in the brain's registry, sorted by name.
 func (c *Client) Images(ctx context.Context) ([]app.StoredImage, error) {
-	return getJSON[[]app.StoredImage](ctx, c, "/images")
+	return call(ctx, c, api.ListImages, nil)
 }
 
 // PruneImages deletes images that no app needs.
 func (c *Client) PruneImages(ctx context.Context, r api.PruneRequest) (app.PruneResult, error) {
-	return call[app.PruneResult](ctx, c, http.MethodPost, "/images/prune", r)
+	return call(ctx, c, api.PruneImages, r)
 }
 
 // AllowedImages returns the patterns of images that may run; none: all.
 func (c *Client) AllowedImages(ctx context.Context) ([]string, error) {
-	a, err := getJSON[api.AllowedImages](ctx, c, "/images/allowed")
+	a, err := call(ctx, c, api.GetAllowedImages, nil)
 	return a.Patterns, err
 }
 
 // SetAllowedImages replaces the patterns of images that may run.
 func (c *Client) SetAllowedImages(ctx context.Context, patterns []string) error {
-	return c.callJSON(ctx, http.MethodPut, "/images/allowed", api.AllowedImages{Patterns: append([]string{}, patterns...)}, nil)
+	return send(ctx, c, api.SetAllowedImages, api.AllowedImages{Patterns: append([]string{}, patterns...)})
 }
 
 // Registries returns the configured registries, sorted by host.
 func (c *Client) Registries(ctx context.Context) ([]app.Registry, error) {
-	return getJSON[[]app.Registry](ctx, c, "/registries")
+	return call(ctx, c, api.ListRegistries, nil)
 }
 
 // PutRegistry adds or replaces the registry with the given host. With check,
 // the brain tests the connection first.
 func (c *Client) PutRegistry(ctx context.Context, r app.Registry, check bool) error {
-	path := registryPath(r.Host)
-	if check {
-		path += "?check=true"
-	}
-	return c.callJSON(ctx, http.MethodPut, path, r, nil)
+	return send(ctx, c, api.SetRegistry.At(r.Host).With("check", check), r)
 }
 
 // RemoveRegistry deletes the settings of a registry.
 func (c *Client) RemoveRegistry(ctx context.Context, host string) error {
-	return c.callJSON(ctx, http.MethodDelete, registryPath(host), nil, nil)
+	return send(ctx, c, api.RemoveRegistry.At(host), nil)
 }
-
-func registryPath(host string) string { return "/registries/" + url.PathEscape(host) }
 
 // RegistryEndpoint returns the base URL of the brain's image registry and a
 // transport that trusts its certificate.

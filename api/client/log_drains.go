@@ -2,8 +2,6 @@ package client
 
 import (
 	"context"
-	"net/http"
-	"net/url"
 
 	"lattice/api"
 	"lattice/app"
@@ -11,24 +9,17 @@ import (
 
 // LogDrains returns all log drains, sorted by name and without secrets.
 func (c *Client) LogDrains(ctx context.Context) ([]app.LogDrainStatus, error) {
-	return getJSON[[]app.LogDrainStatus](ctx, c, "/log-drains")
+	return call(ctx, c, api.ListLogDrains, nil)
 }
 
 // PutLogDrain adds a log drain, or replaces the one with its name. It reports whether that changes anything.
 // With dryRun, it does no more than that.
 func (c *Client) PutLogDrain(ctx context.Context, d app.LogDrain, dryRun bool) (changed bool, err error) {
-	path := logDrainPath(d.Name)
-	if dryRun {
-		path += "?dry_run=true"
-	}
-	var out api.LogDrainChange
-	err = c.callJSON(ctx, http.MethodPut, path, d, &out)
+	out, err := call(ctx, c, api.SetLogDrain.At(d.Name).With("dry_run", dryRun), d)
 	return out.Changed, err
 }
 
 // RemoveLogDrain removes a log drain.
 func (c *Client) RemoveLogDrain(ctx context.Context, name string) error {
-	return c.callJSON(ctx, http.MethodDelete, logDrainPath(name), nil, nil)
+	return send(ctx, c, api.RemoveLogDrain.At(name), nil)
 }
-
-func logDrainPath(name string) string { return "/log-drains/" + url.PathEscape(name) }

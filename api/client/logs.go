@@ -2,9 +2,7 @@ package client
 
 import (
 	"context"
-	"maps"
 	"net/http"
-	"net/url"
 	"strconv"
 
 	"lattice/api"
@@ -14,41 +12,38 @@ import (
 // Logs calls fn with each log line. It returns nil after the last line; when
 // following, it returns only with an error.
 func (c *Client) Logs(ctx context.Context, name string, opt api.LogOptions, fn func(app.LogLine) error) error {
-	return c.logs(ctx, appPath(name)+"/logs", nil, opt, fn)
+	return c.logs(ctx, api.GetLogs.At(name), opt, fn)
 }
 
 // LogsOfApps is Logs for several apps or tasks together.
 func (c *Client) LogsOfApps(ctx context.Context, names []string, opt api.LogOptions, fn func(app.LogLine) error) error {
-	return c.logs(ctx, "/logs", url.Values{"app": names}, opt, fn)
+	return c.logs(ctx, api.SearchLogs.With("app", names), opt, fn)
 }
 
 // LogsOfProject is Logs for all apps and tasks of a project, also future ones.
 // project may be a pattern like shop-*.
 func (c *Client) LogsOfProject(ctx context.Context, project string, opt api.LogOptions, fn func(app.LogLine) error) error {
-	return c.logs(ctx, "/logs", url.Values{"project": {project}}, opt, fn)
+	return c.logs(ctx, api.SearchLogs.With("project", project), opt, fn)
 }
 
 // DebugLogs returns the log of lattice itself, of all nodes, like Logs. The
 // Source of a line is its node.
 func (c *Client) DebugLogs(ctx context.Context, opt api.LogOptions, fn func(app.LogLine) error) error {
-	return c.logs(ctx, "/debug-logs", nil, opt, fn)
+	return c.logs(ctx, api.GetDebugLogs, opt, fn)
 }
 
-func (c *Client) logs(ctx context.Context, path string, of url.Values, opt api.LogOptions, fn func(app.LogLine) error) error {
-	q := api.LogFilterValues(opt.LogFilter)
-	maps.Copy(q, of)
-	q.Set("lines", strconv.Itoa(opt.Lines))
-	if opt.Follow {
-		q.Set("follow", "true")
+func (c *Client) logs(ctx context.Context, e api.Endpoint[api.None, app.LogLine], opt api.LogOptions, fn func(app.LogLine) error) error {
+	e = e.With("lines", opt.Lines).With("follow", opt.Follow)
+	for name, values := range api.LogFilterValues(opt.LogFilter) {
+		e = e.With(name, values)
 	}
 	if opt.Position > 0 {
-		q.Set("position", strconv.FormatUint(opt.Position, 10))
+		e = e.With("position", opt.Position)
 	}
-	err := c.streamWithHeader(ctx, http.MethodGet, path+"?"+q.Encode(), nil, func(h http.Header) error {
+	err := c.streamLines(ctx, e.Target, nil, func(h http.Header) {
 		if position, err := strconv.ParseUint(h.Get(api.LogPositionHeader), 10, 64); err == nil && opt.OnPosition != nil {
 			opt.OnPosition(position)
 		}
-		return nil
 	}, decodeLine(fn))
 	if err == errStreamEnded && !opt.Follow {
 		return nil
@@ -59,22 +54,16 @@ func (c *Client) logs(ctx context.Context, path string, of url.Values, opt api.L
 // Events calls fn with each event selected by q, and with new ones if follow
 // is true. It returns like Logs.
 func (c *Client) Events(ctx context.Context, q app.EventQuery, follow bool, fn func(app.Event) error) error {
-	v := url.Values{"lines": {strconv.Itoa(q.Limit)}}
+	e := api.GetEvents.With("lines", q.Limit).With("project", q.Projects).With("follow", follow)
 	for name, value := range map[string]string{"app": q.App, "task": q.Task, "cell": q.Cell, "kind": q.Kind} {
 		if value != "" {
-			v.Set(name, value)
+			e = e.With(name, value)
 		}
 	}
-	for _, p := range q.Projects {
-		v.Add("project", p)
-	}
 	if q.Since > 0 {
-		v.Set("since", strconv.FormatUint(q.Since, 10))
+		e = e.With("since", q.Since)
 	}
-	if follow {
-		v.Set("follow", "true")
-	}
-	err := c.stream(ctx, "/events?"+v.Encode(), decodeLine(fn))
+	err := stream(ctx, c, e, nil, fn)
 	if err == errStreamEnded && !follow {
 		return nil
 	}

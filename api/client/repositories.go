@@ -2,11 +2,8 @@ package client
 
 import (
 	"context"
-	"encoding/json"
 	"io"
 	"net/http"
-	"net/url"
-	"strconv"
 
 	"lattice/api"
 	"lattice/app"
@@ -14,54 +11,42 @@ import (
 
 // Repositories returns the repositories that projects are deployed from, sorted by project and without secrets.
 func (c *Client) Repositories(ctx context.Context) ([]app.RepositoryStatus, error) {
-	return getJSON[[]app.RepositoryStatus](ctx, c, "/repositories")
+	return call(ctx, c, api.ListRepositories, nil)
 }
 
 // Repository returns the repository of a project, or ErrNotFound.
 func (c *Client) Repository(ctx context.Context, project string) (app.RepositoryStatus, error) {
-	return getJSON[app.RepositoryStatus](ctx, c, repositoryPath(project))
+	return call(ctx, c, api.GetRepository.At(project), nil)
 }
 
 // PutRepository adds or replaces the repository of a project. It doesn't wait for the deploy.
 func (c *Client) PutRepository(ctx context.Context, r app.Repository) (app.RepositoryStatus, error) {
-	return call[app.RepositoryStatus](ctx, c, http.MethodPut, repositoryPath(r.Project), r)
+	return call(ctx, c, api.SetRepository.At(r.Project), r)
 }
 
 // PlanRepository returns what the deploy after PutRepository would do. It has no timeout, because it waits for a download.
 func (c *Client) PlanRepository(ctx context.Context, r app.Repository) (plan app.DeployPlan, err error) {
-	body, err := json.Marshal(r)
-	if err != nil {
-		return plan, err
-	}
-	resp, err := c.do(ctx, http.MethodPut, repositoryPath(r.Project)+"?dry_run=true", "application/json", body)
-	if err != nil {
-		return plan, err
-	}
-	defer resp.Body.Close()
-	if err := json.NewDecoder(io.LimitReader(resp.Body, maxResponse)).Decode(&plan); err != nil {
-		return plan, c.networkError(ctx, err)
-	}
-	return plan, nil
+	return callSlow(ctx, c, api.DryRunSetRepository.At(r.Project), r)
 }
 
 // SyncRepository makes the brain read the branch now. With force, its newest commit is deployed even if it has been tried.
 func (c *Client) SyncRepository(ctx context.Context, project string, force bool) (app.RepositoryStatus, error) {
-	return call[app.RepositoryStatus](ctx, c, http.MethodPost, repositoryPath(project)+"/sync?force="+strconv.FormatBool(force), nil)
+	return call(ctx, c, api.SyncRepository.At(project).With("force", force), nil)
 }
 
 // RemoveRepository stops deploying a project from its repository. The apps stay.
 func (c *Client) RemoveRepository(ctx context.Context, project string) error {
-	return c.callJSON(ctx, http.MethodDelete, repositoryPath(project), nil, nil)
+	return send(ctx, c, api.RemoveRepository.At(project), nil)
 }
 
 // RepositoryWebhook returns the URL and the secret for the webhook of a project's repository.
 func (c *Client) RepositoryWebhook(ctx context.Context, project string) (app.RepositoryWebhook, error) {
-	return getJSON[app.RepositoryWebhook](ctx, c, repositoryPath(project)+"/webhook")
+	return call(ctx, c, api.GetWebhook.At(project), nil)
 }
 
 // PassWebhook sends the leader a webhook that a router has received, and returns the status of the response.
 func (c *Client) PassWebhook(ctx context.Context, project string, h http.Header, body io.Reader) (status int, err error) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, c.URL()+"/api/v1"+repositoryPath(project)+"/webhook", body)
+	req, err := http.NewRequestWithContext(ctx, api.SendWebhook.Method, c.URL()+api.SendWebhook.At(project).URI(), body)
 	if err != nil {
 		return 0, err
 	}
@@ -74,5 +59,3 @@ func (c *Client) PassWebhook(ctx context.Context, project string, h http.Header,
 	}
 	return resp.StatusCode, resp.Body.Close()
 }
-
-func repositoryPath(project string) string { return "/repositories/" + url.PathEscape(project) }

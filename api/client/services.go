@@ -2,8 +2,6 @@ package client
 
 import (
 	"context"
-	"net/http"
-	"net/url"
 
 	"lattice/api"
 	"lattice/app"
@@ -11,22 +9,20 @@ import (
 
 // Services returns all services without their credentials, sorted by name.
 func (c *Client) Services(ctx context.Context) ([]app.Service, error) {
-	return getJSON[[]app.Service](ctx, c, "/services")
+	return call(ctx, c, api.ListServices, nil)
 }
 
 // Service returns a service with its credentials. Viewers get ErrForbidden.
 func (c *Client) Service(ctx context.Context, name string) (app.Service, error) {
-	return getJSON[app.Service](ctx, c, servicePath(name))
+	return call(ctx, c, api.GetService.At(name), nil)
 }
 
 // SetService creates or replaces a service. Apps that are bound to it get new containers.
 func (c *Client) SetService(ctx context.Context, name string, spec app.ServiceSpec) (api.SecretChange, error) {
-	return call[api.SecretChange](ctx, c, http.MethodPut, servicePath(name), spec)
+	return call(ctx, c, api.SetService.At(name), spec)
 }
 
 // RemoveService deletes a service. It returns ErrConflict if something is bound to it.
 func (c *Client) RemoveService(ctx context.Context, name string) error {
-	return c.callJSON(ctx, http.MethodDelete, servicePath(name), nil, nil)
+	return send(ctx, c, api.RemoveService.At(name), nil)
 }
-
-func servicePath(name string) string { return "/services/" + url.PathEscape(name) }

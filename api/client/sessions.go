@@ -4,11 +4,10 @@ import (
 	"context"
 	"fmt"
 	"net/http"
-	"net/url"
-	"strconv"
 
 	"github.com/coder/websocket"
 
+	"lattice/api"
 	"lattice/api/wsconn"
 	"lattice/app"
 )
@@ -17,23 +16,23 @@ import (
 // for app.NoIndex. Errors of the session arrive over the connection, whose
 // last frame is an app.SessionEnd.
 func (c *Client) Exec(ctx context.Context, name string, index int, r app.SessionRequest) (app.SessionConn, error) {
-	path := "/apps/" + url.PathEscape(name) + "/exec"
+	e := api.ExecInApp.At(name)
 	if index != app.NoIndex {
-		path += "?index=" + strconv.Itoa(index)
+		e = e.With("index", index)
 	}
-	return c.startSession(ctx, path, r)
+	return c.startSession(ctx, e.Target, r)
 }
 
 // ExecTask opens a session in the container of a task, like Exec.
 func (c *Client) ExecTask(ctx context.Context, name string, r app.SessionRequest) (app.SessionConn, error) {
-	return c.startSession(ctx, "/tasks/"+url.PathEscape(name)+"/exec", r)
+	return c.startSession(ctx, api.ExecInTask.At(name).Target, r)
 }
 
-func (c *Client) startSession(ctx context.Context, path string, r app.SessionRequest) (app.SessionConn, error) {
+func (c *Client) startSession(ctx context.Context, to api.Target, r app.SessionRequest) (app.SessionConn, error) {
 	if err := r.Validate(); err != nil {
 		return nil, err
 	}
-	l, err := c.dialSession(ctx, path)
+	l, err := c.dialSession(ctx, to)
 	if err != nil {
 		return nil, err
 	}
@@ -44,8 +43,8 @@ func (c *Client) startSession(ctx context.Context, path string, r app.SessionReq
 	return l, nil
 }
 
-// dialSession opens a WebSocket to path.
-func (c *Client) dialSession(ctx context.Context, path string) (app.SessionConn, error) {
+// dialSession opens a WebSocket.
+func (c *Client) dialSession(ctx context.Context, to api.Target) (app.SessionConn, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, c.timeout, c.timeoutError())
 	defer cancel()
 	header := http.Header{}
@@ -58,7 +57,7 @@ func (c *Client) dialSession(ctx context.Context, path string) (app.SessionConn,
 		defer resp.Body.Close()
 		refused = c.responseError(resp)
 	}}
-	conn, _, err := websocket.Dial(ctx, c.URL()+"/api/v1"+path, &websocket.DialOptions{
+	conn, _, err := websocket.Dial(ctx, c.URL()+to.URI(), &websocket.DialOptions{
 		HTTPClient: &client, HTTPHeader: header, CompressionMode: websocket.CompressionDisabled,
 	})
 	switch {

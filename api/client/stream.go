@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -29,21 +30,26 @@ func decodeLine[T any](fn func(T) error) func([]byte) error {
 	}
 }
 
-// stream calls fn with each non-empty line. It always returns an error,
-// errStreamEnded if there is no other.
-func (c *Client) stream(ctx context.Context, path string, fn func([]byte) error) error {
-	return c.streamFrom(ctx, http.MethodGet, path, nil, fn)
+// stream calls fn with each value of a response. It always returns an error, errStreamEnded if there is no other.
+func stream[In, Out any](ctx context.Context, c *Client, e api.Endpoint[In, Out], in In, fn func(Out) error) error {
+	return c.streamLines(ctx, e.Target, in, func(http.Header) {}, decodeLine(fn))
 }
 
-// streamFrom is stream with another method and a JSON body.
-func (c *Client) streamFrom(ctx context.Context, method, path string, body []byte, fn func([]byte) error) error {
-	return c.streamWithHeader(ctx, method, path, body, func(http.Header) error { return nil }, fn)
+// await returns the only value of a stream.
+func await[In, Out any](ctx context.Context, c *Client, e api.Endpoint[In, Out], in In) (result Out, err error) {
+	arrived := false
+	err = stream(ctx, c, e, in, func(v Out) error {
+		result, arrived = v, true
+		return nil
+	})
+	if errors.Is(err, errStreamEnded) && arrived {
+		err = nil
+	}
+	return result, err
 }
 
-// streamWithHeader is streamFrom, and first calls header with the response's header.
-func (c *Client) streamWithHeader(
-	ctx context.Context, method, path string, body []byte, header func(http.Header) error, fn func([]byte) error,
-) error {
+// streamLines calls header with the response's header, and then fn with each non-empty line. It returns like stream.
+func (c *Client) streamLines(ctx context.Context, to api.Target, in any, header func(http.Header), fn func([]byte) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	slow := time.AfterFunc(c.timeout, func() { cancel(c.timeoutError()) })
@@ -52,7 +58,7 @@ func (c *Client) streamWithHeader(
 		slow.Stop()
 		return c.networkError(ctx, err)
 	}
-	resp, err := c.do(ctx, method, path, "application/json", body)
+	resp, err := c.do(ctx, to, in)
 	if release(); err != nil {
 		slow.Stop()
 		return err
@@ -61,9 +67,7 @@ func (c *Client) streamWithHeader(
 	if !slow.Stop() {
 		return c.timeoutError()
 	}
-	if err := header(resp.Header); err != nil {
-		return err
-	}
+	header(resp.Header)
 	lines := bufio.NewReaderSize(c.limitIdle(resp.Body, cancel), 8<<10)
 	for {
 		line, err := readLine(lines)

@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"io"
-	"net/http"
-	"net/url"
 	"strings"
 	"time"
 
@@ -15,12 +13,12 @@ import (
 
 // Diagnose returns the results of the brain's health checks.
 func (c *Client) Diagnose(ctx context.Context) ([]app.Finding, error) {
-	return getJSON[[]app.Finding](ctx, c, "/doctor")
+	return call(ctx, c, api.Diagnose, nil)
 }
 
 // Problems returns the background work that keeps failing. A brain of version 0.1.0 reports none.
 func (c *Client) Problems(ctx context.Context) ([]app.Problem, error) {
-	all, err := getJSON[[]app.Problem](ctx, c, "/problems")
+	all, err := call(ctx, c, api.ListProblems, nil)
 	if errors.Is(err, app.ErrNotFound) {
 		return nil, nil
 	}
@@ -29,13 +27,13 @@ func (c *Client) Problems(ctx context.Context) ([]app.Problem, error) {
 
 // SupportFiles returns diagnostic files of the brain, by name.
 func (c *Client) SupportFiles(ctx context.Context) (map[string][]byte, error) {
-	return getJSON[map[string][]byte](ctx, c, "/support")
+	return call(ctx, c, api.GetSupportFiles, nil)
 }
 
 // Snapshot writes a consistent copy of the brain's store to w. After an
 // error, the written data is unusable.
 func (c *Client) Snapshot(ctx context.Context, w io.Writer) error {
-	resp, err := c.do(ctx, http.MethodGet, "/store", "", nil)
+	resp, err := c.do(ctx, api.GetStoreSnapshot.Target, nil)
 	if err != nil {
 		return err
 	}
@@ -53,7 +51,7 @@ func (c *Client) DownloadCLI(ctx context.Context, goos, goarch string, open func
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	slow := time.AfterFunc(c.timeout, func() { cancel(c.timeoutError()) })
-	resp, err := c.do(ctx, http.MethodGet, "/clients/"+url.PathEscape(goos)+"/"+url.PathEscape(goarch), "", nil)
+	resp, err := c.do(ctx, api.DownloadClient.At(goos, goarch).Target, nil)
 	slow.Stop()
 	if err != nil {
 		return err

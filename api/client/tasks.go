@@ -2,9 +2,8 @@ package client
 
 import (
 	"context"
-	"net/http"
-	"net/url"
 
+	"lattice/api"
 	"lattice/app"
 )
 
@@ -12,56 +11,52 @@ import (
 // brain chooses one. It returns ErrExists if the name is taken. Like all
 // methods for tasks, it returns the environment without its values.
 func (c *Client) CreateTask(ctx context.Context, t app.Task) (app.Task, error) {
-	return call[app.Task](ctx, c, http.MethodPost, "/tasks", t)
+	return call(ctx, c, api.CreateTask, t)
 }
 
 // Tasks returns all tasks without their results, newest first.
 func (c *Client) Tasks(ctx context.Context) ([]app.Task, error) {
-	return getJSON[[]app.Task](ctx, c, "/tasks")
+	return call(ctx, c, api.ListTasks, nil)
 }
 
 // Task returns one task, or ErrNotFound.
 func (c *Client) Task(ctx context.Context, name string) (app.Task, error) {
-	return getJSON[app.Task](ctx, c, taskPath(name))
+	return call(ctx, c, api.GetTask.At(name), nil)
 }
 
 // WatchTask streams what Task returns; see WatchApp.
 func (c *Client) WatchTask(ctx context.Context, name string, fn func(app.Task) error) error {
-	return c.stream(ctx, taskPath(name)+"?watch=true", decodeLine(fn))
+	return stream(ctx, c, api.GetTask.At(name).With("watch", true), nil, fn)
 }
 
 // CancelTask stops a task. Its container may still be stopping when it
 // returns. It returns ErrConflict if the task has ended.
 func (c *Client) CancelTask(ctx context.Context, name string) (app.Task, error) {
-	return call[app.Task](ctx, c, http.MethodPost, taskPath(name)+"/cancel", nil)
+	return call(ctx, c, api.CancelTask.At(name), nil)
 }
 
 // DeleteTask deletes a task and stops it if necessary.
 func (c *Client) DeleteTask(ctx context.Context, name string) error {
-	return c.callJSON(ctx, http.MethodDelete, taskPath(name), nil, nil)
+	return send(ctx, c, api.DeleteTask.At(name), nil)
 }
 
 // CreateSchedule creates a schedule and returns it as stored. It returns
 // ErrExists if the name is taken.
 func (c *Client) CreateSchedule(ctx context.Context, s app.Schedule) (app.Schedule, error) {
-	return call[app.Schedule](ctx, c, http.MethodPost, "/schedules", s)
+	return call(ctx, c, api.CreateSchedule, s)
 }
 
 // Schedules returns all schedules, sorted by name.
 func (c *Client) Schedules(ctx context.Context) ([]app.Schedule, error) {
-	return getJSON[[]app.Schedule](ctx, c, "/schedules")
+	return call(ctx, c, api.ListSchedules, nil)
 }
 
 // Schedule returns one schedule, or ErrNotFound.
 func (c *Client) Schedule(ctx context.Context, name string) (app.Schedule, error) {
-	return getJSON[app.Schedule](ctx, c, schedulePath(name))
+	return call(ctx, c, api.GetSchedule.At(name), nil)
 }
 
 // RemoveSchedule deletes a schedule, but not the tasks it created.
 func (c *Client) RemoveSchedule(ctx context.Context, name string) error {
-	return c.callJSON(ctx, http.MethodDelete, schedulePath(name), nil, nil)
+	return send(ctx, c, api.RemoveSchedule.At(name), nil)
 }
-
-func taskPath(name string) string { return "/tasks/" + url.PathEscape(name) }
-
-func schedulePath(name string) string { return "/schedules/" + url.PathEscape(name) }

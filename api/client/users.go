@@ -3,40 +3,39 @@ package client
 import (
 	"context"
 	"net/http"
-	"net/url"
 
 	"lattice/api"
 )
 
 // Users returns all users, except for the holder of the admin token.
 func (c *Client) Users(ctx context.Context) ([]api.UserStatus, error) {
-	return getJSON[[]api.UserStatus](ctx, c, "/users")
+	return call(ctx, c, api.ListUsers, nil)
 }
 
 // AddUser creates a user. It returns ErrExists if the name is taken.
 func (c *Client) AddUser(ctx context.Context, r api.UserRequest) (api.NewUser, error) {
-	return call[api.NewUser](ctx, c, http.MethodPost, "/users", r)
+	return call(ctx, c, api.AddUser, r)
 }
 
 // ChangeUser changes a user's password or token.
 func (c *Client) ChangeUser(ctx context.Context, name string, r api.UserChange) (api.NewUser, error) {
-	return call[api.NewUser](ctx, c, http.MethodPut, "/users/"+url.PathEscape(name), r)
+	return call(ctx, c, api.ChangeUser.At(name), r)
 }
 
 // RemoveUser deletes a user and ends their sessions.
 func (c *Client) RemoveUser(ctx context.Context, name string) error {
-	return c.callJSON(ctx, http.MethodDelete, "/users/"+url.PathEscape(name), nil, nil)
+	return send(ctx, c, api.RemoveUser.At(name), nil)
 }
 
 // Session returns the client's own user.
 func (c *Client) Session(ctx context.Context) (api.LoginSession, error) {
-	return getJSON[api.LoginSession](ctx, c, "/session")
+	return call(ctx, c, api.GetSession, nil)
 }
 
 // LoginLink returns a link that logs a browser in once, as the client's own
 // user.
 func (c *Client) LoginLink(ctx context.Context) (api.LoginLink, error) {
-	return call[api.LoginLink](ctx, c, http.MethodPost, "/session/link", nil)
+	return call(ctx, c, api.CreateLoginLink, nil)
 }
 
 // Transport returns a transport that trusts the brain's certificate. It
@@ -45,15 +44,15 @@ func (c *Client) Transport() http.RoundTripper { return c.http.Transport }
 
 // SSHKeys returns the public keys for the SSH port.
 func (c *Client) SSHKeys(ctx context.Context) ([]api.SSHKey, error) {
-	return getJSON[[]api.SSHKey](ctx, c, "/ssh-keys")
+	return call(ctx, c, api.ListSSHKeys, nil)
 }
 
 // AddSSHKey adds a public key.
 func (c *Client) AddSSHKey(ctx context.Context, r api.SSHKeyRequest) (api.SSHKey, error) {
-	return call[api.SSHKey](ctx, c, http.MethodPost, "/ssh-keys", r)
+	return call(ctx, c, api.AddSSHKey, r)
 }
 
 // RemoveSSHKey removes a public key. Sessions that it opened end.
 func (c *Client) RemoveSSHKey(ctx context.Context, name string) error {
-	return c.callJSON(ctx, http.MethodDelete, "/ssh-keys/"+url.PathEscape(name), nil, nil)
+	return send(ctx, c, api.RemoveSSHKey.At(name), nil)
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"net/http"
 	"slices"
 	"strings"
 	"time"
@@ -29,22 +28,13 @@ type Alerts interface {
 	RemoveSilence(id string) error
 }
 
-// seesAlertsOf reports whether the caller sees the alerts, receivers and silences of a project, or with "" those of the cluster.
-func seesAlertsOf(who app.Principal, project string) bool {
-	return who.HasAllProjects() || project != "" && who.HasProject(project)
-}
-
 // checkAlertsOf returns an ErrForbidden unless the caller may change the receivers and silences of a project, or with "" those of
 // the cluster.
 func checkAlertsOf(who app.Principal, project string) error {
-	switch {
-	case project == "" && !who.IsAdmin():
-		return app.Forbidden("only admins can do this for the whole cluster: choose a project with --project")
-	case project != "" && !who.HasProject(project):
-		return api.Errorf(api.ErrForbidden, "%s has no access to the project %s, only to %s: choose it with --project",
-			who.Name, project, who.ProjectsText())
+	if project == "" && !who.IsAdmin() {
+		return errClusterNeedsAdmin
 	}
-	return nil
+	return checkAccess(who, project)
 }
 
 // ownProject returns the project for a request that names none. For an admin it's "", the whole cluster.
@@ -58,30 +48,22 @@ func ownProject(who app.Principal, named string) string {
 	return app.DefaultProject
 }
 
-func (s *server) listAlerts(c *gin.Context) {
-	who := callerOf(c)
-	all := slices.DeleteFunc(s.cfg.Alerts.Alerts(), func(a app.Alert) bool {
-		return !seesAlertsOf(who, a.Project) || who.HasAllProjects() && a.PartOf != ""
-	})
+func (s *server) listAlerts(c *gin.Context) ([]app.Alert, error) {
+	all := slices.DeleteFunc(s.cfg.Alerts.Alerts(), func(a app.Alert) bool { return callerOf(c).HasAllProjects() && a.PartOf != "" })
 	for i, a := range all {
 		if mustRedact(c) && a.Rule == app.AlertDeploy { // as in shownDeploy
 			all[i].Cause, all[i].Command, all[i].Advice = "Only editors can see why.", "", ""
 		}
 	}
-	s.writeJSON(c, http.StatusOK, nonNil(all))
+	return all, nil
 }
 
-func (s *server) visibleReceivers(c *gin.Context) []app.AlertReceiver {
-	return slices.DeleteFunc(s.cfg.Alerts.Receivers(), func(r app.AlertReceiver) bool { return !seesAlertsOf(callerOf(c), r.Project) })
+func (s *server) listReceivers(*gin.Context) ([]app.AlertReceiver, error) {
+	return s.cfg.Alerts.Receivers(), nil
 }
 
-func (s *server) listReceivers(c *gin.Context) {
-	s.writeJSON(c, http.StatusOK, nonNil(s.visibleReceivers(c)))
-}
-
-func (s *server) addReceiver(c *gin.Context) {
-	var r app.AlertReceiver
-	who, err := callerOf(c), readStrict(c, &r)
+func (s *server) addReceiver(c *gin.Context, r app.AlertReceiver) (app.AlertReceiver, error) {
+	who := callerOf(c)
 	r.Owner = who.Owner()
 	if r.User = ""; !who.IsAdmin() {
 		r.User = who.Name
@@ -92,15 +74,15 @@ func (s *server) addReceiver(c *gin.Context) {
 	if r.Name != "" && !strings.Contains(r.Name, ".") {
 		r.Name = app.JoinName(r.Name, r.Project)
 	}
-	if err = cmp.Or(err, checkAlertsOf(who, r.Project), r.Validate()); err == nil {
-		r, err = s.cfg.Alerts.AddReceiver(r)
+	if err := cmp.Or(checkAlertsOf(who, r.Project), r.Validate()); err != nil {
+		return app.AlertReceiver{}, err
 	}
-	s.respond(c, http.StatusCreated, r, err)
+	return s.cfg.Alerts.AddReceiver(r)
 }
 
 // checkReceiver returns an error unless the caller may use the receiver of the request.
 func (s *server) checkReceiver(c *gin.Context) error {
-	name, all := c.Param("name"), s.visibleReceivers(c)
+	name, all := c.Param("name"), visible(c, api.ListAlertReceivers, s.cfg.Alerts.Receivers())
 	if i := slices.IndexFunc(all, func(r app.AlertReceiver) bool { return r.Name == name }); i >= 0 {
 		return checkAlertsOf(callerOf(c), all[i].Project)
 	}
@@ -110,47 +92,41 @@ func (s *server) checkReceiver(c *gin.Context) error {
 	return fmt.Errorf("receiver %.200q %w", name, app.ErrNotFound)
 }
 
-func (s *server) removeReceiver(c *gin.Context) {
-	err := s.checkReceiver(c)
-	if err == nil {
-		err = s.cfg.Alerts.RemoveReceiver(c.Param("name"))
+func (s *server) removeReceiver(c *gin.Context) error {
+	if err := s.checkReceiver(c); err != nil {
+		return err
 	}
-	s.respondNoContent(c, err)
+	return s.cfg.Alerts.RemoveReceiver(c.Param("name"))
 }
 
-func (s *server) testReceiver(c *gin.Context) {
-	err := s.checkReceiver(c)
-	if err == nil {
-		err = s.cfg.Alerts.TestReceiver(c.Request.Context(), c.Param("name"))
+func (s *server) testReceiver(c *gin.Context) error {
+	if err := s.checkReceiver(c); err != nil {
+		return err
 	}
-	s.respondNoContent(c, err)
+	return s.cfg.Alerts.TestReceiver(c.Request.Context(), c.Param("name"))
 }
 
-func (s *server) visibleSilences(c *gin.Context) []app.Silence {
-	return slices.DeleteFunc(s.cfg.Alerts.Silences(), func(v app.Silence) bool { return !seesAlertsOf(callerOf(c), v.Project) })
+func (s *server) listSilences(*gin.Context) ([]app.Silence, error) {
+	return s.cfg.Alerts.Silences(), nil
 }
 
-func (s *server) listSilences(c *gin.Context) {
-	s.writeJSON(c, http.StatusOK, nonNil(s.visibleSilences(c)))
-}
-
-func (s *server) addSilence(c *gin.Context) {
-	var v app.Silence
-	who, err := callerOf(c), readStrict(c, &v)
+func (s *server) addSilence(c *gin.Context, v app.Silence) (app.Silence, error) {
+	who := callerOf(c)
 	v.User, v.Project = who.Name, ownProject(who, v.Project)
-	if err = cmp.Or(err, checkAlertsOf(who, v.Project), v.Validate(time.Now())); err == nil {
-		v, err = s.cfg.Alerts.AddSilence(v)
+	if err := cmp.Or(checkAlertsOf(who, v.Project), v.Validate(time.Now())); err != nil {
+		return app.Silence{}, err
 	}
-	s.respond(c, http.StatusCreated, v, err)
+	return s.cfg.Alerts.AddSilence(v)
 }
 
-func (s *server) removeSilence(c *gin.Context) {
-	id, all := c.Param("id"), s.visibleSilences(c)
-	err := fmt.Errorf("silence %.200q %w", id, app.ErrNotFound)
-	if i := slices.IndexFunc(all, func(v app.Silence) bool { return v.ID == id }); i >= 0 {
-		if err = checkAlertsOf(callerOf(c), all[i].Project); err == nil {
-			err = s.cfg.Alerts.RemoveSilence(id)
-		}
+func (s *server) removeSilence(c *gin.Context) error {
+	id, all := c.Param("id"), visible(c, api.ListSilences, s.cfg.Alerts.Silences())
+	i := slices.IndexFunc(all, func(v app.Silence) bool { return v.ID == id })
+	if i < 0 {
+		return fmt.Errorf("silence %.200q %w", id, app.ErrNotFound)
 	}
-	s.respondNoContent(c, err)
+	if err := checkAlertsOf(callerOf(c), all[i].Project); err != nil {
+		return err
+	}
+	return s.cfg.Alerts.RemoveSilence(id)
 }

@@ -1,9 +1,9 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"net/http"
 
 	"github.com/gin-gonic/gin"
 
@@ -81,36 +81,29 @@ type Apps interface {
 
 const defaultLines = 100 // log lines returned if the query has no lines parameter
 
-func (s *server) createApp(c *gin.Context) {
-	a, err := readApp(c)
-	if err == nil {
-		err = s.checkChange(c, app.App{}, a)
-	}
-	if err != nil {
-		s.respondError(c, err)
-		return
-	}
-	if s.handleDryRun(c, func(ctx context.Context) (app.DryRun, error) { return s.cfg.Apps.DryRunCreate(ctx, a) }) {
-		return
-	}
-	ctx, err := withPullCredentials(c)
-	if err == nil {
-		a, err = s.cfg.Apps.Create(ctx, a)
-	}
-	s.respond(c, http.StatusCreated, a, err)
-}
-
-// readApp decodes the app in the request body and validates it as far as
-// possible without the scheduler.
-func readApp(c *gin.Context) (app.App, error) {
-	a := newApp()
-	if err := readStrict(c, &a); err != nil {
+func (s *server) createApp(c *gin.Context, a app.App) (app.App, error) {
+	if err := s.prepareApp(c, &a); err != nil {
 		return app.App{}, err
 	}
+	return s.cfg.Apps.Create(c.Request.Context(), a)
+}
+
+func (s *server) dryRunCreateApp(c *gin.Context, a app.App) (app.DryRun, error) {
+	if err := s.prepareApp(c, &a); err != nil {
+		return app.DryRun{}, err
+	}
+	return inTurn(c, &s.limits.dryRuns, func(ctx context.Context) (app.DryRun, error) { return s.cfg.Apps.DryRunCreate(ctx, a) })
+}
+
+// prepareApp gives a new app its defaults, and checks it as far as possible without the scheduler.
+func (s *server) prepareApp(c *gin.Context, a *app.App) error {
 	stopped := a.Stopped && a.Compose // its containers are only created
-	a = withAppDefaults(a)
+	*a = withAppDefaults(*a)
 	a.Stopped = stopped
-	return a, errors.Join(a.Validate(), validateImage(a.Image))
+	if err := errors.Join(a.Validate(), validateImage(a.Image)); err != nil {
+		return err
+	}
+	return s.checkChange(c, app.App{}, *a)
 }
 
 // newApp returns the app into which a request body is decoded. Fields whose
@@ -129,70 +122,63 @@ func withAppDefaults(a app.App) app.App {
 	return a
 }
 
-func (s *server) listApps(c *gin.Context) {
-	respondOrWatch(s, c, appKeys(""), func() ([]app.Status, error) {
-		return nonNil(visible(c, s.cfg.Apps.Statuses(), func(st app.Status) string { return st.App.Name })), nil
+func (s *server) listApps(*gin.Context) ([]app.Status, error) {
+	return s.cfg.Apps.Statuses(), nil
+}
+
+func (s *server) showApp(c *gin.Context) (app.Status, error) {
+	return s.cfg.Apps.Status(c.Param("name"))
+}
+
+func (s *server) scaleApp(c *gin.Context, r api.ScaleRequest) (app.App, error) {
+	if err := validateScale(r); err != nil {
+		return app.App{}, err
+	}
+	return s.cfg.Apps.Scale(c.Request.Context(), c.Param("name"), *r.Instances)
+}
+
+func (s *server) dryRunScaleApp(c *gin.Context, r api.ScaleRequest) (app.DryRun, error) {
+	if err := validateScale(r); err != nil {
+		return app.DryRun{}, err
+	}
+	return inTurn(c, &s.limits.dryRuns, func(ctx context.Context) (app.DryRun, error) {
+		return s.cfg.Apps.DryRunScale(ctx, c.Param("name"), *r.Instances)
 	})
 }
 
-func (s *server) showApp(c *gin.Context) {
-	name := c.Param("name")
-	respondOrWatch(s, c, appKeys(name), func() (app.Status, error) { return s.cfg.Apps.Status(name) })
-}
-
-// appKeys returns what changes the Status of an app.
-func appKeys(name string) []changes.Key {
-	return []changes.Key{{Kind: changes.App, Name: name}, {Kind: changes.Usage, Name: name}}
-}
-
-func (s *server) scaleApp(c *gin.Context) {
-	var r api.ScaleRequest
-	err := readStrict(c, &r)
-	if err == nil && r.Instances == nil {
-		err = app.Invalid(`missing number of instances: send {"instances":N}`)
+func validateScale(r api.ScaleRequest) error {
+	if r.Instances == nil {
+		return app.Invalid(`missing number of instances: send {"instances":N}`)
 	}
-	if err == nil {
-		err = app.ValidateInstances(*r.Instances)
-	}
-	if err != nil {
-		s.respondError(c, err)
-		return
-	}
-	name := c.Param("name")
-	if s.handleDryRun(c, func(ctx context.Context) (app.DryRun, error) {
-		return s.cfg.Apps.DryRunScale(ctx, name, *r.Instances)
-	}) {
-		return
-	}
-	a, err := s.cfg.Apps.Scale(c.Request.Context(), name, *r.Instances)
-	s.respond(c, http.StatusOK, a, err)
+	return app.ValidateInstances(*r.Instances)
 }
 
 // connectApp lets another app connect to the app, and disconnectApp undoes it.
-func (s *server) connectApp(c *gin.Context)    { s.setClient(c, true) }
-func (s *server) disconnectApp(c *gin.Context) { s.setClient(c, false) }
-
-func (s *server) setClient(c *gin.Context, connected bool) {
-	name, client := c.Param("name"), c.Param("client")
-	project := app.ProjectOf(name)
-	if _, other := app.SplitName(client); other == project {
-		s.respondError(c, app.Invalid("%s and %s are both in the project %s, whose apps always reach each other", client, name, project))
-		return
+func (s *server) connectApp(c *gin.Context) (app.App, error) {
+	if who := callerOf(c); !who.Sees(c.Param("client")) {
+		return app.App{}, who.NotFound(c.Param("client"))
 	}
-	if who := callerOf(c); connected && !who.Sees(client) {
-		s.respondError(c, who.NotFound(client))
-		return
-	}
-	a, err := s.cfg.Apps.SetClient(c.Request.Context(), name, client, connected)
-	s.respond(c, http.StatusOK, a, err)
+	return s.setClient(c, true)
 }
 
-func (s *server) removeApp(c *gin.Context) {
-	volumes, err := boolQuery(c, "volumes")
-	if err == nil {
-		err = s.cfg.Apps.Remove(c.Request.Context(), c.Param("name"), volumes)
+func (s *server) disconnectApp(c *gin.Context) (app.App, error) {
+	return s.setClient(c, false)
+}
+
+func (s *server) setClient(c *gin.Context, connected bool) (app.App, error) {
+	name, client := c.Param("name"), c.Param("client")
+	if project := app.ProjectOf(name); project == app.ProjectOf(client) {
+		return app.App{}, app.Invalid("%s and %s are both in the project %s, whose apps always reach each other", client, name, project)
 	}
-	s.respondNoContent(c, err)
+	return s.cfg.Apps.SetClient(c.Request.Context(), name, client, connected)
+}
+
+func (s *server) removeApp(c *gin.Context) error {
+	volumes := boolQuery(c, "volumes")
+	if volumes && callerOf(c).Deploy != nil {
+		return app.Forbidden("a deploy on the brain never deletes a volume: use 'ltc volumes remove VOLUME'")
+	}
+	return s.cfg.Apps.Remove(c.Request.Context(), c.Param("name"), volumes)
 }
 
 // nonNil returns list, or an empty list for nil, so that its JSON is never
@@ -204,196 +190,129 @@ func nonNil[T any](list []T) []T {
 	return list
 }
 
-func (s *server) updateApp(c *gin.Context) {
-	r, err := readUpdate(c)
-	if err == nil && !callerOf(c).IsAdmin() {
-		var now app.Status
-		if now, err = s.cfg.Apps.Status(r.App.Name); err == nil {
-			err = s.checkChange(c, now.App, r.App)
-		}
+func (s *server) updateApp(c *gin.Context, r api.UpdateRequest) (app.App, error) {
+	if err := s.prepareUpdate(c, &r); err != nil {
+		return app.App{}, err
 	}
-	if err != nil {
-		s.respondError(c, err)
-		return
-	}
-	if s.handleDryRun(c, func(ctx context.Context) (app.DryRun, error) {
-		return s.cfg.Apps.DryRunUpdate(ctx, r.App, r.RolloutOptions)
-	}) {
-		return
-	}
-	ctx, err := withPullCredentials(c)
-	if err == nil {
-		r.App, err = s.cfg.Apps.Update(ctx, r.App, r.RolloutOptions, r.Pull)
-	}
-	s.respond(c, http.StatusOK, r.App, err)
+	return s.cfg.Apps.Update(c.Request.Context(), r.App, r.RolloutOptions, r.Pull)
 }
 
-// readUpdate decodes the request body and validates it as far as possible
-// without the scheduler.
-func readUpdate(c *gin.Context) (api.UpdateRequest, error) {
-	name, r := c.Param("name"), api.UpdateRequest{App: newApp()}
-	if err := readStrict(c, &r); err != nil {
-		return r, err
+func (s *server) dryRunUpdateApp(c *gin.Context, r api.UpdateRequest) (app.DryRun, error) {
+	if err := s.prepareUpdate(c, &r); err != nil {
+		return app.DryRun{}, err
 	}
-	if r.App.Name == "" {
-		r.App.Name = name
-	}
+	return inTurn(c, &s.limits.dryRuns, func(ctx context.Context) (app.DryRun, error) {
+		return s.cfg.Apps.DryRunUpdate(ctx, r.App, r.RolloutOptions)
+	})
+}
+
+// prepareUpdate is prepareApp for an update.
+func (s *server) prepareUpdate(c *gin.Context, r *api.UpdateRequest) error {
+	name := c.Param("name")
+	r.App.Name = cmp.Or(r.App.Name, name)
 	if r.App.Name != name {
-		return r, app.Invalid("can't rename the app %.100q to %.100q: create an app with the new name, then delete the old one", name, r.App.Name)
+		return app.Invalid("can't rename the app %.100q to %.100q: create an app with the new name, then delete the old one", name, r.App.Name)
 	}
 	if r.App.Revision == 0 {
-		return r, app.Invalid(`missing revision of the app: send the one you read, so that no concurrent change gets lost`)
+		return app.Invalid(`missing revision of the app: send the one you read, so that no concurrent change gets lost`)
 	}
+
 	seen, digest := r.App.Revision, r.App.Digest
 	r.App = withAppDefaults(r.App)
 	r.App.Revision, r.App.Digest = seen, digest
-	return r, errors.Join(r.App.Validate(), validateImage(r.App.Image), r.RolloutOptions.Validate())
+	err := errors.Join(r.App.Validate(), validateImage(r.App.Image), r.RolloutOptions.Validate())
+	if err != nil || callerOf(c).IsAdmin() {
+		return err
+	}
+
+	now, err := s.cfg.Apps.Status(name)
+	if err != nil {
+		return err
+	}
+	return s.checkChange(c, now.App, r.App)
 }
 
-func (s *server) listRevisions(c *gin.Context) {
+func (s *server) listRevisions(c *gin.Context) ([]app.ComparedRevision, error) {
 	list, err := s.cfg.Apps.Revisions(c.Param("name"))
 	if mustRedact(c) {
 		list = app.Redact(list) // first, because changes show digests, and which secrets differ
 	}
-	s.respond(c, http.StatusOK, app.CompareRevisions(list), err)
+	return app.CompareRevisions(list), err
 }
 
-func (s *server) showSettings(c *gin.Context) {
+func (s *server) showSettings(c *gin.Context) ([]app.Setting, error) {
 	st, err := s.cfg.Apps.Status(c.Param("name"))
 	st.App = withoutCheckout(st.App)
-	s.respond(c, http.StatusOK, st.Settings(), err)
+	return st.Settings(), err
 }
 
-func (s *server) rollbackApp(c *gin.Context) {
-	var r api.RollbackRequest
-	err := readStrict(c, &r)
-	if err == nil && r.Data != "" {
-		a, err := s.rollBackData(c, r)
-		s.respond(c, http.StatusOK, a, err)
-		return
+func (s *server) rollbackApp(c *gin.Context, r api.RollbackRequest) (app.App, error) {
+	if r.Data != "" {
+		return s.rollBackData(c, r)
 	}
-	if err == nil {
-		err = s.checkRollback(c, c.Param("name"), r.Revision)
+	if err := s.checkRollback(c, c.Param("name"), r.Revision); err != nil {
+		return app.App{}, err
 	}
-	if err != nil {
-		s.respondError(c, err)
-		return
-	}
-	a, err := s.cfg.Apps.Rollback(c.Request.Context(), c.Param("name"), r.Revision)
-	s.respond(c, http.StatusOK, a, err)
+	return s.cfg.Apps.Rollback(c.Request.Context(), c.Param("name"), r.Revision)
 }
 
-func (s *server) restartApp(c *gin.Context) {
-	var r api.RestartRequest
-	err := readStrict(c, &r)
-	index := allInstances
-	if r.Index != nil {
-		if index = *r.Index; index < 0 {
-			err = errors.Join(err, app.Invalid("invalid instance index %d: omit it to restart all instances", index))
-		}
+func (s *server) restartApp(c *gin.Context, r api.RestartRequest) (app.App, error) {
+	if r.Index == nil {
+		return s.cfg.Apps.Restart(c.Request.Context(), c.Param("name"), allInstances)
 	}
-	if err != nil {
-		s.respondError(c, err)
-		return
+	if *r.Index < 0 {
+		return app.App{}, app.Invalid("invalid instance index %d: omit it to restart all instances", *r.Index)
 	}
-	a, err := s.cfg.Apps.Restart(c.Request.Context(), c.Param("name"), index)
-	s.respond(c, http.StatusOK, a, err)
+	return s.cfg.Apps.Restart(c.Request.Context(), c.Param("name"), *r.Index)
 }
 
 const allInstances = -1
 
-func (s *server) stopApp(c *gin.Context) {
-	a, err := s.cfg.Apps.SetStopped(c.Request.Context(), c.Param("name"), true)
-	s.respond(c, http.StatusOK, a, err)
+func (s *server) stopApp(c *gin.Context) (app.App, error) {
+	return s.cfg.Apps.SetStopped(c.Request.Context(), c.Param("name"), true)
 }
 
-func (s *server) startApp(c *gin.Context) {
-	a, err := s.cfg.Apps.SetStopped(c.Request.Context(), c.Param("name"), false)
-	s.respond(c, http.StatusOK, a, err)
+func (s *server) startApp(c *gin.Context) (app.App, error) {
+	return s.cfg.Apps.SetStopped(c.Request.Context(), c.Param("name"), false)
 }
 
-func (s *server) orderApp(c *gin.Context) {
-	var o app.Order
-	err := readStrict(c, &o)
-	if err == nil {
-		err = o.Validate()
+func (s *server) orderApp(c *gin.Context, o app.Order) (app.App, error) {
+	if err := o.Validate(); err != nil {
+		return app.App{}, err
 	}
-	if err != nil {
-		s.respondError(c, err)
-		return
-	}
-	a, err := s.cfg.Apps.Order(c.Request.Context(), c.Param("name"), o)
-	s.respond(c, http.StatusOK, a, err)
+	return s.cfg.Apps.Order(c.Request.Context(), c.Param("name"), o)
 }
 
-func (s *server) promoteApp(c *gin.Context) {
-	a, err := s.cfg.Apps.Promote(c.Request.Context(), c.Param("name"))
-	s.respond(c, http.StatusOK, a, err)
+func (s *server) promoteApp(c *gin.Context) (app.App, error) {
+	return s.cfg.Apps.Promote(c.Request.Context(), c.Param("name"))
 }
 
-func (s *server) drainCell(c *gin.Context) {
-	var r api.DrainRequest
-	err := readStrict(c, &r)
-	if err == nil {
-		err = app.ValidateMaxInFlight(r.MaxInFlight)
+func (s *server) drainCell(c *gin.Context, r api.DrainRequest) error {
+	if err := app.ValidateMaxInFlight(r.MaxInFlight); err != nil {
+		return err
 	}
-	if err == nil {
-		err = s.cfg.Cells.Drain(c.Request.Context(), c.Param("id"), r.MaxInFlight)
-	}
-	s.respondNoContent(c, err)
+	return s.cfg.Cells.Drain(c.Request.Context(), c.Param("id"), r.MaxInFlight)
 }
 
-func (s *server) undrainCell(c *gin.Context) {
-	s.respondNoContent(c, s.cfg.Cells.Undrain(c.Request.Context(), c.Param("id")))
+func (s *server) undrainCell(c *gin.Context) error {
+	return s.cfg.Cells.Undrain(c.Request.Context(), c.Param("id"))
 }
 
-func (s *server) adoptStrays(c *gin.Context) { s.resolveStrays(c, s.cfg.Cells.Adopt) }
-
-func (s *server) discardStrays(c *gin.Context) { s.resolveStrays(c, s.cfg.Cells.Discard) }
-
-// resolveStrays adopts or discards strays.
-func (s *server) resolveStrays(c *gin.Context, do func(ctx context.Context, app string) ([]app.Instance, error)) {
-	var r api.StraysRequest
-	if err := readStrict(c, &r); err != nil {
-		s.respondError(c, err)
-		return
-	}
-	list, err := do(c.Request.Context(), r.App)
-	s.respond(c, http.StatusOK, nonNil(list), err)
+func (s *server) adoptStrays(c *gin.Context, r api.StraysRequest) ([]app.Instance, error) {
+	return s.cfg.Cells.Adopt(c.Request.Context(), r.App)
 }
 
-// handleDryRun responds with the predicted effect of a change if the query
-// has dry_run=true. It reports whether it has responded.
-func (s *server) handleDryRun(c *gin.Context, rehearse func(context.Context) (app.DryRun, error)) bool {
-	dry, err := boolQuery(c, "dry_run")
-	switch {
-	case err != nil:
-		s.respondError(c, err)
-	case dry:
-		var r app.DryRun
-		release, err := waitForSlot(c.Request.Context(), &s.limits.dryRuns, callerOf(c))
-		if err == nil {
-			r, err = rehearse(c.Request.Context())
-			release()
-		}
-		s.respond(c, http.StatusOK, r, err)
-	}
-	return err != nil || dry
+func (s *server) discardStrays(c *gin.Context, r api.StraysRequest) ([]app.Instance, error) {
+	return s.cfg.Cells.Discard(c.Request.Context(), r.App)
 }
 
-func (s *server) listFeatures(c *gin.Context) {
-	s.writeJSON(c, http.StatusOK, s.cfg.Apps.Features())
+func (s *server) listFeatures(*gin.Context) ([]app.Feature, error) {
+	return s.cfg.Apps.Features(), nil
 }
 
-func (s *server) setFeature(c *gin.Context) {
-	var r api.FeatureRequest
-	err := readStrict(c, &r)
-	if err == nil && r.Enabled == nil {
-		err = app.Invalid(`missing field "enabled": send {"enabled":true} or {"enabled":false}`)
+func (s *server) setFeature(c *gin.Context, r api.FeatureRequest) (app.Feature, error) {
+	if r.Enabled == nil {
+		return app.Feature{}, app.Invalid(`missing field "enabled": send {"enabled":true} or {"enabled":false}`)
 	}
-	var f app.Feature
-	if err == nil {
-		f, err = s.cfg.Apps.SetFeature(c.Request.Context(), c.Param("name"), *r.Enabled)
-	}
-	s.respond(c, http.StatusOK, f, err)
+	return s.cfg.Apps.SetFeature(c.Request.Context(), c.Param("name"), *r.Enabled)
 }

@@ -1,62 +1,75 @@
 package server
 
 import (
+	"fmt"
 	"net/http"
-	"slices"
 
 	"github.com/gin-gonic/gin"
 
+	"lattice/api"
 	"lattice/app"
 )
 
-// audit emits an event for every successful change by a user. Changes that
-// emit their own event get the user's name through the request
-// context. All others are recorded here, including those on paths added
-// later.
-func (s *server) audit(c *gin.Context) {
-	actor := actorName(c)
-	if actor == "" || isReadOnly(c.Request.Method) {
-		return
-	}
-	c.Next()
-	path := c.FullPath()
-	if callerOf(c).Role == "" || c.Writer.Status() >= http.StatusBadRequest || c.Query("dry_run") != "" || hasOwnEvent(path) {
-		return
-	}
-	e := app.Event{Kind: app.EventAudit + ".request", Actor: actor, Message: c.Request.Method + " " + truncatePath(c.Request.URL.Path)}
-	if path == "/api/v1/cells/:id/revoke" {
-		e.Kind, e.Cell, e.Message = app.EventCellRevoked, c.Param("id"), "it is put out of the cluster"
-	}
-	s.emit(e)
+// An audit collects what the events of a request that changes something will say.
+type audit struct {
+	actor   string // empty: Lattice itself, or at a public endpoint a stranger, who causes no event
+	subject string // what the body names; never a secret
+	refused bool   // the handler wasn't called
+	emitted bool   // a success needs no further event
+	err     error  // why it failed
 }
 
-// hasOwnEvent reports whether requests to a path emit an event themselves.
-func hasOwnEvent(path string) bool {
-	return slices.Contains([]string{
-		"/api/v1/apps", "/api/v1/apps/:name", "/api/v1/apps/:name/instances", "/api/v1/apps/:name/clients/:client",
-		"/api/v1/apps/:name/rollback", "/api/v1/apps/:name/restart",
-		"/api/v1/apps/:name/stop", "/api/v1/apps/:name/start", "/api/v1/apps/:name/promote", "/api/v1/cells/:id/drain",
-		"/api/v1/rebalance", "/api/v1/tasks", "/api/v1/tasks/:name", "/api/v1/tasks/:name/cancel", "/api/v1/features/:name",
-		"/api/v1/deploys", "/api/v1/deploys/plan", "/api/v1/brains", "/api/v1/brains/:name",
-	}, path)
+const auditKey = "audit"
+
+// auditOf returns the audit of a request, or one without effect if it isn't audited.
+func auditOf(c *gin.Context) *audit {
+	if a, ok := c.Value(auditKey).(*audit); ok {
+		return a
+	}
+	return &audit{emitted: true}
 }
 
-// truncatePath limits how much of a message the client controls.
-func truncatePath(path string) string { return path[:min(len(path), 200)] }
+// serveAudited calls the handler of r, and makes sure that there is an event however it ends. A handler that fails, panics or loses
+// its client may have done a part of its work.
+func (s *server) serveAudited(c *gin.Context, r route) {
+	a := &audit{actor: app.ActorFromContext(c.Request.Context()), emitted: r.Audit == api.OwnEvent}
+	if r.Role == api.JoinTokens {
+		a.actor = "join token"
+	}
+	c.Set(auditKey, a)
 
-// actorName returns the name of the user or cell that makes the request.
-func actorName(c *gin.Context) string {
-	if who := callerOf(c); who.Name != "" {
-		return who.Actor()
-	}
-	if clientCertificate(c) != nil {
-		return "cell " + c.Param("id")
-	}
-	return ""
+	returned := false
+	defer func() {
+		switch {
+		case a.refused || (r.Role == api.Anyone && a.actor == ""):
+		case !returned:
+			s.emit(a.event(c).Failed(http.StatusText(http.StatusInternalServerError)))
+		case a.err != nil && c.Request.Context().Err() != nil:
+			s.emit(a.event(c).Failed("the client disconnected"))
+		case a.err != nil:
+			s.emit(a.event(c).Failed(http.StatusText(api.StatusCode(a.err))))
+		default:
+			s.emitRequest(c)
+		}
+	}()
+	r.handle(s, c)
+	returned = true
 }
 
-func isReadOnly(method string) bool {
-	return method == http.MethodGet || method == http.MethodHead || method == http.MethodOptions
+// emitRequest emits the event of an audited request, unless it has one.
+func (s *server) emitRequest(c *gin.Context) {
+	if a := auditOf(c); !a.emitted {
+		a.emitted = true
+		s.emit(a.event(c))
+	}
+}
+
+func (a *audit) event(c *gin.Context) app.Event {
+	e := app.RequestEvent(a.actor, c.Request.Method, c.Request.URL.RequestURI())
+	if a.subject != "" {
+		e.Message += fmt.Sprintf(" for %.200q", a.subject)
+	}
+	return e
 }
 
 // emit sends e to the event journal, if there is one.

@@ -13,12 +13,6 @@ import (
 	"lattice/app"
 )
 
-// Roles that paths require, but that nobody has.
-const (
-	rolePublic      app.Role = "anyone" // paths only: no authentication
-	roleAdminOrCell app.Role = "both"   // paths only: an admin, or the cell itself
-)
-
 // Auth authenticates callers. Its errors are ErrUnauthorized and say why.
 type Auth interface {
 	// Role returns the role of a token. To prevent timing attacks, it must
@@ -30,27 +24,27 @@ type Auth interface {
 	Cell(cert *x509.Certificate) (id string, in context.Context, err error)
 }
 
-// authorize checks the caller against the role that the route table
-// requires. It runs before all handlers, also for unknown paths, so a path
+// undeclared stands for a path that is no endpoint.
+var undeclared = &api.Operation{}
+
+// authorize checks the caller against the role that the endpoint
+// declares. It runs before all handlers, also for unknown paths, so a path
 // without a role is always refused.
 func (s *server) authorize(c *gin.Context) {
-	r, known := s.paths[c.Request.Method+" "+c.FullPath()]
+	op := cmp.Or(s.operations[c.Request.Method+" "+c.FullPath()], undeclared)
 	if who, isDeploy, err := DeployCallerOf(c.Request); err != nil {
 		s.respondError(c, err)
 		return
-	} else if isDeploy && who.Deploy == nil {
-		s.authorizeUser(c, who, r, known)
-		return
 	} else if isDeploy {
-		s.authorizeDeploy(c, who, r, known)
+		s.authorizeUser(c, who, op)
 		return
 	}
-	want := r.role
+	want := op.Role
 	token := bearerToken(c.GetHeader("Authorization"))
 	switch {
-	case want == rolePublic:
+	case want == api.Anyone:
 		return
-	case clientCertificate(c) != nil && (want == app.RoleCell || want == roleAdminOrCell && token == ""):
+	case clientCertificate(c) != nil && (want == api.OwnCell || (want == api.AdminsOrOwnCell && token == "")):
 		s.authorizeCell(c)
 		return
 	}
@@ -61,8 +55,8 @@ func (s *server) authorize(c *gin.Context) {
 	case errors.Is(err, api.ErrForbidden):
 		s.respondError(c, err)
 	case role != "":
-		s.authorizeUser(c, who, r, known)
-	case token == "" && want == app.RoleCell:
+		s.authorizeUser(c, who, op)
+	case token == "" && want == api.OwnCell:
 		s.respondError(c, app.Unauthorized("only cells can do this: a client certificate from joining the cluster is required"))
 	case token == "" && clientCertificate(c) != nil:
 		s.respondError(c, api.Errorf(api.ErrForbidden, "cells can't do this: use a user's token"))
@@ -91,21 +85,19 @@ func (s *server) identifyCaller(c *gin.Context, token string) (app.Principal, er
 	return sess.caller, nil
 }
 
-// authorizeUser lets the request pass if the caller's role and projects allow it.
-func (s *server) authorizeUser(c *gin.Context, who app.Principal, r route, known bool) {
-	want := r.role
+// authorizeUser lets the request pass if the caller's role allows it.
+func (s *server) authorizeUser(c *gin.Context, who app.Principal, op *api.Operation) {
+	want := op.Role
 	switch {
-	case known && roleAllows(who.Role, want), c.FullPath() == "" && roleAllows(who.Role, app.RoleViewer): // unknown paths are answered with 404
-		if err := checkScope(c, who, r.scope); known && err != nil {
-			s.respondError(c, err)
-			return
-		}
+	case who.Deploy != nil && !op.Deploys:
+		s.respondError(c, app.Forbidden("a deploy on the brain can't use %s %.200s: do that with ltc", c.Request.Method, c.Request.URL.Path))
+	case hasRole(who, want), c.FullPath() == "" && who.CanView(): // unknown paths are answered with 404
 		c.Set(callerKey, who)
 		c.Request = c.Request.WithContext(app.WithPrincipal(c.Request.Context(), who))
 		if _, ok := c.Get(callerContextKey); !ok && who.Name != "" && !who.CredentialsSince.IsZero() {
 			c.Set(callerContextKey, s.userContexts.get(who.Name))
 		}
-	case want == app.RoleCell:
+	case want == api.OwnCell:
 		s.respondError(c, api.Errorf(api.ErrForbidden, "only cells can do this: a client certificate from joining the cluster is required"))
 	case who.Role == app.RoleJoin:
 		s.respondError(c, api.Errorf(api.ErrForbidden, "join tokens only allow cells to join: use a user's token"))
@@ -119,20 +111,19 @@ func (s *server) authorizeUser(c *gin.Context, who app.Principal, r route, known
 	}
 }
 
-// roleAllows reports whether a caller's role satisfies the role that a path
-// requires. Editors can do what viewers can, and admins what editors can.
-func roleAllows(role, want app.Role) bool {
+// hasRole reports whether the holder of a token or session has the role that an endpoint requires.
+func hasRole(who app.Principal, want api.Role) bool {
 	switch want {
-	case roleAdminOrCell:
-		return role == app.RoleAdmin
-	case app.RoleEditor:
-		return role == app.RoleAdmin || role == app.RoleEditor
-	case app.RoleViewer:
-		return role == app.RoleAdmin || role == app.RoleEditor || role == app.RoleViewer
-	case rolePublic:
-		return false // public paths skip authentication
+	case api.Admins, api.AdminsOrOwnCell:
+		return who.IsAdmin()
+	case api.Editors:
+		return who.CanEdit()
+	case api.Viewers:
+		return who.CanView()
+	case api.JoinTokens:
+		return who.Role == app.RoleJoin
 	}
-	return role == want
+	return false
 }
 
 // Keys of values in the request's context: the context that ends when the

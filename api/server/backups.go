@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"net/http"
 	"slices"
 
 	"github.com/gin-gonic/gin"
@@ -36,14 +35,11 @@ type Backups interface {
 	PlanVolume(id string, p app.VolumeBackupPlan) error
 }
 
-func (s *server) backUpVolume(c *gin.Context) {
-	var r api.VolumeBackupRequest
-	err := cmp.Or(s.checkVolume(c), readStrict(c, &r))
-	if err = cmp.Or(err, r.Validate()); err != nil {
-		s.respondError(c, err)
-		return
+func (s *server) backUpVolume(c *gin.Context, r api.VolumeBackupRequest) (job[app.VolumeProgress], error) {
+	if err := r.Validate(); err != nil {
+		return nil, err
 	}
-	s.copyVolume(c, func(ctx context.Context, progress func(app.VolumeProgress)) (last app.VolumeProgress, err error) {
+	return copyJob(s, func(ctx context.Context, progress func(app.VolumeProgress)) (last app.VolumeProgress, err error) {
 		if r.OrArchive {
 			if b, err := s.cfg.Backups.Archive(ctx, c.Param("id")); err != nil || b.Name != "" {
 				return app.VolumeProgress{Backup: &b}, err
@@ -58,89 +54,45 @@ func (s *server) backUpVolume(c *gin.Context) {
 			}
 		})
 		return last, err
-	})
+	}), nil
 }
 
-func (s *server) backUp(c *gin.Context) {
-	var r api.BackupRequest
-	err := readStrict(c, &r)
-	if err = cmp.Or(err, r.BackupOptions.Validate(), s.checkBackupRequest(callerOf(c), r)); err != nil {
-		s.respondError(c, err)
-		return
+func (s *server) backUp(_ *gin.Context, r api.BackupRequest) (job[app.VolumeProgress], error) {
+	if err := cmp.Or(r.BackupOptions.Validate(), validateBackupSources(r)); err != nil {
+		return nil, err
 	}
-	s.copyVolume(c, func(ctx context.Context, progress func(app.VolumeProgress)) (app.VolumeProgress, error) {
+	return copyJob(s, func(ctx context.Context, progress func(app.VolumeProgress)) (app.VolumeProgress, error) {
 		return app.VolumeProgress{Complete: true}, s.cfg.Backups.BackUp(ctx, r, progress)
-	})
+	}), nil
 }
 
-func (s *server) checkBackupRequest(who app.Principal, r api.BackupRequest) error {
-	switch named := len(r.Volumes)+len(r.Apps) > 0; {
-	case !named:
-		return checkBackupScope(who, r.BackupScope)
+func validateBackupSources(r api.BackupRequest) error {
+	switch {
+	case len(r.Volumes)+len(r.Apps) == 0:
+		return r.BackupScope.Validate()
 	case r.BackupScope != app.BackupScope{}:
 		return app.Invalid("name either volumes, a project or the cluster")
 	}
-	seen := map[string]bool{}
-	for _, v := range s.cfg.Volumes.Volumes() {
-		seen[v.ID] = who.Sees(v.Owner())
-	}
-	for _, id := range r.Volumes {
-		if !seen[id] {
-			return fmt.Errorf("volume %.200q %w", id, app.ErrNotFound)
-		}
-	}
-	for _, name := range r.Apps {
-		if !who.Sees(name) {
-			return who.NotFound(name)
-		}
-	}
 	return nil
 }
 
-// checkBackupScope returns an error unless the caller may back up a scope. The cluster's state has all secrets.
-func checkBackupScope(who app.Principal, scope app.BackupScope) error {
-	switch err := scope.Validate(); {
-	case err != nil:
-		return err
-	case scope.Cluster && !who.IsAdmin():
-		return app.Forbidden("only an admin manages the backups of the whole cluster: name a project with --project")
-	case !scope.Cluster && !who.HasProject(scope.Project):
-		return api.Errorf(app.ErrNotFound, "project not found: %s only has access to %s", who.Name, who.ProjectsText())
-	}
-	return nil
-}
-
-func (s *server) restoreVolume(c *gin.Context) {
-	var r api.VolumeRestoreRequest
-	err := readStrict(c, &r)
-	all, notFound := s.findBackups(c, append([]string{c.Param("name")}, r.With...))
-	if err = cmp.Or(notFound, err); err == nil && r.Volume != "" {
-		var key app.VolumeKey
-		if key, err = app.ParseVolumeKey(r.Volume); err == nil && !callerOf(c).Sees(key.Owner()) {
-			err = callerOf(c).NotFound(r.Volume)
-		}
+func (s *server) restoreVolume(c *gin.Context, r api.VolumeRestoreRequest) (job[app.VolumeProgress], error) {
+	all, err := s.findBackups(c, append([]string{c.Param("name")}, r.With...))
+	if err == nil && r.Volume != "" {
+		_, err = app.ParseVolumeKey(r.Volume)
 	}
 	if err != nil {
-		s.respondError(c, err)
-		return
+		return nil, err
 	}
-	s.copyVolume(c, func(ctx context.Context, progress func(app.VolumeProgress)) (app.VolumeProgress, error) {
+	return copyJob(s, func(ctx context.Context, progress func(app.VolumeProgress)) (app.VolumeProgress, error) {
 		return s.cfg.Backups.Restore(ctx, all, r, progress)
-	})
+	}), nil
 }
 
-func (s *server) undoRestore(c *gin.Context) {
-	var r api.VolumeUndoRequest
-	err := readStrict(c, &r)
-	ids := append([]string{c.Param("id")}, r.With...)
-	if err = cmp.Or(s.checkBackupRequest(callerOf(c), api.BackupRequest{Volumes: ids}), err); err != nil {
-		s.respondError(c, err)
-		return
-	}
-
-	s.copyVolume(c, func(ctx context.Context, _ func(app.VolumeProgress)) (app.VolumeProgress, error) {
-		return s.cfg.Backups.UndoRestore(ctx, ids)
-	})
+func (s *server) undoRestore(c *gin.Context, r api.VolumeUndoRequest) (job[app.VolumeProgress], error) {
+	return copyJob(s, func(ctx context.Context, _ func(app.VolumeProgress)) (app.VolumeProgress, error) {
+		return s.cfg.Backups.UndoRestore(ctx, append([]string{c.Param("id")}, r.With...))
+	}), nil
 }
 
 // findBackups returns the backups with names, if the caller may restore and delete them.
@@ -149,7 +101,7 @@ func (s *server) findBackups(c *gin.Context, names []string) (found []app.Volume
 	if err != nil {
 		return nil, err
 	}
-	all = visible(c, all, app.VolumeBackup.Owner)
+	all = visible(c, api.ListVolumeBackups, all)
 	for _, name := range names {
 		i := slices.IndexFunc(all, func(b app.VolumeBackup) bool { return b.Name == name })
 		switch {
@@ -169,62 +121,44 @@ func (s *server) findBackups(c *gin.Context, names []string) (found []app.Volume
 	return found, nil
 }
 
-func (s *server) listVolumeBackups(c *gin.Context) {
-	all, err := s.cfg.Backups.List(c.Request.Context())
-	s.respond(c, http.StatusOK, nonNil(visible(c, all, app.VolumeBackup.Owner)), err)
+func (s *server) listVolumeBackups(c *gin.Context) ([]app.VolumeBackup, error) {
+	return s.cfg.Backups.List(c.Request.Context())
 }
 
-func (s *server) removeVolumeBackup(c *gin.Context) {
+func (s *server) removeVolumeBackup(c *gin.Context) error {
 	found, err := s.findBackups(c, []string{c.Param("name")})
-	if err == nil {
-		err = s.cfg.Backups.Remove(c.Request.Context(), found[0])
+	if err != nil {
+		return err
 	}
-	s.respondNoContent(c, err)
+	return s.cfg.Backups.Remove(c.Request.Context(), found[0])
 }
 
-func (s *server) planVolumeBackups(c *gin.Context) {
-	var p app.VolumeBackupPlan
-	err := cmp.Or(s.checkVolume(c), readStrict(c, &p))
-	if err == nil {
-		err = s.cfg.Backups.PlanVolume(c.Param("id"), p)
-	}
-	s.respondNoContent(c, err)
+func (s *server) planVolumeBackups(c *gin.Context, p app.VolumeBackupPlan) error {
+	return s.cfg.Backups.PlanVolume(c.Param("id"), p)
 }
 
-func (s *server) planBackups(c *gin.Context) {
-	var r api.BackupPlanRequest
-	err := readStrict(c, &r)
-	if err = cmp.Or(err, checkBackupScope(callerOf(c), r.BackupScope)); err == nil {
-		err = s.cfg.Backups.Plan(r.BackupScope, r.Plan)
+func (s *server) planBackups(_ *gin.Context, r api.BackupPlanRequest) error {
+	if err := r.BackupScope.Validate(); err != nil {
+		return err
 	}
-	s.respondNoContent(c, err)
+	return s.cfg.Backups.Plan(r.BackupScope, r.Plan)
 }
 
-func (s *server) checkBackups(c *gin.Context) {
-	var scope app.BackupScope
-	err := readStrict(c, &scope)
-	if err = cmp.Or(err, checkBackupScope(callerOf(c), scope)); err != nil {
-		s.respondError(c, err)
-		return
+func (s *server) checkBackups(_ *gin.Context, scope app.BackupScope) (job[app.VolumeProgress], error) {
+	if err := scope.Validate(); err != nil {
+		return nil, err
 	}
-	s.copyVolume(c, func(ctx context.Context, _ func(app.VolumeProgress)) (app.VolumeProgress, error) {
+	return copyJob(s, func(ctx context.Context, _ func(app.VolumeProgress)) (app.VolumeProgress, error) {
 		return app.VolumeProgress{Complete: true}, s.cfg.Backups.Check(ctx, scope)
-	})
+	}), nil
 }
 
-func (s *server) showBackupStatus(c *gin.Context) {
+func (s *server) showBackupStatus(*gin.Context) (app.BackupStatus, error) {
 	st := s.cfg.Backups.Status()
-	owner := func(project string) string { return app.JoinName("", cmp.Or(project, "?")) }
-	st.Plans = nonNil(visible(c, st.Plans, func(p app.BackupPlan) string { return owner(p.Project) }))
-	st.Repositories = nonNil(visible(c, st.Repositories, func(r app.BackupRepository) string { return owner(r.Project) }))
-	s.writeJSON(c, http.StatusOK, st)
+	st.Plans, st.Repositories = nonNil(st.Plans), nonNil(st.Repositories)
+	return st, nil
 }
 
-func (s *server) setBackupPassphrase(c *gin.Context) {
-	var r api.BackupPassphrase
-	err := readStrict(c, &r)
-	if err == nil {
-		err = s.cfg.Backups.SetPassphrase(c.Request.Context(), r.Passphrase)
-	}
-	s.respondNoContent(c, err)
+func (s *server) setBackupPassphrase(c *gin.Context, r api.BackupPassphrase) error {
+	return s.cfg.Backups.SetPassphrase(c.Request.Context(), r.Passphrase)
 }

@@ -34,7 +34,7 @@ func bodyLimit(c *gin.Context) int64 {
 		return maxBody
 	case authenticated:
 		return maxCellBody
-	case c.FullPath() == webhookPath: // it isn't held in memory
+	case c.FullPath() == api.SendWebhook.Pattern: // it isn't held in memory
 		return api.MaxWebhookBytes
 	}
 	return maxLoginBody
@@ -61,6 +61,28 @@ func withBody(c *gin.Context, read func(io.Reader) error) error {
 	// for the next request on this connection, and cancel the context of
 	// this one.
 	return errors.Join(err, ctl.SetReadDeadline(time.Time{}))
+}
+
+// readInput decodes the body of a request into v, unless its endpoint has none.
+func readInput(c *gin.Context, op *api.Operation, v any) error {
+	switch v := v.(type) {
+	case *api.None:
+		return nil
+	case *app.App:
+		*v = newApp()
+	case *api.UpdateRequest:
+		v.App = newApp()
+	case *app.Task:
+		v.App = newApp()
+	case *app.Schedule:
+		v.Task.App = newApp()
+	}
+
+	fromNode := op.Role == api.OwnCell || op.Role == api.JoinTokens || op == api.RenewExpiredCertificate.Operation
+	if fromNode { // which may have a newer version
+		return readLenient(c, v)
+	}
+	return readStrict(c, v)
 }
 
 // readStrict decodes one JSON value into v. It rejects unknown fields, so

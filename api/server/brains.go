@@ -3,7 +3,6 @@ package server
 import (
 	"context"
 	"net"
-	"net/http"
 
 	"github.com/gin-gonic/gin"
 
@@ -22,31 +21,25 @@ type Brains interface {
 	RemoveBrain(ctx context.Context, name string) error
 }
 
-func (s *server) listBrains(c *gin.Context) {
+func (s *server) listBrains(*gin.Context) ([]app.Brain, error) {
 	all := []app.Brain{}
 	if s.cfg.Brains != nil {
 		all = s.cfg.Brains.Brains()
 	}
-	s.writeJSON(c, http.StatusOK, all)
+	return all, nil
 }
 
-func (s *server) joinBrain(c *gin.Context) {
-	var r api.BrainJoinRequest
-	if err := readLenient(c, &r); err != nil {
-		s.respondError(c, err)
-		return
-	}
+func (s *server) joinBrain(c *gin.Context, r api.BrainJoinRequest) (api.BrainJoinResponse, error) {
 	if !cellID.MatchString(r.Cell) {
-		s.respondError(c,
-			app.Invalid("invalid name %.100q: use 1 to 128 letters, digits, dots, - and _, starting with a letter or digit", r.Cell))
-		return
+		return api.BrainJoinResponse{},
+			app.Invalid("invalid name %.100q: use 1 to 128 letters, digits, dots, - and _, starting with a letter or digit", r.Cell)
 	}
 	r.Token = bearerToken(c.GetHeader("Authorization"))
 	r.RemoteAddr, _, _ = net.SplitHostPort(c.Request.RemoteAddr)
-	reply, err := s.cfg.Brains.JoinBrain(c.Request.Context(), r)
-	s.respond(c, http.StatusOK, reply, err)
+	auditOf(c).subject = r.Cell + " at " + r.RemoteAddr
+	return s.cfg.Brains.JoinBrain(c.Request.Context(), r)
 }
 
-func (s *server) removeBrain(c *gin.Context) {
-	s.respondNoContent(c, s.cfg.Brains.RemoveBrain(c.Request.Context(), c.Param("name")))
+func (s *server) removeBrain(c *gin.Context) error {
+	return s.cfg.Brains.RemoveBrain(c.Request.Context(), c.Param("name"))
 }

@@ -1,20 +1,18 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
 	"net/http"
+	"slices"
 
 	"github.com/gin-gonic/gin"
 
 	"lattice/api"
 	"lattice/app"
-	"lattice/internal/changes"
 )
-
-// sourcePath is the only path whose request body is streamed.
-const sourcePath = "/api/v1/builds/:name/source"
 
 // Builds builds images from source. A build runs as a task.
 type Builds interface {
@@ -33,45 +31,28 @@ type Builds interface {
 // DeploySource, followed by its ID, is the app.Build.Source of a deploy's builds. No directory's name begins with it.
 const DeploySource = "deploy/"
 
-func (s *server) createBuild(c *gin.Context) {
-	var r app.BuildRequest
-	err := readStrict(c, &r)
-	if err == nil {
-		err = r.Validate()
-	}
-	if err == nil {
-		err = errors.Join(validateImage(r.Image), validateImage(r.Builder))
-	}
-	if err != nil {
-		s.respondError(c, err)
-		return
+func (s *server) createBuild(c *gin.Context, r app.BuildRequest) (app.Task, error) {
+	if err := r.Validate(); err != nil {
+		return app.Task{}, err
 	}
 	who := callerOf(c)
-	if err := checkBuild(who, r); err != nil {
-		s.respondError(c, err)
-		return
+	if err := cmp.Or(errors.Join(validateImage(r.Image), validateImage(r.Builder)), checkBuild(who, r)); err != nil {
+		return app.Task{}, err
 	}
+
 	r.Projects, r.CommonImages = who.Projects, who.DeployRights().CommonImages
 	if who.Deploy != nil {
 		r.Source = DeploySource + who.Deploy.ID
 	}
-	t, err := s.cfg.Builds.CreateBuild(c.Request.Context(), r)
-	s.respond(c, http.StatusCreated, app.HideSecrets(t), err)
+	return withoutSecrets(s.cfg.Builds.CreateBuild(c.Request.Context(), r))
 }
 
-func (s *server) listBuilds(c *gin.Context) {
-	respondOrWatch(s, c, []changes.Key{{Kind: changes.Task}}, func() ([]app.Task, error) {
-		all := []app.Task{}
-		for _, t := range visible(c, s.cfg.Tasks.Tasks(), taskName) {
-			if t.Build != nil {
-				all = append(all, t)
-			}
-		}
-		return app.HideSecrets(nonNil(all)), nil
-	})
+func (s *server) listBuilds(*gin.Context) ([]app.Task, error) {
+	builds := slices.DeleteFunc(slices.Clone(s.cfg.Tasks.Tasks()), func(t app.Task) bool { return t.Build == nil })
+	return app.HideSecrets(builds), nil
 }
 
-func (s *server) uploadSource(c *gin.Context) {
+func (s *server) uploadSource(c *gin.Context) error {
 	most := s.cfg.Builds.MaxSourceBytes()
 	t, err := s.cfg.Tasks.Task(c.Param("name"))
 	if err == nil {
@@ -86,5 +67,5 @@ func (s *server) uploadSource(c *gin.Context) {
 			"the compressed source is larger than %d MiB: exclude files in .dockerignore, or start the brain with a larger --max-build-source-mb",
 			most>>20)
 	}
-	s.respondNoContent(c, err)
+	return err
 }

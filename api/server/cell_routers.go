@@ -2,7 +2,6 @@ package server
 
 import (
 	"context"
-	"net/http"
 
 	"github.com/gin-gonic/gin"
 
@@ -44,37 +43,21 @@ func (s *server) watchRoutes(c *gin.Context) {
 	})
 }
 
-func (s *server) acceptRouterReport(c *gin.Context) {
-	var r app.RouterReport
-	err := readLenient(c, &r)
-	if err == nil && r.Cell != c.Param("id") {
-		err = app.Invalid("the router report of cell %.100q was sent to the path of cell %.100q", r.Cell, c.Param("id"))
+func (s *server) acceptRouterReport(c *gin.Context, r app.RouterReport) error {
+	if r.Cell != c.Param("id") {
+		return app.Invalid("the router report of cell %.100q was sent to the path of cell %.100q", r.Cell, c.Param("id"))
 	}
-	if err == nil {
-		err = s.cfg.CellRouters.ReportRouter(r)
-	}
-	s.respondNoContent(c, err)
+	return s.cfg.CellRouters.ReportRouter(r)
 }
 
-func (s *server) issueAppsCertificate(c *gin.Context) {
-	var r api.CertificateRenewal
-	if err := readLenient(c, &r); err != nil {
-		s.respondError(c, err)
-		return
-	}
+func (s *server) issueAppsCertificate(c *gin.Context, r api.CertificateRenewal) (api.CertificateRenewal, error) {
 	cert, err := s.cfg.CellRouters.AppsCertificate(c.Param("id"), []byte(r.CSR))
-	s.respond(c, http.StatusOK, api.CertificateRenewal{Certificate: string(cert)}, err)
+	return api.CertificateRenewal{Certificate: string(cert)}, err
 }
 
-func (s *server) shareACME(c *gin.Context) {
-	var r app.ACMERequest
-	if err := readLenient(c, &r); err != nil {
-		s.respondError(c, err)
-		return
-	}
+func (s *server) shareACME(c *gin.Context, r app.ACMERequest) (app.ACMEResponse, error) {
 	ctx, cancel := context.WithCancel(c.Request.Context())
 	defer cancel()
 	defer context.AfterFunc(s.cfg.Done, cancel)() // a list waits for changes
-	resp, err := s.cfg.CellRouters.ShareACME(ctx, c.Param("id"), r)
-	s.respond(c, http.StatusOK, resp, err)
+	return s.cfg.CellRouters.ShareACME(ctx, c.Param("id"), r)
 }

@@ -10,10 +10,12 @@ import (
 	"strings"
 
 	"github.com/gin-gonic/gin"
+
+	"lattice/api"
 )
 
 // cellStreamHeader begins a response that ends with its connection.
-const cellStreamHeader = "HTTP/1.1 200 OK\r\nContent-Type: " + ndjson + "\r\nCache-Control: no-store\r\nConnection: close\r\n"
+const cellStreamHeader = "HTTP/1.1 200 OK\r\nContent-Type: " + api.JSONLines + "\r\nCache-Control: no-store\r\nConnection: close\r\n"
 
 // cellStream is stream for the streams that each cell keeps open. It takes the connection from
 // net/http, whose buffers and stack would more than double its memory. It may return before run

@@ -54,19 +54,20 @@ type Cells interface {
 // desired state. It is short because starting instances wait for it.
 const desiredStateInterval = 5 * time.Millisecond
 
-func (s *server) listDomains(c *gin.Context) {
-	s.writeJSON(c, http.StatusOK, nonNil(s.cfg.Cells.Domains()))
+func (s *server) listDomains(*gin.Context) ([]string, error) {
+	return s.cfg.Cells.Domains(), nil
 }
 
-func (s *server) addDomain(c *gin.Context)    { s.setDomain(c, true) }
-func (s *server) removeDomain(c *gin.Context) { s.setDomain(c, false) }
-
-func (s *server) setDomain(c *gin.Context, added bool) {
-	s.respondNoContent(c, s.cfg.Cells.SetDomain(c.Request.Context(), c.Param("name"), added))
+func (s *server) addDomain(c *gin.Context) error {
+	return s.cfg.Cells.SetDomain(c.Request.Context(), c.Param("name"), true)
 }
 
-func (s *server) listCells(c *gin.Context) {
-	respondOrWatch(s, c, []changes.Key{{Kind: changes.Cell}}, func() ([]api.CellStatus, error) { return cellStatuses(s.cfg.Cells), nil })
+func (s *server) removeDomain(c *gin.Context) error {
+	return s.cfg.Cells.SetDomain(c.Request.Context(), c.Param("name"), false)
+}
+
+func (s *server) listCells(*gin.Context) ([]api.CellStatus, error) {
+	return cellStatuses(s.cfg.Cells), nil
 }
 
 // cellStatuses returns the cells with their numbers of instances.
@@ -80,21 +81,12 @@ func cellStatuses(from Cells) []api.CellStatus {
 	return list
 }
 
-func (s *server) listStrays(c *gin.Context) {
-	s.writeJSON(c, http.StatusOK, nonNil(visible(c, s.cfg.Cells.Strays(), func(in app.Instance) string { return in.App })))
+func (s *server) listStrays(*gin.Context) ([]app.Instance, error) {
+	return s.cfg.Cells.Strays(), nil
 }
 
-func (s *server) listRoutes(c *gin.Context) {
-	all := []app.RouteStatus{}
-	for _, r := range s.cfg.Routes.RouteStatuses() {
-		had := len(r.Apps)
-		r.Apps = visible(c, r.Apps, func(name string) string { return name })
-		r.Backends = visible(c, r.Backends, func(b app.BackendStatus) string { return b.App })
-		if len(r.Apps) > 0 || had == 0 && callerOf(c).Projects == nil {
-			all = append(all, r)
-		}
-	}
-	s.writeJSON(c, http.StatusOK, all)
+func (s *server) listRoutes(*gin.Context) ([]app.RouteStatus, error) {
+	return s.cfg.Routes.RouteStatuses(), nil
 }
 
 func (s *server) watchDesiredState(c *gin.Context) {
@@ -134,42 +126,28 @@ func (s *server) acceptReport(c *gin.Context) {
 	if err == nil {
 		err = s.cfg.Cells.Report(r)
 	}
-	s.respondNoContent(c, err)
+	s.respond(c, http.StatusNoContent, nil, err)
 }
 
-func (s *server) logCursors(c *gin.Context) {
-	var guids []string
-	if err := readLenient(c, &guids); err != nil {
-		s.respondError(c, err)
-		return
-	}
+func (s *server) logCursors(_ *gin.Context, guids []string) (map[string]uint64, error) {
 	cursors := s.cfg.Logs.Cursors(guids)
 	if cursors == nil {
 		cursors = map[string]uint64{}
 	}
-	s.writeJSON(c, http.StatusOK, cursors)
+	return cursors, nil
 }
 
-func (s *server) showRebalance(c *gin.Context) {
-	b := s.cfg.Cells.RebalanceStatus()
-	b.Moves = visible(c, b.Moves, func(m app.RebalanceMove) string { return m.App })
-	s.writeJSON(c, http.StatusOK, b)
+func (s *server) showRebalance(*gin.Context) (app.RebalanceStatus, error) {
+	return s.cfg.Cells.RebalanceStatus(), nil
 }
 
-func (s *server) rebalance(c *gin.Context) {
-	var r api.RebalanceRequest
-	if err := readStrict(c, &r); err != nil {
-		s.respondError(c, err)
-		return
-	}
+func (s *server) rebalance(c *gin.Context, r api.RebalanceRequest) (app.RebalanceStatus, error) {
 	if err := app.ValidateMaxInFlight(r.MaxInFlight); err != nil {
-		s.respondError(c, err)
-		return
+		return app.RebalanceStatus{}, err
 	}
-	b, err := s.cfg.Cells.Rebalance(c.Request.Context(), r.MaxInFlight)
-	s.respond(c, http.StatusOK, b, err)
+	return s.cfg.Cells.Rebalance(c.Request.Context(), r.MaxInFlight)
 }
 
-func (s *server) stopRebalance(c *gin.Context) {
-	s.respondNoContent(c, s.cfg.Cells.StopRebalance(c.Request.Context()))
+func (s *server) stopRebalance(c *gin.Context) error {
+	return s.cfg.Cells.StopRebalance(c.Request.Context())
 }

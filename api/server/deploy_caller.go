@@ -6,8 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/gin-gonic/gin"
-
 	"lattice/app"
 )
 
@@ -26,52 +24,6 @@ func DeployCallerOf(r *http.Request) (who app.Principal, isDeploy bool, err erro
 		who, err = identify()
 	}
 	return who, isDeploy, err
-}
-
-// deployPaths are the paths that the deploy engine needs. None of them deletes a volume, or gives out a credential.
-const deployPaths = `
-	GET /info
-	GET /session
-	GET /cells
-	GET /projects
-	GET /volumes
-	GET /events
-	GET /apps
-	POST /apps
-	GET /apps/:name
-	PUT /apps/:name
-	DELETE /apps/:name
-	GET /apps/:name/logs
-	GET /apps/:name/exec
-	POST /apps/:name/orders
-	POST /apps/:name/restart
-	POST /apps/:name/start
-	POST /apps/:name/stop
-	POST /builds
-	PUT /builds/:name/source
-	GET /tasks/:name
-	POST /tasks/:name/cancel
-	DELETE /tasks/:name
-	PUT /secrets/:name
-	GET /log-drains
-	PUT /log-drains/:name
-	DELETE /log-drains/:name
-	GET /images/tags
-	POST /images/tag
-	POST /images/pull
-`
-
-// authorizeDeploy is authorize for the request of a deploy.
-func (s *server) authorizeDeploy(c *gin.Context, who app.Principal, r route, known bool) {
-	path := r.method + " " + strings.TrimPrefix(r.path, "/api/v1")
-	switch _, volumes := c.GetQuery("volumes"); {
-	case !known || !strings.Contains(deployPaths, "\t"+path+"\n"):
-		s.respondError(c, app.Forbidden("a deploy on the brain can't use %s %.200s: do that with ltc", c.Request.Method, c.Request.URL.Path))
-	case volumes && c.Query("volumes") != "false":
-		s.respondError(c, app.Forbidden("a deploy on the brain never deletes a volume: use 'ltc volumes remove VOLUME'"))
-	default:
-		s.authorizeUser(c, who, r, known)
-	}
 }
 
 // CheckoutDir is the directory in a deploy's sandbox that has the files, in a directory with the deploy's name.

@@ -2,8 +2,6 @@ package server
 
 import (
 	"context"
-	"net/http"
-	"slices"
 
 	"github.com/gin-gonic/gin"
 
@@ -22,19 +20,14 @@ type Doctor interface {
 	SupportFiles(ctx context.Context) (map[string][]byte, error)
 }
 
-func (s *server) diagnose(c *gin.Context) {
-	s.respond(c, http.StatusOK, nonNil(s.cfg.Doctor.Diagnose(c.Request.Context())), nil)
+func (s *server) diagnose(c *gin.Context) ([]app.Finding, error) {
+	return s.cfg.Doctor.Diagnose(c.Request.Context()), nil
 }
 
-func (s *server) listProblems(c *gin.Context) {
-	who := callerOf(c)
-	all := slices.DeleteFunc(s.cfg.Doctor.Problems(), func(p app.Problem) bool {
-		return !who.HasAllProjects() && (p.Project == "" || !who.HasProject(p.Project))
-	})
-	s.writeJSON(c, http.StatusOK, nonNil(all))
+func (s *server) listProblems(*gin.Context) ([]app.Problem, error) {
+	return s.cfg.Doctor.Problems(), nil
 }
 
-func (s *server) showSupportFiles(c *gin.Context) {
-	files, err := s.cfg.Doctor.SupportFiles(c.Request.Context())
-	s.respond(c, http.StatusOK, files, err)
+func (s *server) showSupportFiles(c *gin.Context) (map[string][]byte, error) {
+	return s.cfg.Doctor.SupportFiles(c.Request.Context())
 }

@@ -3,7 +3,6 @@ package server
 import (
 	"context"
 	"net"
-	"net/http"
 	"regexp"
 	"time"
 
@@ -49,42 +48,26 @@ type Enrollment interface {
 // cellID matches valid cell IDs, which appear in paths, gossip and output.
 var cellID = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,127}$`)
 
-func (s *server) joinCell(c *gin.Context) {
-	var r api.JoinRequest
-	if err := readLenient(c, &r); err != nil {
-		s.respondError(c, err)
-		return
-	}
+func (s *server) joinCell(c *gin.Context, r api.JoinRequest) (api.JoinResponse, error) {
 	if !cellID.MatchString(r.Cell) {
-		s.respondError(c,
-			app.Invalid("invalid cell ID %.100q: use 1 to 128 letters, digits, dots, - and _, starting with a letter or digit", r.Cell))
-		return
+		return api.JoinResponse{},
+			app.Invalid("invalid cell ID %.100q: use 1 to 128 letters, digits, dots, - and _, starting with a letter or digit", r.Cell)
 	}
 	r.Token = bearerToken(c.GetHeader("Authorization"))
 	r.RemoteAddr, _, _ = net.SplitHostPort(c.Request.RemoteAddr)
-	reply, err := s.cfg.Enrollment.Join(r)
-	s.respond(c, http.StatusOK, reply, err)
+	auditOf(c).subject = r.Cell + " at " + r.RemoteAddr
+	return s.cfg.Enrollment.Join(r)
 }
 
-func (s *server) renewCertificate(c *gin.Context) {
-	var r api.CertificateRenewal
-	if err := readLenient(c, &r); err != nil {
-		s.respondError(c, err)
-		return
-	}
+func (s *server) renewCertificate(c *gin.Context, r api.CertificateRenewal) (api.CertificateRenewal, error) {
 	cert, err := s.cfg.Enrollment.RenewCertificate(c.Param("id"), []byte(r.CSR))
-	s.respond(c, http.StatusOK, api.CertificateRenewal{Certificate: string(cert)}, err)
+	return api.CertificateRenewal{Certificate: string(cert)}, err
 }
 
-func (s *server) renewExpiredCertificate(c *gin.Context) {
-	var r api.LateRenewal
-	if err := readLenient(c, &r); err != nil {
-		s.respondError(c, err)
-		return
-	}
+func (s *server) renewExpiredCertificate(c *gin.Context, r api.LateRenewal) (api.CertificateRenewal, error) {
 	r.RemoteAddr, _, _ = net.SplitHostPort(c.Request.RemoteAddr)
 	cert, err := s.cfg.Enrollment.RenewExpiredCertificate(c.Param("id"), r)
-	s.respond(c, http.StatusOK, api.CertificateRenewal{Certificate: string(cert)}, err)
+	return api.CertificateRenewal{Certificate: string(cert)}, err
 }
 
 // membershipInterval is the least average time between updates of a cell's
@@ -100,46 +83,37 @@ func (s *server) watchMembership(c *gin.Context) {
 	})
 }
 
-func (s *server) confirmKeyring(c *gin.Context) {
-	var r api.KeyringConfirmation
-	if err := readLenient(c, &r); err != nil {
-		s.respondError(c, err)
-		return
-	}
+func (s *server) confirmKeyring(c *gin.Context, r api.KeyringConfirmation) error {
 	s.cfg.Enrollment.ConfirmKeyring(c.Param("id"), r.Revision)
-	c.Status(http.StatusNoContent)
+	return nil
 }
 
-func (s *server) revokeCell(c *gin.Context) {
+func (s *server) revokeCell(c *gin.Context) (api.CellRevocation, error) {
 	r, err := s.cfg.Enrollment.RevokeCell(c.Param("id"))
-	s.respond(c, http.StatusOK, r, err)
-}
-
-func (s *server) rotateGossipKey(c *gin.Context) {
-	r, err := s.cfg.Enrollment.RotateGossipKey(c.Request.Context())
-	s.respond(c, http.StatusOK, r, err)
-}
-
-func (s *server) listJoinTokens(c *gin.Context) {
-	s.writeJSON(c, http.StatusOK, nonNil(s.cfg.Enrollment.JoinTokens()))
-}
-
-func (s *server) createJoinToken(c *gin.Context) {
-	var r api.JoinTokenRequest
-	if err := readStrict(c, &r); err != nil {
-		s.respondError(c, err)
-		return
+	if err == nil {
+		s.emit(app.Event{Kind: app.EventCellRevoked, Cell: c.Param("id"), Actor: callerOf(c).Actor(), Message: "it is put out of the cluster"})
 	}
+	return r, err
+}
+
+func (s *server) rotateGossipKey(c *gin.Context) (api.GossipKeyRotation, error) {
+	return s.cfg.Enrollment.RotateGossipKey(c.Request.Context())
+}
+
+func (s *server) listJoinTokens(*gin.Context) ([]api.JoinTokenStatus, error) {
+	return s.cfg.Enrollment.JoinTokens(), nil
+}
+
+func (s *server) createJoinToken(c *gin.Context, r api.JoinTokenRequest) (api.NewJoinToken, error) {
 	if r.TTL == 0 && r.Brain {
 		r.TTL = app.Duration(api.BrainTokenTTL)
 	} else if r.TTL == 0 {
 		r.TTL = app.Duration(api.DefaultJoinTokenTTL)
 	}
 	r.Owner = callerOf(c).Owner()
-	t, err := s.cfg.Enrollment.CreateJoinToken(r)
-	s.respond(c, http.StatusCreated, t, err)
+	return s.cfg.Enrollment.CreateJoinToken(r)
 }
 
-func (s *server) revokeJoinToken(c *gin.Context) {
-	s.respondNoContent(c, s.cfg.Enrollment.RevokeJoinToken(c.Param("id")))
+func (s *server) revokeJoinToken(c *gin.Context) error {
+	return s.cfg.Enrollment.RevokeJoinToken(c.Param("id"))
 }

@@ -81,9 +81,7 @@ func eventQuery(c *gin.Context) (q app.EventQuery, follow bool, err error) {
 	if p := c.Query("project"); p != "" {
 		q.Projects = []string{p}
 	}
-	if follow, err = boolQuery(c, "follow"); err != nil {
-		return q, false, err
-	}
+	follow = boolQuery(c, "follow")
 	if text := c.DefaultQuery("since", c.GetHeader("Last-Event-ID")); text != "" {
 		if q.Since, err = strconv.ParseUint(text, 10, 64); err != nil {
 			return q, false, app.Invalid("invalid query parameter since=%.40q: use the seq of an event", text)

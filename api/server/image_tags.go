@@ -1,9 +1,8 @@
 package server
 
 import (
+	"cmp"
 	"context"
-	"errors"
-	"net/http"
 
 	"github.com/gin-gonic/gin"
 
@@ -25,83 +24,54 @@ type Tags interface {
 	RemoveTag(ctx context.Context, t api.TagName) error
 }
 
-// tagContext returns the context for a request about the tags of a project, if the caller has access to it.
-func tagContext(c *gin.Context, project string, names ...string) (context.Context, error) {
-	who := callerOf(c)
-	ctx, err := withPullCredentials(c)
-	if err = errors.Join(err, app.Project{Name: project}.Validate()); err != nil {
-		return ctx, err
-	}
+func (s *server) listTags(c *gin.Context) ([]app.ImageTag, error) {
+	who, project := callerOf(c), app.DefaultProject
 	if !who.HasProject(project) {
-		return ctx, api.Errorf(api.ErrForbidden, "%s has no access to the project %s, only to %s: choose it with --project",
-			who.Name, project, who.ProjectsText())
-	}
-	if len(names) > app.MaxProjectTags {
-		return ctx, app.Invalid("too many images: %d (maximum %d)", len(names), app.MaxProjectTags)
-	}
-	for _, name := range names {
-		if err := validateImage(name); err != nil {
-			return ctx, err
-		}
-	}
-	return ctx, nil
-}
-
-// readTagRequest decodes the body into r, which contains t.
-func readTagRequest(c *gin.Context, r any, t *api.TagName) (context.Context, error) {
-	if err := readStrict(c, r); err != nil {
-		return nil, err
-	}
-	return tagContext(c, t.Project, t.Name)
-}
-
-func (s *server) listTags(c *gin.Context) {
-	var tags []app.ImageTag
-	project, names := app.DefaultProject, c.QueryArray("image")
-	if who := callerOf(c); !who.HasProject(project) {
 		project = who.Projects[0]
 	}
-	project = c.DefaultQuery("project", project)
-	ctx, err := tagContext(c, project, names...)
-	if err == nil {
-		tags, err = s.cfg.Tags.Tags(ctx, project, names)
+	project, names := c.DefaultQuery("project", project), c.QueryArray("image")
+	if err := cmp.Or(validateTags(project, names...), checkAccess(who, project)); err != nil {
+		return nil, err
 	}
-	s.respond(c, http.StatusOK, nonNil(tags), err)
+	return s.cfg.Tags.Tags(c.Request.Context(), project, names)
 }
 
-func (s *server) tagImage(c *gin.Context) {
-	var r api.TagRequest
-	ctx, err := readTagRequest(c, &r, &r.TagName)
-	if err == nil {
-		err = s.cfg.Tags.TagBuild(ctx, r)
+// validateTags returns an ErrInvalid unless a project could have tags with these names.
+func validateTags(project string, names ...string) error {
+	if len(names) > app.MaxProjectTags {
+		return app.Invalid("too many images: %d (maximum %d)", len(names), app.MaxProjectTags)
 	}
-	s.respondNoContent(c, err)
+	err := app.Project{Name: project}.Validate()
+	for _, name := range names {
+		err = cmp.Or(err, validateImage(name))
+	}
+	return err
 }
 
-func (s *server) untagImage(c *gin.Context) {
-	var t api.TagName
-	ctx, err := readTagRequest(c, &t, &t)
-	if err == nil {
-		err = s.cfg.Tags.RemoveTag(ctx, t)
+func (s *server) tagImage(c *gin.Context, r api.TagRequest) error {
+	if err := validateTags(r.Project, r.Name); err != nil {
+		return err
 	}
-	s.respondNoContent(c, err)
+	return s.cfg.Tags.TagBuild(c.Request.Context(), r)
 }
 
-func (s *server) pullImage(c *gin.Context) {
-	var r api.PullRequest
-	var tag app.ImageTag
-	ctx, err := readTagRequest(c, &r, &r.TagName)
-	if err == nil {
-		tag, err = s.cfg.Tags.Pull(ctx, r)
+func (s *server) untagImage(c *gin.Context, r api.TagName) error {
+	if err := validateTags(r.Project, r.Name); err != nil {
+		return err
 	}
-	s.respond(c, http.StatusOK, tag, err)
+	return s.cfg.Tags.RemoveTag(c.Request.Context(), r)
 }
 
-func (s *server) pushImage(c *gin.Context) {
-	var t api.TagName
-	ctx, err := readTagRequest(c, &t, &t)
-	if err == nil {
-		err = s.cfg.Tags.Push(ctx, t)
+func (s *server) pullImage(c *gin.Context, r api.PullRequest) (app.ImageTag, error) {
+	if err := validateTags(r.Project, r.Name); err != nil {
+		return app.ImageTag{}, err
 	}
-	s.respondNoContent(c, err)
+	return s.cfg.Tags.Pull(c.Request.Context(), r)
+}
+
+func (s *server) pushImage(c *gin.Context, r api.TagName) error {
+	if err := validateTags(r.Project, r.Name); err != nil {
+		return err
+	}
+	return s.cfg.Tags.Push(c.Request.Context(), r)
 }

@@ -70,7 +70,7 @@ func (s *server) limit(c *gin.Context) {
 		return
 	}
 	defer release()
-	streamed := c.FullPath() == sourcePath
+	streamed := c.FullPath() == api.UploadSource.Pattern
 	if n := c.Request.ContentLength; (n < 0 || n > largeBody) && !streamed {
 		release, ok := s.limits.largeBodies.TryAcquire(who.Name)
 		if !ok {
@@ -131,6 +131,16 @@ func waitForSlot(ctx context.Context, slots *ratelimit.Slots[string], who app.Pr
 		return func() {}, nil
 	}
 	return slots.Acquire(ctx, who.Name)
+}
+
+// inTurn calls run as soon as one of the caller's slots is free.
+func inTurn[T any](c *gin.Context, slots *ratelimit.Slots[string], run func(context.Context) (T, error)) (result T, err error) {
+	release, err := waitForSlot(c.Request.Context(), slots, callerOf(c))
+	if err != nil {
+		return result, err
+	}
+	defer release()
+	return run(c.Request.Context())
 }
 
 // claimConn counts the connection of a request for its caller instead of its address.

@@ -36,10 +36,11 @@ func TestExpensiveRequestsWaitForTheirUser(t *testing.T) {
 			s.searchInTurn(c.Request.Context(), callerOf(c), app.LogQuery{}, 1, nil)
 		}},
 		"dry runs": {1, func(s *server, c *gin.Context, work func()) {
-			s.handleDryRun(c, func(context.Context) (r app.DryRun, _ error) { work(); return r, nil })
+			inTurn(c, &s.limits.dryRuns, func(context.Context) (r app.DryRun, _ error) { work(); return r, nil })
 		}},
 		"copies of volumes": {maxCopies, func(s *server, c *gin.Context, work func()) {
-			s.copyVolume(c, func(context.Context, func(app.VolumeProgress)) (p app.VolumeProgress, _ error) { work(); return p, nil })
+			run := copyJob(s, func(context.Context, func(app.VolumeProgress)) (p app.VolumeProgress, _ error) { work(); return p, nil })
+			run(app.WithPrincipal(c.Request.Context(), callerOf(c)), nil)
 		}},
 	} {
 		synctest.Test(t, func(t *testing.T) {
@@ -50,7 +51,7 @@ func TestExpensiveRequestsWaitForTheirUser(t *testing.T) {
 			send := func(who app.Principal, want int32) {
 				for range 20 {
 					c, _ := gin.CreateTestContext(httptest.NewRecorder())
-					c.Request = httptest.NewRequest(http.MethodGet, "/?dry_run=true", nil)
+					c.Request = httptest.NewRequest(http.MethodGet, "/", nil)
 					c.Set(callerKey, who)
 					go tt.request(s, c, work)
 				}

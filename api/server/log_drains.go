@@ -1,8 +1,8 @@
 package server
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"net/http"
 	"slices"
 
@@ -24,34 +24,25 @@ type LogDrains interface {
 	RemoveLogDrain(ctx context.Context, name string) error
 }
 
-func (s *server) listLogDrains(c *gin.Context) {
-	s.writeJSON(c, http.StatusOK, nonNil(visible(c, s.cfg.LogDrains.LogDrains(), func(d app.LogDrainStatus) string { return d.Name })))
+func (s *server) listLogDrains(*gin.Context) ([]app.LogDrainStatus, error) {
+	return s.cfg.LogDrains.LogDrains(), nil
 }
 
-func (s *server) putLogDrain(c *gin.Context) {
-	var d app.LogDrain
-	err := readStrict(c, &d)
-	dryRun, flagErr := boolQuery(c, "dry_run")
-	if err = errors.Join(err, flagErr); err == nil {
-		d.Name, d.Restricted = c.Param("name"), !callerOf(c).IsAdmin()
-		d = d.WithDefaults()
-		if err = d.Validate(); err == nil {
-			err = s.checkLogDrain(c, d.AllProjects)
-		}
+func (s *server) putLogDrain(c *gin.Context, d app.LogDrain) (api.LogDrainChange, error) {
+	d.Name, d.Restricted = c.Param("name"), !callerOf(c).IsAdmin()
+	d = d.WithDefaults()
+	if err := cmp.Or(d.Validate(), s.checkLogDrain(c, d.AllProjects)); err != nil {
+		return api.LogDrainChange{}, err
 	}
-	var change api.LogDrainChange
-	if err == nil {
-		change.Changed, err = s.cfg.LogDrains.PutLogDrain(c.Request.Context(), d, dryRun)
-	}
-	s.respond(c, http.StatusOK, change, err)
+	changed, err := s.cfg.LogDrains.PutLogDrain(c.Request.Context(), d, isDryRun(c))
+	return api.LogDrainChange{Changed: changed}, err
 }
 
-func (s *server) removeLogDrain(c *gin.Context) {
-	err := s.checkLogDrain(c, false)
-	if err == nil {
-		err = s.cfg.LogDrains.RemoveLogDrain(c.Request.Context(), c.Param("name"))
+func (s *server) removeLogDrain(c *gin.Context) error {
+	if err := s.checkLogDrain(c, false); err != nil {
+		return err
 	}
-	s.respondNoContent(c, err)
+	return s.cfg.LogDrains.RemoveLogDrain(c.Request.Context(), c.Param("name"))
 }
 
 // checkLogDrain returns an error unless the caller may change the log drain of the request. Only admins can change

@@ -54,7 +54,7 @@ func (s *server) authenticate(r api.LoginRequest) (app.Principal, error) {
 		return s.loginSessions.redeemLink(r.Code)
 	case r.Token != "":
 		who, err := s.callerByToken(r.Token)
-		if err == nil && !roleAllows(who.Role, app.RoleViewer) {
+		if err == nil && !who.CanView() {
 			err = app.Unauthorized("join tokens only allow cells to join: use a user's token")
 		}
 		return who, err

@@ -111,9 +111,7 @@ func (s *server) checkLog(who app.Principal, name string) error {
 }
 
 func logOptions(c *gin.Context) (opt api.LogOptions, err error) {
-	if opt.Follow, err = boolQuery(c, "follow"); err != nil {
-		return opt, err
-	}
+	opt.Follow = boolQuery(c, "follow")
 	text := c.DefaultQuery("lines", strconv.Itoa(defaultLines))
 	if opt.Lines, err = strconv.Atoi(text); err != nil || opt.Lines < -1 {
 		return opt, app.Invalid("invalid query parameter lines=%.40q: use a whole number, or -1 for all lines", text)
@@ -128,7 +126,7 @@ func logOptions(c *gin.Context) (opt api.LogOptions, err error) {
 
 var logBatches = sync.Pool{New: func() any { return new([]app.LogLine) }}
 
-func (s *server) appendLogs(c *gin.Context) {
+func (s *server) appendLogs(c *gin.Context) error {
 	lines := logBatches.Get().(*[]app.LogLine)
 	defer logBatches.Put(lines)
 	*lines = (*lines)[:0]
@@ -143,5 +141,5 @@ func (s *server) appendLogs(c *gin.Context) {
 			err = api.Errorf(app.ErrUnavailable, "the brain can't store logs: %v", err)
 		}
 	}
-	s.respondNoContent(c, err)
+	return err
 }

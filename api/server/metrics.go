@@ -28,23 +28,21 @@ type MetricsHistory interface {
 // one field is set.
 type MetricsSubject struct{ App, Cell string }
 
-func (s *server) showHistory(c *gin.Context) {
+func (s *server) showHistory(c *gin.Context) (api.MetricsSeries, error) {
 	of := MetricsSubject{App: c.Query("app"), Cell: c.Query("cell")}
 	if (of.App == "") == (of.Cell == "") {
-		s.respondError(c, app.Invalid("missing query parameter: add either ?app=NAME or ?cell=ID"))
-		return
+		return api.MetricsSeries{}, app.Invalid("missing query parameter: add either ?app=NAME or ?cell=ID")
 	}
 	span := map[string]time.Duration{"1h": time.Hour, "1d": 24 * time.Hour, "30d": 30 * 24 * time.Hour}[c.DefaultQuery("range", "1h")]
 	if span == 0 {
-		s.respondError(c, app.Invalid("invalid query parameter range=%.40q: use 1h, 1d or 30d", c.Query("range")))
-		return
+		return api.MetricsSeries{}, app.Invalid("invalid query parameter range=%.40q: use 1h, 1d or 30d", c.Query("range"))
 	}
 	var out api.MetricsSeries
 	if s.cfg.MetricsHistory != nil && (of.App == "" || callerOf(c).Sees(of.App)) {
 		out = s.cfg.MetricsHistory.Series(of, span)
 	}
 	out.Points = nonNil(out.Points)
-	s.writeJSON(c, http.StatusOK, out)
+	return out, nil
 }
 
 func (s *server) showMetrics(c *gin.Context) {

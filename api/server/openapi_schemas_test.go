@@ -19,8 +19,6 @@ import (
 	"lattice/app"
 )
 
-var timeValue time.Time
-
 // fixedSchemas are for types whose JSON doesn't follow from their definition.
 var fixedSchemas = map[reflect.Type]object{
 	reflect.TypeFor[time.Time]():       {"type", "string", "format", "date-time"},

@@ -15,11 +15,10 @@ import (
 	"testing"
 )
 
-// A source has what reflection doesn't show of the packages app, api and server: comments, constants and function bodies.
+// A source has what reflection doesn't show of the packages app and api: comments and constants.
 type source struct {
 	info     types.Info
 	packages map[string]*types.Package // by name
-	funcs    map[types.Object]*ast.FuncDecl
 	specs    map[types.Object]ast.Node // of variables
 	comments map[string]string         // by "TYPE", "TYPE.FIELD" or "CONSTANT"
 	consts   []*types.Const            // exported ones, in the order of the source
@@ -32,11 +31,9 @@ const Millisecond, Second, Minute, Hour Duration = 1e6, 1e9, 60e9, 3600e9`
 
 func loadSource(t *testing.T) *source {
 	s := &source{
-		packages: map[string]*types.Package{}, funcs: map[types.Object]*ast.FuncDecl{}, specs: map[types.Object]ast.Node{},
+		packages: map[string]*types.Package{}, specs: map[types.Object]ast.Node{},
 		comments: map[string]string{},
-		info: types.Info{
-			Types: map[ast.Expr]types.TypeAndValue{}, Defs: map[*ast.Ident]types.Object{}, Uses: map[*ast.Ident]types.Object{},
-		},
+		info:     types.Info{Defs: map[*ast.Ident]types.Object{}},
 	}
 	fset := token.NewFileSet()
 	parse := func(name string, text any) *ast.File {
@@ -49,11 +46,11 @@ func loadSource(t *testing.T) *source {
 	// All other imports are empty, which is much faster than loading them. The errors that follow from that don't matter here.
 	conf := types.Config{Importer: s, Error: func(error) {}}
 	s.packages["time"], _ = conf.Check("time", fset, []*ast.File{parse("time.go", timePackage)}, nil)
-	for _, dir := range []string{"../../app", "..", "."} {
+	for _, dir := range []string{"../../app", ".."} {
 		names, _ := filepath.Glob(dir + "/*.go")
 		var files []*ast.File
 		for _, name := range names {
-			if !strings.HasSuffix(name, "_test.go") {
+			if !strings.HasSuffix(name, "_test.go") && name != "../endpoint.go" { // whose constants, such as Admins, are in no body
 				files = append(files, parse(name, nil))
 			}
 		}
@@ -61,7 +58,7 @@ func loadSource(t *testing.T) *source {
 		s.packages[name], _ = conf.Check(name, fset, files, &s.info)
 		for _, f := range files {
 			for _, d := range f.Decls {
-				s.addDecl(d, name != "server")
+				s.addDecl(d)
 			}
 		}
 	}
@@ -78,12 +75,9 @@ func (s *source) Import(importPath string) (*types.Package, error) {
 	return p, nil
 }
 
-func (s *source) addDecl(d ast.Decl, withTypes bool) {
-	if f, isFunc := d.(*ast.FuncDecl); isFunc {
-		s.funcs[s.info.Defs[f.Name]] = f
-	}
+func (s *source) addDecl(d ast.Decl) {
 	group, isGroup := d.(*ast.GenDecl)
-	if !isGroup || !withTypes {
+	if !isGroup {
 		return
 	}
 	for _, spec := range group.Specs {

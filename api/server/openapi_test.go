@@ -2,17 +2,14 @@ package server
 
 import (
 	"bytes"
+	"cmp"
 	"flag"
 	"fmt"
-	"go/ast"
-	"go/constant"
-	"go/types"
 	"maps"
 	"net/http"
 	"os"
 	"reflect"
 	"regexp"
-	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -21,13 +18,12 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"lattice/api"
-	"lattice/app"
 )
 
 var update = flag.Bool("update", false, "write api/openapi.yaml")
 
-// TestOpenAPIIsUpToDate generates api/openapi.yaml. Paths and roles come from the route table, parameters from the
-// handlers' source, schemas from the Go types and their comments, and the rest from openapi_operations_test.go and
+// TestOpenAPIIsUpToDate generates api/openapi.yaml. Operations come from the endpoints of package api,
+// schemas from the Go types and their comments, and the rest from openapi_texts_test.go and
 // testdata/openapi_base.yaml. TestOpenAPI in test/clustertest checks the result against a running brain.
 func TestOpenAPIIsUpToDate(t *testing.T) {
 	const name = "../openapi.yaml"
@@ -47,20 +43,14 @@ type generator struct {
 	t       *testing.T
 	source  *source
 	schemas *schemas
-	used    map[string]bool // keys of parameters
 }
 
 func generateOpenAPI(t *testing.T) []byte {
 	src := loadSource(t)
-	g := &generator{t: t, source: src, schemas: newSchemas(t, src), used: map[string]bool{}}
+	g := &generator{t: t, source: src, schemas: newSchemas(t, src)}
 	paths, errs := g.paths(), g.errorResponses()
 	for _, v := range otherTypes {
 		g.schemas.of(reflect.TypeOf(v))
-	}
-	for key := range parameters {
-		if !g.used[key] {
-			t.Errorf("no handler uses the parameter %q: remove it from parameters", key)
-		}
 	}
 
 	var base yaml.Node
@@ -87,112 +77,109 @@ func generateOpenAPI(t *testing.T) []byte {
 
 var pathParameter = regexp.MustCompile(`:(\w+)`)
 
-func (g *generator) paths() object {
-	type tagged struct {
-		tag string
-		operation
-	}
-	described := map[string]tagged{}
-	for tag, list := range operations {
-		for _, op := range list {
-			described[op.route] = tagged{tag, op}
-		}
-	}
-	var paths object
+func (g *generator) paths() (paths object) {
 	for _, r := range new(server).routes() {
-		r.path = strings.TrimPrefix(r.path, "/api/v1")
-		op, found := described[r.method+" "+r.path]
-		if !found {
-			g.t.Errorf("%s %s isn't described: add it to operations", r.method, r.path)
-			continue
-		}
-		delete(described, op.route)
-		path := pathParameter.ReplaceAllString(r.path, "{$1}")
+		path := pathParameter.ReplaceAllString(strings.TrimPrefix(r.Pattern, api.Prefix), "{$1}")
 		methods, _ := paths.get(path).(object)
-		paths = paths.with(path, methods.with(strings.ToLower(r.method), g.operation(r, op.tag, op.operation)))
-	}
-	for route := range described {
-		g.t.Errorf("the server doesn't have %s: remove it from operations", route)
+		paths = paths.with(path, methods.with(strings.ToLower(r.Method), g.operation(r.Operation)))
 	}
 	return paths
 }
 
-// roles has for each role of a route its name in x-role, a sentence, and its security schemes.
-var roles = map[app.Role]struct{ name, text, schemes string }{
-	rolePublic:      {"public", "Needs no authentication.", ""},
-	app.RoleViewer:  {"viewer", "For viewers, editors and admins.", "token cookie"},
-	app.RoleEditor:  {"editor", "For editors and admins.", "token cookie"},
-	app.RoleAdmin:   {"admin", "For admins.", "token cookie"},
-	roleAdminOrCell: {"admin-or-cell", "For admins, and for the cell itself.", "token cookie cellCertificate"},
-	app.RoleJoin:    {"join", "Needs a join token.", "joinToken"},
-	app.RoleCell:    {"cell", "For the cell itself.", "cellCertificate"},
+// roles has for each role a sentence and its security schemes.
+var roles = map[api.Role]struct{ text, schemes string }{
+	api.Anyone:          {"Needs no authentication.", ""},
+	api.Viewers:         {"For viewers, editors and admins.", "token cookie"},
+	api.Editors:         {"For editors and admins.", "token cookie"},
+	api.Admins:          {"For admins.", "token cookie"},
+	api.AdminsOrOwnCell: {"For admins, and for the cell itself.", "token cookie cellCertificate"},
+	api.JoinTokens:      {"Needs a join token.", "joinToken"},
+	api.OwnCell:         {"For the cell itself.", "cellCertificate"},
 }
 
-func (g *generator) operation(r route, tag string, op operation) object {
-	summary, description, _ := strings.Cut(op.text, ". ")
-	role, security := roles[r.role], []any{}
+func (g *generator) operation(op *api.Operation) object {
+	summary, description, _ := strings.Cut(op.Summary, ". ")
+	role, security := roles[op.Role], []any{}
 	for _, scheme := range strings.Fields(role.schemes) {
 		security = append(security, object{scheme, []any{}})
 	}
-	o := object{"tags", []string{tag}, "operationId", op.id, "summary", summary,
-		"description", strings.TrimSpace(description + "\n\n" + role.text), "x-role", role.name, "security", security}
+	o := object{"tags", []string{op.Tag}, "operationId", op.ID, "summary", summary,
+		"description", strings.TrimSpace(description + "\n\n" + role.text), "x-role", string(op.Role), "security", security}
 
-	uses := g.source.handlerUses(r.handle)
-	var params []any
-	for _, m := range pathParameter.FindAllStringSubmatch(r.path, -1) {
-		params = append(params, append(object{"name", m[1], "in", "path", "required", true}, g.parameter(r, op, m[1])...))
-	}
-	for _, in := range []string{"query", "header"} {
-		for _, name := range slices.Sorted(maps.Keys(uses[in])) {
-			p := object{"name", name, "in", in}
-			if name == csrfHeader {
-				p = p.with("required", true)
-			}
-			params = append(params, append(p, g.parameter(r, op, name)...))
-		}
-	}
+	params, headers := g.parameters(op)
 	if params != nil {
 		o = o.with("parameters", params)
 	}
-	if op.request != nil {
-		body, isMedia := op.request.(media)
-		if !isMedia {
-			body = media{jsonType, op.request}
-			g.schemas.markRequest(reflect.TypeOf(op.request))
-		}
-		o = o.with("requestBody", object{"required", true, "content", object{body.kind, object{"schema", g.bodySchema(body)}}})
+	if op.In != nil {
+		g.schemas.markRequest(op.In)
 	}
-	var headers object
-	for _, name := range slices.Sorted(maps.Keys(uses["response"])) {
-		headers = headers.with(name, g.parameter(r, op, name))
+	if op.Consumes != "" {
+		o = o.with("requestBody", object{"required", true, "content", object{op.Consumes, object{"schema", g.bodySchema(op.Consumes, op.In)}}})
 	}
-	return o.with("responses", append(g.successResponses(op, headers), errorReferences(r, op, len(uses["query"]) > 0)...))
+	return o.with("responses", append(g.successResponses(op, headers), errorReferences(op)...))
 }
 
-// parameter returns the description and the schema of a parameter or header.
-func (g *generator) parameter(r route, op operation, name string) object {
-	for _, key := range []string{op.id + " " + name, strings.Split(r.path, "/")[1] + " " + name, name} {
-		if p, found := parameters[key]; found {
-			g.used[key] = true
-			return object{"description", p.text, "schema", g.schemas.of(reflect.TypeOf(p.value))}
+// parameters returns those of the request, and the headers of the response.
+func (g *generator) parameters(op *api.Operation) (params []any, headers object) {
+	resource := strings.Split(strings.TrimPrefix(op.Pattern, api.Prefix), "/")[1]
+	for _, m := range pathParameter.FindAllStringSubmatch(op.Pattern, -1) {
+		text := cmp.Or(pathParameters[resource+" "+m[1]], pathParameters[m[1]])
+		if text == "" {
+			g.t.Errorf("%s has %s, which isn't described: add it to pathParameters", op.Route(), m[0])
+		}
+		params = append(params, object{"name", m[1], "in", "path", "required", true, "description", text, "schema", object{"type", "string"}})
+	}
+
+	queryFirst := func(a, b api.Param) int { return cmp.Or(cmp.Compare(b.In, a.In), cmp.Compare(a.Name, b.Name)) }
+	for _, p := range slices.SortedFunc(slices.Values(op.Params), queryFirst) {
+		described := object{"description", p.Text, "schema", g.schemas.of(p.Type)}
+		switch {
+		case p.In == api.InResponse:
+			headers = headers.with(p.Name, described)
+		case p.Name == csrfHeader:
+			params = append(params, append(object{"name", p.Name, "in", p.In, "required", true}, described...))
+		default:
+			params = append(params, append(object{"name", p.Name, "in", p.In}, described...))
 		}
 	}
-	g.t.Errorf("%s uses %q, which isn't described: add it to parameters", op.route, name)
-	return nil
+	return params, headers
 }
 
-func (g *generator) bodySchema(m media) object {
+func (g *generator) bodySchema(kind string, value reflect.Type) object {
 	switch {
-	case m.value != nil:
-		return g.schemas.of(reflect.TypeOf(m.value))
-	case m.kind == "text/plain" || m.kind == "application/yaml":
+	case value != nil:
+		return g.schemas.of(value)
+	case kind == "text/plain" || kind == "application/yaml":
 		return object{"type", "string"}
 	}
 	return object{"type", "string", "format", "binary"}
 }
 
-func (g *generator) successResponses(op operation, headers object) (all object) {
-	for _, r := range op.replies {
+// A reply is a successful response. Replies with the same status are alternatives.
+type reply struct {
+	status int
+	kind   string // the media type; empty: no body
+	value  reflect.Type
+	text   string
+}
+
+func replies(op *api.Operation) []reply {
+	all := []reply{{op.Status, op.Produces, op.Out, op.Returns}}
+	if _, has := op.Param(api.InQuery, "watch"); has {
+		all = append(all, reply{200, api.JSONLines, op.Out, "With `watch=true`, a stream that repeats it after every change."})
+	}
+	if _, has := op.Param(api.InHeader, "Last-Event-ID"); has {
+		all = append(all, reply{200, api.ServerSentEvents, op.Out,
+			"Clients that accept `text/event-stream` get server-sent events; a final error has the type `end`."})
+	}
+	if op.DryRunOut != nil && op.DryRunOut != op.Out {
+		all = append(all, reply{200, api.JSON, op.DryRunOut, "With `dry_run=true`, a `" + op.DryRunOut.Name() + "`."})
+	}
+	return all
+}
+
+func (g *generator) successResponses(op *api.Operation, headers object) (all object) {
+	for _, r := range replies(op) {
 		status := strconv.Itoa(r.status)
 		o, _ := all.get(status).(object)
 		before, _ := o.get("description").(string)
@@ -202,7 +189,7 @@ func (g *generator) successResponses(op operation, headers object) (all object) 
 		}
 		if r.kind != "" {
 			content, _ := o.get("content").(object)
-			schema := g.bodySchema(r.media)
+			schema := g.bodySchema(r.kind, r.value)
 			if other, found := content.get(r.kind).(object); found {
 				schema = object{"anyOf", []any{other.get("schema"), schema}}
 			}
@@ -214,12 +201,13 @@ func (g *generator) successResponses(op operation, headers object) (all object) 
 }
 
 // errorReferences returns the errors that are typical for an operation. "default" stands for all others.
-func errorReferences(r route, op operation, hasQuery bool) (all object) {
-	changes, hasBody, hasName := r.method != http.MethodGet, op.request != nil, strings.Contains(r.path, ":")
+func errorReferences(op *api.Operation) (all object) {
+	changes, hasBody := op.Method != http.MethodGet, op.Consumes != ""
+	hasQuery := slices.ContainsFunc(op.Params, func(p api.Param) bool { return p.In == api.InQuery })
 	for status, typical := range map[int]bool{
-		400: hasBody, 401: r.role != rolePublic || hasBody, 403: r.role != rolePublic || hasBody,
-		404: hasName || changes || r.path == "/logs",
-		409: changes || op.replies[0].status == http.StatusSwitchingProtocols || op.id == "planVolumeFailover",
+		400: hasBody, 401: op.Role != api.Anyone || hasBody, 403: op.Role != api.Anyone || hasBody,
+		404: strings.Contains(op.Pattern, ":") || changes || op == api.SearchLogs.Operation,
+		409: changes || op.Status == http.StatusSwitchingProtocols || op == api.PlanVolumeFailover.Operation,
 		422: changes || hasQuery,
 	} {
 		if typical {
@@ -233,7 +221,7 @@ func statusName(status int) string { return strings.ReplaceAll(http.StatusText(s
 
 // errorResponses returns the responses that errorReferences refers to.
 func (g *generator) errorResponses() (all object) {
-	content := object{jsonType, object{"schema", g.schemas.of(reflect.TypeFor[api.ErrorBody]())}}
+	content := object{api.JSON, object{"schema", g.schemas.of(reflect.TypeFor[api.ErrorBody]())}}
 	table, byStatus := "An error. Its `code` is one of these:\n\n| code | status | meaning |\n|---|---|---|", map[int][]string{}
 	codes := g.source.stringsIn("api", "errorKinds")
 	if want := slices.Sorted(maps.Keys(errorCodes)); !slices.Equal(slices.Sorted(slices.Values(codes)), want) {
@@ -249,61 +237,6 @@ func (g *generator) errorResponses() (all object) {
 	}
 	retry := object{"description", "With 429 and 503: how many seconds to wait.", "schema", object{"type", "integer"}}
 	return all.with("Error", object{"description", table, "headers", object{"Retry-After", retry}, "content", content})
-}
-
-// ordinaryHeaders aren't listed as parameters: they belong to HTTP, to browsers, or to a security scheme.
-var ordinaryHeaders = []string{"Accept", "Authorization", "Content-Type", "Origin", "Retry-After", "Sec-Fetch-Site", "Upgrade",
-	"WWW-Authenticate", "X-Accel-Buffering"}
-
-// handlerUses returns the names of the "query" parameters and request "header"s that a handler and the functions it
-// calls read, and of the "response" headers that they set.
-func (s *source) handlerUses(handler any) map[string]map[string]bool {
-	uses := map[string]map[string]bool{"query": {}, "header": {}, "response": {}}
-	add := func(kind string, e ast.Expr) {
-		if v := s.info.Types[e].Value; v != nil && v.Kind() == constant.String && !slices.Contains(ordinaryHeaders, constant.StringVal(v)) {
-			uses[kind][constant.StringVal(v)] = true
-		}
-	}
-	seen := map[*ast.FuncDecl]bool{}
-	var visit func(n ast.Node) bool
-	visit = func(n ast.Node) bool {
-		switch n := n.(type) {
-		case *ast.Ident:
-			if f, isFunc := s.info.Uses[n].(*types.Func); isFunc && s.funcs[f.Origin()] != nil && !seen[s.funcs[f.Origin()]] {
-				seen[s.funcs[f.Origin()]] = true
-				ast.Inspect(s.funcs[f.Origin()], visit)
-			}
-		case *ast.CallExpr:
-			switch name := types.ExprString(n.Fun); {
-			case name == "boolQuery":
-				add("query", n.Args[1])
-			case strings.HasPrefix(name, "c.") && strings.Contains(name[strings.LastIndex(name, "."):], "Query") && len(n.Args) > 0,
-				strings.HasSuffix(name, "Query().Get"), name == "v.Get":
-				add("query", n.Args[0])
-			case name == "c.GetHeader", strings.HasSuffix(name, ".Header.Get"):
-				add("header", n.Args[0])
-			case name == "c.Header":
-				add("response", n.Args[0])
-			}
-		case *ast.FuncDecl:
-			if n.Name.Name == "ParseLogFilter" { // it also indexes its url.Values, and loops over a map of names
-				ast.Inspect(n, func(n ast.Node) bool {
-					if i, isIndex := n.(*ast.IndexExpr); isIndex {
-						add("query", i.Index)
-					} else if kv, isPair := n.(*ast.KeyValueExpr); isPair && strings.HasPrefix(types.ExprString(kv.Value), "&") {
-						add("query", kv.Key)
-					}
-					return true
-				})
-			}
-		}
-		return true
-	}
-	name := strings.TrimSuffix(runtime.FuncForPC(reflect.ValueOf(handler).Pointer()).Name(), "-fm")
-	method, _, _ := types.LookupFieldOrMethod(s.packages["server"].Scope().Lookup("server").Type(), true, s.packages["server"],
-		name[strings.LastIndex(name, ".")+1:])
-	ast.Inspect(s.funcs[method], visit)
-	return uses
 }
 
 // An object is a YAML mapping that keeps its order. Keys and values alternate.

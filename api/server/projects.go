@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"net/http"
 	"slices"
 	"time"
 
@@ -24,69 +23,37 @@ type Projects interface {
 	ChangeProject(ctx context.Context, name string, change func(app.Project) app.Project) (app.Project, error)
 }
 
-func (s *server) listProjects(c *gin.Context) {
-	all := nonNil(visible(c, s.cfg.Projects.Projects(), func(p app.Project) string { return app.JoinName("", p.Name) }))
+func (s *server) listProjects(c *gin.Context) ([]app.Project, error) {
+	all := s.cfg.Projects.Projects()
 	for i, p := range all {
 		all[i] = p.For(callerOf(c))
 	}
-	s.writeJSON(c, http.StatusOK, all)
+	return all, nil
 }
 
-func (s *server) changeProject(c *gin.Context) {
-	var r api.ProjectChange
-	if err := readStrict(c, &r); err != nil {
-		s.respondError(c, err)
-		return
-	}
-	p, err := s.cfg.Projects.ChangeProject(c.Request.Context(), c.Param("name"), r.Apply)
-	s.respond(c, http.StatusOK, p, err)
+func (s *server) changeProject(c *gin.Context, r api.ProjectChange) (app.Project, error) {
+	return s.cfg.Projects.ChangeProject(c.Request.Context(), c.Param("name"), r.Apply)
 }
 
 // setProjectFollow needs no admin, unlike the other settings: editors could do the same for each app.
-func (s *server) setProjectFollow(c *gin.Context) {
-	var f app.Follow
-	who, name := callerOf(c), c.Param("name")
-	err := readStrict(c, &f)
-	if err == nil && !who.HasProject(name) {
-		err = who.NotFound(name)
-	}
-	if err != nil {
-		s.respondError(c, err)
-		return
-	}
+func (s *server) setProjectFollow(c *gin.Context, f app.Follow) (app.Project, error) {
 	if f = f.Settings(); f.Tags == app.FollowOff {
 		f = app.Follow{}
 	}
-	p, err := s.cfg.Projects.ChangeProject(c.Request.Context(), name, func(p app.Project) app.Project {
-		p.Follow = f.SetBy(who, p.Follow, time.Now().UTC())
+	return s.cfg.Projects.ChangeProject(c.Request.Context(), c.Param("name"), func(p app.Project) app.Project {
+		p.Follow = f.SetBy(callerOf(c), p.Follow, time.Now().UTC())
 		return p
 	})
-	s.respond(c, http.StatusOK, p, err)
 }
 
 // changeProjectSleep needs no admin, for the same reason as setProjectFollow.
-func (s *server) changeProjectSleep(c *gin.Context) {
-	var r api.SleepChange
-	who, name := callerOf(c), c.Param("name")
-	err := readStrict(c, &r)
-	if err == nil && !who.HasProject(name) {
-		err = who.NotFound(name)
-	}
-	if err != nil {
-		s.respondError(c, err)
-		return
-	}
-	p, err := s.cfg.Projects.ChangeProject(c.Request.Context(), name, r.Apply)
-	s.respond(c, http.StatusOK, p, err)
+func (s *server) changeProjectSleep(c *gin.Context, r api.SleepChange) (app.Project, error) {
+	return s.cfg.Projects.ChangeProject(c.Request.Context(), c.Param("name"), r.Apply)
 }
 
 // checkBuild returns an ErrForbidden unless the caller may build an image in its project.
 func checkBuild(who app.Principal, r app.BuildRequest) error {
 	project := cmp.Or(r.Project, app.DefaultProject)
-	if !who.HasProject(project) {
-		return api.Errorf(api.ErrForbidden, "%s has no access to the project %s, only to %s: choose it with --project",
-			who.Name, project, who.ProjectsText())
-	}
 	may := who.HasRepo // the first image is written, the second only read
 	for _, image := range []string{r.Image, r.Builder} {
 		if repo, own := app.ClusterRepo(image); image != "" && own && !may(repo) {
@@ -99,30 +66,6 @@ func checkBuild(who app.Principal, r app.BuildRequest) error {
 	return nil
 }
 
-// checkScope returns an error if a user who is limited to projects may not use a path.
-func checkScope(c *gin.Context, who app.Principal, of scope) error {
-	switch {
-	case who.Role == app.RoleJoin || who.HasAllProjects() || of == noProject || of == ofHandler:
-		return nil
-	case of == ofName && who.Sees(c.Param("name")):
-		return nil
-	case of == ofName:
-		return who.NotFound(c.Param("name"))
-	}
-	return api.Errorf(api.ErrForbidden, "%s only has access to %s, and this concerns all projects: ask an admin to do it",
-		who.Name, who.ProjectsText())
-}
-
-// visible returns the elements of list that the caller has access to. name returns the unique
-// name of the app, task or schedule that an element belongs to.
-func visible[T any](c *gin.Context, list []T, name func(T) string) []T {
-	who := callerOf(c)
-	if who.HasAllProjects() {
-		return list
-	}
-	return slices.DeleteFunc(slices.Clone(list), func(v T) bool { return !who.Sees(name(v)) })
-}
-
 // checkChange returns an error unless the caller may change an app from before to after. before is
 // the zero App for a new one, and for the app of a task or schedule. Who may have which name is
 // decided when the change is stored, see app.Names.
@@ -132,14 +75,6 @@ func (s *server) checkChange(c *gin.Context, before, after app.App) error {
 		return nil
 	}
 	project := app.ProjectOf(after.Name)
-	if !who.HasProject(project) && who.Deploy != nil {
-		return app.Forbidden("%s is in another project, and this deploy can only change %s: use a name without a project",
-			after.Name, who.Deploy.Project)
-	}
-	if !who.HasProject(project) {
-		return api.Errorf(api.ErrForbidden, "%s has no access to the project %s, only to %s: choose it with --project, or add it to the name",
-			who.Name, project, who.ProjectsText())
-	}
 	for _, image := range imagesOf(after) {
 		if repo, own := app.ClusterRepo(image); own && !slices.Contains(imagesOf(before), image) && !who.MayPull(repo) {
 			return api.Errorf(api.ErrForbidden,

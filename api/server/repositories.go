@@ -2,13 +2,11 @@ package server
 
 import (
 	"context"
-	"errors"
 	"io"
 	"net/http"
 
 	"github.com/gin-gonic/gin"
 
-	"lattice/api"
 	"lattice/app"
 )
 
@@ -30,24 +28,12 @@ type Repositories interface {
 	Notify(project string, h http.Header, body io.Reader) error // ErrUnauthorized unless the webhook has the secret
 }
 
-const webhookPath = "/api/v1/repositories/:project/webhook"
-
-// repositoryProject returns the project in the path. If the caller has no access to it, it responds and ok is false.
-func (s *server) repositoryProject(c *gin.Context) (project string, ok bool) {
-	project, who := c.Param("project"), callerOf(c)
-	if ok = who.HasProject(project); !ok {
-		s.respondError(c, api.Errorf(app.ErrNotFound, "%s has no access to the project %.100s, only to %s: choose it with --project",
-			who.Name, project, who.ProjectsText()))
-	}
-	return project, ok
-}
-
-func (s *server) listRepositories(c *gin.Context) {
-	all := visible(c, s.cfg.Repositories.Repositories(), func(r app.RepositoryStatus) string { return app.JoinName("", r.Project) })
+func (s *server) listRepositories(c *gin.Context) ([]app.RepositoryStatus, error) {
+	all := s.cfg.Repositories.Repositories()
 	for i := range all {
 		all[i] = shownRepository(c, all[i])
 	}
-	s.writeJSON(c, http.StatusOK, nonNil(all))
+	return all, nil
 }
 
 // shownRepository keeps the error of a commit from viewers, because it could quote a secret.
@@ -58,75 +44,56 @@ func shownRepository(c *gin.Context, r app.RepositoryStatus) app.RepositoryStatu
 	return r
 }
 
-func (s *server) showRepository(c *gin.Context) {
-	if project, ok := s.repositoryProject(c); ok {
-		st, err := s.cfg.Repositories.Repository(project)
-		s.respond(c, http.StatusOK, shownRepository(c, st), err)
-	}
+func (s *server) showRepository(c *gin.Context) (app.RepositoryStatus, error) {
+	st, err := s.cfg.Repositories.Repository(c.Param("project"))
+	return shownRepository(c, st), err
 }
 
-func (s *server) putRepository(c *gin.Context) {
-	project, ok := s.repositoryProject(c)
-	if !ok {
-		return
+func (s *server) putRepository(c *gin.Context, r app.Repository) (app.RepositoryStatus, error) {
+	if err := prepareRepository(c, &r); err != nil {
+		return app.RepositoryStatus{}, err
 	}
-	var r app.Repository
-	err := readStrict(c, &r)
-	dryRun, flagErr := boolQuery(c, "dry_run")
-	if err = errors.Join(err, flagErr); err == nil {
-		r.Project = project
-		r = r.WithDefaults()
-		err = r.Validate()
-	}
-	if err != nil {
-		s.respondError(c, err)
-		return
-	}
-	s.callGitServer(c, func(ctx context.Context) (any, error) {
-		if dryRun {
-			return s.cfg.Repositories.Plan(ctx, callerOf(c).Name, r)
-		}
+	return inTurn(c, &s.limits.gitCalls, func(ctx context.Context) (app.RepositoryStatus, error) {
 		return s.cfg.Repositories.Put(ctx, callerOf(c).Name, r)
 	})
 }
 
-func (s *server) syncRepository(c *gin.Context) {
-	if project, ok := s.repositoryProject(c); ok {
-		again, err := boolQuery(c, "force")
-		if err != nil {
-			s.respondError(c, err)
-			return
-		}
-		s.callGitServer(c, func(ctx context.Context) (any, error) { return s.cfg.Repositories.Sync(ctx, project, again) })
+func (s *server) planRepository(c *gin.Context, r app.Repository) (app.DeployPlan, error) {
+	if err := prepareRepository(c, &r); err != nil {
+		return app.DeployPlan{}, err
 	}
+	return inTurn(c, &s.limits.gitCalls, func(ctx context.Context) (app.DeployPlan, error) {
+		return s.cfg.Repositories.Plan(ctx, callerOf(c).Name, r)
+	})
 }
 
-// callGitServer responds with the result of call, for which a user only has a few turns at a time.
-func (s *server) callGitServer(c *gin.Context, call func(context.Context) (any, error)) {
-	var result any
-	release, err := waitForSlot(c.Request.Context(), &s.limits.gitCalls, callerOf(c))
-	if err == nil {
-		defer release()
-		result, err = call(c.Request.Context())
-	}
-	s.respond(c, http.StatusOK, result, err)
+// prepareRepository gives r the project of the path and its defaults, and validates it.
+func prepareRepository(c *gin.Context, r *app.Repository) error {
+	r.Project = c.Param("project")
+	*r = r.WithDefaults()
+	return r.Validate()
 }
 
-func (s *server) removeRepository(c *gin.Context) {
-	if project, ok := s.repositoryProject(c); ok {
-		s.respondNoContent(c, s.cfg.Repositories.Remove(project))
-	}
+func (s *server) syncRepository(c *gin.Context) (app.RepositoryStatus, error) {
+	return inTurn(c, &s.limits.gitCalls, func(ctx context.Context) (app.RepositoryStatus, error) {
+		return s.cfg.Repositories.Sync(ctx, c.Param("project"), boolQuery(c, "force"))
+	})
 }
 
-func (s *server) showWebhook(c *gin.Context) {
-	if project, ok := s.repositoryProject(c); ok {
-		hook, err := s.cfg.Repositories.Webhook(project)
-		s.respond(c, http.StatusOK, hook, err)
-	}
+func (s *server) removeRepository(c *gin.Context) error {
+	return s.cfg.Repositories.Remove(c.Param("project"))
 }
 
-func (s *server) acceptWebhook(c *gin.Context) {
-	s.respondNoContent(c, withBody(c, func(body io.Reader) error {
+func (s *server) showWebhook(c *gin.Context) (app.RepositoryWebhook, error) {
+	return s.cfg.Repositories.Webhook(c.Param("project"))
+}
+
+func (s *server) acceptWebhook(c *gin.Context) error {
+	err := withBody(c, func(body io.Reader) error {
 		return s.cfg.Repositories.Notify(c.Param("project"), c.Request.Header, body)
-	}))
+	})
+	if err == nil {
+		auditOf(c).actor = "webhook of " + c.Param("project")
+	}
+	return err
 }

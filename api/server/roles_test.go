@@ -15,6 +15,7 @@ import (
 
 	"github.com/gin-gonic/gin"
 
+	"lattice/api"
 	"lattice/app"
 )
 
@@ -29,18 +30,18 @@ func TestEveryPathChecksRole(t *testing.T) {
 	s.engine.GET("/api/v1/not/in/the/table", func(c *gin.Context) { panic("reached") })
 
 	routes := s.engine.Routes()
-	if want := len(s.routes()) + 1; len(routes) != want {
+	if want := len(api.Operations()) + 1; len(routes) != want {
 		t.Fatalf("the engine has %d routes, want %d", len(routes), want)
 	}
 	own := []string{"POST /api/v1/session/link", "DELETE /api/v1/session"} // what a viewer may do is about itself
 	secret := []string{"/api/v1/users", "/api/v1/tokens", "/api/v1/support", "/api/v1/debug-logs", "/api/v1/store",
 		"/api/v1/ssh-keys", "/api/v1/services/:name", "/api/v1/apps/:name/exec", "/api/v1/tasks/:name/exec",
-		"/api/v1/deploys/:id/output", webhookPath}
+		"/api/v1/deploys/:id/output", api.SendWebhook.Pattern}
 	forCells := []string{"/work", "/report", "/routing", "/cells/:id/router", "/apps-certificate", "/cells/:id/logs", "/acme",
 		"/log-cursors", "/membership", "/ring", "/certificate", "/sessions", "/sessions/:session", "/cells/:id/secrets/:secret"}
 	for _, r := range routes {
 		if r.Path == "/api/v1/ping" || r.Path == "/api/v1/openapi.yaml" || r.Method+" "+r.Path == "POST /api/v1/session" ||
-			r.Path == "/api/v1/cells/:id/late-renewal" || r.Method == "POST" && r.Path == webhookPath {
+			r.Path == "/api/v1/cells/:id/late-renewal" || r.Method == "POST" && r.Path == api.SendWebhook.Pattern {
 			continue
 		}
 		right := "Bearer " + user
@@ -135,7 +136,7 @@ func (tokens) Cell(cert *x509.Certificate) (string, context.Context, error) {
 }
 
 func TestRoleAllowsOnlyItsPaths(t *testing.T) {
-	for _, role := range []app.Role{rolePublic, roleAdminOrCell, "user"} {
+	for _, role := range []app.Role{app.Role(api.Anyone), app.Role(api.AdminsOrOwnCell), "user"} {
 		s := New(Config{Auth: tokens{"x": role}, Log: slog.New(slog.DiscardHandler), Done: context.Background()}).(*server)
 		for _, path := range []string{"/api/v1/info", "/api/v1/nothing", "/api/v1/cells/x/work", "/api/v1/cells/x/drain"} {
 			method := "GET"

@@ -2,8 +2,6 @@ package server
 
 import (
 	"context"
-	"errors"
-	"net/http"
 	"slices"
 
 	"github.com/gin-gonic/gin"
@@ -31,43 +29,36 @@ type Secrets interface {
 	ServiceContent(service string) ([]byte, error)
 }
 
-func (s *server) listSecrets(c *gin.Context) {
-	all := slices.DeleteFunc(s.cfg.Secrets.Secrets(), func(x app.Secret) bool {
+func (s *server) listSecrets(*gin.Context) ([]app.Secret, error) {
+	return slices.DeleteFunc(s.cfg.Secrets.Secrets(), func(x app.Secret) bool {
 		_, isService := app.SecretService(x.Name)
 		return isService
-	})
-	s.writeJSON(c, http.StatusOK, nonNil(visible(c, all, func(x app.Secret) string { return x.Name })))
+	}), nil
 }
 
-func (s *server) setSecret(c *gin.Context) {
-	var r api.SecretContent
-	err := app.ValidateSecretName(c.Param("name"))
-	if err == nil {
-		err = readStrict(c, &r)
-	}
+func (s *server) setSecret(c *gin.Context, r api.SecretContent) (api.SecretChange, error) {
+	name := c.Param("name")
+	err := app.ValidateSecretName(name)
 	switch {
 	case err != nil:
 	case r.Content == nil:
 		err = app.Invalid(`missing field "content": send it in base64`)
 	case len(r.Content) > app.MaxSecretBytes:
-		err = app.Invalid("secret %s is too large: %d bytes (maximum %d)", c.Param("name"), len(r.Content), app.MaxSecretBytes)
+		err = app.Invalid("secret %s is too large: %d bytes (maximum %d)", name, len(r.Content), app.MaxSecretBytes)
+	default:
+		err = s.checkSecretUsers(c, name, r.Content)
 	}
-	dryRun, flagErr := boolQuery(c, "dry_run")
-	var change api.SecretChange
-	if err = errors.Join(err, flagErr); err == nil {
-		err = s.checkSecretUsers(c, c.Param("name"), r.Content)
+	if err != nil {
+		return api.SecretChange{}, err
 	}
-	if err == nil {
-		change, err = s.cfg.Secrets.SetSecret(c.Request.Context(), c.Param("name"), r.Content, dryRun)
-	}
-	s.respond(c, http.StatusOK, change, err)
+	return s.cfg.Secrets.SetSecret(c.Request.Context(), name, r.Content, isDryRun(c))
 }
 
-func (s *server) removeSecret(c *gin.Context) {
-	s.respondNoContent(c, s.cfg.Secrets.RemoveSecret(c.Request.Context(), c.Param("name")))
+func (s *server) removeSecret(c *gin.Context) error {
+	return s.cfg.Secrets.RemoveSecret(c.Request.Context(), c.Param("name"))
 }
 
-func (s *server) sendSecret(c *gin.Context) {
+func (s *server) sendSecret(c *gin.Context) (api.SecretContent, error) {
 	content, err := s.cfg.Secrets.SecretContent(c.Param("id"), c.Param("secret"), c.Query("version"))
-	s.respond(c, http.StatusOK, api.SecretContent{Content: content}, err)
+	return api.SecretContent{Content: content}, err
 }

@@ -2,8 +2,8 @@
 // decodes and validates requests, and calls the interfaces in Config, which the
 // brain implements.
 //
-// Start reading with routes.go, the table of all paths with the role each one
-// requires and whose project it concerns. The handlers are in one file per resource, such as apps.go, next to
+// Start reading with endpoint.go, which does for each request what its endpoint in package api declares.
+// routes.go gives the endpoints their handlers, which are in one file per resource, such as apps.go, next to
 // the interface they call. stream.go has everything about streamed responses.
 // api/openapi.yaml documents the API, and the tests of package api run this server with a real client.
 package server
@@ -104,7 +104,7 @@ func New(cfg Config) http.Handler {
 		cfg.Web = http.NotFoundHandler()
 	}
 	s := &server{
-		cfg: cfg, paths: map[string]route{}, loginLimiter: newLoginLimiter(), limits: newUserLimits(),
+		cfg: cfg, operations: map[string]*api.Operation{}, loginLimiter: newLoginLimiter(), limits: newUserLimits(),
 	}
 	s.loginSessions = newLoginSessions(cfg.Logins, &s.userContexts, cfg.Log)
 	if cfg.Done != nil {
@@ -115,9 +115,9 @@ func New(cfg Config) http.Handler {
 }
 
 type server struct {
-	cfg    Config
-	engine *gin.Engine
-	paths  map[string]route // by "METHOD path"; requests without an entry are refused
+	cfg        Config
+	engine     *gin.Engine
+	operations map[string]*api.Operation // by Route; requests without an entry are refused
 
 	loginSessions *loginSessions
 	userContexts  userContexts
@@ -144,7 +144,7 @@ func (s *server) newEngine() *gin.Engine {
 	e := gin.New()
 	e.RedirectTrailingSlash = false
 	e.HandleMethodNotAllowed = true
-	e.Use(s.logAndRecover, s.authorize, s.limit, s.audit)
+	e.Use(s.logAndRecover, s.authorize, s.limit)
 	e.NoRoute(func(c *gin.Context) {
 		s.respondError(c, api.Errorf(app.ErrNotFound, "unknown API path %.200q", c.Request.URL.Path))
 	})
@@ -152,9 +152,14 @@ func (s *server) newEngine() *gin.Engine {
 		s.respondError(c, api.Errorf(api.ErrMethodNotAllowed, "method %s is not allowed for %.200q: use %s",
 			c.Request.Method, c.Request.URL.Path, c.Writer.Header().Get("Allow")))
 	})
+	dryRuns := map[*api.Operation]route{}
 	for _, r := range s.routes() {
-		s.paths[r.method+" "+r.path] = r
-		e.Handle(r.method, r.path, r.handle)
+		if r.DryRun {
+			dryRuns[r.Operation] = r
+			continue
+		}
+		s.operations[r.Route()] = r.Operation
+		e.Handle(r.Method, r.Pattern, func(c *gin.Context) { s.serve(c, r, dryRuns[r.Operation]) })
 	}
 	return e
 }
@@ -194,6 +199,7 @@ func (s *server) respondPanic(c *gin.Context, v any) {
 // too.
 func (s *server) respondError(c *gin.Context, err error) {
 	c.Abort()
+	auditOf(c).err = err
 	if c.Request.Context().Err() != nil {
 		c.Status(499) // as nginx logs a client that disconnected, which most likely caused err
 		return

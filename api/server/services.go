@@ -3,7 +3,6 @@ package server
 import (
 	"encoding/json"
 	"fmt"
-	"net/http"
 
 	"github.com/gin-gonic/gin"
 
@@ -30,38 +29,33 @@ func (s *server) services(wanted func(name string) bool) []app.Service {
 	return all
 }
 
-func (s *server) listServices(c *gin.Context) {
-	all := s.services(callerOf(c).Sees)
+func (s *server) listServices(*gin.Context) ([]app.Service, error) {
+	all := s.services(func(string) bool { return true })
 	for i := range all {
 		all[i].Credentials = nil
 	}
-	s.writeJSON(c, http.StatusOK, all)
+	return all, nil
 }
 
-func (s *server) showService(c *gin.Context) {
+func (s *server) showService(c *gin.Context) (app.Service, error) {
 	found := s.services(func(name string) bool { return name == c.Param("name") })
 	if len(found) == 0 {
-		s.respondError(c, fmt.Errorf("service %.200q %w", c.Param("name"), app.ErrNotFound))
-		return
+		return app.Service{}, fmt.Errorf("service %.200q %w", c.Param("name"), app.ErrNotFound)
 	}
-	s.writeJSON(c, http.StatusOK, found[0])
+	return found[0], nil
 }
 
-func (s *server) setService(c *gin.Context) {
-	x := app.Service{Name: c.Param("name")}
-	err := readStrict(c, &x.ServiceSpec)
-	if err == nil {
-		err = x.Validate()
-	}
+func (s *server) setService(c *gin.Context, spec app.ServiceSpec) (api.SecretChange, error) {
+	x := app.Service{Name: c.Param("name"), ServiceSpec: spec}
+	err := x.Validate()
 	if err == nil && x.App != "" && x.Port == 0 {
 		x.Port, err = s.primaryPort(app.JoinName(x.App, app.ProjectOf(x.Name)))
 	}
-	var change api.SecretChange
-	if err == nil {
-		content, _ := json.Marshal(x.ServiceSpec) // Validate has tried it
-		change, err = s.cfg.Secrets.SetSecret(c.Request.Context(), app.ServiceSecret(x.Name), content, false)
+	if err != nil {
+		return api.SecretChange{}, err
 	}
-	s.respond(c, http.StatusOK, change, err)
+	content, _ := json.Marshal(x.ServiceSpec) // Validate has tried it
+	return s.cfg.Secrets.SetSecret(c.Request.Context(), app.ServiceSecret(x.Name), content, false)
 }
 
 func (s *server) primaryPort(name string) (int, error) {
@@ -75,6 +69,6 @@ func (s *server) primaryPort(name string) (int, error) {
 	return 0, app.Invalid("the port of %s is only known while it runs: start it, or name the port with --port", name)
 }
 
-func (s *server) removeService(c *gin.Context) {
-	s.respondNoContent(c, s.cfg.Secrets.RemoveSecret(c.Request.Context(), app.ServiceSecret(c.Param("name"))))
+func (s *server) removeService(c *gin.Context) error {
+	return s.cfg.Secrets.RemoveSecret(c.Request.Context(), app.ServiceSecret(c.Param("name")))
 }

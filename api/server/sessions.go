@@ -3,7 +3,6 @@ package server
 import (
 	"context"
 	"encoding/json"
-	"net/http"
 	"slices"
 	"strconv"
 	"sync"
@@ -208,8 +207,8 @@ type SSHKeys interface {
 	RemoveSSHKey(name, user string) error
 }
 
-func (s *server) listSSHKeys(c *gin.Context) {
-	s.writeJSON(c, http.StatusOK, nonNil(s.sshKeysFor(callerOf(c))))
+func (s *server) listSSHKeys(c *gin.Context) ([]api.SSHKey, error) {
+	return s.sshKeysFor(callerOf(c)), nil
 }
 
 // sshKeysFor returns the keys that the caller may see and remove: all for admins, and for others
@@ -220,19 +219,13 @@ func (s *server) sshKeysFor(who app.Principal) []api.SSHKey {
 	})
 }
 
-func (s *server) addSSHKey(c *gin.Context) {
-	var r api.SSHKeyRequest
-	if err := readStrict(c, &r); err != nil {
-		s.respondError(c, err)
-		return
-	}
+func (s *server) addSSHKey(c *gin.Context, r api.SSHKeyRequest) (api.SSHKey, error) {
 	r.Owner = callerOf(c).Owner()
-	k, err := s.cfg.SSHKeys.AddSSHKey(r)
-	s.respond(c, http.StatusCreated, k, err)
+	return s.cfg.SSHKeys.AddSSHKey(r)
 }
 
 // removeSSHKey removes the key NAME or USER:NAME. If several users have a key NAME, it is the caller's own.
-func (s *server) removeSSHKey(c *gin.Context) {
+func (s *server) removeSSHKey(c *gin.Context) error {
 	name, who := c.Param("name"), callerOf(c)
 	keys := slices.DeleteFunc(s.sshKeysFor(who), func(k api.SSHKey) bool { return k.Name != name && k.User+":"+k.Name != name })
 	if own := slices.IndexFunc(keys, func(k api.SSHKey) bool { return k.User == who.Name }); own >= 0 {
@@ -240,10 +233,10 @@ func (s *server) removeSSHKey(c *gin.Context) {
 	}
 	switch len(keys) {
 	case 0:
-		s.respondError(c, api.Errorf(app.ErrNotFound, "there is no key %.100q: 'ltc ssh-key list' lists the keys", name))
+		return api.Errorf(app.ErrNotFound, "there is no key %.100q: 'ltc ssh-key list' lists the keys", name)
 	case 1:
-		s.respondNoContent(c, s.cfg.SSHKeys.RemoveSSHKey(keys[0].Name, keys[0].User))
+		return s.cfg.SSHKeys.RemoveSSHKey(keys[0].Name, keys[0].User)
 	default:
-		s.respondError(c, app.Invalid("several users have a key %s: name one, such as 'ltc ssh-key remove %s:%[1]s'", name, keys[0].User))
+		return app.Invalid("several users have a key %s: name one, such as 'ltc ssh-key remove %s:%[1]s'", name, keys[0].User)
 	}
 }

@@ -1,9 +1,7 @@
 package server
 
 import (
-	"cmp"
 	"context"
-	"fmt"
 	"slices"
 
 	"github.com/gin-gonic/gin"
@@ -25,76 +23,35 @@ type Snapshots interface {
 	KeepData(ctx context.Context, name string) (app.App, error)
 }
 
-// readVolumeSet returns the IDs of the volume of the path and of those in the request, which the caller must see.
-func (s *server) readVolumeSet(c *gin.Context) ([]string, error) {
-	var r api.SnapshotRequest
-	if err := cmp.Or(s.checkVolume(c), readStrict(c, &r)); err != nil {
+func (s *server) takeSnapshot(c *gin.Context, r api.SnapshotRequest) (job[app.SnapshotSet], error) {
+	return func(ctx context.Context, _ func(app.SnapshotSet)) (app.SnapshotSet, error) {
+		return s.cfg.Snapshots.TakeSnapshots(ctx, volumeSet(c, r), callerOf(c).Sees)
+	}, nil
+}
+
+// volumeSet returns the IDs of the volume of the path and of those in the request.
+func volumeSet(c *gin.Context, r api.SnapshotRequest) []string {
+	return slices.Compact(slices.Sorted(slices.Values(append(r.With, c.Param("id")))))
+}
+
+func (s *server) rollBackVolume(c *gin.Context, r api.SnapshotRequest) (job[app.SnapshotSet], error) {
+	return func(ctx context.Context, _ func(app.SnapshotSet)) (app.SnapshotSet, error) {
+		return s.cfg.Snapshots.RollBackVolumes(ctx, volumeSet(c, r), c.Param("snapshot"), callerOf(c).Sees)
+	}, nil
+}
+
+func (s *server) cloneSnapshot(c *gin.Context, r api.SnapshotCloneRequest) (job[app.SnapshotSet], error) {
+	key, err := app.ParseVolumeKey(r.Volume)
+	if err != nil {
 		return nil, err
 	}
-	seen := map[string]bool{}
-	for _, v := range visible(c, s.cfg.Volumes.Volumes(), volumeOwner) {
-		seen[v.ID] = true
-	}
-	if i := slices.IndexFunc(r.With, func(id string) bool { return !seen[id] }); i >= 0 {
-		return nil, fmt.Errorf("volume %.80q %w", r.With[i], app.ErrNotFound)
-	}
-	return slices.Compact(slices.Sorted(slices.Values(append(r.With, c.Param("id"))))), nil
-}
-
-// streamSet responds with err, or else with the result of run, which may take long.
-func (s *server) streamSet(c *gin.Context, err error, run func(context.Context) (app.SnapshotSet, error)) {
-	if err != nil {
-		s.respondError(c, err)
-		return
-	}
-	s.stream(c, func(ctx context.Context, out *stream) error {
-		set, err := run(ctx)
-		if err != nil {
-			return err
-		}
-		return send(out, set)
-	})
-}
-
-func (s *server) takeSnapshot(c *gin.Context) {
-	ids, err := s.readVolumeSet(c)
-	s.streamSet(c, err, func(ctx context.Context) (app.SnapshotSet, error) {
-		return s.cfg.Snapshots.TakeSnapshots(ctx, ids, callerOf(c).Sees)
-	})
-}
-
-func (s *server) rollBackVolume(c *gin.Context) {
-	ids, err := s.readVolumeSet(c)
-	s.streamSet(c, err, func(ctx context.Context) (app.SnapshotSet, error) {
-		return s.cfg.Snapshots.RollBackVolumes(ctx, ids, c.Param("snapshot"), callerOf(c).Sees)
-	})
-}
-
-func (s *server) cloneSnapshot(c *gin.Context) {
-	var r api.SnapshotCloneRequest
-	var key app.VolumeKey
-	err := cmp.Or(s.checkVolume(c), readStrict(c, &r))
-	if err == nil {
-		if key, err = app.ParseVolumeKey(r.Volume); err == nil && !callerOf(c).Sees(key.Owner()) {
-			err = callerOf(c).NotFound(r.Volume)
-		}
-	}
-	s.streamSet(c, err, func(ctx context.Context) (app.SnapshotSet, error) {
-		release, err := waitForSlot(ctx, &s.limits.copies, callerOf(c))
-		if err != nil {
-			return app.SnapshotSet{}, err
-		}
-		defer release()
+	return copyJob(s, func(ctx context.Context, _ func(app.SnapshotSet)) (app.SnapshotSet, error) {
 		return s.cfg.Snapshots.CloneSnapshot(ctx, c.Param("id"), c.Param("snapshot"), key)
-	})
+	}), nil
 }
 
-func (s *server) removeSnapshot(c *gin.Context) {
-	err := s.checkVolume(c)
-	if err == nil {
-		err = s.cfg.Snapshots.RemoveSnapshot(c.Request.Context(), c.Param("id"), c.Param("snapshot"))
-	}
-	s.respondNoContent(c, err)
+func (s *server) removeSnapshot(c *gin.Context) error {
+	return s.cfg.Snapshots.RemoveSnapshot(c.Request.Context(), c.Param("id"), c.Param("snapshot"))
 }
 
 // rollBackData is rollbackApp with a choice about the app's data.

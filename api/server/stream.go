@@ -23,8 +23,6 @@ const (
 	streamChunk        = 64 << 10        // bytes to buffer before writing
 )
 
-const ndjson = "application/x-ndjson"
-
 // errStopping ends streams when the server stops.
 var errStopping = api.Errorf(app.ErrUnavailable, "the brain is stopping")
 
@@ -68,7 +66,7 @@ type streamFunc func(context.Context, *stream) error
 
 // stream responds with the values that run sends.
 func (s *server) stream(c *gin.Context, run streamFunc) {
-	s.streamAs(c, ndjson, writeLine, run)
+	s.streamAs(c, api.JSONLines, writeLine, run)
 }
 
 // streamAs is stream with another media type, whose values are encoded by

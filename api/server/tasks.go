@@ -4,12 +4,11 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"net/http"
 
 	"github.com/gin-gonic/gin"
 
+	"lattice/api"
 	"lattice/app"
-	"lattice/internal/changes"
 )
 
 // Tasks manages tasks and schedules. All methods can be called concurrently.
@@ -36,89 +35,64 @@ type Tasks interface {
 	RemoveSchedule(ctx context.Context, name string) error
 }
 
-// newTask returns the task into which a request body is decoded; see newApp.
-func newTask() app.Task { return app.Task{App: newApp()} }
-
-func (s *server) createTask(c *gin.Context) {
-	t := newTask()
-	err := readStrict(c, &t)
-	if err == nil && t.Build != nil {
-		err = app.Invalid("a task can't build an image: use POST /api/v1/builds")
+func (s *server) createTask(c *gin.Context, t app.Task) (app.Task, error) {
+	if t.Build != nil {
+		return app.Task{}, app.Invalid("a task can't build an image: use %s", api.CreateBuild.Route())
 	}
-	if err == nil {
-		t.Name = cmp.Or(t.Name, t.App.Name, app.TaskName(t.App.Image))
-		t = t.WithDefaults()
-		err = errors.Join(t.Validate(), validateImage(t.App.Image))
+	t.Name = cmp.Or(t.Name, t.App.Name, app.TaskName(t.App.Image))
+	t = t.WithDefaults()
+	if err := errors.Join(t.Validate(), validateImage(t.App.Image)); err != nil {
+		return app.Task{}, err
 	}
-	if err == nil {
-		err = s.checkNewTask(c, t.Name, t)
+	if err := s.checkNewTask(c, t.Name, t); err != nil {
+		return app.Task{}, err
 	}
-	ctx, loginErr := withPullCredentials(c)
-	if err = errors.Join(err, loginErr); err == nil {
-		t, err = s.cfg.Tasks.CreateTask(ctx, t)
-	}
-	s.respond(c, http.StatusCreated, app.HideSecrets(t), err)
+	return withoutSecrets(s.cfg.Tasks.CreateTask(c.Request.Context(), t))
 }
 
-func (s *server) listTasks(c *gin.Context) {
-	respondOrWatch(s, c, []changes.Key{{Kind: changes.Task}}, func() ([]app.Task, error) {
-		return app.HideSecrets(nonNil(visible(c, s.cfg.Tasks.Tasks(), taskName))), nil
-	})
+// withoutSecrets is app.HideSecrets for the results of a call.
+func withoutSecrets[T any](v T, err error) (T, error) {
+	return app.HideSecrets(v), err
 }
 
-func taskName(t app.Task) string { return t.Name }
-
-func (s *server) showTask(c *gin.Context) {
-	name := c.Param("name")
-	respondOrWatch(s, c, []changes.Key{{Kind: changes.Task, Name: name}}, func() (app.Task, error) {
-		t, err := s.cfg.Tasks.Task(name)
-		return app.HideSecrets(t), err
-	})
+func (s *server) listTasks(*gin.Context) ([]app.Task, error) {
+	return app.HideSecrets(s.cfg.Tasks.Tasks()), nil
 }
 
-func (s *server) cancelTask(c *gin.Context) {
-	t, err := s.cfg.Tasks.CancelTask(c.Request.Context(), c.Param("name"))
-	s.respond(c, http.StatusOK, app.HideSecrets(t), err)
+func (s *server) showTask(c *gin.Context) (app.Task, error) {
+	return withoutSecrets(s.cfg.Tasks.Task(c.Param("name")))
 }
 
-func (s *server) deleteTask(c *gin.Context) {
-	s.respondNoContent(c, s.cfg.Tasks.DeleteTask(c.Request.Context(), c.Param("name")))
+func (s *server) cancelTask(c *gin.Context) (app.Task, error) {
+	return withoutSecrets(s.cfg.Tasks.CancelTask(c.Request.Context(), c.Param("name")))
 }
 
-func (s *server) createSchedule(c *gin.Context) {
-	sch := app.Schedule{Task: newTask()}
-	err := readStrict(c, &sch)
-	if err == nil && sch.Task.Build != nil {
-		err = app.Invalid("a schedule can't build images: remove build from its task")
+func (s *server) deleteTask(c *gin.Context) error {
+	return s.cfg.Tasks.DeleteTask(c.Request.Context(), c.Param("name"))
+}
+
+func (s *server) createSchedule(c *gin.Context, sch app.Schedule) (app.Schedule, error) {
+	if sch.Task.Build != nil {
+		return app.Schedule{}, app.Invalid("a schedule can't build images: remove build from its task")
 	}
-	if err == nil {
-		sch = sch.WithDefaults()
-		err = errors.Join(sch.Validate(), validateImage(sch.Task.App.Image))
+	sch = sch.WithDefaults()
+	if err := errors.Join(sch.Validate(), validateImage(sch.Task.App.Image)); err != nil {
+		return app.Schedule{}, err
 	}
-	if err == nil {
-		err = s.checkNewTask(c, sch.Name, sch.Task)
+	if err := s.checkNewTask(c, sch.Name, sch.Task); err != nil {
+		return app.Schedule{}, err
 	}
-	ctx, loginErr := withPullCredentials(c)
-	if err = errors.Join(err, loginErr); err == nil {
-		sch, err = s.cfg.Tasks.CreateSchedule(ctx, sch)
-	}
-	s.respond(c, http.StatusCreated, app.HideSecrets(sch), err)
+	return withoutSecrets(s.cfg.Tasks.CreateSchedule(c.Request.Context(), sch))
 }
 
-func (s *server) listSchedules(c *gin.Context) {
-	respondOrWatch(s, c, []changes.Key{{Kind: changes.Schedule}}, func() ([]app.Schedule, error) {
-		return app.HideSecrets(nonNil(visible(c, s.cfg.Tasks.Schedules(), func(sch app.Schedule) string { return sch.Name }))), nil
-	})
+func (s *server) listSchedules(*gin.Context) ([]app.Schedule, error) {
+	return app.HideSecrets(s.cfg.Tasks.Schedules()), nil
 }
 
-func (s *server) showSchedule(c *gin.Context) {
-	name := c.Param("name")
-	respondOrWatch(s, c, []changes.Key{{Kind: changes.Schedule, Name: name}}, func() (app.Schedule, error) {
-		sch, err := s.cfg.Tasks.Schedule(name)
-		return app.HideSecrets(sch), err
-	})
+func (s *server) showSchedule(c *gin.Context) (app.Schedule, error) {
+	return withoutSecrets(s.cfg.Tasks.Schedule(c.Param("name")))
 }
 
-func (s *server) removeSchedule(c *gin.Context) {
-	s.respondNoContent(c, s.cfg.Tasks.RemoveSchedule(c.Request.Context(), c.Param("name")))
+func (s *server) removeSchedule(c *gin.Context) error {
+	return s.cfg.Tasks.RemoveSchedule(c.Request.Context(), c.Param("name"))
 }

@@ -2,7 +2,6 @@ package server
 
 import (
 	"context"
-	"net/http"
 
 	"github.com/gin-gonic/gin"
 
@@ -34,39 +33,28 @@ type Users interface {
 	UserByName(name string) (app.Principal, bool)
 }
 
-func (s *server) listUsers(c *gin.Context) {
-	s.writeJSON(c, http.StatusOK, nonNil(s.cfg.Users.Users()))
+func (s *server) listUsers(*gin.Context) ([]api.UserStatus, error) {
+	return s.cfg.Users.Users(), nil
 }
 
-func (s *server) addUser(c *gin.Context) {
-	var r api.UserRequest
-	if err := readStrict(c, &r); err != nil {
-		s.respondError(c, err)
-		return
-	}
-	u, err := s.cfg.Users.AddUser(r)
-	s.respond(c, http.StatusCreated, u, err)
+func (s *server) addUser(c *gin.Context, r api.UserRequest) (api.NewUser, error) {
+	auditOf(c).subject = r.Name
+	return s.cfg.Users.AddUser(r)
 }
 
-func (s *server) changeUser(c *gin.Context) {
-	var r api.UserChange
-	if err := readStrict(c, &r); err != nil {
-		s.respondError(c, err)
-		return
-	}
+func (s *server) changeUser(c *gin.Context, r api.UserChange) (api.NewUser, error) {
 	u, err := s.cfg.Users.ChangeUser(c.Request.Context(), c.Param("name"), r, false)
 	if err == nil {
 		s.userContexts.cancel(u.Name, app.Unauthorized("the password, token or rights of %s were changed: log in again", u.Name))
 	}
-	s.respond(c, http.StatusOK, u, err)
+	return u, err
 }
 
-func (s *server) removeUser(c *gin.Context) {
+func (s *server) removeUser(c *gin.Context) error {
 	name := c.Param("name")
 	if _, err := s.cfg.Users.RemoveUser(c.Request.Context(), name, false); err != nil {
-		s.respondError(c, err)
-		return
+		return err
 	}
 	s.userContexts.cancel(name, app.Unauthorized("the user %s was deleted", name))
-	c.Status(http.StatusNoContent)
+	return nil
 }

@@ -1,7 +1,6 @@
 package server
 
 import (
-	"cmp"
 	"context"
 
 	"github.com/gin-gonic/gin"
@@ -16,29 +15,20 @@ type VolumeTransfers interface {
 	MoveVolume(ctx context.Context, id, cell string, progress func(app.VolumeProgress)) error
 }
 
-// copyVolume streams the progress of run, which returns the last line.
-func (s *server) copyVolume(c *gin.Context, run func(context.Context, func(app.VolumeProgress)) (app.VolumeProgress, error)) {
-	s.stream(c, func(ctx context.Context, out *stream) error {
-		release, err := waitForSlot(ctx, &s.limits.copies, callerOf(c))
+// copyJob returns a job that waits until its user has fewer than maxCopies running.
+func copyJob[T any](s *server, run job[T]) job[T] {
+	return func(ctx context.Context, progress func(T)) (result T, err error) {
+		release, err := waitForSlot(ctx, &s.limits.copies, app.PrincipalFromContext(ctx))
 		if err != nil {
-			return err
+			return result, err
 		}
 		defer release()
-		last, err := run(ctx, func(p app.VolumeProgress) { _ = send(out, p) }) // if it fails, ctx ends
-		if err != nil {
-			return err
-		}
-		return send(out, last)
-	})
+		return run(ctx, progress)
+	}
 }
 
-func (s *server) moveVolume(c *gin.Context) {
-	var r api.VolumeMoveRequest
-	if err := cmp.Or(s.checkVolumeGroup(c), readStrict(c, &r)); err != nil {
-		s.respondError(c, err)
-		return
-	}
-	s.copyVolume(c, func(ctx context.Context, progress func(app.VolumeProgress)) (app.VolumeProgress, error) {
+func (s *server) moveVolume(c *gin.Context, r api.VolumeMoveRequest) (job[app.VolumeProgress], error) {
+	return copyJob(s, func(ctx context.Context, progress func(app.VolumeProgress)) (app.VolumeProgress, error) {
 		return app.VolumeProgress{Cell: r.Cell}, s.cfg.VolumeTransfers.MoveVolume(ctx, c.Param("id"), r.Cell, progress)
-	})
+	}), nil
 }

@@ -2,9 +2,6 @@ package server
 
 import (
 	"context"
-	"fmt"
-	"net/http"
-	"slices"
 
 	"github.com/gin-gonic/gin"
 
@@ -30,45 +27,28 @@ type Volumes interface {
 	ChangeVolumeSettings(ctx context.Context, r app.VolumeSettingsChange) error
 }
 
-func (s *server) listVolumes(c *gin.Context) {
-	all := slices.Clone(visible(c, s.cfg.Volumes.Volumes(), volumeOwner))
-	for i := range all {
-		all[i].Apps = visible(c, all[i].Apps, func(name string) string { return name })
-	}
-	s.writeJSON(c, http.StatusOK, nonNil(all))
+func (s *server) listVolumes(*gin.Context) ([]app.VolumeStatus, error) {
+	return s.cfg.Volumes.Volumes(), nil
 }
 
-func volumeOwner(v app.VolumeStatus) string { return v.Owner() }
-
-// checkVolume returns app.ErrNotFound if the caller doesn't see the volume of the path.
-func (s *server) checkVolume(c *gin.Context) error {
-	id, who := c.Param("id"), callerOf(c)
-	if !slices.ContainsFunc(s.cfg.Volumes.Volumes(), func(v app.VolumeStatus) bool { return v.ID == id && who.Sees(v.Owner()) }) {
-		return fmt.Errorf("volume %q %w", id, app.ErrNotFound)
-	}
-	return nil
+func (s *server) removeVolume(c *gin.Context) error {
+	return s.cfg.Volumes.RemoveVolume(c.Request.Context(), c.Param("id"))
 }
 
-func (s *server) removeVolume(c *gin.Context) {
-	err := s.checkVolume(c)
-	if err == nil {
-		err = s.cfg.Volumes.RemoveVolume(c.Request.Context(), c.Param("id"))
+func (s *server) forgetHostPath(c *gin.Context, r api.ForgetPathRequest) error {
+	project := c.Param("name")
+	if !callerOf(c).IsAdmin() {
+		if err := s.cfg.Projects.Project(project).Check(app.PermissionFolders, "directories of cells"); err != nil {
+			return err
+		}
 	}
-	s.respondNoContent(c, err)
+	return s.cfg.Volumes.ForgetHostPath(c.Request.Context(), project, r.Path, r.Cell)
 }
 
-func (s *server) forgetHostPath(c *gin.Context) {
-	var r api.ForgetPathRequest
-	who, project := callerOf(c), c.Param("name")
-	err := readStrict(c, &r)
-	if err == nil && !who.HasProject(project) {
-		err = who.NotFound(project)
-	}
-	if err == nil && !who.IsAdmin() {
-		err = s.cfg.Projects.Project(project).Check(app.PermissionFolders, "directories of cells")
-	}
-	if err == nil {
-		err = s.cfg.Volumes.ForgetHostPath(c.Request.Context(), project, r.Path, r.Cell)
-	}
-	s.respondNoContent(c, err)
+func (s *server) showVolumeSettings(*gin.Context) (app.VolumeSettings, error) {
+	return s.cfg.Volumes.ClusterVolumeSettings(), nil
+}
+
+func (s *server) changeVolumeSettings(c *gin.Context, r app.VolumeSettingsChange) error {
+	return s.cfg.Volumes.ChangeVolumeSettings(c.Request.Context(), r)
 }

@@ -100,7 +100,7 @@ func (t trustAPI) RenewExpiredCertificate(cell string, r api.LateRenewal) ([]byt
 	if err != nil {
 		return nil, err
 	}
-	l.journal.Emit(app.Event{Kind: app.EventCellRenewed, Cell: cell, Index: app.NoIndex, Message: fmt.Sprintf(
+	l.journal.Emit(app.Event{Kind: app.EventCellRenewed, Cell: cell, Actor: "cell " + cell, Index: app.NoIndex, Message: fmt.Sprintf(
 		"from %s, with the key of a certificate whose end date is %s UTC", r.RemoteAddr, last.NotAfter.UTC().Format(time.DateTime))})
 	return cert, nil
 }

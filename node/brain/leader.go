@@ -255,7 +255,7 @@ func (l *leader) openRegistry(dir string) error {
 	}
 	l.leaveOut(damaged)
 	l.images, err = images.Open(registry.Config{
-		Storage: l.imageStorage, Store: l.store, Upstreams: upstreams, Log: l.log.With("part", "registry"),
+		Storage: l.imageStorage, Store: l.store, Upstreams: upstreams, Log: l.log.With("part", "registry"), Emit: l.journal.Emit,
 		Authenticate: func(r *http.Request) (registry.Caller, error) { return l.directory.RegistryCaller(r, l.sched.Task) },
 		CheckDestination: func(project, protocol string, to netip.AddrPort) error {
 			return l.checkDestination(l.sched.Project(project), protocol, to)
@@ -312,7 +312,7 @@ func (l *leader) serveAPI(ctx context.Context) error {
 		cf, err := cloudfoundry.New(cloudfoundry.Config{
 			API: handler, SSH: l.sshInfo(), Records: l.store, Key: l.store.SecretsKey(), Cluster: l.store.ID(), Log: log,
 			Dir: filepath.Join(l.cfg.DataDir, "brain", "cloudfoundry"), MaxUpload: int64(l.cfg.MaxBuildSourceMB) << 20,
-			Sources: l.images.Registry, Account: l.directory.Account,
+			Sources: l.images.Registry, Account: l.directory.Account, Emit: l.journal.Emit,
 			Domain: l.cfg.Domain, Builder: l.cfg.CFBuilder, RunImage: l.cfg.CFRunImage, Disk: l.disk,
 		})
 		if err != nil {

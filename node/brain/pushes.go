@@ -12,6 +12,7 @@ import (
 func (l *leader) newPushes() *push.Server {
 	return push.New(push.Config{
 		Dir: filepath.Join(l.cfg.DataDir, "git"), Deploys: l.deploys, Disk: l.disk, Log: l.log.With("part", "git push"),
+		Emit: l.journal.Emit,
 		HasApps: func(project, name string) bool {
 			return slices.ContainsFunc(l.sched.Statuses(), func(s app.Status) bool {
 				short, in := app.SplitName(s.App.Name)

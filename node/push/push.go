@@ -40,7 +40,8 @@ type Config struct {
 	HasApps   func(project, name string) bool // whether a project has an app, or a set of apps, with this name
 	IsProject func(name string) bool          // whether a project is in use
 
-	Log *slog.Logger
+	Emit func(app.Event)
+	Log  *slog.Logger
 }
 
 // A Server serves Git clients. All methods may be called concurrently.
@@ -192,6 +193,8 @@ func (s *Server) deploy(ctx context.Context, c call, repo git.Repo, hash, lastPr
 		Repository: c.target.String(), Commit: hash, Subject: commit.Subject,
 		Tar: func(ctx context.Context, w io.Writer) error { return repo.Archive(ctx, hash, w) },
 	}
+	s.cfg.Emit(app.RequestEvent(c.User, "git push", fmt.Sprintf("of the commit %s to %s/%s", app.ShortCommit(hash), project, c.name)))
+
 	ended := make(chan error, 1)
 	go func() { // ends with the term at the latest
 		_, err := s.cfg.Deploys.Run(ctx, request, out)

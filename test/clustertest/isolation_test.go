@@ -18,7 +18,6 @@ import (
 	"time"
 
 	"lattice/api"
-	"lattice/api/server"
 	"lattice/app"
 	"lattice/store"
 	"lattice/test/clustertest"
@@ -308,7 +307,8 @@ func (v *victim) checkEveryKindExists() {
 	for field, value := range reflect.ValueOf(v.stored()).Fields() {
 		found[field.Name] = fmt.Sprintf("%+v", value)
 	}
-	for _, path := range server.Paths() {
+	for _, op := range api.Operations() {
+		path := op.Route()
 		if list, ok := strings.CutPrefix(path, "GET /api/v1"); ok && !strings.Contains(list, ":") && !slices.Contains(notOfAProject, list) {
 			found[list] = v.admin.read(v.t, v.Cluster, "/api/v1"+list)
 		}

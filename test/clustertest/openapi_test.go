@@ -106,6 +106,7 @@ func (a *apiTour) as(who caller, want int, request string, header ...string) []b
 				t.Errorf("%s: the document lacks the query parameter %s", request, name)
 			}
 		}
+		defer a.watchAudit(who, req, route.Operation.OperationID)()
 	}
 	resp := must(who.Transport().RoundTrip(req))(t)
 	defer resp.Body.Close()
@@ -183,6 +184,7 @@ var upgrade = []string{
 }
 
 // TestOpenAPI calls every operation of the OpenAPI document, so a new one fails it until it is part of the tour.
+// It also shows that every change is an event, see watchAudit.
 func TestOpenAPI(t *testing.T) {
 	t.Parallel()
 	c := clustertest.New(t)
@@ -402,6 +404,7 @@ func (a *apiTour) volumes() {
 
 func (a *apiTour) settings() {
 	feature := decoded[[]app.Feature](a.t, a.do(`GET /features`))[0]
+	a.do(fmt.Sprintf(`PUT /features/%s {"enabled": %t}`, feature.Name, !feature.Enabled))
 	a.do(fmt.Sprintf(`PUT /features/%s {"enabled": %t}`, feature.Name, feature.Enabled))
 	a.do(`PATCH /projects/shop {"allow": ["ports"], "quota": {"memory_mb": 1024}, "add_domains": ["shop.example.com"]}`)
 	a.do(`PUT /projects/lab/follow {"tags": "1.x", "window": "02:00-04:00", "interval": "1h", "notify": true}`)

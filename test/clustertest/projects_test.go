@@ -8,7 +8,6 @@ import (
 	"testing"
 
 	"lattice/api"
-	"lattice/api/server"
 	"lattice/app"
 	"lattice/test/clustertest"
 )
@@ -70,15 +69,15 @@ func TestLimitedUsersSeeOnlyTheirProjects(t *testing.T) {
 	}
 	for name, who := range map[string]caller{"editor": addUser(t, c, "editor", "shop"), "viewer": addUser(t, c, "viewer", "shop")} {
 		seen := 0
-		for _, path := range server.Paths() {
-			method, path, _ := strings.Cut(path, " ")
+		for _, op := range api.Operations() {
+			method, path := op.Method, op.Pattern
 			if !slices.Contains(allowed()[method+" "+path], "shop-"+name) {
 				continue
 			}
 			if strings.Contains(path, ":name") && !strings.Contains(path, "/projects/:name") { // see isolation_test.go for those
 				for _, other := range []string{"web.zebra", "job.zebra", "nightly.zebra", "password.zebra"} {
-					status, text := who.request(t, c, method+" "+strings.Replace(path, ":name", other, 1))
-					_, missing := who.request(t, c, method+" "+strings.Replace(path, ":name", "nothing.zebra", 1))
+					status, text := who.send(t, c, method, strings.Replace(path, ":name", other, 1), "{}")
+					_, missing := who.send(t, c, method, strings.Replace(path, ":name", "nothing.zebra", 1), "{}")
 					if status != http.StatusNotFound || strings.ReplaceAll(text, other, "nothing.zebra") != missing {
 						t.Errorf("%s %s of %s as %s: got %d %s, and without it %s", method, path, other, name, status, text, missing)
 					}

@@ -133,6 +133,7 @@ func TestGitPush(t *testing.T) {
 	ann.commit("zero", "")
 	one := ann.commit("one", "")
 	ann.must("git clone -q --depth 1 file://$PWD ../shallow; git -C ../shallow push " + brain + "/shop main")
+	expectAudit(t, c, "audit.request by shop-editor: git push of the commit "+app.ShortCommit(one))
 	runs("one", one)
 	if out := ann.must("git push lattice main"); !strings.Contains(out, "up-to-date") {
 		t.Errorf("the same commit again: %s", out)

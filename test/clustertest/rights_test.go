@@ -13,7 +13,6 @@ import (
 
 	"lattice/api"
 	"lattice/api/client"
-	"lattice/api/server"
 	"lattice/app"
 	"lattice/auth"
 	"lattice/test/clustertest"
@@ -245,7 +244,8 @@ func TestRightsOnEveryPath(t *testing.T) {
 		"shop-viewer": addUser(t, c, "viewer", "shop"),
 	}
 	want := allowed()
-	for _, path := range server.Paths() {
+	for _, op := range api.Operations() {
+		path := op.Route()
 		who, ok := want[path]
 		if !ok {
 			t.Errorf("%s has no entry in rights", path)

@@ -27,6 +27,9 @@ info:
     that a misspelled one isn't ignored. Clients must ignore unknown fields in responses, because newer versions add
     some. A missing field means zero, false or empty, unless its description says otherwise.
 
+    Any request other than a GET is refused with the code `invalid` if it has a query parameter that its operation
+    doesn't list. That includes `dry_run`.
+
     ## Streams
 
     A response of type `application/x-ndjson` is a stream with one JSON value per line, and its schema describes one

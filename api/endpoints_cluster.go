@@ -1,0 +1,173 @@
+package api
+
+import (
+	"net/http"
+
+	"lattice/app"
+)
+
+// The endpoints for users.
+var (
+	LogIn = declare[LoginRequest, LoginSession]("users.logIn", "POST /session", Operation{
+		Role: Anyone, Scope: WholeCluster, Audit: OwnEvent,
+		Summary: "Log a browser in", Returns: "The session. The response sets its cookie.",
+		Params: []Param{param[string](InHeader, "X-Lattice", "Must be `1`. It protects against cross-site requests.")},
+	})
+	GetSession = declare[None, LoginSession]("users.getSession", "GET /session", Operation{
+		Role: Viewers, Scope: NoProject, Deploys: true,
+		Summary: "Get the caller's name and role", Returns: "The caller's session.",
+	})
+	LogOut = declare[None, None]("users.logOut", "DELETE /session", Operation{
+		Role: Viewers, Scope: NoProject,
+		Summary: "Log a browser out", Returns: "The session has ended.",
+	})
+	CreateLoginLink = declare[None, LoginLink]("users.createLoginLink", "POST /session/link", Operation{
+		Role: Viewers, Scope: NoProject, Status: http.StatusCreated,
+		Summary: "Create a login link", Returns: "A code that works once, for a minute.",
+	})
+	ListUsers = declare[None, []UserStatus]("users.listUsers", "GET /users", Operation{
+		Role: Admins, Scope: WholeCluster,
+		Summary: "List users", Returns: "The users, sorted by name.",
+	})
+	AddUser = declare[UserRequest, NewUser]("users.addUser", "POST /users", Operation{
+		Role: Admins, Scope: WholeCluster, Status: http.StatusCreated,
+		Summary: "Add a user", Returns: "The user with their token.",
+	})
+	ChangeUser = declare[UserChange, NewUser]("users.changeUser", "PUT /users/:name", Operation{
+		Role: Admins, Scope: WholeCluster,
+		Summary: "Change a user's rights, password or token. This ends the user's sessions and streams.",
+		Returns: "The user, with their token if it is new.",
+	})
+	RemoveUser = declare[None, None]("users.removeUser", "DELETE /users/:name", Operation{
+		Role: Admins, Scope: WholeCluster,
+		Summary: "Remove a user", Returns: "The user was removed, and their sessions have ended.",
+	})
+	ListSSHKeys = declare[None, []SSHKey]("users.listSSHKeys", "GET /ssh-keys", Operation{
+		Role: Editors, Scope: NoProject,
+		Summary: "List SSH keys", Returns: "All keys for admins, and their own keys for editors.",
+	})
+	AddSSHKey = declare[SSHKeyRequest, SSHKey]("users.addSSHKey", "POST /ssh-keys", Operation{
+		Role: Editors, Scope: NoProject, Status: http.StatusCreated,
+		Summary: "Add an SSH key", Returns: "The new key.",
+	})
+	RemoveSSHKey = declare[None, None]("users.removeSSHKey", "DELETE /ssh-keys/:name", Operation{
+		Role: Editors, Scope: NoProject,
+		Summary: "Remove an SSH key", Returns: "The key was removed.",
+	})
+)
+
+// The endpoints for projects, alerts and the cluster as a whole.
+var (
+	Ping = declare[None, struct{}]("cluster.ping", "GET /ping", Operation{
+		Role: Anyone, Scope: WholeCluster,
+		Summary: "Check that the brain responds", Returns: "An empty object.",
+	})
+	GetOpenAPI = declare[None, None]("cluster.getOpenAPI", "GET /openapi.yaml", Operation{
+		Role: Anyone, Scope: WholeCluster, Produces: "application/yaml",
+		Summary: "Get this document", Returns: "The description of this brain's API.",
+	})
+	GetInfo = declare[None, Info]("cluster.getInfo", "GET /info", Operation{
+		Role: Viewers, Scope: NoProject, Deploys: true,
+		Summary: "Get the brain's version and addresses", Returns: "Information about the brain.",
+	})
+	ListProjects = declare[None, []app.Project]("cluster.listProjects", "GET /projects", Operation{
+		Role: Viewers, Scope: ByFilter, Deploys: true,
+		Summary: "List projects", Returns: "The projects that have apps or settings.",
+	}).filtered(byProject(func(v app.Project) string { return v.Name }))
+	ChangeProject = declare[ProjectChange, app.Project]("cluster.changeProject", "PATCH /projects/:name", Operation{
+		Role: Admins, Scope: WholeCluster,
+		Summary: "Change a project's settings", Returns: "The project.",
+	})
+	SetProjectFollow = declare[app.Follow, app.Project]("cluster.setProjectFollow", "PUT /projects/:name/follow", Operation{
+		Role: Editors, Scope: ByProject,
+		Summary: "Set which tags a project's apps follow, unless they have settings of their own", Returns: "The project.",
+	})
+	ChangeProjectSleep = declare[SleepChange, app.Project]("cluster.changeProjectSleep", "PATCH /projects/:name/sleep", Operation{
+		Role: Editors, Scope: ByProject,
+		Summary: "Change when a project's apps sleep, unless they have settings of their own", Returns: "The project.",
+	})
+	ForgetHostPath = declare[ForgetPathRequest, None]("cluster.forgetHostPath", "POST /projects/:name/forget-path", Operation{
+		Role: Editors, Scope: ByProject,
+		Summary: "Let a project's apps leave the cell that has their host path",
+		Returns: "The apps may start on other cells. No file was changed.",
+	})
+	ListDomains = declare[None, []string]("cluster.listDomains", "GET /domains", Operation{
+		Role: Viewers, Scope: NoProject,
+		Summary: "List additional domains. Inside containers, the hosts of routes in these domains resolve to the routers.",
+		Returns: "The domains.",
+	})
+	AddDomain = declare[None, None]("cluster.addDomain", "PUT /domains/:name", Operation{
+		Role: Admins, Scope: WholeCluster,
+		Summary: "Add a domain", Returns: "The domain was added.",
+	})
+	RemoveDomain = declare[None, None]("cluster.removeDomain", "DELETE /domains/:name", Operation{
+		Role: Admins, Scope: WholeCluster,
+		Summary: "Remove a domain", Returns: "The domain was removed.",
+	})
+	ListFeatures = declare[None, []app.Feature]("cluster.listFeatures", "GET /features", Operation{
+		Role: Viewers, Scope: NoProject,
+		Summary: "List features", Returns: "The features, sorted by name.",
+	})
+	SetFeature = declare[FeatureRequest, app.Feature]("cluster.setFeature", "PUT /features/:name", Operation{
+		Role: Admins, Scope: WholeCluster, Audit: OwnEvent,
+		Summary: "Enable or disable a feature", Returns: "The feature.",
+	})
+	Diagnose = declare[None, []app.Finding]("cluster.diagnose", "GET /doctor", Operation{
+		Role: Viewers, Scope: NoProject,
+		Summary: "Look for problems in the cluster", Returns: "The brain's findings.",
+	})
+	ListProblems = declare[None, []app.Problem]("cluster.listProblems", "GET /problems", Operation{
+		Role: Viewers, Scope: ByFilter,
+		Summary: "List background work that keeps failing", Returns: "The problems that the caller can see.",
+	}).filtered(byProject(func(v app.Problem) string { return v.Project }))
+	ListAlerts = declare[None, []app.Alert]("cluster.listAlerts", "GET /alerts", Operation{
+		Role: Viewers, Scope: ByFilter,
+		Summary: "List the open alerts", Returns: "The alerts that the caller can see, the newest first.",
+	}).filtered(byProject(func(v app.Alert) string { return v.Project }))
+	ListAlertReceivers = declare[None, []app.AlertReceiver]("cluster.listAlertReceivers", "GET /alert-receivers", Operation{
+		Role: Viewers, Scope: ByFilter,
+		Summary: "List the receivers of alerts", Returns: "The receivers, without their secrets.",
+	}).filtered(byProject(func(v app.AlertReceiver) string { return v.Project }))
+	AddAlertReceiver = declare[app.AlertReceiver, app.AlertReceiver]("cluster.addAlertReceiver", "POST /alert-receivers", Operation{
+		Role: Editors, Scope: ByHandler, Status: http.StatusCreated,
+		OwnCheck: "Its project defaults to the caller's own, or to the cluster for an admin.",
+		Summary:  "Add a receiver of alerts. Only admins can add one for the whole cluster.", Returns: "The receiver, without its secrets.",
+	})
+	RemoveAlertReceiver = declare[None, None]("cluster.removeAlertReceiver", "DELETE /alert-receivers/:name", Operation{
+		Role: Editors, Scope: ByHandler,
+		OwnCheck: "Only the stored receiver says whether it is a project's or the cluster's.",
+		Summary:  "Remove a receiver of alerts", Returns: "The receiver was removed.",
+	})
+	TestAlertReceiver = declare[None, None]("cluster.testAlertReceiver", "POST /alert-receivers/:name/test", Operation{
+		Role: Editors, Scope: ByHandler,
+		OwnCheck: "Only the stored receiver says whether it is a project's or the cluster's.",
+		Summary:  "Send a receiver a test message", Returns: "The receiver took it.",
+	})
+	ListSilences = declare[None, []app.Silence]("cluster.listSilences", "GET /silences", Operation{
+		Role: Viewers, Scope: ByFilter,
+		Summary: "List silences", Returns: "The silences that haven't ended.",
+	}).filtered(byProject(func(v app.Silence) string { return v.Project }))
+	AddSilence = declare[app.Silence, app.Silence]("cluster.addSilence", "POST /silences", Operation{
+		Role: Editors, Scope: ByHandler, Status: http.StatusCreated,
+		OwnCheck: "Its project defaults to the caller's own, or to the cluster for an admin.",
+		Summary:  "Silence alerts for a while", Returns: "The silence.",
+	})
+	RemoveSilence = declare[None, None]("cluster.removeSilence", "DELETE /silences/:id", Operation{
+		Role: Editors, Scope: ByHandler,
+		OwnCheck: "Only the stored silence says whether it is a project's or the cluster's.",
+		Summary:  "End a silence", Returns: "The silence has ended.",
+	})
+	GetSupportFiles = declare[None, map[string][]byte]("cluster.getSupportFiles", "GET /support", Operation{
+		Role: Admins, Scope: WholeCluster,
+		Summary: "Get the files for a support bundle", Returns: "The content of each file by its name, without secrets.",
+	})
+	GetStoreSnapshot = declare[None, None]("cluster.getStoreSnapshot", "GET /store", Operation{
+		Role: Admins, Scope: WholeCluster, Produces: Binary,
+		Summary: "Download a snapshot of the store", Returns: "A bbolt database.",
+	})
+	DownloadClient = declare[None, None]("cluster.downloadClient", "GET /clients/:os/:arch", Operation{
+		Role: Viewers, Scope: NoProject, Produces: Binary,
+		Summary: "Download ltc", Returns: "The ltc binary for the platform.",
+		Params: []Param{param[string](InResponse, "ETag", "The file's SHA-256 in hex, in quotes.")},
+	})
+)

@@ -1,0 +1,79 @@
+package api
+
+import (
+	"net/http"
+
+	"lattice/app"
+)
+
+// The endpoints for deploys.
+var (
+	ListDeploys = declare[None, []app.Deploy]("logs.listDeploys", "GET /deploys", Operation{
+		Role: Viewers, Scope: ByFilter,
+		Summary: "List the deploys that the brain has run", Returns: "The last deploys, newest first.",
+		Params: []Param{param[string](InQuery, "project", "Only the deploys of this project.")},
+	}).filtered(byProject(func(v app.Deploy) string { return v.Project }))
+	StartDeploy = declare[app.DeployRequest, app.Deploy]("logs.startDeploy", "POST /deploys", Operation{
+		Role: Editors, Scope: ByBody, Status: http.StatusAccepted,
+		Summary: "Deploy a Compose file or other files. The brain runs the engine of `ltc apply` on them.",
+		Returns: "The deploy, which goes on in the background.",
+	}).naming(func(r app.DeployRequest) Subjects { return worksIn(r.Project) })
+	PlanDeploy = declare[app.DeployRequest, app.DeployPlan]("logs.planDeploy", "POST /deploys/plan", Operation{
+		Role: Editors, Scope: ByBody, Audit: Unaudited,
+		Summary: "Find out what a deploy would do", Returns: "The plan, or what is wrong with the files.",
+	}).naming(func(r app.DeployRequest) Subjects { return worksIn(r.Project) })
+	GetDeploy = declare[None, app.Deploy]("logs.getDeploy", "GET /deploys/:id", Operation{
+		Role: Viewers, Scope: ByDeploy,
+		Summary: "Get a deploy", Returns: "The deploy.",
+	})
+	GetDeployOutput = declare[None, app.DeployOutput]("logs.getDeployOutput", "GET /deploys/:id/output", Operation{
+		Role: Editors, Scope: ByDeploy,
+		Summary: "Get the output of a deploy", Returns: "The next lines.",
+		Params: []Param{
+			param[int](InQuery, "offset", "Where to begin: the `offset` of the previous response."),
+			param[bool](InQuery, "wait", "If there are no new lines yet, wait some seconds for them."),
+		},
+	})
+	CancelDeploy = declare[None, None]("logs.cancelDeploy", "POST /deploys/:id/cancel", Operation{
+		Role: Editors, Scope: ByDeploy,
+		Summary: "Cancel a deploy", Returns: "The deploy stops, and its changes are reverted.",
+	})
+)
+
+// The endpoints for repositories.
+var (
+	ListRepositories = declare[None, []app.RepositoryStatus]("repositories.listRepositories", "GET /repositories", Operation{
+		Role: Viewers, Scope: ByFilter,
+		Summary: "List the Git repositories that projects follow", Returns: "The repositories, without their secrets.",
+	}).filtered(byProject(func(v app.RepositoryStatus) string { return v.Project }))
+	GetRepository = declare[None, app.RepositoryStatus]("repositories.getRepository", "GET /repositories/:project", Operation{
+		Role: Viewers, Scope: ByProject,
+		Summary: "Get a project's repository", Returns: "The repository.",
+	})
+	SetRepository = declare[app.Repository, app.RepositoryStatus]("repositories.setRepository", "PUT /repositories/:project", Operation{
+		Role: Editors, Scope: ByProject,
+		Summary: "Add or replace a project's repository. It fails unless the branch can be read.",
+		Returns: "The repository. Its deploy goes on in the background.",
+	})
+	DryRunSetRepository = dryRunOf[app.DeployPlan](SetRepository)
+
+	RemoveRepository = declare[None, None]("repositories.removeRepository", "DELETE /repositories/:project", Operation{
+		Role: Editors, Scope: ByProject,
+		Summary: "Stop following a repository", Returns: "It was removed. The apps stay.",
+	})
+	SyncRepository = declare[None, app.RepositoryStatus]("repositories.syncRepository", "POST /repositories/:project/sync", Operation{
+		Role: Editors, Scope: ByProject,
+		Summary: "Look for a new commit now", Returns: "The repository, once a deploy has begun, or after five seconds.",
+		Params: []Param{param[bool](InQuery, "force", "Deploy the newest commit even if it has been deployed or has failed.")},
+	})
+	GetWebhook = declare[None, app.RepositoryWebhook]("repositories.getWebhook", "GET /repositories/:project/webhook", Operation{
+		Role: Editors, Scope: ByProject,
+		Summary: "Get the URL and the secret of a repository's webhook", Returns: "The URL and the secret.",
+	})
+	SendWebhook = declare[None, None]("repositories.sendWebhook", "POST /repositories/:project/webhook", Operation{
+		Role: Anyone, Scope: WholeCluster,
+		Summary: "Announce new commits. The request needs the webhook's secret in `X-Gitlab-Token`, or the body's HMAC-SHA256 in " +
+			"`X-Hub-Signature-256` or `X-Gitea-Signature`. The body is otherwise ignored.",
+		Returns: "The branch will be read within a second.",
+	})
+)
