@@ -93,7 +93,7 @@ func TestEnrollmentCalls(t *testing.T) {
 		{"tokens", func() (any, error) { return b.user.JoinTokens(ctx) }, []api.JoinTokenStatus{{ID: "t"}}, nil},
 		{"token", func() (any, error) { return b.user.CreateJoinToken(ctx, api.JoinTokenRequest{Uses: 2}) },
 			api.NewJoinToken{JoinTokenStatus: api.JoinTokenStatus{ID: "t"}, Token: "secret"},
-			[]any{api.JoinTokenRequest{TTL: app.Duration(api.DefaultJoinTokenTTL), Uses: 2}}},
+			[]any{api.JoinTokenRequest{Owner: app.AdminToken().Owner(), TTL: app.Duration(api.DefaultJoinTokenTTL), Uses: 2}}},
 		{"revoke token", func() (any, error) { return nil, b.user.RevokeJoinToken(ctx, "t") }, nil, []any{"t"}},
 	} {
 		tr.got = nil

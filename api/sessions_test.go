@@ -139,7 +139,7 @@ func TestLoginSessions(t *testing.T) {
 			t.Errorf("%s %s with %.20s: got %d, want %d", tt.method, tt.path, tt.cookie, got, tt.want)
 		}
 	}
-	if _, err := p.ChangeUser("vic", api.UserChange{}); err != nil {
+	if _, err := p.ChangeUser(t.Context(), "vic", api.UserChange{}, false); err != nil {
 		t.Fatal(err)
 	}
 	if got := b.browserRequest(t, "GET", "/api/v1/apps", "", viewer).StatusCode; got != 401 {

@@ -136,7 +136,7 @@ func (f fakeExecs) AddSSHKey(r api.SSHKeyRequest) (api.SSHKey, error) {
 		return api.SSHKey{}, err
 	}
 	all := f.SSHKeys()
-	return all[slices.IndexFunc(all, func(k api.SSHKey) bool { return k.User == r.User })], nil
+	return all[slices.IndexFunc(all, func(k api.SSHKey) bool { return k.User == r.Owner.Name })], nil
 }
 
 func (f fakeExecs) RemoveSSHKey(name, user string) error { return f.keys.Remove(name, user) }
