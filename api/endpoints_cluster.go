@@ -10,7 +10,7 @@ import (
 var (
 	LogIn = declare[LoginRequest, LoginSession]("users.logIn", "POST /session", Operation{
 		Role: Anyone, Scope: WholeCluster, Audit: OwnEvent,
-		Summary: "Log a browser in", Returns: "The session. The response sets its cookie.",
+		Summary: "Log a browser in", Returns: "The session, with its token.",
 		Params: []Param{param[string](InHeader, "X-Lattice", "Must be `1`. It protects against cross-site requests.")},
 	})
 	GetSession = declare[None, LoginSession]("users.getSession", "GET /session", Operation{

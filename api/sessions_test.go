@@ -108,19 +108,15 @@ func (s *testServer) browserRequest(t *testing.T, method, path, body string, hea
 
 const csrf = "X-Lattice: 1"
 
-// login returns the header with the cookie of a session.
+// login returns the header with the token of a session.
 func (s *testServer) login(t *testing.T, body string) string {
 	t.Helper()
 	resp := s.browserRequest(t, "POST", "/api/v1/session", body, csrf)
-	if resp.StatusCode != 200 || len(resp.Cookies()) != 1 {
-		t.Fatalf("login with %s: %s, %v", body, resp.Status, resp.Cookies())
+	var session api.LoginSession
+	if err := json.NewDecoder(resp.Body).Decode(&session); err != nil || session.Token == "" || len(resp.Cookies()) > 0 {
+		t.Fatalf("login with %s: %s, %v, %v", body, resp.Status, resp.Cookies(), err)
 	}
-	c := resp.Cookies()[0]
-	if !c.HttpOnly || !c.Secure || c.SameSite != http.SameSiteStrictMode ||
-		c.Path != "/" || c.Domain != "" || !strings.HasPrefix(c.Name, "__Host-") {
-		t.Errorf("the cookie is %+v", c)
-	}
-	return "Cookie: " + c.Name + "=" + c.Value
+	return "Authorization: Bearer " + session.Token
 }
 
 func TestLoginSessions(t *testing.T) {
@@ -128,15 +124,17 @@ func TestLoginSessions(t *testing.T) {
 	admin, viewer := b.login(t, `{"token":"`+userToken+`"}`), b.login(t, `{"name":"vic","password":"the right one"}`)
 	const scale = "/api/v1/apps/web/instances"
 	for _, tt := range []struct {
-		cookie, method, path, body string
-		want                       int
+		session, method, path, body string
+		want                        int
 	}{
 		{admin, "GET", "/api/v1/apps", "", 200}, {admin, "PUT", scale, `{"instances":2}`, 200},
 		{viewer, "GET", "/api/v1/apps", "", 200}, {viewer, "PUT", scale, `{"instances":2}`, 403}, {viewer, "GET", "/api/v1/users", "", 403},
-		{"Cookie: __Host-lattice=guessed", "GET", "/api/v1/apps", "", 401}, {"Cookie: other=x", "GET", "/api/v1/apps", "", 401},
+		{admin + "x", "GET", "/api/v1/apps", "", 401},
+		{strings.Replace(admin, "Authorization: Bearer ", "Cookie: __Host-lattice=", 1), "GET", "/api/v1/apps", "", 401},
+		{strings.Replace(admin, "Authorization: Bearer ", "Sec-WebSocket-Protocol: lattice, ", 1), "GET", "/api/v1/apps", "", 200},
 	} {
-		if got := b.browserRequest(t, tt.method, tt.path, tt.body, tt.cookie, csrf).StatusCode; got != tt.want {
-			t.Errorf("%s %s with %.20s: got %d, want %d", tt.method, tt.path, tt.cookie, got, tt.want)
+		if got := b.browserRequest(t, tt.method, tt.path, tt.body, tt.session, csrf).StatusCode; got != tt.want {
+			t.Errorf("%s %s with %.20s: got %d, want %d", tt.method, tt.path, tt.session, got, tt.want)
 		}
 	}
 	if _, err := p.ChangeUser(t.Context(), "vic", api.UserChange{}, false); err != nil {
@@ -153,38 +151,22 @@ func TestLoginSessions(t *testing.T) {
 	}
 }
 
-func TestCrossSiteRequestsRefused(t *testing.T) {
+func TestCrossSiteLoginsRefused(t *testing.T) {
 	b, _ := startWithUsers(t)
-	cookie, host := b.login(t, `{"token":"`+userToken+`"}`), strings.TrimPrefix(b.url, "https://")
 	for _, tt := range []struct {
-		method  string
 		headers []string
 		want    int
 	}{
-		{"PUT", []string{csrf, "Origin: https://" + host, "Sec-Fetch-Site: same-origin"}, 200},
-		{"PUT", nil, 403},
-		{"PUT", []string{"Origin: https://" + host}, 403},
-		{"PUT", []string{csrf, "Origin: https://evil.example"}, 403},
-		{"PUT", []string{csrf, "Origin: null"}, 403},
-		{"PUT", []string{csrf, "Sec-Fetch-Site: cross-site"}, 403},
-		{"PUT", []string{csrf, "Sec-Fetch-Site: same-site"}, 403},
-		{"PUT", []string{csrf, "Sec-Fetch-Site: none"}, 403},
-		{"GET", []string{"Sec-Fetch-Site: cross-site"}, 403},
-		{"GET", []string{"Sec-Fetch-Site: none"}, 200},
-		{"GET", []string{"Upgrade: websocket"}, 403},
-		{"GET", []string{"Upgrade: websocket", "Origin: https://evil.example"}, 403},
+		{[]string{csrf, "Origin: " + b.url, "Sec-Fetch-Site: same-origin"}, 200},
+		{nil, 403},
+		{[]string{csrf, "Origin: https://evil.example"}, 403},
+		{[]string{csrf, "Origin: null"}, 403},
+		{[]string{csrf, "Sec-Fetch-Site: cross-site"}, 403},
+		{[]string{csrf, "Sec-Fetch-Site: same-site"}, 403},
 	} {
-		path := "/api/v1/apps"
-		if tt.method == "PUT" {
-			path += "/web/instances"
+		if got := b.browserRequest(t, "POST", "/api/v1/session", `{"token":"`+userToken+`"}`, tt.headers...).StatusCode; got != tt.want {
+			t.Errorf("with %q: got %d, want %d", tt.headers, got, tt.want)
 		}
-		if got := b.browserRequest(t, tt.method, path, `{"instances":2}`, append(tt.headers, cookie)...).StatusCode; got != tt.want {
-			t.Errorf("%s with %q: got %d, want %d", tt.method, tt.headers, got, tt.want)
-		}
-	}
-	if got := b.browserRequest(t, "POST", "/api/v1/session", `{"token":"`+userToken+`"}`,
-		"Origin: https://evil.example", csrf).StatusCode; got != 403 {
-		t.Errorf("another site logs a browser in: got %d, want 403", got)
 	}
 }
 
@@ -194,8 +176,8 @@ func TestLoginLinkWorksOnce(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	cookie := b.login(t, `{"code":"`+l.Code+`"}`)
-	if got := b.browserRequest(t, "GET", "/api/v1/users", "", cookie).StatusCode; got != 403 {
+	session := b.login(t, `{"code":"`+l.Code+`"}`)
+	if got := b.browserRequest(t, "GET", "/api/v1/users", "", session).StatusCode; got != 403 {
 		t.Errorf("a viewer's link opened %d", got)
 	}
 	if got := b.browserRequest(t, "POST", "/api/v1/session", `{"code":"`+l.Code+`"}`, csrf).StatusCode; got != 401 {

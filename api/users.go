@@ -67,7 +67,12 @@ type LoginSession struct {
 	Role      string    `json:"role"`               // admin, editor or viewer
 	Projects  []string  `json:"projects,omitempty"` // as in UserStatus
 	ExpiresAt time.Time `json:"expires_at"`
+	Token     string    `json:"token,omitempty"` // the session's bearer token; only in the response to a login
 }
+
+// SessionTokenPrefix is how the token of a LoginSession begins. Browsers can't set headers for a WebSocket, so they
+// offer the token as a subprotocol, after "lattice".
+const SessionTokenPrefix = "lats1."
 
 // A LoginLink logs a browser in once, at DASHBOARD/#login=CODE.
 type LoginLink struct {

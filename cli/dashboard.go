@@ -1,8 +1,11 @@
 package cli
 
 import (
+	"bytes"
 	"context"
+	"crypto/rand"
 	"crypto/tls"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -14,10 +17,12 @@ import (
 	"os/exec"
 	"runtime"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"lattice/api"
 	"lattice/api/client"
 	"lattice/cli/cmdutil"
 )
@@ -119,12 +124,53 @@ func serveDashboard(ctx context.Context, st *cmdutil.Streams, listen, address st
 	return nil
 }
 
-// The session cookie is only valid with TLS. The connection between browser and
-// proxy never leaves this machine and has no TLS, so the cookie is renamed there.
-const (
-	brainCookie = "__Host-lattice="
-	localCookie = "lattice-local="
-)
+// sessionAliases keeps the tokens of sessions in the proxy, and gives the browser aliases that only this process knows.
+// Once the proxy has ended, an app can take its port, and with it the browser's storage and the requests of open tabs.
+type sessionAliases struct {
+	tokens sync.Map // by alias
+}
+
+// hide replaces the token in the response to a login with a new alias. It leaves other responses alone.
+func (a *sessionAliases) hide(resp *http.Response) error {
+	isLogin := resp.Request.Method == http.MethodPost && resp.Request.URL.Path == "/api/v1/session"
+	if !isLogin || resp.StatusCode != http.StatusOK {
+		return nil
+	}
+	defer resp.Body.Close()
+
+	var session map[string]any // not api.LoginSession, because a newer brain may have more fields
+	if err := json.NewDecoder(resp.Body).Decode(&session); err != nil {
+		return err
+	}
+	token, ok := session["token"].(string)
+	if !ok {
+		return errors.New("it keeps sessions in cookies, which apps can receive: upgrade Lattice on the brain")
+	}
+
+	alias := rand.Text()
+	a.tokens.Store(alias, token)
+	session["token"] = alias
+
+	body, err := json.Marshal(session)
+	resp.Body = io.NopCloser(bytes.NewReader(body))
+	resp.Header.Del("Content-Length")
+	return err
+}
+
+// authorize gives a request the token that its alias stands for, and removes all other credentials.
+func (a *sessionAliases) authorize(h http.Header) {
+	alias := strings.TrimPrefix(h.Get("Authorization"), "Bearer ")
+	if protocol, offered, ok := strings.Cut(h.Get("Sec-WebSocket-Protocol"), ","); ok {
+		alias = strings.TrimSpace(offered)
+		h.Set("Sec-WebSocket-Protocol", protocol)
+	}
+
+	h.Del("Cookie")
+	h.Del("Authorization")
+	if token, ok := a.tokens.Load(alias); ok {
+		h.Set("Authorization", "Bearer "+token.(string))
+	}
+}
 
 // loopbackProxy proxies requests for the host own to the brain at address.
 func loopbackProxy(address, own string, transport http.RoundTripper) (http.Handler, error) {
@@ -132,6 +178,7 @@ func loopbackProxy(address, own string, transport http.RoundTripper) (http.Handl
 	if err != nil {
 		return nil, err
 	}
+	var aliases sessionAliases
 	proxy := &httputil.ReverseProxy{
 		Transport:     transport,
 		FlushInterval: -1,
@@ -139,21 +186,18 @@ func loopbackProxy(address, own string, transport http.RoundTripper) (http.Handl
 		Rewrite: func(r *httputil.ProxyRequest) {
 			r.SetURL(target)
 			r.Out.Host = own // the brain compares it with the Origin
-			r.Out.Header.Del("Authorization")
-			if cookies := r.In.Header.Get("Cookie"); cookies != "" {
-				r.Out.Header.Set("Cookie", strings.ReplaceAll(cookies, localCookie, brainCookie))
+			aliases.authorize(r.Out.Header)
+			if r.In.Method == http.MethodPost {
+				r.Out.Header.Del("Accept-Encoding") // so that hide can read the response
 			}
 		},
-		ModifyResponse: func(resp *http.Response) error {
-			cookies := resp.Header["Set-Cookie"]
-			for i, c := range cookies {
-				c = strings.Replace(c, brainCookie, localCookie, 1)
-				cookies[i] = strings.Replace(c, "; Secure", "", 1)
-			}
-			return nil
-		},
+		ModifyResponse: aliases.hide,
 		ErrorHandler: func(w http.ResponseWriter, _ *http.Request, err error) {
-			http.Error(w, "the brain doesn't respond: "+err.Error(), http.StatusBadGateway)
+			var body api.ErrorBody
+			body.Error.Message = "can't use the brain: " + err.Error()
+			w.Header().Set("Content-Type", "application/json")
+			w.WriteHeader(http.StatusBadGateway)
+			_ = json.NewEncoder(w).Encode(body) // fails only if the browser has disconnected
 		},
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -1,13 +1,14 @@
 package cli
 
 import (
-	"io"
+	"encoding/json"
 	"net"
 	"net/http"
 	"net/http/httptest"
 	"strings"
 	"testing"
 
+	"lattice/api"
 	"lattice/api/client"
 )
 
@@ -46,29 +47,31 @@ func TestLoopbackProxy(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		_, _ = io.Copy(io.Discard, resp.Body)
-		resp.Body.Close()
+		t.Cleanup(func() { resp.Body.Close() })
 		return resp
 	}
 	if got := ask("GET", "/api/v1/apps", "").StatusCode; got != 401 {
 		t.Errorf("without a session: got %d, want 401", got)
 	}
 	resp := ask("POST", "/api/v1/session", `{"code":"`+l.Code+`"}`, "X-Lattice: 1", "Origin: "+srv.URL, "Sec-Fetch-Site: same-origin")
-	if resp.StatusCode != 200 || len(resp.Cookies()) != 1 {
-		t.Fatalf("log in: %s, %v", resp.Status, resp.Cookies())
+	var login api.LoginSession
+	if err := json.NewDecoder(resp.Body).Decode(&login); err != nil || login.Token == "" || len(resp.Cookies()) > 0 {
+		t.Fatalf("log in: %s, %v, %v", resp.Status, resp.Cookies(), err)
 	}
-	cookie := resp.Cookies()[0]
-	if cookie.Secure || strings.HasPrefix(cookie.Name, "__Host-") || !cookie.HttpOnly {
-		t.Errorf("a browser would not keep this cookie without TLS: %+v", cookie)
-	}
-	session := "Cookie: " + cookie.Name + "=" + cookie.Value
+	session := "Authorization: Bearer " + login.Token
 	if got := ask("GET", "/api/v1/apps", "", session).StatusCode; got != 200 {
 		t.Errorf("with the session: got %d, want 200", got)
 	}
 	if got := ask("GET", "/api/v1/apps", "", session, "Host: evil.example").StatusCode; got != 421 {
 		t.Errorf("by another name: got %d, want 421", got)
 	}
-	if got := ask("DELETE", "/api/v1/apps/web", "", session, "X-Lattice: 1", "Origin: https://evil.example").StatusCode; got != 403 {
-		t.Errorf("from another site: got %d, want 403", got)
+
+	direct, err := client.New(client.Config{URL: url, Token: login.Token, CA: ca})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer direct.Close()
+	if _, err := direct.Session(t.Context()); err == nil {
+		t.Error("what the browser has works without the proxy, and so for the next program at its port")
 	}
 }

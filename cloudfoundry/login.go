@@ -31,13 +31,13 @@ func isJWT(token string) bool { return strings.HasPrefix(token, jwtHeader+".") }
 // jwtHeader is {"alg":"HS256","typ":"JWT"}. Clients refuse tokens without a known algorithm.
 const jwtHeader = "eyJhbGciOiJIUzI1NiIsInR5cCI6IkpXVCJ9"
 
-// sessionOf returns the session cookie in an access token.
-func sessionOf(token string) (cookie string, ok bool) {
+// sessionOf returns the session's token in an access token.
+func sessionOf(token string) (session string, ok bool) {
 	if !isJWT(token) {
 		return "", false
 	}
 	b, err := base64.RawURLEncoding.DecodeString(token[strings.LastIndexByte(token, '.')+1:])
-	return string(b), err == nil && !bytes.ContainsAny(b, "\r\n;")
+	return string(b), err == nil && bytes.HasPrefix(b, []byte(api.SessionTokenPrefix))
 }
 
 // tokenClaims are the second part of an access token.
@@ -59,7 +59,7 @@ type tokenClaims struct {
 	ExpiresAt int64    `json:"exp"`
 }
 
-func (s *Server) newToken(who api.LoginSession, cookie string) string {
+func (s *Server) newToken(who api.LoginSession, session string) string {
 	user := s.derive("user", who.Name)
 	claims, _ := json.Marshal(tokenClaims{ // strings and numbers can always be encoded
 		ID: s.derive("session", who.ExpiresAt.String()), Subject: user, UserID: user, UserName: who.Name, Email: who.Name,
@@ -67,7 +67,7 @@ func (s *Server) newToken(who api.LoginSession, cookie string) string {
 		Scope: scopes(who), Audience: []string{"cloud_controller", "openid", "cf"},
 		Zone: "uaa", Revocable: true, IssuedAt: time.Now().Unix(), ExpiresAt: who.ExpiresAt.Unix(),
 	})
-	return jwtHeader + "." + base64.RawURLEncoding.EncodeToString(claims) + "." + base64.RawURLEncoding.EncodeToString([]byte(cookie))
+	return jwtHeader + "." + base64.RawURLEncoding.EncodeToString(claims) + "." + base64.RawURLEncoding.EncodeToString([]byte(session))
 }
 
 func scopes(who api.LoginSession) []string {
@@ -125,7 +125,7 @@ func (c *call) issueToken() (any, error) {
 		return nil, &uaaError{http.StatusBadRequest, "invalid_request", "The body must be a URL-encoded form."}
 	}
 	name, password := form.Get("username"), form.Get("password")
-	var cookie string
+	var session string
 	switch grant := form.Get("grant_type"); grant {
 	case "client_credentials":
 		if name, password = form.Get("client_id"), form.Get("client_secret"); name == "" {
@@ -133,9 +133,9 @@ func (c *call) issueToken() (any, error) {
 		}
 		fallthrough
 	case "password":
-		cookie, err = c.login(name, password)
+		session, err = c.login(name, password)
 	case "refresh_token":
-		cookie, _ = sessionOf(form.Get("refresh_token"))
+		session, _ = sessionOf(form.Get("refresh_token"))
 	default:
 		return nil, &uaaError{http.StatusBadRequest, "unsupported_grant_type", "Log in with a user name and password."}
 	}
@@ -145,7 +145,7 @@ func (c *call) issueToken() (any, error) {
 	if err != nil {
 		return nil, &uaaError{http.StatusUnauthorized, "unauthorized", err.Error()}
 	}
-	as, err := c.clientWith(c.r, c.newToken(api.LoginSession{}, cookie))
+	as, err := c.clientWith(c.r, c.newToken(api.LoginSession{}, session))
 	var who api.LoginSession
 	if err == nil {
 		who, err = as.Session(c.r.Context())
@@ -153,7 +153,7 @@ func (c *call) issueToken() (any, error) {
 	if err != nil {
 		return nil, &uaaError{http.StatusUnauthorized, "invalid_token", "The session has ended: log in again."}
 	}
-	token := c.newToken(who, cookie)
+	token := c.newToken(who, session)
 	return tokenBody{
 		AccessToken: token, RefreshToken: token, Type: "bearer", ExpiresIn: int(time.Until(who.ExpiresAt).Seconds()),
 		Scope: strings.Join(scopes(who), " "), ID: c.derive("session", who.ExpiresAt.String()),
@@ -190,9 +190,9 @@ func (c *call) logout() (any, error) {
 // tokenPrefix is how the tokens of users begin.
 const tokenPrefix = "lat1."
 
-// login returns the cookie of a new session. The password can also be a token. Cloud Foundry
+// login returns the token of a new session. The password can also be a token. Cloud Foundry
 // ignores the case of names.
-func (c *call) login(name, password string) (cookie string, err error) {
+func (c *call) login(name, password string) (session string, err error) {
 	name = strings.ToLower(name)
 	in := api.LoginRequest{Name: name, Password: password}
 	if name == "admin" || strings.HasPrefix(password, tokenPrefix) {
@@ -220,11 +220,8 @@ func (c *call) login(name, password string) (cookie string, err error) {
 		}
 		return "", e.Error.Err()
 	}
-	for _, cookie := range resp.Cookies() {
-		return cookie.Name + "=" + cookie.Value, nil
-	}
-	return "", errNoSession
-}
 
-// errNoSession can't happen as long as a login sets a cookie.
-var errNoSession = &apiError{http.StatusInternalServerError, 10001, "UnknownError", "the login gave no session"}
+	var out api.LoginSession
+	err = json.NewDecoder(resp.Body).Decode(&out)
+	return out.Token, err
+}

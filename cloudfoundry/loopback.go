@@ -19,9 +19,9 @@ func (s *Server) clientWith(r *http.Request, token string) (*client.Client, erro
 func (s *Server) loopback(r *http.Request, token string) loopback {
 	t := loopback{handler: s.cfg.API, remoteAddr: r.RemoteAddr, header: http.Header{}}
 	if session, ok := sessionOf(token); ok {
-		t.header.Set("Cookie", session)
-		t.header.Set("X-Lattice", "1") // which a page of another site can't send
-	} else if token != "" {
+		token = session
+	}
+	if token != "" {
 		t.header.Set("Authorization", "Bearer "+token)
 	}
 	return t

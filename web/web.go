@@ -1,6 +1,6 @@
 // Package web is the dashboard: files that the brain serves from the binary, and
 // the headers that keep a browser from running anything else. The pages talk to
-// the API of the same origin and hold no secret. It is safe for concurrent use.
+// the API of the same origin with a token from its storage. It is safe for concurrent use.
 package web
 
 import (

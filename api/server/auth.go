@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/x509"
-	"errors"
 	"strings"
 
 	"github.com/gin-gonic/gin"
@@ -52,8 +51,6 @@ func (s *server) authorize(c *gin.Context) {
 	role := who.Role
 	claimConn(c.Request, who)
 	switch {
-	case errors.Is(err, api.ErrForbidden):
-		s.respondError(c, err)
 	case role != "":
 		s.authorizeUser(c, who, op)
 	case token == "" && want == api.OwnCell:
@@ -67,21 +64,22 @@ func (s *server) authorize(c *gin.Context) {
 	}
 }
 
-// identifyCaller authenticates the request by its token, or else by its
-// session cookie. Cross-site requests with a cookie are ErrForbidden. An
+// identifyCaller authenticates the request by the token of a session, or else by another token. An
 // anonymous caller has no Role.
 func (s *server) identifyCaller(c *gin.Context, token string) (app.Principal, error) {
-	if token != "" {
+	if sessionToken(c.Request) == "" {
+		if token == "" {
+			return app.Principal{}, nil
+		}
 		return s.callerByToken(token)
 	}
-	sess, ok := s.sessionFromCookie(c.Request)
+
+	sess, ok := s.sessionOf(c.Request)
 	if !ok {
-		return app.Principal{}, nil
-	}
-	if err := checkSameSite(c.Request); err != nil {
-		return app.Principal{}, err
+		return app.Principal{}, errSessionExpired
 	}
 	c.Set(callerContextKey, sess.ctx)
+	c.Set(sessionTokenKey, sessionToken(c.Request))
 	return sess.caller, nil
 }
 

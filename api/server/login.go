@@ -2,7 +2,7 @@ package server
 
 import (
 	"net/http"
-	"time"
+	"strings"
 
 	"github.com/gin-gonic/gin"
 
@@ -10,9 +10,11 @@ import (
 	"lattice/app"
 )
 
-// csrfHeader is required for all browser requests that use the session
-// cookie, except reads. Other sites can't make a browser send it.
+// csrfHeader is required for logins. Other sites can't make a browser send it.
 const csrfHeader = "X-Lattice"
+
+// sessionTokenKey has the token of the caller's session, if any, in the request's context.
+const sessionTokenKey = "session"
 
 // login creates a session. Anyone can call it, so attempts are rate-limited.
 func (s *server) login(c *gin.Context) {
@@ -41,10 +43,10 @@ func (s *server) login(c *gin.Context) {
 		s.respondError(c, err)
 		return
 	}
-	http.SetCookie(c.Writer, newSessionCookie(secret, ends))
 	s.cfg.Log.Info("logged in", "user", who.Name, "addr", c.Request.RemoteAddr)
 	s.emit(app.Event{Kind: app.EventAudit + ".login", Actor: who.Name, Message: "logged in from " + c.Request.RemoteAddr})
-	s.writeJSON(c, http.StatusOK, api.LoginSession{Name: who.Name, Role: string(who.Role), Projects: who.Projects, ExpiresAt: ends})
+	session := api.LoginSession{Name: who.Name, Role: string(who.Role), Projects: who.Projects, ExpiresAt: ends, Token: secret}
+	s.writeJSON(c, http.StatusOK, session)
 }
 
 // authenticate returns the user that r identifies.
@@ -84,20 +86,19 @@ func (s *server) callerByToken(token string) (app.Principal, error) {
 func (s *server) showSession(c *gin.Context) {
 	who := callerOf(c)
 	out := api.LoginSession{Name: who.Name, Role: string(who.Role), Projects: who.Projects}
-	if sess, ok := s.sessionFromCookie(c.Request); ok {
+	if sess, ok := s.loginSessions.get(c.GetString(sessionTokenKey)); ok {
 		out.ExpiresAt = sess.expiresAt
 	}
 	s.writeJSON(c, http.StatusOK, out)
 }
 
 func (s *server) logout(c *gin.Context) {
-	if ck, err := c.Request.Cookie(sessionCookie); err == nil {
-		if err := s.loginSessions.delete(ck.Value); err != nil {
+	if token := c.GetString(sessionTokenKey); token != "" {
+		if err := s.loginSessions.delete(token); err != nil {
 			s.respondError(c, err)
 			return
 		}
 	}
-	http.SetCookie(c.Writer, newSessionCookie("", time.Unix(1, 0)))
 	c.Status(http.StatusNoContent)
 }
 
@@ -106,39 +107,58 @@ func (s *server) createLoginLink(c *gin.Context) {
 	s.respond(c, http.StatusCreated, api.LoginLink{Code: code, ExpiresAt: ends}, err)
 }
 
-// sessionFromCookie returns the session of the request's cookie, unless the
+// sessionOf returns the session of the request's token, unless the
 // user's rights or credentials have changed since the login.
-func (s *server) sessionFromCookie(r *http.Request) (*loginSession, bool) {
-	ck, err := r.Cookie(sessionCookie)
-	if err != nil {
+func (s *server) sessionOf(r *http.Request) (*loginSession, bool) {
+	token := sessionToken(r)
+	if token == "" {
 		return nil, false
 	}
-	sess, ok := s.loginSessions.get(ck.Value)
+	sess, ok := s.loginSessions.get(token)
 	if !ok || sess.caller.CredentialsSince.IsZero() {
 		return sess, ok
 	}
 	now, known := s.cfg.Users.UserByName(sess.caller.Name)
 	if !known || !now.CredentialsSince.Equal(sess.caller.CredentialsSince) {
-		_ = s.loginSessions.delete(ck.Value) // if its row stays, it is refused again
+		_ = s.loginSessions.delete(token) // if its row stays, it is refused again
 		return nil, false
 	}
 	return sess, true
 }
 
-// checkSameSite rejects cross-site requests (CSRF). It relies on headers
-// that browsers set and pages can't change.
-func checkSameSite(r *http.Request) error {
-	look := r.Method == http.MethodGet || r.Method == http.MethodHead
-	socket := r.Header.Get("Upgrade") != ""
-	site, origin := r.Header.Get("Sec-Fetch-Site"), r.Header.Get("Origin")
-	switch {
-	case site != "" && site != "same-origin" && !(site == "none" && look):
-	case origin != "" && origin != "https://"+r.Host && origin != "http://"+r.Host: // http: the loopback proxy of `ltc dashboard`
-	case socket && origin == "":
-	case !look && r.Header.Get(csrfHeader) == "":
-		return api.Errorf(api.ErrForbidden, "missing header: browsers must send %s: 1", csrfHeader)
-	default:
-		return nil
+// sessionToken returns the session token that a request has, or "".
+//
+// A session must never be in a cookie: browsers send those to every port of a host, and so to apps. The cookies of
+// version 0.2.0 lack the prefix, which is why they are worthless although their rows may still be stored.
+func sessionToken(r *http.Request) string {
+	offered := []string{bearerToken(r.Header.Get("Authorization"))}
+	if offered[0] == "" {
+		offered = strings.Split(r.Header.Get("Sec-WebSocket-Protocol"), ",")
 	}
-	return api.Errorf(api.ErrForbidden, "refused: the request comes from a page of another site")
+
+	for _, token := range offered {
+		token = strings.TrimSpace(token)
+		if strings.HasPrefix(token, api.SessionTokenPrefix) {
+			return token
+		}
+	}
+	return ""
+}
+
+// checkSameSite rejects logins from the pages of other origins, which could use up the attempts of their visitors.
+func checkSameSite(r *http.Request) error {
+	if new(http.CrossOriginProtection).Check(r) != nil {
+		return api.Errorf(api.ErrForbidden, "refused: the request comes from a page of another site")
+	}
+	if r.Header.Get(csrfHeader) == "" {
+		return api.Errorf(api.ErrForbidden, "missing header: a login must have %s: 1", csrfHeader)
+	}
+	return nil
+}
+
+// sandbox keeps browsers from running a response in the dashboard's origin, where it could read the session's token.
+// Users choose some of what is served there, such as the manifests of images. The dashboard sets its own policy.
+func sandbox(h http.Header) {
+	h.Set("Content-Security-Policy", "sandbox; default-src 'none'")
+	h.Set("X-Content-Type-Options", "nosniff")
 }

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net/http"
 	"sync"
 	"time"
 
@@ -17,10 +16,9 @@ import (
 )
 
 const (
-	sessionCookie      = "__Host-lattice" // the prefix binds it to this host, TLS and the path /
-	sessionTTL         = 24 * time.Hour   // after login
-	sessionIdleTimeout = 8 * time.Hour    // after the last request
-	saveUseInterval    = time.Hour        // a session in use is written no more often
+	sessionTTL         = 24 * time.Hour // after login
+	sessionIdleTimeout = 8 * time.Hour  // after the last request
+	saveUseInterval    = time.Hour      // a session in use is written no more often
 	loginLinkTTL       = time.Minute
 	maxLoginSessions   = 500 // for each user
 	maxLoginLinks      = 20  // for each user
@@ -97,12 +95,12 @@ func startSession(row storedLogin, parent context.Context) *loginSession {
 	return s
 }
 
-// create starts a session and returns the value of its cookie. The session ends when parent does. On a full disk it
+// create starts a session and returns its token. The session ends when parent does. On a full disk it
 // isn't stored, because people have to log in to make room.
 func (ss *loginSessions) create(who app.Principal, parent context.Context) (secret string, ends time.Time, err error) {
 	ss.writeMu.Lock()
 	defer ss.writeMu.Unlock()
-	secret, now := rand.Text()+rand.Text(), ss.now()
+	secret, now := api.SessionTokenPrefix+rand.Text()+rand.Text(), ss.now()
 	key, row := hashOf(secret), storedLogin{Caller: who, ExpiresAt: now.Add(sessionTTL), LastUsed: now}
 	err = ss.stored.Change(func(changes map[string]*storedLogin) error {
 		for _, old := range ss.evict(who.Name, now) {
@@ -124,7 +122,7 @@ func (ss *loginSessions) create(who app.Principal, parent context.Context) (secr
 
 var errSessionExpired = app.Unauthorized("your session has expired: log in again")
 
-// get returns the session of a cookie and records its use.
+// get returns the session of a token and records its use.
 func (ss *loginSessions) get(secret string) (*loginSession, bool) {
 	key, now := hashOf(secret), ss.now()
 	ss.mu.Lock()
@@ -160,7 +158,7 @@ func (s *loginSession) expired(now time.Time) bool {
 	return s.ctx.Err() != nil || !now.Before(s.expiresAt) || now.Sub(s.lastUsed) > sessionIdleTimeout
 }
 
-// delete ends the session of a cookie. After an error, it may be open again when the brain has restarted.
+// delete ends the session of a token. After an error, it may be open again when the brain has restarted.
 func (ss *loginSessions) delete(secret string) error {
 	ss.writeMu.Lock()
 	defer ss.writeMu.Unlock()
@@ -249,17 +247,4 @@ func (ss *loginSessions) redeemLink(code string) (app.Principal, error) {
 			app.Unauthorized("the login link was already used or is older than %s: run 'ltc dashboard' to get a new one", loginLinkTTL)
 	}
 	return l.caller, nil
-}
-
-// newSessionCookie returns the cookie of a session; an empty secret deletes
-// it.
-func newSessionCookie(secret string, ends time.Time) *http.Cookie {
-	c := &http.Cookie{
-		Name: sessionCookie, Value: secret, Path: "/", Expires: ends,
-		Secure: true, HttpOnly: true, SameSite: http.SameSiteStrictMode,
-	}
-	if secret == "" {
-		c.MaxAge = -1
-	}
-	return c
 }

@@ -89,10 +89,10 @@ func (g *generator) paths() (paths object) {
 // roles has for each role a sentence and its security schemes.
 var roles = map[api.Role]struct{ text, schemes string }{
 	api.Anyone:          {"Needs no authentication.", ""},
-	api.Viewers:         {"For viewers, editors and admins.", "token cookie"},
-	api.Editors:         {"For editors and admins.", "token cookie"},
-	api.Admins:          {"For admins.", "token cookie"},
-	api.AdminsOrOwnCell: {"For admins, and for the cell itself.", "token cookie cellCertificate"},
+	api.Viewers:         {"For viewers, editors and admins.", "token"},
+	api.Editors:         {"For editors and admins.", "token"},
+	api.Admins:          {"For admins.", "token"},
+	api.AdminsOrOwnCell: {"For admins, and for the cell itself.", "token cellCertificate"},
 	api.JoinTokens:      {"Needs a join token.", "joinToken"},
 	api.OwnCell:         {"For the cell itself.", "cellCertificate"},
 }

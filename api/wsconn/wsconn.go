@@ -156,7 +156,10 @@ func (c *Conn) stopTimers() {
 // Accept upgrades a request to a WebSocket. If it fails, it has
 // sent an error response. Cross-origin requests are refused.
 func Accept(w http.ResponseWriter, r *http.Request, silence time.Duration) (*Conn, error) {
-	conn, err := websocket.Accept(w, r, &websocket.AcceptOptions{CompressionMode: websocket.CompressionDisabled})
+	conn, err := websocket.Accept(w, r, &websocket.AcceptOptions{
+		CompressionMode: websocket.CompressionDisabled,
+		Subprotocols:    []string{"lattice"}, // browsers offer it beside their session's token, and need one to be chosen
+	})
 	if err != nil {
 		return nil, err
 	}

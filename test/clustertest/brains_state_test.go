@@ -3,6 +3,7 @@ package clustertest_test
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -14,6 +15,7 @@ import (
 	"strings"
 	"testing"
 
+	"lattice/api"
 	"lattice/app"
 	"lattice/node/backup"
 	"lattice/node/brain"
@@ -22,27 +24,29 @@ import (
 	"lattice/test/clustertest"
 )
 
-// browserCall sends a browser's request to one brain, and returns the status, or 0, and the cookies of the response.
-func browserCall(t *testing.T, c *clustertest.Cluster, n *clustertest.Node, method, body string, with *http.Cookie) (int, []*http.Cookie) {
+// browserCall sends a browser's request to one brain, and returns the status, or 0, and the token of a new session.
+func browserCall(t *testing.T, c *clustertest.Cluster, n *clustertest.Node, method, body, session string) (int, string) {
 	req, _ := http.NewRequestWithContext(t.Context(), method, "https://"+n.API+"/api/v1/session", strings.NewReader(body))
-	if req.Header.Set("X-Lattice", "1"); with != nil {
-		req.AddCookie(with)
-	}
+	req.Header.Set("X-Lattice", "1")
+	req.Header.Set("Authorization", "Bearer "+session)
 	resp, err := c.ClientOf(n).Transport().RoundTrip(req)
 	if err != nil {
-		return 0, nil
+		return 0, ""
 	}
-	resp.Body.Close()
-	return resp.StatusCode, resp.Cookies()
+	defer resp.Body.Close()
+
+	var out api.LoginSession
+	_ = json.NewDecoder(resp.Body).Decode(&out) // only the response to a login has a token
+	return resp.StatusCode, out.Token
 }
 
-func browserLogin(t *testing.T, c *clustertest.Cluster, n *clustertest.Node, token string) *http.Cookie {
+func browserLogin(t *testing.T, c *clustertest.Cluster, n *clustertest.Node, token string) string {
 	t.Helper()
-	status, cookies := browserCall(t, c, n, http.MethodPost, fmt.Sprintf(`{"token": %q}`, token), nil)
-	if len(cookies) != 1 {
+	status, session := browserCall(t, c, n, http.MethodPost, fmt.Sprintf(`{"token": %q}`, token), "")
+	if session == "" {
 		t.Fatalf("log in: got status %d", status)
 	}
-	return cookies[0]
+	return session
 }
 
 // setDomain gives a brain the option --domain for its next start.
@@ -85,9 +89,9 @@ func TestSettingsAndLoginsOutlastTheLeader(t *testing.T) {
 	old.Start()
 	c.WaitVoters(3)
 	for _, n := range c.BrainNodes() {
-		for cookie, want := range map[*http.Cookie]int{kept: http.StatusOK, ended: http.StatusUnauthorized} {
+		for session, want := range map[string]int{kept: http.StatusOK, ended: http.StatusUnauthorized} {
 			c.Wait(fmt.Sprint(n.Name, " answers a login with ", want), func() bool {
-				got, _ := browserCall(t, c, n, http.MethodGet, "", cookie)
+				got, _ := browserCall(t, c, n, http.MethodGet, "", session)
 				return got == want
 			})
 		}

@@ -180,33 +180,37 @@ func TestUploadsWaitForTheirTurn(t *testing.T) {
 func TestLoginsDisplaceOnlyTheirUser(t *testing.T) {
 	c := clustertest.New(t)
 	viewer := addUser(t, c, "viewer", "shop")
-	do := func(method, path, body string, cookie *http.Cookie) *http.Response {
-		req, _ := http.NewRequestWithContext(t.Context(), method, c.Ready.API+"/api/v1"+path, strings.NewReader(body))
-		if req.Header.Set("X-Lattice", "1"); cookie != nil {
-			req.AddCookie(cookie)
-		}
+	post := func(path, body, session string) (status int, token string) {
+		req, _ := http.NewRequestWithContext(t.Context(), http.MethodPost, c.Ready.API+"/api/v1"+path, strings.NewReader(body))
+		req.Header.Set("X-Lattice", "1")
+		req.Header.Set("Authorization", "Bearer "+session)
 		resp, err := c.Transport().RoundTrip(req)
 		if err != nil {
 			t.Fatal(err)
 		}
-		io.Copy(io.Discard, resp.Body)
-		resp.Body.Close()
-		return resp
+		defer resp.Body.Close()
+
+		var out api.LoginSession
+		text, _ := io.ReadAll(resp.Body)
+		_ = json.Unmarshal(text, &out) // only the response to a login has a token
+		return resp.StatusCode, out.Token
 	}
-	login := func(token string) *http.Cookie {
+	login := func(token string) string {
 		body, _ := json.Marshal(api.LoginRequest{Token: token})
-		return do(http.MethodPost, "/session", string(body), nil).Cookies()[0]
+		_, session := post("/session", string(body), "")
+		return session
 	}
-	admin, first, last := login(c.Ready.Token), login(viewer.token), (*http.Cookie)(nil)
+	admin, first := login(c.Ready.Token), login(viewer.token)
+	var last string
 	for range 500 {
 		last = login(viewer.token)
 	}
 	for range 20 {
-		do(http.MethodPost, "/session/link", "", last)
+		post("/session/link", "", last)
 	}
-	statuses := map[*http.Cookie]int{admin: http.StatusCreated, first: http.StatusUnauthorized, last: http.StatusTooManyRequests}
-	for cookie, want := range statuses {
-		if got := do(http.MethodPost, "/session/link", "", cookie).StatusCode; got != want {
+	statuses := map[string]int{admin: http.StatusCreated, first: http.StatusUnauthorized, last: http.StatusTooManyRequests}
+	for session, want := range statuses {
+		if got, _ := post("/session/link", "", session); got != want {
 			t.Errorf("a login link: got %d, want %d", got, want)
 		}
 	}

@@ -30,7 +30,8 @@ func TestDashboardIsAccessible(t *testing.T) {
 // useDashboard goes through the dashboard, and calls inspect when every page has something to show.
 func useDashboard(t *testing.T, inspect func(*browser)) {
 	l, brain, procs := cluster(t, "c1", "c2")
-	b := newBrowser(l.addHost("browser", "10.99.0.9"), "https://"+brain.addr+":7443")
+	laptop := l.addHost("browser", "10.99.0.9")
+	b := newBrowser(laptop, "https://"+brain.addr+":7443")
 
 	b.open("/")
 	b.see("Log in")
@@ -69,6 +70,7 @@ func useDashboard(t *testing.T, inspect func(*browser)) {
 	b.failingSchedule(brain)
 	b.composeServices(brain, l.host("c1"))
 	b.mustHaveNoErrors()
+	b.sessionStaysPrivate(brain, laptop)
 	b.viewer(brain)
 }
 
@@ -368,7 +370,7 @@ func (b *browser) viewer(brain *host) {
 	b.see("cluster/box")
 	b.until("a viewer is not offered to prune", "!document.querySelector('main button')")
 	const scale = `fetch('/api/v1/apps/hello/instances', {method: 'PUT', headers: ` +
-		`{'X-Lattice': '1'}, body: '{"instances":1}'}).then((r) => r.status)`
+		`{Authorization: 'Bearer ' + localStorage.session}, body: '{"instances":1}'}).then((r) => r.status)`
 	if got := eval[int](b, scale); got != 403 {
 		b.t.Errorf("a viewer scales by its session: got %d, want 403", got)
 	}

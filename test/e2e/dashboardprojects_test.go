@@ -52,7 +52,7 @@ func TestDashboardProjects(t *testing.T) {
 func (b *browser) logIn(token string) {
 	b.t.Helper()
 	b.open("/")
-	eval[bool](b, "fetch('/api/v1/session', {method: 'DELETE', headers: {'X-Lattice': '1'}}).then(() => true)")
+	eval[bool](b, "delete localStorage.session")
 	b.open("/")
 	b.fill("input[type=password]", strings.TrimSpace(token))
 	b.click("Log in")

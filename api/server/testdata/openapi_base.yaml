@@ -103,14 +103,7 @@ components:
     token:
       type: http
       scheme: bearer
-      description: A user's token from `ltc user add`, or the admin token.
-    cookie:
-      type: apiKey
-      in: cookie
-      name: __Host-lattice
-      description: |-
-        A browser's session from `POST /session`. With it, all requests except GET need the header `X-Lattice: 1`, which
-        protects against cross-site requests.
+      description: A user's token from `ltc user add`, the admin token, or a session's token from `POST /session`.
     joinToken:
       type: http
       scheme: bearer

@@ -1,4 +1,23 @@
-// The client of the brain's API. The browser adds the session cookie.
+// The client of the brain's API.
+
+// The session's token is in localStorage, which belongs to this host and port alone.
+// A cookie would also go to the apps at the host's other ports.
+const token = () => localStorage.getItem('session');
+export const keepSession = (session) => localStorage.setItem('session', session.token);
+export const forgetSession = () => localStorage.removeItem('session');
+
+function send(method, path, body, signal) {
+  const headers = { 'X-Lattice': '1' };
+  if (token()) headers.Authorization = 'Bearer ' + token();
+  if (body !== undefined) headers['Content-Type'] = 'application/json';
+  return fetch('/api/v1' + path, { method, signal, headers, cache: 'no-store', body: JSON.stringify(body) });
+}
+
+// socket opens a WebSocket. It can't have headers, so the token is offered as a subprotocol.
+export function socket(path) {
+  const scheme = location.protocol === 'https:' ? 'wss' : 'ws';
+  return new WebSocket(`${scheme}://${location.host}/api/v1${path}`, ['lattice', token()]);
+}
 
 export class Refused extends Error {
   constructor(status, message) {
@@ -24,14 +43,7 @@ export function whenLoggedOut(fn) {
 export async function call(method, path, body, signal) {
   let resp;
   try {
-    resp = await fetch('/api/v1' + path, {
-      method,
-      signal,
-      credentials: 'same-origin',
-      cache: 'no-store',
-      headers: { 'X-Lattice': '1', ...(body === undefined ? {} : { 'Content-Type': 'application/json' }) },
-      body: body === undefined ? undefined : JSON.stringify(body),
-    });
+    resp = await send(method, path, body, signal);
   } catch {
     throw new Refused(0, "Can't reach the brain. Is it running?");
   }
@@ -46,10 +58,11 @@ export async function call(method, path, body, signal) {
 export const get = (path, signal) => call('GET', path, undefined, signal);
 export const app = (name) => '/apps/' + encodeURIComponent(name);
 
-// lines reads a stream of JSON lines and calls each with the values that arrived,
-// until signal aborts it. It resolves to the headers when the server ends the stream.
-export async function lines(path, signal, each, request) {
-  const resp = await fetch('/api/v1' + path, { signal, credentials: 'same-origin', cache: 'no-store', ...request });
+// lines reads a stream of JSON lines or server-sent events and calls each with the values that arrived,
+// until signal aborts it. With a body, it posts that. It resolves to the headers when the server ends the stream.
+export async function lines(path, signal, each, body) {
+  const resp = await send(body ? 'POST' : 'GET', path, body, signal);
+  if (resp.status === 401) onLoggedOut();
   if (!resp.ok) throw await refusal(resp);
   const reader = resp.body.pipeThrough(new TextDecoderStream()).getReader();
   let rest = '';
@@ -59,7 +72,7 @@ export async function lines(path, signal, each, request) {
     const parts = (rest + value).split('\n');
     rest = parts.pop();
     const values = [];
-    for (const p of parts) if (p) values.push(JSON.parse(p));
+    for (const p of parts) if (p) values.push(JSON.parse(p.replace(/^data: /, '')));
     const last = values.at(-1);
     if (last && last.error && last.error.code) throw new Refused(0, last.error.message);
     if (values.length) each(values);
@@ -69,12 +82,7 @@ export async function lines(path, signal, each, request) {
 // complete posts a request that is answered with a stream, and resolves to its last value.
 export async function complete(path, body) {
   let last;
-  const headers = { 'X-Lattice': '1', 'Content-Type': 'application/json' };
-  await lines(path, undefined, (values) => (last = values.at(-1)), {
-    method: 'POST',
-    headers,
-    body: JSON.stringify(body),
-  });
+  await lines(path, undefined, (values) => (last = values.at(-1)), body ?? {});
   return last;
 }
 
@@ -89,11 +97,7 @@ export async function follow(path, signal, each, state) {
         each(v);
       });
     } catch (err) {
-      if (signal.aborted) return;
-      if (err.status === 401) {
-        onLoggedOut();
-        return;
-      }
+      if (signal.aborted || err.status === 401) return;
       if (err.status >= 400 && err.status < 500) {
         state(err.message);
         return;

@@ -1,8 +1,8 @@
 // The layout and the router of the dashboard.
 import { html, render, useState, useEffect, useRef } from './lib.js';
-import { call, get, whenLoggedOut } from './api.js';
+import { call, forgetSession, get, keepSession, whenLoggedOut } from './api.js';
 import { connect, disconnect, useStore } from './store.js';
-import { Dialogs, Logo, Toasts, go } from './ui.js';
+import { Dialogs, Logo, Toasts, go, toast } from './ui.js';
 import { isAdmin, session } from './session.js';
 import { BrainsNote } from './brains.js';
 import { Login } from './pages/login.js';
@@ -114,6 +114,7 @@ function Theme() {
 
 async function logout() {
   await call('DELETE', '/session').catch(() => {});
+  forgetSession();
   location.assign('/');
 }
 
@@ -125,6 +126,10 @@ function Frame() {
     const f = () => set(location.pathname);
     addEventListener('popstate', f);
     return () => removeEventListener('popstate', f);
+  }, []);
+  useEffect(() => {
+    if (session.notice) toast(session.notice);
+    delete session.notice;
   }, []);
   useEffect(() => {
     if (first.current) {
@@ -170,13 +175,27 @@ async function start(set) {
   const code = /^#login=(.+)$/.exec(location.hash)?.[1];
   if (code) history.replaceState(null, '', location.pathname);
   try {
-    await enter(code ? await call('POST', '/session', { code }) : await get('/session'), set);
+    await enter(code ? await redeem(code) : await get('/session'), set);
   } catch (err) {
     set(err.status === 401 && !code ? '' : err.message);
   }
 }
 
+// redeem returns the session of a link. Any page can send the browser to a link of its author's,
+// so that never replaces the session of another user.
+async function redeem(code) {
+  const linked = await call('POST', '/session', { code });
+  const current = await get('/session').catch((err) => {
+    if (err.status !== 401) throw err;
+  });
+  if (!current || current.name === linked.name) return linked;
+
+  const notice = `You are still logged in as ${current.name}. To use a link for ${linked.name}, log out first.`;
+  return { ...current, notice };
+}
+
 async function enter(s, set) {
+  if (s.token) keepSession(s);
   Object.assign(session, s, { info: await get('/info') });
   connect();
   set(true);

@@ -1,7 +1,7 @@
 // The state of the cluster. The brain sends changes as server-sent events;
 // components are notified at most once per frame.
 import { useEffect, useState } from './lib.js';
-import { get } from './api.js';
+import { lines } from './api.js';
 import { giveColours, takeColour } from './format.js';
 
 export const store = {
@@ -186,33 +186,31 @@ function takePoints(p) {
   }
 }
 
-let source = null;
+let connection = null;
 
-export function connect() {
-  if (source) source.close();
-  source = new EventSource('/api/v1/live');
-  source.onopen = () => {
+// connect follows the brain's events until disconnect is called. An EventSource couldn't send the session's token.
+export async function connect() {
+  connection?.abort();
+  connection = new AbortController();
+  const { signal } = connection;
+  const receive = (events) => {
     store.state = 'live';
+    for (const e of events) apply(e);
     changed();
   };
-  source.onmessage = (e) => apply(JSON.parse(e.data));
-  source.onerror = () => {
+
+  while (!signal.aborted) {
+    await lines('/live', signal, receive).catch(() => {});
+    if (signal.aborted) return;
+
     store.state = 'lost';
     changed();
-    if (source.readyState !== EventSource.CLOSED) return;
-    const closed = source;
-    setTimeout(() => {
-      if (source === closed)
-        get('/info').then(connect, (err) => {
-          if (err.status !== 401) connect();
-        });
-    }, 2000);
-  };
+    await new Promise((resolve) => setTimeout(resolve, 2000));
+  }
 }
 
 export function disconnect() {
-  if (source) source.close();
-  source = null;
+  connection?.abort();
   clear();
 }
 

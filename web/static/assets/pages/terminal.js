@@ -1,4 +1,5 @@
 import { html, useEffect, useRef, useState } from '../lib.js';
+import { socket } from '../api.js';
 import { Head } from '../ui.js';
 import { mayChange } from '../session.js';
 import { Terminal as Xterm } from '../vendor/xterm.js';
@@ -70,7 +71,7 @@ function session(path, el, ended) {
   term.loadAddon(fit);
   term.open(el);
   fit.fit();
-  const ws = new WebSocket(`${location.protocol === 'https:' ? 'wss' : 'ws'}://${location.host}/api/v1${path}`);
+  const ws = socket(path);
   ws.binaryType = 'arraybuffer';
   const control = (v) => {
     if (ws.readyState === WebSocket.OPEN) ws.send(frame(CONTROL, text.encode(JSON.stringify(v))));
