@@ -221,6 +221,11 @@ type RouterStats struct {
 	Connections     int64  `json:"connections"` // open client connections
 	Routes          int    `json:"routes"`      // HTTP routes
 
+	MaxConnections       int    `json:"max_connections,omitempty"`         // the limit for Connections
+	DroppedAtClientLimit uint64 `json:"dropped_at_client_limit,omitempty"` // connections refused because their client had too many
+	DroppedAtTotalLimit  uint64 `json:"dropped_at_total_limit,omitempty"`  // connections refused or cut off because the router was full
+	Reclaimed            uint64 `json:"reclaimed,omitempty"`               // idle connections and UDP flows closed to make room
+
 	Apps       map[string]RequestStats `json:"apps,omitempty"`         // apps that have a route
 	Backends   []BackendStatus         `json:"backends,omitempty"`     // those with open requests or connections, or ejected
 	PortRoutes []PortRouteStats        `json:"tcp,omitempty"`          // by port

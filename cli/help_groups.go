@@ -72,7 +72,7 @@ var nodeOptions = []group{
 	{title: "Cell", names: "cell-id zone label memory-mb disk-mb cpus max-containers drain-on-stop drain-on-stop-timeout"},
 	{title: "Host access", names: "allow-path allow-host-network allow-privileged"},
 	{title: "Scheduling", names: "placement rebalance overcommit max-starts max-starts-per-cell"},
-	{title: "Router", names: "router floating-address tcp-ports trusted-proxies proxy-protocol " +
+	{title: "Router", names: "router floating-address tcp-ports trusted-proxies proxy-protocol max-connections max-client-connections " +
 		"access-log access-log-format error-pages metrics"},
 	{title: "Certificates", names: "acme-url acme-email acme-ca acme-dns acme-dns-credentials acme-dns-resolver " +
 		"tls-cert tls-key tls-dir certificate-life renew-expired"},

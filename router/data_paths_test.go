@@ -3,6 +3,7 @@ package router_test
 import (
 	"context"
 	"net"
+	"net/netip"
 	"testing"
 	"time"
 
@@ -44,7 +45,7 @@ func serveNetHTTP(ctx context.Context, r *router.Router, ln net.Listener, drain 
 			if err != nil {
 				return
 			}
-			s.ServeConn(conn)
+			s.ServeConn(conn, conn, r.Conns.Admit(netip.Addr{}))
 		}
 	}()
 	tick := time.NewTicker(500 * time.Millisecond)

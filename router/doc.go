@@ -20,6 +20,7 @@
 //   - Package http1 accepts the connections and serves HTTP/1 on event loops.
 //   - Package httpproxy serves HTTP/2, and the little that http1 can't, with net/http.
 //   - Package l4proxy serves TCP and UDP routes.
+//   - Package connlimit bounds the connections of all three.
 //
 // The router doesn't check the health of instances. It learns about instances from
 // its tables, and about dead ones from connections that fail. Everything exported

@@ -42,6 +42,15 @@ func (r *Router) IsTrustedProxy(a netip.Addr) bool {
 	return false
 }
 
+// LimitedClient returns the client whose limit a connection from peer counts towards: peer, or the zero address for a trusted proxy.
+func (r *Router) LimitedClient(peer netip.Addr) netip.Addr {
+	peer = peer.Unmap().WithZone("")
+	if r.IsTrustedProxy(peer) {
+		return netip.Addr{}
+	}
+	return peer
+}
+
 // ExpectsProxyHeader reports whether connections from peer begin with a PROXY protocol header.
 func (r *Router) ExpectsProxyHeader(peer netip.Addr) bool {
 	if r.ProxyProtocol && len(r.TrustedProxies) == 0 {

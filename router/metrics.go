@@ -101,10 +101,18 @@ func (m metricsWriter) writeTotals() {
 			func(c app.RouterStats) any { return c.Ejections }},
 		{"aborted_total", "counter", "Responses that were cut off.", func(c app.RouterStats) any { return c.Aborted }},
 		{"connections", "gauge", "Open client connections.", func(c app.RouterStats) any { return c.Connections }},
+		{"max_connections", "gauge", "Limit of open client connections.", func(c app.RouterStats) any { return c.MaxConnections }},
+		{"reclaimed_connections_total", "counter", "Idle connections and UDP flows that were closed to make room.",
+			func(c app.RouterStats) any { return c.Reclaimed }},
 		{"routes", "gauge", "Routes in the route table.", func(c app.RouterStats) any { return c.Routes }},
 	} {
 		m.writeFamily("lattice_router_"+v.name, v.kind, v.help, func(c app.RouterStats, line func(any, ...string)) { line(v.value(c)) })
 	}
+	m.writeFamily("lattice_router_dropped_connections_total", "counter", "Connections that were refused or cut off at a limit.",
+		func(c app.RouterStats, line func(any, ...string)) {
+			line(c.DroppedAtClientLimit, "limit", "client")
+			line(c.DroppedAtTotalLimit, "limit", "total")
+		})
 	m.writeFamily("lattice_router_floating_address_held", "gauge", "Whether the router holds a floating address (1) or not (0).",
 		func(c app.RouterStats, line func(any, ...string)) {
 			for _, addr := range slices.Sorted(maps.Keys(c.Floating)) {

@@ -13,6 +13,7 @@ import (
 
 	"lattice/app"
 	"lattice/internal/notify"
+	"lattice/router/connlimit"
 )
 
 // Options of a Router. The zero value is ready to use.
@@ -36,6 +37,8 @@ type Options struct {
 	// ProxyProtocol means that connections begin with a PROXY protocol header: those
 	// from TrustedProxies, or if there are none, all connections that don't come from containers.
 	ProxyProtocol bool
+
+	ConnLimits connlimit.Limits // zero: none
 
 	// Ports are where clients reach the router. Redirects point to the HTTPS port; 0 is 443.
 	Ports Ports
@@ -63,6 +66,7 @@ type Options struct {
 type Router struct {
 	Options // not modified once it serves
 	*Balancer
+	Conns *connlimit.Limiter // of clients, at all TCP ports
 
 	table    atomic.Pointer[Table]
 	sources  atomic.Pointer[app.ContainerSources]
@@ -83,6 +87,7 @@ func New(o Options) *Router {
 	}
 	r := &Router{Options: o, Balancer: NewBalancer(o.Log, o.OnUnreachable), appStats: make(map[string]*appStats)}
 	r.budgets, r.hashing = make(map[string]weak.Pointer[projectBudget]), newHashingSlots()
+	r.Conns = connlimit.New(o.ConnLimits)
 	r.table.Store(newTable())
 	r.SetContainerSources(app.ContainerSources{})
 	return r

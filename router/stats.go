@@ -13,15 +13,10 @@ import (
 // counters count since the router was created.
 type counters struct {
 	requests, unrouted, aborted atomic.Uint64
-
-	connections atomic.Int64 // currently open
 }
 
 // CountRequest must be called when a request was received.
 func (r *Router) CountRequest() { r.counters.requests.Add(1) }
-
-// CountConnections must be called when client connections were opened or closed.
-func (r *Router) CountConnections(n int) { r.counters.connections.Add(int64(n)) }
 
 // Counts returns the statistics of the router and of the apps and instances in
 // the table. An app's counters start when it gets its first route. They are not
@@ -31,8 +26,14 @@ func (r *Router) Counts() app.RouterStats {
 	c := &r.counters
 	all := app.RouterStats{
 		Requests: c.requests.Load(), Unrouted: c.unrouted.Load(), Retries: r.retries.Load(), ConnectFailures: r.connectFailures.Load(),
-		Ejections: r.ejections.Load(), Aborted: c.aborted.Load(), Connections: c.connections.Load(), Routes: r.table.Load().routeCount,
+		Ejections: r.ejections.Load(), Aborted: c.aborted.Load(), Routes: r.table.Load().routeCount,
 	}
+
+	conns := r.Conns.Stats()
+	all.Connections, all.MaxConnections = int64(conns.Open), r.ConnLimits.Total
+	all.DroppedAtClientLimit, all.DroppedAtTotalLimit = conns.AtClientLimit.Count, conns.AtTotalLimit.Count
+	all.Reclaimed = conns.Reclaimed
+
 	all.Apps, all.Backends = r.AppCounts(), r.Statuses()
 	slices.SortFunc(all.Backends, compareBackends)
 	return all

@@ -34,6 +34,8 @@ type RouterConfig struct {
 	TrustedProxies []netip.Prefix // proxies whose X-Forwarded-* headers are trusted
 	ProxyProtocol  bool           // these proxies send a PROXY protocol header
 
+	MaxConnections, MaxClientConnections int // in total, and of one client; 0: what suits the machine
+
 	FirstTCPPort, LastTCPPort int // port range for TCP and UDP routes without an explicit port; 0 on a cell
 
 	AccessLog    bool   // log each request to the log of its app
@@ -74,6 +76,10 @@ func routerOptions() []option {
 			"of the router, such as 10.0.0.0/8; only their X-Forwarded-For, -Host, -Proto and Forwarded headers are trusted; may be repeated"},
 		{key: "proxy-protocol", roles: roles, defaultValue: false,
 			usage: "expect a PROXY protocol header (version 1 or 2) on connections from trusted proxies, or on all connections if there are none"},
+		{key: "max-connections", roles: roles, defaultValue: 0, defaultText: "4096 for each GiB of memory, at most 50000",
+			usage: "maximum `number` of connections that the router keeps open"},
+		{key: "max-client-connections", roles: roles, defaultValue: 0, defaultText: "a quarter of all, at most 4096",
+			usage: "maximum `number` of connections from one IPv4 address or IPv6 /64, other than a trusted proxy"},
 		{key: "tcp-ports", roles: roleBrain | roleUp, defaultValue: "20000-20999",
 			usage: "port `range` for TCP and UDP routes that don't choose a port"},
 		{key: "access-log", roles: roles, defaultValue: true, usage: "write each request to its app's log"},
@@ -97,6 +103,9 @@ func (r *reader) router() RouterConfig {
 		AccessFormat:  r.text("access-log-format"),
 		MetricsAddr:   r.listenAddr("metrics", true),
 		ErrorPages:    r.dir("error-pages"),
+
+		MaxConnections:       r.number("max-connections", 10_000_000),
+		MaxClientConnections: r.number("max-client-connections", 10_000_000),
 	}
 	if r.role != roleCell {
 		c.FirstTCPPort, c.LastTCPPort = r.portRange("tcp-ports")

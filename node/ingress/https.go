@@ -38,13 +38,16 @@ func (in *Ingress) openCertificates(dir string, own func(name string) (*tls.Cert
 	in.https.certs = certs.New(cfg)
 }
 
-// Problems returns the hosts for which the ACME CA issues no certificate, once for each of their apps, and the certificates
-// from files that are about to expire.
+// Problems returns the connection limits that clients have run into, the hosts for which the ACME CA issues no certificate,
+// once for each of their apps, and the certificates from files that are about to expire.
 func (in *Ingress) Problems() []app.Problem {
-	if in.https.certs == nil {
+	if in.Router == nil { // not open yet
 		return nil
 	}
-	var all []app.Problem
+	all := in.Router.Conns.Problems(time.Now())
+	if in.https.certs == nil {
+		return all
+	}
 	for _, f := range in.https.certs.Failures() {
 		p := app.Problem{
 			What: "can't get a certificate for " + f.Host, Error: f.Error, Since: f.Since, Rule: app.AlertCertificate,

@@ -105,15 +105,18 @@ func (in *Ingress) Open(dir string, own func(name string) (*tls.Certificate, err
 	if in.https.ln != nil {
 		in.openCertificates(dir, own)
 	}
+	limits, err := in.connectionLimits()
+	if err != nil {
+		return err
+	}
 	o := router.Options{Log: in.log.With("part", "router"), TrustedProxies: in.cfg.TrustedProxies,
-		ProxyProtocol: in.cfg.ProxyProtocol, OnUnreachable: in.OnUnreachable, Ports: in.RouterPorts()}
+		ProxyProtocol: in.cfg.ProxyProtocol, OnUnreachable: in.OnUnreachable, Ports: in.RouterPorts(), ConnLimits: limits}
 	o.OwnHost, o.OwnHandler = in.OwnHost, in.OwnHandler
 	o.Webhook = func(w http.ResponseWriter, r *http.Request) { in.Webhook(w, r) }
 	if in.https.ln != nil {
 		o.ACMEChallenge = in.https.certs.Challenge
 	}
 	if in.cfg.ErrorPages != "" {
-		var err error
 		if o.ErrorPages, err = router.ReadErrorPages(in.cfg.ErrorPages); err != nil {
 			in.leaveOut(err)
 		}
@@ -130,6 +133,7 @@ func (in *Ingress) Open(dir string, own func(name string) (*tls.Certificate, err
 	}
 	in.Router = router.New(o)
 	ports.Peer, ports.IsContainer, ports.ServesHost = in.Router.Peer, in.Router.IsContainer, in.Router.ServesHost
+	ports.Conns, ports.LimitedClient = in.Router.Conns, in.Router.LimitedClient
 	in.L4 = l4proxy.New(ports)
 	in.Router.Passthrough = in.L4
 	in.httpProxy = httpproxy.New(in.Router)
@@ -292,6 +296,7 @@ func (in *Ingress) serveMetrics(ctx context.Context, counts func() map[string]ap
 func (in *Ingress) Counts() app.RouterStats {
 	c := in.Router.Counts()
 	c.PortRoutes, c.Floating = in.L4.Counts(), in.Floating.Held()
+	c.Reclaimed += in.L4.EvictedSessions()
 	c.Backends = append(c.Backends, in.L4.Backends()...)
 	return c
 }

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lattice/router"
+	"lattice/router/connlimit"
 	"lattice/router/http1/message"
 	"lattice/router/httpproxy"
 )
@@ -31,7 +32,8 @@ type clientConn struct {
 	router *router.Router
 	server *server
 	socket *loopSocket
-	tls    *tlsConn // nil: no TLS
+	slot   *connlimit.Slot // nil: handed off
+	tls    *tlsConn        // nil: no TLS
 
 	local         netip.Addr // to which the client has connected
 	peerAddr      net.Addr
@@ -176,6 +178,7 @@ func (l *eventLoop) startRequest(c *clientConn) (more bool) {
 		}
 		return true
 	}
+	c.slot.SetIdle(false)
 	c.phaseStart = l.now
 	c.proxyReq = l.router.NewRequest(l.now)
 	c.body, c.response, c.requestID = requestBody{}, response{}, c.requestID[:0]
@@ -256,16 +259,23 @@ func (c *clientConn) needsNetHTTP() bool {
 // handOff passes the connection and its input to net/http, which keeps it.
 func (l *eventLoop) handOff(c *clientConn) {
 	early := slices.Clone(c.buf)
-	conn, err := connFromFD(l.unregister(c.socket))
+	slot := c.slot
+	c.slot = nil
+	socket, err := connFromFD(l.unregister(c.socket))
 	l.forgetConn(c)
 	if err != nil {
 		l.router.Log.Warn("passing a connection to net/http failed, closing it", "peer", c.peerIP, "err", err)
+		slot.Release()
 		return
 	}
+
+	conn := socket
 	if c.tls != nil {
 		c.tls.socket, conn = conn, c.tls.Conn
 	}
-	l.server.connGroup.Go(func() { l.server.netHTTP.ServeConn(httpproxy.ReplayConn(conn, early, c.peerAddr, c.tls != nil)) })
+	l.server.connGroup.Go(func() {
+		l.server.netHTTP.ServeConn(httpproxy.ReplayConn(conn, early, c.peerAddr, c.tls != nil), socket, slot)
+	})
 }
 
 // rejectHead responds to input that is not a valid HTTP/1 request. HTTP/2 connections
@@ -340,6 +350,7 @@ func (l *eventLoop) nextRequest(c *clientConn) {
 		c.buf = append(c.buf[:0], rest...)
 	}
 	c.consumed, c.scanned = 0, 0
+	c.slot.SetIdle(true)
 	c.setPhase(phaseIdle, l.now)
 	if l.server.draining.Load() {
 		c.closeAt = l.now + drainGracePeriod

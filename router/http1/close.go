@@ -53,6 +53,7 @@ func (l *eventLoop) closeConn(c *clientConn) {
 // forgetConn is called when the loop no longer has the client's socket.
 func (l *eventLoop) forgetConn(c *clientConn) {
 	delete(l.conns, c)
+	c.slot.Release()
 	l.putBuffer(c.buf)
 	c.buf = nil
 	l.connCount.Add(-1)
@@ -78,6 +79,14 @@ func (l *eventLoop) abortConn(c *clientConn) {
 		l.finishRequest(c)
 	}
 	l.closeConn(c)
+}
+
+// evict closes a connection that has lost its slot, unless the loop no longer has it.
+func (l *eventLoop) evict(c *clientConn) {
+	if _, open := l.conns[c]; open {
+		l.now = l.router.Now()
+		l.abortConn(c)
+	}
 }
 
 // finishRequest releases what the request used, and counts and logs it.

@@ -273,6 +273,7 @@ func (l *eventLoop) addConn(fd int, c *clientConn) {
 		l.forgetConn(c)
 		return
 	}
+	c.slot.OnEvict(func() { l.post(func() { l.evict(c) }) })
 	c.socket.readable = c.tls != nil // its handshake may have read the first request
 	l.nextRequest(c)
 }

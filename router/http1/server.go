@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/netip"
 	"runtime"
 	"slices"
 	"sync"
@@ -16,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lattice/router"
+	"lattice/router/connlimit"
 	"lattice/router/httpproxy"
 )
 
@@ -121,20 +123,49 @@ func (s *server) accept(ln net.Listener) error {
 }
 
 func (s *server) handleConn(conn net.Conn) {
-	tcp, ok := conn.(*net.TCPConn)
-	if !ok {
-		s.connGroup.Go(func() { s.netHTTP.ServeConn(conn) })
+	peer := conn.RemoteAddr()
+	tcp, isTCP := conn.(*net.TCPConn)
+	if isTCP {
+		peer = s.router.Peer(tcp)
+	}
+
+	var client netip.Addr // unknown until the PROXY header has arrived
+	if !s.router.ExpectsProxyHeader(addrOf(peer)) {
+		client = s.router.LimitedClient(addrOf(peer))
+	}
+	slot := s.admit(conn, client)
+	if slot == nil {
 		return
 	}
-	s.router.CountConnections(1)
+	if !isTCP {
+		s.connGroup.Go(func() { s.netHTTP.ServeConn(conn, conn, slot) })
+		return
+	}
+
 	s.mu.Lock()
 	s.openConns++
 	s.mu.Unlock()
 	if s.tlsConfig != nil || s.router.ProxyProtocol || s.mayPassThrough() {
-		s.connGroup.Go(func() { s.handshake(tcp) })
+		s.connGroup.Go(func() { s.handshake(tcp, slot) })
 	} else {
-		s.assignToLoop(tcp, s.router.Peer(tcp), nil, nil)
+		s.assignToLoop(tcp, slot, peer, nil, nil)
 	}
+}
+
+// admit returns the slot of a connection that has sent no request yet. If there is none, it resets the connection and returns nil.
+func (s *server) admit(conn net.Conn, client netip.Addr) *connlimit.Slot {
+	slot := s.router.Conns.Admit(client)
+	if slot == nil {
+		if tcp, ok := conn.(*net.TCPConn); ok {
+			_ = tcp.SetLinger(0) // fails only if the connection is closed
+		}
+		conn.Close()
+		return nil
+	}
+
+	slot.SetIdle(true)
+	slot.OnEvict(func() { conn.Close() })
+	return slot
 }
 
 // mayPassThrough reports whether an app wants the connections of this listener that aren't for a route.
@@ -144,11 +175,12 @@ func (s *server) mayPassThrough() bool {
 
 // assignToLoop passes a connection to the event loop with the fewest connections. early was
 // read from it already.
-func (s *server) assignToLoop(conn *net.TCPConn, peer net.Addr, early []byte, secure *tlsConn) {
+func (s *server) assignToLoop(conn *net.TCPConn, slot *connlimit.Slot, peer net.Addr, early []byte, secure *tlsConn) {
 	fd, err := detachFD(conn)
 	if err != nil {
 		s.router.Log.Warn("adding a connection to an event loop failed", "err", err)
 		conn.Close()
+		slot.Release()
 		s.connClosed(false)
 		return
 	}
@@ -157,17 +189,17 @@ func (s *server) assignToLoop(conn *net.TCPConn, peer net.Addr, early []byte, se
 	}
 	l := slices.MinFunc(s.loops, func(a, b *eventLoop) int { return cmp.Compare(a.connCount.Load(), b.connCount.Load()) })
 	l.connCount.Add(1)
-	c := &clientConn{router: s.router, server: s, tls: secure, buf: early, local: addrOf(conn.LocalAddr())}
+	c := &clientConn{router: s.router, server: s, slot: slot, tls: secure, buf: early, local: addrOf(conn.LocalAddr())}
 	c.setPeer(peer)
 	if !l.post(func() { l.addConn(fd, c) }) { // the loops have stopped
 		unix.Close(fd)
+		slot.Release()
 		s.connClosed(false)
 	}
 }
 
 // connClosed is called when a connection was closed or handed off to net/http.
 func (s *server) connClosed(tunnel bool) {
-	s.router.CountConnections(-1)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.openConns--; tunnel {

@@ -158,7 +158,8 @@ func detachFD(conn *net.TCPConn) (fd int, err error) {
 	if err != nil {
 		return -1, os.NewSyscallError("fcntl", err)
 	}
-	return fd, conn.Close()
+	conn.Close() // fails if it has just been evicted, which the next owner of its slot learns
+	return fd, nil
 }
 
 // connFromFD is the opposite of detachFD. It always closes fd.

@@ -12,18 +12,27 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lattice/router"
+	"lattice/router/connlimit"
 	"lattice/router/http1/message"
 )
 
 // handshake reads the PROXY protocol header and does the TLS handshake, if the listener
 // has them. Then it passes the connection to an event loop, or to net/http for HTTP/2, unless an app gets it as it is.
-func (s *server) handshake(conn *net.TCPConn) {
+func (s *server) handshake(conn *net.TCPConn, slot *connlimit.Slot) {
 	stop := s.limitHandshake(conn)
 	early, peer, err := s.readProxyHeader(conn)
+	if client := s.router.LimitedClient(addrOf(peer)); err == nil && client != slot.Client() { // the header has named the client
+		slot.Release()
+		slot = s.admit(conn, client)
+		if slot == nil {
+			err = net.ErrClosed
+		}
+	}
 	if err == nil && s.mayPassThrough() {
 		var served bool
 		stop() // its deadline must not hit a connection that is passed through
-		if early, served = s.router.Passthrough.Serve(s.drainCtx, conn, peer, early, s.tlsConfig != nil); served {
+		if early, served = s.passThrough(conn, slot, peer, early); served {
+			slot.Release()
 			s.connClosed(false)
 			return
 		}
@@ -43,21 +52,36 @@ func (s *server) handshake(conn *net.TCPConn) {
 	case err != nil:
 		s.router.Log.Debug("handshake failed", "peer", conn.RemoteAddr(), "err", err)
 	case c == nil:
-		s.assignToLoop(conn, peer, early, nil)
+		s.assignToLoop(conn, slot, peer, early, nil)
 		return
 	default:
 		switch c.ConnectionState().NegotiatedProtocol {
 		case "h2":
 			s.connClosed(false)
-			s.netHTTP.ServeConn(c.Conn)
+			s.netHTTP.ServeConn(c.Conn, conn, slot)
 			return
 		case "", "http/1.1":
-			s.assignToLoop(conn, peer, nil, c)
+			s.assignToLoop(conn, slot, peer, nil, c)
 			return
 		} // otherwise it was an ACME tls-alpn-01 challenge, which ends after the handshake
 	}
 	conn.Close()
+	slot.Release()
 	s.connClosed(false)
+}
+
+// passThrough calls router.Passthrough.Serve, and ends it if the connection has to make room.
+func (s *server) passThrough(conn *net.TCPConn, slot *connlimit.Slot, peer net.Addr, early []byte) (read []byte, served bool) {
+	ctx, cancel := context.WithCancel(s.drainCtx)
+	defer cancel()
+	slot.OnEvict(func() {
+		cancel()
+		conn.Close()
+	})
+
+	slot.SetIdle(false) // only the app knows
+	defer slot.SetIdle(true)
+	return s.router.Passthrough.Serve(ctx, conn, peer, early, s.tlsConfig != nil)
 }
 
 // limitHandshake sets the deadline of a handshake, and shortens it if the server drains before stop is called.

@@ -2,12 +2,14 @@ package httpproxy
 
 import (
 	"context"
+	"io"
 	"log/slog"
 	"net"
 	"net/http"
 	"sync"
 
 	"lattice/router"
+	"lattice/router/connlimit"
 )
 
 // A Server serves the connections of a listener that need net/http, such
@@ -18,23 +20,29 @@ type Server struct {
 	listener  connListener
 	startOnce sync.Once  // starts the server with the first connection
 	served    chan error // result of server.Serve
+	conns     sync.Map   // *clientConn by net.Conn
 }
 
 // NewServer returns a server whose requests have baseCtx.
 func NewServer(p *Proxy, baseCtx context.Context) *Server {
-	return &Server{
-		proxy: p, server: p.newServer(baseCtx), served: make(chan error, 1),
+	s := &Server{
+		proxy: p, served: make(chan error, 1),
 		listener: connListener{conns: make(chan net.Conn), closed: make(chan struct{})},
 	}
+	s.server = s.newHTTPServer(baseCtx)
+	return s
 }
 
-// ServeConn takes ownership of a connection.
-func (s *Server) ServeConn(conn net.Conn) {
+// ServeConn takes ownership of a connection and its slot. socket is the connection without TLS.
+func (s *Server) ServeConn(conn net.Conn, socket io.Closer, slot *connlimit.Slot) {
+	s.conns.Store(conn, &clientConn{slot: slot, socket: socket})
 	s.startOnce.Do(func() { go func() { s.served <- s.server.Serve(&s.listener) }() })
 	select {
 	case s.listener.conns <- conn:
 	case <-s.listener.closed:
+		s.conns.Delete(conn)
 		conn.Close()
+		slot.Release()
 	}
 }
 
@@ -92,27 +100,23 @@ func requestScheme(req *http.Request) string {
 // maxHTTP2Streams is the maximum number of concurrent requests per HTTP/2 connection.
 const maxHTTP2Streams = 250
 
-// newServer returns the net/http server for one listener. It has no
+// newHTTPServer returns the net/http server for one listener. It has no
 // timeouts for a whole request or response, because both may be streams.
-func (p *Proxy) newServer(baseCtx context.Context) *http.Server {
+func (s *Server) newHTTPServer(baseCtx context.Context) *http.Server {
 	protocols := new(http.Protocols)
 	protocols.SetHTTP1(true)
 	protocols.SetHTTP2(true)
 	protocols.SetUnencryptedHTTP2(true)
 	return &http.Server{
-		Handler:           p,
+		Handler:           http.HandlerFunc(s.serveWithinLimits),
 		Protocols:         protocols,
 		HTTP2:             &http.HTTP2Config{MaxConcurrentStreams: maxHTTP2Streams, MaxReadFrameSize: 16 << 10},
 		ReadHeaderTimeout: router.ReadHeaderTimeout,
 		IdleTimeout:       router.IdleTimeout,
 		MaxHeaderBytes:    router.MaxHeaderSize,
-		ErrorLog:          slog.NewLogLogger(p.Router.Log.Handler(), slog.LevelWarn),
+		ErrorLog:          slog.NewLogLogger(s.proxy.Router.Log.Handler(), slog.LevelWarn),
 		BaseContext:       func(net.Listener) context.Context { return baseCtx },
-		ConnContext: func(ctx context.Context, conn net.Conn) context.Context {
-			if e, ok := conn.(*replayedConn); ok && e.isTLS {
-				return context.WithValue(ctx, tlsContextKey{}, true)
-			}
-			return ctx
-		},
+		ConnContext:       s.connContext,
+		ConnState:         s.connState,
 	}
 }

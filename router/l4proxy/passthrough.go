@@ -64,9 +64,7 @@ func (p *Proxy) Serve(ctx context.Context, conn *net.TCPConn, peer net.Addr, ear
 	if spoke && p.cfg.ServesHost(o.host(ctx, https)) {
 		return o.data, false
 	}
-	if !p.trackConn(c) {
-		return nil, true
-	}
+	p.trackConn(c)
 	defer p.untrackConn(c)
 	var upstream *net.TCPConn
 	if !spoke {

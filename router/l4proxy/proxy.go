@@ -20,6 +20,7 @@ import (
 	"lattice/internal/backoff"
 	"lattice/internal/notify"
 	"lattice/router"
+	"lattice/router/connlimit"
 )
 
 const acceptRetryDelay = 100 * time.Millisecond
@@ -42,6 +43,11 @@ type Config struct {
 	// a host. Nil means no.
 	IsContainer func(netip.Addr) bool
 	ServesHost  func(host string) bool
+
+	// Conns limits TCP connections, and LimitedClient says whose they are; see router.Router. UDP sessions have the same limits, but are
+	// counted apart, since anybody can forge their addresses. Nil means no limits, and no trusted proxies.
+	Conns         *connlimit.Limiter
+	LimitedClient func(peer netip.Addr) netip.Addr
 
 	// OnUnreachable is the same as in Options.
 	OnUnreachable func(b *app.Backend, times int)
@@ -109,6 +115,12 @@ func New(cfg Config) *Proxy {
 	if cfg.ServesHost == nil {
 		cfg.ServesHost = func(string) bool { return false }
 	}
+	if cfg.Conns == nil {
+		cfg.Conns = connlimit.New(connlimit.Limits{})
+	}
+	if cfg.LimitedClient == nil {
+		cfg.LimitedClient = netip.Addr.Unmap
+	}
 	if cfg.Local == nil {
 		cfg.Local = func(string) bool { return false }
 	}
@@ -116,7 +128,7 @@ func New(cfg Config) *Proxy {
 		Balancer: router.NewBalancer(cfg.Log, cfg.OnUnreachable),
 		cfg:      cfg, changed: notify.NewSignal(), localAddresses: localAddresses,
 		dialer:   net.Dialer{Timeout: router.DialTimeout, KeepAliveConfig: router.KeepAlive},
-		sessions: udpSessions{limit: maxUDPSessions, all: map[sessionKey]*session{}},
+		sessions: udpSessions{limits: cfg.Conns.Limits(), all: sessionSet{}, byClient: map[netip.Prefix]sessionSet{}},
 		apps:     map[string][]route{}, listeners: map[listenerKey]*listener{}, stats: map[routeKey]*routeStats{}, conns: map[*clientConn]bool{},
 	}
 }

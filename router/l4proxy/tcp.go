@@ -19,8 +19,6 @@ import (
 	"lattice/router"
 )
 
-const maxTCPConns = 20_000 // of all routes; more are reset
-
 // A Compose service runs before it listens. For listenTime after its start, connections that it refuses are tried again.
 const (
 	listenTime       = 5 * time.Second
@@ -73,12 +71,27 @@ func (p *Proxy) acceptOne(ctx context.Context, wg *sync.WaitGroup, ln *net.TCPLi
 	c := newClientConn(conn, p.cfg.Peer(conn))
 	if c.local.Addr().Unmap().IsLinkLocalUnicast() { // at a range, see open
 		c.reset()
-	} else if p.trackConn(c) {
-		wg.Go(func() {
-			defer p.untrackConn(c)
-			p.proxyConn(ctx, c, at)
-		})
+		return true
 	}
+
+	slot := p.cfg.Conns.Admit(p.cfg.LimitedClient(c.peer.Addr()))
+	if slot == nil {
+		c.reset()
+		return true
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	slot.OnEvict(func() {
+		c.reset()
+		cancel()
+	})
+
+	p.trackConn(c)
+	wg.Go(func() {
+		defer p.untrackConn(c)
+		defer slot.Release()
+		defer cancel()
+		p.proxyConn(ctx, c, at)
+	})
 	return true
 }
 
@@ -94,20 +107,14 @@ func (p *Proxy) pauseAfter(err error, at net.Addr) bool {
 	return true
 }
 
-// trackConn adds a new connection to p.conns. If there are too many, it resets it and returns false.
-func (p *Proxy) trackConn(c *clientConn) bool {
+// trackConn adds a new connection to p.conns.
+func (p *Proxy) trackConn(c *clientConn) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if len(p.conns) >= maxTCPConns {
-		p.cfg.Log.Warn("too many connections of TCP routes, closing a new one", "addr", c.local, "max", maxTCPConns)
-		c.reset()
-		return false
-	}
 	p.conns[c] = true
 	if p.closed {
 		c.client.Close()
 	}
-	return true
 }
 
 // untrackConn is the opposite of trackConn.
@@ -155,6 +162,7 @@ func (p *Proxy) forward(ctx context.Context, c *clientConn, r route, upstream *n
 	if closed {
 		return
 	}
+	defer context.AfterFunc(ctx, c.close)()
 	if _, err := upstream.Write(early); err != nil {
 		p.connFailed(c, err)
 		return

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/router/connlimit"
 	"lattice/test/porttest"
 )
 
@@ -216,4 +217,37 @@ func TestTCPPortInUse(t *testing.T) {
 	waitUntil(t, "the problem is told", func() bool { return strings.Contains(p.Problem(r), "address already in use") })
 	ln.Close()
 	waitUntil(t, "the port is open", func() bool { return p.Problem(r) == "" })
+}
+
+func TestTCPLimits(t *testing.T) {
+	conns := connlimit.New(connlimit.Limits{Total: 3, PerClient: 3})
+	p := New(Config{Host: netip.MustParseAddr("127.0.0.1"), Conns: conns})
+	runTCPProxy(t, p)
+	r := app.PortRoute{ExternalPort: porttest.Reserve(t), Port: 6379}
+	p.Set(tcpApp(r, startTCPServer(t, func(conn *net.TCPConn) {
+		defer conn.Close()
+		io.WriteString(conn, "+")
+		<-t.Context().Done() // it doesn't hang up when the client does
+	})))
+	isServed := func(from string) bool {
+		d := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(from)}}
+		conn, err := d.Dial("tcp", "127.0.0.1:"+strconv.Itoa(r.ExternalPort))
+		if err != nil {
+			return false
+		}
+		defer conn.Close()
+		_, err = conn.Read(make([]byte, 1))
+		return err == nil
+	}
+
+	for range 3 {
+		waitUntil(t, "a client is served", func() bool { return isServed("127.0.0.2") })
+	}
+	if isServed("127.0.0.2") {
+		t.Error("a client has exceeded its limit")
+	}
+	if !isServed("127.0.0.3") {
+		t.Error("one client has locked out another")
+	}
+	waitUntil(t, "the evicted connection has ended", func() bool { return p.Counts()[0].Open == 3 })
 }

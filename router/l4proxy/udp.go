@@ -14,7 +14,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lattice/app"
+	"lattice/internal/ratelimit"
 	"lattice/router"
+	"lattice/router/connlimit"
 )
 
 // The timeouts match the kernel's connection tracking, so that a route forgets a
@@ -24,7 +26,6 @@ const (
 	udpShortIdleTimeout = 30 * time.Second // if the client only sent within the first udpShortTime
 	udpShortTime        = 2 * time.Second
 
-	maxUDPSessions = 20_000 // of all routes; a new one then ends one that has long been idle
 	maxPacketBytes = 64 << 10
 )
 
@@ -46,6 +47,7 @@ func (s *udpSocket) Close() error { return s.conn.Close() }
 type session struct {
 	connection
 	key        sessionKey
+	limitedAs  netip.Prefix // its client; zero: a trusted proxy
 	upstream   *net.UDPConn // its own port, by which the answers are told apart
 	assignment router.Assignment
 
@@ -61,10 +63,18 @@ type sessionKey struct {
 
 // udpSessions are the sessions of a Proxy. mu is locked before Proxy.mu.
 type udpSessions struct {
-	limit int // maxUDPSessions, except in tests
-	mu    sync.Mutex
-	all   map[sessionKey]*session
+	limits  connlimit.Limits
+	evicted atomic.Uint64
+
+	mu       sync.Mutex
+	all      sessionSet
+	byClient map[netip.Prefix]sessionSet // by session.limitedAs
 }
+
+type sessionSet map[sessionKey]*session
+
+// EvictedSessions returns how many UDP sessions were ended to make room.
+func (p *Proxy) EvictedSessions() uint64 { return p.sessions.evicted.Load() }
 
 // receive forwards the packets of all clients until the socket is closed.
 func (p *Proxy) receive(ctx context.Context, wg *sync.WaitGroup, socket *udpSocket) {
@@ -115,7 +125,7 @@ func (p *Proxy) session(ctx context.Context, wg *sync.WaitGroup, key sessionKey)
 		r, _ = l.catchAll(key.local.Unmap())
 	}
 	p.mu.Unlock()
-	s := &session{key: key}
+	s := &session{key: key, limitedAs: ratelimit.Network(p.cfg.LimitedClient(key.client.Addr()))}
 	s.connection = newConnection(key.client, func() (received, sent uint64) { return s.received.Load(), s.sent.Load() })
 	if !p.assignRoute(&s.connection, r) {
 		return nil
@@ -126,10 +136,7 @@ func (p *Proxy) session(ctx context.Context, wg *sync.WaitGroup, key sessionKey)
 		p.endConnection(&s.connection)
 		return nil
 	}
-	if len(p.sessions.all) >= p.sessions.limit {
-		p.sessions.evict()
-	}
-	p.sessions.all[key] = s
+	p.sessions.add(s)
 	wg.Go(func() { p.serveSession(s) })
 	return s
 }
@@ -240,6 +247,24 @@ func (s *session) deadline() time.Time {
 	return s.startedAt.Add(time.Duration(s.lastPacket.Load()) + idle)
 }
 
+// add adds a session. At a limit, another one ends: one of the same client, if that has too many. The caller holds u.mu.
+func (u *udpSessions) add(s *session) {
+	own := u.byClient[s.limitedAs]
+	switch {
+	case s.limitedAs.IsValid() && u.limits.PerClient > 0 && len(own) >= u.limits.PerClient:
+		u.evict(own)
+	case u.limits.Total > 0 && len(u.all) >= u.limits.Total:
+		u.evict(u.all)
+	}
+
+	if own == nil {
+		own = sessionSet{}
+	}
+	own[s.key] = s
+	u.byClient[s.limitedAs] = own
+	u.all[s.key] = s
+}
+
 // end ends a session.
 func (u *udpSessions) end(s *session) {
 	u.mu.Lock()
@@ -251,16 +276,20 @@ func (u *udpSessions) end(s *session) {
 func (u *udpSessions) remove(s *session) {
 	if u.all[s.key] == s {
 		delete(u.all, s.key)
+		delete(u.byClient[s.limitedAs], s.key)
+		if len(u.byClient[s.limitedAs]) == 0 {
+			delete(u.byClient, s.limitedAs)
+		}
 	}
 	s.upstream.Close()
 }
 
 // evict ends the session that has been idle the longest of a few random ones. The caller
 // holds u.mu.
-func (u *udpSessions) evict() {
+func (u *udpSessions) evict(among sessionSet) {
 	var oldest *session
 	n := 0
-	for _, s := range u.all {
+	for _, s := range among {
 		if oldest == nil || s.deadline().Before(oldest.deadline()) {
 			oldest = s
 		}
@@ -269,6 +298,7 @@ func (u *udpSessions) evict() {
 		}
 	}
 	u.remove(oldest)
+	u.evicted.Add(1)
 }
 
 // endStale ends the sessions of an app whose route has changed or whose instance is gone.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/router/connlimit"
 	"lattice/test/porttest"
 )
 
@@ -141,9 +142,13 @@ func TestUDPRefused(t *testing.T) {
 
 // TestUDPLimit checks that a new client takes the place of the one that has been idle the longest.
 func TestUDPLimit(t *testing.T) {
+	t.Run("total", func(t *testing.T) { testUDPLimit(t, connlimit.Limits{Total: 2}) })
+	t.Run("client", func(t *testing.T) { testUDPLimit(t, connlimit.Limits{Total: 100, PerClient: 2}) })
+}
+
+func testUDPLimit(t *testing.T, limits connlimit.Limits) {
 	r := app.PortRoute{ExternalPort: porttest.Reserve(t), Port: startUDPServer(t, "127.0.7.11:0", "a"), Protocol: app.UDP}
-	p := New(Config{Host: netip.MustParseAddr("127.0.7.12"), Local: func(string) bool { return true }})
-	p.sessions.limit = 2
+	p := New(Config{Host: netip.MustParseAddr("127.0.7.12"), Local: func(string) bool { return true }, Conns: connlimit.New(limits)})
 	runTCPProxy(t, p)
 	p.Set(udpApp(r, "127.0.7.11"))
 	for i := range 5 {
