@@ -17,6 +17,9 @@ func IsHostname(s string) bool {
 	return true
 }
 
+// IsAppName reports whether s can be the unique name of an app or task.
+func IsAppName(s string) bool { return isAppName(s) }
+
 // isDNSLabel reports whether s can be a label of a hostname. Underscores are
 // allowed because browsers and resolvers accept them, although the standard
 // doesn't.

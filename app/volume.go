@@ -268,6 +268,9 @@ type ReportedVolume struct {
 
 	// Conflicts are files that both the user and the app have changed. The app's were kept.
 	Conflicts []string `json:"conflicts,omitempty"`
+
+	// Disputed is set by the brain if the cell claims data that it was never given. Only ID and VolumeKey are kept then.
+	Disputed bool `json:"-"`
 }
 
 // VolumeState is the state of a named volume.

@@ -17,6 +17,9 @@ type VolumeHandover struct {
 	// FormerWitnesses. Without it, no failover is automatic.
 	Leased bool `json:"leased,omitempty"`
 
+	// Store is the ID of the store that knows all epochs of the volume. A restored store has another ID, and so believes the cells.
+	Store string `json:"store,omitempty"`
+
 	LastFence uint64 `json:"last_fence,omitempty"` // the latest VolumeAssignment.Fence that was not 0
 
 	FormerWitnesses []string `json:"former_witnesses,omitempty"` // they count until the primary has confirmed the current ones

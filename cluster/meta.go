@@ -3,6 +3,7 @@ package cluster
 import (
 	"encoding/json"
 	"fmt"
+	"math"
 	"net/netip"
 
 	"github.com/hashicorp/memberlist"
@@ -105,6 +106,9 @@ func (m Meta) tooLong(over int) error {
 	return app.Invalid("the cell's labels are %d bytes too long for gossip; shorten or remove the longest one, %q", over, worst)
 }
 
+// capacity bounds what a node says that it has, so that sums over all cells can't overflow.
+func capacity(n int) int { return min(max(0, n), math.MaxInt32) }
+
 func decodeMeta(b []byte) (Meta, error) {
 	if len(b) == 0 {
 		return Meta{}, nil
@@ -116,7 +120,7 @@ func decodeMeta(b []byte) (Meta, error) {
 	return Meta{
 		API: w.API, Cell: w.Cell, Zone: w.Zone, Labels: w.Labels, Version: w.Version, Platform: w.Platform,
 		Capacity: app.Resources{
-			MemoryMB: max(0, w.MemoryMB), DiskMB: max(0, w.DiskMB), Containers: max(0, w.Containers), CPUMilli: max(0, w.CPUMilli),
+			MemoryMB: capacity(w.MemoryMB), DiskMB: capacity(w.DiskMB), Containers: capacity(w.Containers), CPUMilli: capacity(w.CPUMilli),
 		},
 		Router:           w.Router,
 		Floating:         w.Floating,

@@ -12,8 +12,8 @@ import (
 
 // An adoption collects the changes that add strays to the store.
 type adoption struct {
-	assignments map[string]app.Assignment // what cells know about strays, by placement ID
-	apps        map[string]app.App        // restored apps by name, at their newest revision
+	assignments map[reportKey]app.Assignment // what cells know about strays
+	apps        map[string]app.App           // restored apps by name, at their newest revision
 	tasks       []app.Task
 
 	revisions  []app.Revision
@@ -24,7 +24,7 @@ type adoption struct {
 
 // add adopts one stray. exists says that the store already has an app or task of its name.
 func (a *adoption) add(in app.Instance, exists bool) {
-	stray, known := a.assignments[in.ID]
+	stray, known := a.assignments[reportKey{in.Cell, in.ID}]
 	spec := stray.App
 	switch {
 	case exists:

@@ -14,19 +14,14 @@ import (
 	"lattice/internal/changes"
 )
 
-// Report replaces the last report of a cell. The error is app.ErrConflict if r only has the usage
+// Report replaces the last report of a cell with what passes cellreport.Check. The error is app.ErrConflict if r only has the usage
 // of instances, and those aren't the ones of the last report. It doesn't keep the slice r.Instances.
 func (s *Scheduler) Report(r app.CellReport) error {
-	byApp := func(a, b app.Instance) int {
-		return cmp.Or(strings.Compare(a.App, b.App), cmp.Compare(a.Index, b.Index), strings.Compare(a.ID, b.ID))
-	}
-	r.Instances = slices.Clone(r.Instances)
-	if !slices.IsSortedFunc(r.Instances, byApp) {
-		slices.SortFunc(r.Instances, byApp)
-		r.Checksum = "" // the usage would be in another order
-	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	r = s.checkReport(r)
+	sortInstances(&r)
+
 	before, heard := s.reports[r.Cell]
 	before.Cell = r.Cell
 	matters, whole := false, len(r.Usage) == 0
@@ -59,6 +54,17 @@ func (s *Scheduler) Report(r app.CellReport) error {
 		s.planRequested.Notify()
 	}
 	return nil
+}
+
+// sortInstances sorts the instances of a report by app, index and ID.
+func sortInstances(r *app.CellReport) {
+	byApp := func(a, b app.Instance) int {
+		return cmp.Or(strings.Compare(a.App, b.App), cmp.Compare(a.Index, b.Index), strings.Compare(a.ID, b.ID))
+	}
+	if !slices.IsSortedFunc(r.Instances, byApp) {
+		slices.SortFunc(r.Instances, byApp)
+		r.Checksum = "" // the usage would be in another order
+	}
 }
 
 // sameHostStatus ignores the usage, which differs in every report.
@@ -207,7 +213,7 @@ func (s *Scheduler) Adopt(ctx context.Context, name string) ([]app.Instance, err
 	if err != nil {
 		return nil, err
 	}
-	a := adoption{assignments: s.StrayAssignments(), apps: map[string]app.App{}}
+	a := adoption{assignments: s.assignmentsOf(chosen), apps: map[string]app.App{}}
 	for _, in := range chosen {
 		a.add(in, s.checkNameFree(in.App) != nil)
 	}
@@ -253,6 +259,22 @@ func (s *Scheduler) StrayAssignments() map[string]app.Assignment {
 		}
 	}
 	return orders
+}
+
+// assignmentsOf returns the assignments of strays. Each comes from the stray's own cell, and agrees with it.
+func (s *Scheduler) assignmentsOf(strays []app.Instance) map[reportKey]app.Assignment {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	found := map[reportKey]app.Assignment{}
+	for _, in := range strays {
+		for _, as := range s.reports[in.Cell].Strays {
+			isSameKind := in.Task != nil || (as.Task == nil && as.App.Revision == in.Revision)
+			if as.ID == in.ID && as.App.Name == in.App && isSameKind {
+				found[reportKey{in.Cell, in.ID}] = as
+			}
+		}
+	}
+	return found
 }
 
 // Discard stops the strays of an app, or all strays if name is empty, and returns them.

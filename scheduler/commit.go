@@ -29,6 +29,7 @@ func (s *Scheduler) write(c app.StoreChange) error {
 	c = s.withServiceDrains(c)
 	s.mu.Lock()
 	c = s.withHandovers(s.withHostPaths(c))
+	s.markCreatedVolumes(c.PutVolumes)
 	s.mu.Unlock()
 	c = s.withDirectoriesRecorded(c)
 	s.applyFeatures(c)

@@ -11,6 +11,7 @@ import (
 
 	"lattice/app"
 	"lattice/internal/changes"
+	"lattice/scheduler/cellreport"
 )
 
 // An index finds placements and reported instances by app and by cell, and records what
@@ -123,6 +124,7 @@ func (s *Scheduler) putPlacement(p app.Placement) {
 // deletePlacement deletes a placement.
 func (s *Scheduler) deletePlacement(id string) {
 	p := s.placements.get(id)
+	s.expectLateReport(id, cellreport.Instance{Cell: p.Cell, App: p.App, Index: p.Index})
 	delete(s.placements, id)
 	delete(s.index.withheld, id)
 	deleteNested(s.index.placementsByApp, p.App, id)

@@ -220,6 +220,9 @@ func (s *Scheduler) updateCells(cells []app.Cell) {
 			s.index.volumeReportsPending = s.index.volumeReportsPending || len(s.volumes) > 0
 			delete(s.discardStrays, id)
 		}
+		if before[id].Address != c.Address {
+			s.recheckInstances(id)
+		}
 		if before[id].State != c.State {
 			s.rebalanceToNewCell(before[id], c)
 			for p := range s.placementsOn(id) {

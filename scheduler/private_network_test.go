@@ -10,6 +10,8 @@ import (
 	"lattice/store/storetest"
 )
 
+const tunnelKey = "AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA="
+
 // Apps get an address when they are created, cells a subnet when they join, and both keep them.
 func TestPrivateNetwork(t *testing.T) {
 	st := storetest.Open(t)
@@ -61,7 +63,7 @@ func TestTunnelsFollowCells(t *testing.T) {
 	for _, ip := range []string{"192.0.2.1", "192.0.2.2"} {
 		at := netip.AddrPortFrom(netip.MustParseAddr(ip), 51820)
 		members.set(aliveCell("a", 1000), aliveCell("b", 1000))
-		if err := s.Report(app.CellReport{Cell: "b", Tunnel: app.Tunnel{Endpoint: at, PublicKey: "key"}}); err != nil {
+		if err := s.Report(app.CellReport{Cell: "b", Tunnel: app.Tunnel{Endpoint: at, PublicKey: tunnelKey}}); err != nil {
 			t.Fatal(err)
 		}
 		until(t, s, "b is a peer at "+ip, func() bool {
@@ -81,7 +83,7 @@ func TestTunnelsFollowCells(t *testing.T) {
 func TestBrainJoinsPrivateNetwork(t *testing.T) {
 	members := newFakeMembers(aliveCell("a", 1000))
 	s := startWith(t, scheduler.Config{Store: storetest.Open(t), Members: members.get, NetworkRange: netip.MustParsePrefix("10.192.0.0/11")})
-	tunnel := app.Tunnel{Endpoint: netip.MustParseAddrPort("192.0.2.9:51820"), PublicKey: "key"}
+	tunnel := app.Tunnel{Endpoint: netip.MustParseAddrPort("192.0.2.9:51820"), PublicKey: tunnelKey}
 	s.ReportBrain("brain-x", app.BrainReport{Tunnel: tunnel})
 	until(t, s, "the brain is a peer", func() bool { return len(s.NetworkPeers()) == 1 && s.NetworkPeers()[0].Tunnel == tunnel })
 	if n := s.BrainNetwork("brain-x"); n.Subnet != s.NetworkPeers()[0].Subnet {
@@ -97,7 +99,7 @@ func TestBrainJoinsPrivateNetwork(t *testing.T) {
 func TestTunnelKeyBelongsToOneCell(t *testing.T) {
 	members := newFakeMembers(aliveCell("a", 1000), aliveCell("b", 1000))
 	s := startWith(t, scheduler.Config{Store: storetest.Open(t), Members: members.get, NetworkRange: netip.MustParsePrefix("10.192.0.0/11")})
-	tunnel := app.Tunnel{Endpoint: netip.MustParseAddrPort("192.0.2.1:51820"), PublicKey: "key"}
+	tunnel := app.Tunnel{Endpoint: netip.MustParseAddrPort("192.0.2.1:51820"), PublicKey: tunnelKey}
 	for _, cell := range []string{"a", "b"} {
 		if err := s.Report(app.CellReport{Cell: cell, Tunnel: tunnel}); err != nil {
 			t.Fatal(err)

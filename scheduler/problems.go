@@ -41,8 +41,10 @@ func (s *Scheduler) CellProblems() []app.Problem {
 		if s.cellUnavailable(cell) {
 			continue
 		}
-		reported := s.reports[cell].Problems
-		for _, p := range reported[:min(len(reported), app.MaxProblems)] {
+		if p, lasts := s.checksOf(cell).problem(cell); lasts {
+			all = append(all, p)
+		}
+		for _, p := range s.reports[cell].Problems {
 			p.Cell = cell
 			all = append(all, p)
 		}

@@ -142,6 +142,7 @@ type Scheduler struct {
 	brains        map[string]app.BrainReport // by name; zero unless it has called ReportBrain
 	addresses     map[netip.Addr]string      // apps by their address
 	reports       map[string]app.CellReport  // by cell, instances in order
+	checks        map[string]*reportChecks   // by cell
 	discardStrays map[string]map[string]bool // strays that cells should stop, by cell and ID
 	knownCells    map[string]app.Cell        // as last seen, including dead ones that are still needed
 
@@ -218,7 +219,7 @@ func New(cfg Config) (*Scheduler, error) {
 		projects: map[string]app.Project{}, unplaceableEvents: map[string]unplaceableEvent{}, reportDiffer: reportDiffer{map[string]time.Time{}},
 		reservedVolumes: map[string]app.StoredVolume{}, records: newRecordCounter(), heldBack: map[string]int{},
 		incomplete: len(desired.Damaged) > 0, unsupervised: map[string][]app.Instance{}, copies: newCopyState(),
-		hostPaths: map[string]app.HostPaths{}, writers: map[string]stoppingWriter{},
+		hostPaths: map[string]app.HostPaths{}, writers: map[string]stoppingWriter{}, checks: map[string]*reportChecks{},
 		tasks: newTaskIndex(), index: newIndex(), rebalancing: rebalancing{moving: map[string]bool{}}, features: app.DefaultFeatures(),
 	}
 	if desired.Network.Range.IsValid() {
@@ -355,6 +356,9 @@ func (s *Scheduler) planAndCommit(cells []app.Cell) error {
 		return err
 	}
 	if err := s.updateVolumes(); err != nil {
+		return err
+	}
+	if err := s.confirmVolumes(); err != nil {
 		return err
 	}
 	if err := s.recordPlainVolumes(); err != nil {

@@ -10,6 +10,7 @@ import (
 
 	"lattice/app"
 	"lattice/internal/changes"
+	"lattice/scheduler/cellreport"
 	"lattice/scheduler/placement"
 )
 
@@ -73,6 +74,7 @@ func (s *Scheduler) applyTasks(c app.StoreChange) {
 // notifyTaskCell wakes the cell of a task. The caller holds s.mu.
 func (s *Scheduler) notifyTaskCell(t app.Task) {
 	if cur := t.CurrentAttempt(); cur != nil {
+		s.expectLateReport(cur.ID, cellreport.Instance{Cell: cur.Cell, App: t.Name, IsTask: true}) // the task may be deleted or replaced
 		s.notifyCell(cur.Cell)
 	}
 }

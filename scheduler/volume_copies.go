@@ -44,9 +44,6 @@ func (s *Scheduler) indexVolumes(before, after app.CellReport) {
 		deleteNested(s.copies.reported, v.ID, after.Cell)
 	}
 	for i, v := range after.Volumes {
-		if !v.IsValid() || !app.IsVolumeID(v.ID) {
-			continue
-		}
 		putNested(s.copies.reported, v.ID, after.Cell, &after.Volumes[i])
 		if _, stored := s.volumes[v.ID]; stored && v.Image != nil {
 			putNested(s.copies.currentAt, v.ID, after.Cell, v.Image.CurrentAt)
@@ -57,7 +54,7 @@ func (s *Scheduler) indexVolumes(before, after app.CellReport) {
 // sameForPlans reports whether two reports of a volume are the same, apart from what changes with every update of a copy.
 func sameForPlans(a, b app.ReportedVolume) bool {
 	if a.ID != b.ID || a.VolumeKey != b.VolumeKey || a.Image == nil || b.Image == nil {
-		return a.ID == b.ID && a.VolumeKey == b.VolumeKey && a.Image == b.Image
+		return a.ID == b.ID && a.VolumeKey == b.VolumeKey && a.Image == b.Image && a.Disputed == b.Disputed
 	}
 	return a.Image.Epoch == b.Image.Epoch && a.Image.Live == b.Image.Live && slices.Equal(stranded(a.Image), stranded(b.Image)) &&
 		a.Image.CurrentAt.IsZero() == b.Image.CurrentAt.IsZero() && b.Image.CurrentAt.Sub(a.Image.CurrentAt) < app.MaxFailoverLag/2

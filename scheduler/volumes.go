@@ -248,7 +248,7 @@ func (s *Scheduler) applyVolumeReport(r app.CellReport, c *app.StoreChange) (eve
 	for _, v := range r.Volumes {
 		known, ok := s.volumes[v.ID]
 		switch {
-		case !v.IsValid() || !app.IsVolumeID(v.ID):
+		case v.Disputed:
 		case v.Image != nil && !v.Image.Live: // a copy
 			if !ok && at[v.VolumeKey] == "" && len(v.Image.Snapshots) > 0 { // so that no app starts with an empty volume instead
 				at[v.VolumeKey] = app.UnknownCell
@@ -298,7 +298,7 @@ func (s *Scheduler) Volumes() []app.VolumeStatus {
 	told := map[string]map[string]app.ReportedVolume{} // by ID and cell
 	for cell, r := range s.reports {
 		for _, v := range r.Volumes {
-			if !v.IsValid() {
+			if v.Disputed {
 				continue
 			}
 			if told[v.ID] == nil {
@@ -431,7 +431,7 @@ func markRemoving(all []app.StoredVolume) []app.StoredVolume {
 func (s *Scheduler) findSpareVolume(id string) (app.StoredVolume, bool) {
 	for cell, r := range s.reports {
 		for _, v := range r.Volumes {
-			if v.ID == id && v.IsValid() && app.IsVolumeID(id) {
+			if v.ID == id {
 				return app.StoredVolume{ID: id, VolumeKey: v.VolumeKey, Cell: cell, CreatedAt: time.Now().UTC(), Provisioned: true}, true
 			}
 		}

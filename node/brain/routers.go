@@ -271,6 +271,7 @@ func (c routersAPI) FollowRoutes(ctx context.Context, cell string, fn func(app.R
 }
 
 func (c routersAPI) ReportRouter(r app.RouterReport) error {
+	r = c.l.sched.CheckRouterReport(r)
 	if r.Cell == c.l.node {
 		r.Stats = nil // the leader looks at its own router
 	}

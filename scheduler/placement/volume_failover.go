@@ -57,11 +57,16 @@ func (g VolumeGroup) hasPrimary() bool {
 // PlanFailover returns what a failover to a cell would do now. An empty cell is the one with the newest copy, of those that can
 // run the instances. The error says why there can be none.
 func (g VolumeGroup) PlanFailover(to string) (app.VolumeFailover, error) {
+	return g.planFailover(to, g.listed(Volume.holders))
+}
+
+// planFailover is PlanFailover to one of the candidates, which it may modify.
+func (g VolumeGroup) planFailover(to string, candidates []string) (app.VolumeFailover, error) {
 	f := app.VolumeFailover{From: g.Primary()}
 	if g.hasPrimary() {
 		return f, fmt.Errorf("its cell %s is up: 'ltc volumes move %s --to CELL' moves it without a loss", f.From, g.Volumes[0].VolumeKey)
 	}
-	cells := slices.DeleteFunc(g.listed(Volume.holders), func(cell string) bool {
+	cells := slices.DeleteFunc(candidates, func(cell string) bool {
 		return cell == f.From || to != "" && cell != to || !g.Cells[cell].isUp() || g.hasRival(cell) || g.newestSet(cell).Name == ""
 	})
 	if len(cells) == 0 {
@@ -170,7 +175,7 @@ func (g VolumeGroup) AutomaticFailover() (f app.VolumeFailover, err error) {
 	if !ended && !primary.isDead() { // the instances may work, and the fence would stop them
 		return f, fmt.Errorf("cell %s still has its lease", primary.ID)
 	}
-	if f, err = g.PlanFailover(""); err != nil {
+	if f, err = g.planFailover("", g.listed(copiesOf)); err != nil { // any cell could claim to have a copy
 		return f, err
 	}
 	switch lag := cmp.Or(end, g.Now).Sub(f.CurrentAt); {

@@ -1,0 +1,90 @@
+// Package cellreport validates what a cell reports against what the brain has given it. Its functions are pure.
+//
+// A report passes two steps. bounds.go limits every value by its type, so it also covers fields that are added later. Check then
+// compares the claims with the brain's records. A report is never refused as a whole, because one damaged record on an honest cell
+// would then hide all its instances.
+package cellreport
+
+import (
+	"encoding/base64"
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"lattice/app"
+)
+
+// Given is what the brain knows about a cell without the report.
+type Given struct {
+	Address string       // of its machine, from gossip; empty: not known yet
+	Subnet  netip.Prefix // for its containers; zero: it has none
+
+	// FirstReport means that the cell hasn't reported in this term. It may still be stopping instances whose placements an earlier
+	// leader has deleted.
+	FirstReport bool
+
+	// Instance looks up an instance or a task attempt by its ID, whichever cell has got it. name is the reported app or task.
+	Instance func(id, name string) (Instance, bool)
+
+	// Volume looks up a stored volume by its ID.
+	Volume func(id string) (Volume, bool)
+}
+
+// Objections say what was left out of a report or corrected, in clauses for an admin. Only the first few are kept.
+type Objections []string
+
+const maxObjections = 5
+
+func (o *Objections) add(format string, args ...any) {
+	if len(*o) < maxObjections {
+		*o = append(*o, fmt.Sprintf(format, args...))
+	}
+}
+
+// Check returns the part of a whole or partial report that the brain may act on. r.Cell must be the authenticated sender.
+// Check modifies nothing that r refers to, and the result has its own slice of instances.
+func Check(r app.CellReport, given Given) (app.CellReport, Objections) {
+	var o Objections
+	r = bounded(r, &o)
+
+	r.Instances = o.checkInstances(r, given)
+	r.Strays = o.checkStrays(r)
+	r.Volumes = o.checkVolumes(r, given)
+	r.Problems = o.checkProblems(r.Problems)
+	r.Tunnel = o.checkTunnel(r.Tunnel)
+	return r, o
+}
+
+// CheckRouter is Check for the report of a cell's router. Every router serves all apps, so it may count requests for any of them.
+func CheckRouter(r app.RouterReport) (app.RouterReport, Objections) {
+	var o Objections
+	r = bounded(r, &o)
+	return r, o
+}
+
+// checkProblems keeps the kinds of problems that cells have. Others could raise any alert, or advise users to run any command.
+func (o *Objections) checkProblems(all []app.Problem) []app.Problem {
+	return slices.DeleteFunc(slices.Clone(all), func(p app.Problem) bool {
+		isBackgroundWork := p.Rule == "" && p.Project == "" && (p.Command == "" || p.Command == "debug-logs")
+		isCertificate := p.Rule == app.AlertCertificate && p.Command == ""
+		if isBackgroundWork || isCertificate {
+			return false
+		}
+
+		o.add("the problem %.80q is of a kind that cells don't have", p.What)
+		return true
+	})
+}
+
+// checkTunnel requires the canonical spelling of a key. With another one, a cell could pass off another cell's key as its own.
+func (o *Objections) checkTunnel(t app.Tunnel) app.Tunnel {
+	const keyBytes = 32
+	key, _ := base64.StdEncoding.DecodeString(t.PublicKey) // the comparison catches errors
+	isCanonical := len(key) == keyBytes && base64.StdEncoding.EncodeToString(key) == t.PublicKey
+	if t.PublicKey == "" || isCanonical {
+		return t
+	}
+
+	o.add("the key of its tunnel is invalid")
+	return app.Tunnel{}
+}

@@ -1,0 +1,207 @@
+package scheduler
+
+import (
+	"maps"
+	"strings"
+	"time"
+
+	"lattice/app"
+	"lattice/scheduler/cellreport"
+)
+
+const (
+	// lateReportTime is how long after its removal an instance may be reported for the first time.
+	lateReportTime = 10 * time.Minute
+
+	// objectionTime is how long objections must last to be a problem, and the least time between their events. An honest cell
+	// can cause brief ones, for example while its address changes.
+	objectionTime = time.Minute
+
+	// catchUpTime is how long into a term any cell may correct the record of a volume that the store hasn't created.
+	catchUpTime = 24 * time.Hour
+)
+
+// reportChecks is what the scheduler remembers to validate the reports of one cell. It's guarded by Scheduler.mu, and outlasts the
+// cell's death.
+type reportChecks struct {
+	heard   bool                       // it has sent a whole report in this term
+	removed map[string]removedInstance // by ID
+
+	objections cellreport.Objections // to its last report
+	claimed    []app.Instance        // the instances of that report, if there were objections
+	since      time.Time             // when the objections began
+	warnedAt   time.Time
+}
+
+// A removedInstance is one that its cell may still have, although its record is gone.
+type removedInstance struct {
+	cellreport.Instance
+	at time.Time
+}
+
+// checksOf returns the state for a cell. The caller holds s.mu.
+func (s *Scheduler) checksOf(cell string) *reportChecks {
+	if s.checks[cell] == nil {
+		s.checks[cell] = &reportChecks{removed: map[string]removedInstance{}}
+	}
+	return s.checks[cell]
+}
+
+// expectLateReport lets a cell report an instance whose record is about to go. The caller holds s.mu.
+func (s *Scheduler) expectLateReport(id string, in cellreport.Instance) {
+	s.checksOf(in.Cell).removed[id] = removedInstance{in, time.Now()}
+}
+
+// checkReport returns what the scheduler may use of a report, and announces what it may not. The caller holds s.mu.
+func (s *Scheduler) checkReport(claimed app.CellReport) app.CellReport {
+	r, objections := cellreport.Check(claimed, s.givenTo(claimed.Cell))
+	c := s.checksOf(r.Cell)
+	if len(c.objections) == 0 {
+		c.since = time.Now().UTC()
+	}
+	c.objections = objections
+	s.warnOfObjections(r.Cell, objections)
+	if len(r.Usage) > 0 {
+		return r
+	}
+
+	c.heard = true
+	c.claimed = nil
+	maps.DeleteFunc(c.removed, func(_ string, in removedInstance) bool { return time.Since(in.at) > lateReportTime })
+	if len(objections) > 0 {
+		c.claimed = append(c.claimed, claimed.Instances...)
+		r.Checksum = "" // so the next report is whole, and is checked again
+	}
+	return r
+}
+
+// recheckInstances validates the instances of a cell again after gossip has told its address. The caller holds s.mu.
+func (s *Scheduler) recheckInstances(cell string) {
+	before, heard := s.reports[cell]
+	if !heard {
+		return
+	}
+
+	claimed := app.CellReport{Cell: cell, Instances: before.Instances}
+	if original := s.checksOf(cell).claimed; original != nil {
+		claimed.Instances = original
+	}
+	checked, objections := cellreport.Check(claimed, s.givenTo(cell))
+
+	after := before
+	after.Instances = checked.Instances
+	sortInstances(&after)
+	if len(objections) > 0 {
+		after.Checksum = ""
+	}
+	s.applyReport(before, after)
+	s.reports[cell] = after
+}
+
+// CheckRouterReport returns what the brain may use of the report of a cell's router, and announces what it may not.
+func (s *Scheduler) CheckRouterReport(claimed app.RouterReport) app.RouterReport {
+	r, objections := cellreport.CheckRouter(claimed)
+	if len(objections) > 0 {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.warnOfObjections(r.Cell, objections)
+	}
+	return r
+}
+
+// warnOfObjections emits an event, unless the cell has just had one. The caller holds s.mu.
+func (s *Scheduler) warnOfObjections(cell string, objections cellreport.Objections) {
+	c := s.checksOf(cell)
+	if len(objections) == 0 || time.Since(c.warnedAt) < objectionTime {
+		return
+	}
+
+	c.warnedAt = time.Now()
+	why := strings.Join(objections, "; ")
+	s.cfg.Log.Info("parts of a cell's report are ignored", "cell", cell, "reason", why)
+	s.cfg.EmitEvent(app.Event{Kind: app.EventCellWarning, Cell: cell, Index: app.NoIndex, Message: "parts of its report are ignored: " + why})
+}
+
+// problem returns the objections to the reports of a cell, if they have lasted.
+func (c *reportChecks) problem(cell string) (p app.Problem, lasts bool) {
+	p = app.Problem{
+		What: "sends reports that contradict the brain's records", Error: strings.Join(c.objections, "; "), Since: c.since, Cell: cell,
+		Advice: "look at that machine; if somebody else may control it, run 'ltc cell revoke " + cell + "'",
+	}
+	return p, len(c.objections) > 0 && time.Since(c.since) >= objectionTime
+}
+
+// givenTo returns what a cell's reports are compared with. The caller holds s.mu while it uses the result.
+func (s *Scheduler) givenTo(cell string) cellreport.Given {
+	return cellreport.Given{
+		Address:     s.knownCells[cell].Address,
+		Subnet:      s.network.Cells[cell].Subnet,
+		FirstReport: !s.checksOf(cell).heard,
+		Instance:    func(id, name string) (cellreport.Instance, bool) { return s.givenInstance(cell, id, name) },
+		Volume:      s.givenVolume,
+	}
+}
+
+func (s *Scheduler) givenInstance(cell, id, name string) (cellreport.Instance, bool) {
+	if p := s.placements[id]; p != nil {
+		in := cellreport.Instance{Cell: p.Cell, App: p.App, Index: p.Index, HasPortRoutes: len(s.apps[p.App].PortRoutes) > 0}
+		if s.specs[app.RevisionKey{App: p.App, Number: p.Revision}] != nil { // otherwise the cell gets the current one
+			in.Revision = p.Revision
+		}
+		return in, true
+	}
+	for _, attempt := range s.tasks.byName[name].Attempts {
+		if attempt.ID == id {
+			return cellreport.Instance{Cell: attempt.Cell, App: name, IsTask: true}, true
+		}
+	}
+	if was := s.index.reportedByApp[name][reportKey{cell, id}]; was != nil && !was.Stray { // it's still stopping
+		return cellreport.Instance{Cell: cell, App: name, Index: was.Index, IsTask: was.Task != nil}, true
+	}
+
+	removed, ok := s.checksOf(cell).removed[id]
+	return removed.Instance, ok
+}
+
+func (s *Scheduler) givenVolume(id string) (cellreport.Volume, bool) {
+	v, ok := s.volumes[id]
+	if !ok {
+		return cellreport.Volume{}, false
+	}
+
+	isLost := v.Provisioned && s.reports[v.Cell].Volumes != nil && !s.observedVolume(v).IsOnPrimary()
+	inDoubt := isLost || v.Cell == app.UnknownCell || v.Handover.Store != s.cfg.Store.ID()
+	return cellreport.Volume{StoredVolume: v, HasSnapshots: s.volumePolicy(v).Snapshots, InDoubt: inDoubt}, true
+}
+
+// markCreatedVolumes sets app.VolumeHandover.Store in the volumes that the brain creates, as opposed to those that cells have found.
+// The caller holds s.mu.
+func (s *Scheduler) markCreatedVolumes(volumes []app.StoredVolume) {
+	for i, v := range volumes {
+		_, exists := s.volumes[v.ID]
+		_, isReceived := s.reservedVolumes[v.ID]
+		if isReceived || (!exists && !v.Provisioned) {
+			volumes[i].Handover.Store = s.cfg.Store.ID()
+		}
+	}
+}
+
+// confirmVolumes sets app.VolumeHandover.Store in the other volumes, once cells have had catchUpTime to correct their records and
+// the primary agrees. The caller holds s.writeMu.
+func (s *Scheduler) confirmVolumes() error {
+	if time.Since(s.started) < catchUpTime {
+		return nil
+	}
+
+	var c app.StoreChange
+	store := s.cfg.Store.ID()
+	s.mu.Lock()
+	for _, v := range s.volumes {
+		if v.Handover.Store != store && !v.Removing && s.observedVolume(v).HasBegun() {
+			v.Handover.Store = store
+			c.PutVolumes = append(c.PutVolumes, v)
+		}
+	}
+	s.mu.Unlock()
+	return s.writeEach(c)
+}
