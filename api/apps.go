@@ -96,6 +96,7 @@ type QuotaChange struct {
 	Instances       *int `json:"instances,omitempty"`         // a number, or NoLimit
 	Volumes         *int `json:"volumes,omitempty"`           // a number, or NoLimit
 	VolumeMB        *int `json:"volume_mb,omitempty"`         // MiB, or NoLimit
+	ImageMB         *int `json:"image_mb,omitempty"`          // MiB, or NoLimit
 	DefaultMemoryMB *int `json:"default_memory_mb,omitempty"` // NoLimit means Lattice's default
 }
 
@@ -112,6 +113,7 @@ func (c QuotaChange) Apply(p app.Project) app.Project {
 	set(&p.Quota.Instances, c.Instances)
 	set(&p.Quota.Volumes, c.Volumes)
 	set(&p.Quota.VolumeMB, c.VolumeMB)
+	set(&p.Quota.ImageMB, c.ImageMB)
 	if mb := c.DefaultMemoryMB; mb != nil && *mb == NoLimit {
 		p.DefaultMemoryMB = 0
 	} else if mb != nil {

@@ -31,6 +31,10 @@ var (
 		Role: Admins, Scope: WholeCluster,
 		Summary: "Delete unused images", Returns: "What was deleted.",
 	})
+	PruneProjectImages = declare[PruneRequest, app.PruneResult]("images.pruneProjectImages", "POST /projects/:name/prune-images", Operation{
+		Role: Editors, Scope: ByProject,
+		Summary: "Delete a project's unused images", Returns: "What no longer counts towards its quota.",
+	})
 	ListImageTags = declare[None, []app.ImageTag]("images.listImageTags", "GET /images/tags", Operation{
 		Role: Viewers, Scope: ByHandler, Deploys: true,
 		OwnCheck: "The project defaults to one of the caller's.",

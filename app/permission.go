@@ -92,7 +92,8 @@ func (p Project) Validate() error {
 	if mb := p.DefaultMemoryMB; mb != 0 && (mb < MinMemoryMB || mb > MaxSizeMB) {
 		return Invalid("invalid default memory limit of %d MiB: use %d to %d", mb, MinMemoryMB, MaxSizeMB)
 	}
-	if p.SharedQuota.IsSet() != (p.SharedQuota.Name != "") || p.SharedQuota.Volumes != nil || p.SharedQuota.VolumeMB != nil {
+	sharesStorage := p.SharedQuota.Volumes != nil || p.SharedQuota.VolumeMB != nil || p.SharedQuota.ImageMB != nil
+	if p.SharedQuota.IsSet() != (p.SharedQuota.Name != "") || sharesStorage {
 		return Invalid("a shared quota needs a name, and a limit for memory or instances")
 	}
 	var sleep problems

@@ -17,6 +17,7 @@ type Quota struct {
 	Instances *int `json:"instances,omitempty"` // of apps that aren't stopped, and tasks and builds that haven't ended
 	Volumes   *int `json:"volumes,omitempty"`   // named volumes, including those that no app uses
 	VolumeMB  *int `json:"volume_mb,omitempty"` // MiB; the sum of the size limits of Volumes, which must all have one
+	ImageMB   *int `json:"image_mb,omitempty"`  // MiB; images and uploaded files in the cluster's registry
 }
 
 // A SharedQuota limits the sum of all projects that have one with its name, like the quota of an
@@ -38,12 +39,14 @@ type QuotaUsage struct {
 
 	VolumeMB         int `json:"volume_mb,omitempty"`         // sum of the size limits of volumes, in MiB
 	UnlimitedVolumes int `json:"unlimited_volumes,omitempty"` // how many of the volumes have no size limit
+
+	ImageMB int `json:"image_mb,omitempty"` // images and uploaded files in the cluster's registry, in MiB
 }
 
 func (u QuotaUsage) plus(o QuotaUsage) QuotaUsage {
 	return QuotaUsage{
 		u.MemoryMB + o.MemoryMB, u.Instances + o.Instances, u.Volumes + o.Volumes, u.Unlimited + o.Unlimited,
-		u.VolumeMB + o.VolumeMB, u.UnlimitedVolumes + o.UnlimitedVolumes,
+		u.VolumeMB + o.VolumeMB, u.UnlimitedVolumes + o.UnlimitedVolumes, u.ImageMB + o.ImageMB,
 	}
 }
 
@@ -51,7 +54,7 @@ func (u QuotaUsage) plus(o QuotaUsage) QuotaUsage {
 func (q Quota) IsSet() bool { return q != Quota{} }
 
 func (q Quota) validate() error {
-	for _, limit := range []*int{q.MemoryMB, q.Instances, q.Volumes, q.VolumeMB} {
+	for _, limit := range []*int{q.MemoryMB, q.Instances, q.Volumes, q.VolumeMB, q.ImageMB} {
 		if limit != nil && *limit < 0 {
 			return Invalid("invalid quota %d: use 0 or more", *limit)
 		}
@@ -126,6 +129,21 @@ func (q Quota) check(owner string, raise func(flag string, to any) string, befor
 			"give it one, or set one for all with 'ltc volumes set --project PROJECT --size SIZE'")
 	}
 	return nil
+}
+
+// CheckImageQuota returns an ErrQuota if p, whose images take used bytes, may not store so many more. No growth is always allowed.
+func (p Project) CheckImageQuota(used, more int64) error {
+	if p.Quota.ImageMB == nil || more <= 0 {
+		return nil
+	}
+	limit := min(int64(*p.Quota.ImageMB), math.MaxInt64>>20) << 20
+	if used+more <= limit {
+		return nil
+	}
+
+	return quotaError(fmt.Sprintf("the project %s uses %s of its image quota of %s, and this needs at least %s more: "+
+		"delete unused images with 'ltc images prune --project %[1]s --unused 0s' (add --pushed to include tagged ones), "+
+		"or ask an admin to raise the quota", p.Name, SizeText(used), SizeText(limit), SizeText(more)))
 }
 
 // A Headroom is how much more some projects may have on the cells. It can be negative.

@@ -130,3 +130,7 @@ func (f *fakeTags) TagBuild(_ context.Context, r api.TagRequest) error {
 	f.built.Store(r.Name, app.ImageTag{Name: r.Name, Image: r.Image, Built: true})
 	return nil
 }
+
+func (f *fakeImages) PruneProject(ctx context.Context, _ string, r api.PruneRequest) (app.PruneResult, error) {
+	return f.Prune(ctx, r)
+}

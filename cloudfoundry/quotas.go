@@ -63,7 +63,7 @@ func (q quotaRecord) change() *api.QuotaChange {
 // withQuotaOf returns a space without its quota if the project has other limits now, from ltc.
 func (c *call) withQuotaOf(s spaceRecord, p app.Project) spaceRecord {
 	q, _ := c.quotas.get(s.Quota)
-	if p.Quota.Volumes, p.Quota.VolumeMB = nil, nil; !reflect.DeepEqual(q.quota(), p.Quota) {
+	if !reflect.DeepEqual(q.quota(), app.Quota{MemoryMB: p.Quota.MemoryMB, Instances: p.Quota.Instances}) {
 		s.Quota = ""
 	}
 	return s

@@ -51,7 +51,7 @@ func (r *Registry) downloadBlob(ctx context.Context, x ref, dgst string, as pull
 			f = &download{}
 		}
 		f.update(func() { f.path, f.size = to.Name(), b.size })
-		err = writeDownload(to, r.disk.Reader(ctx, b, r.dir), f)
+		err = writeDownload(to, r.disk.Reader(ctx, r.meterDownload(x.localRepo(), digest.Digest(dgst), b), r.dir), f)
 		b.Close()
 		if err != nil {
 			return err

@@ -34,6 +34,8 @@ type PruneOptions struct {
 
 	diskIsFull  bool // also images for which a project has a tag, if they can be downloaded again
 	sparePushes bool // keep what was just pushed by digest: its index or its app may be still to come
+
+	only func(*imageInfo) bool // nil: all
 }
 
 // Prune deletes the selected images that no app uses, and the layers that are part of no image.
@@ -114,6 +116,7 @@ const maxPushTime = time.Hour
 // A pushedPart is a blob or a manifest that a push has uploaded, or relies on.
 type pushedPart struct {
 	repo     string
+	project  string // for which it counts; empty: none
 	manifest bool
 	at       time.Time
 }
@@ -199,6 +202,10 @@ func unusedImages(all []*imageInfo, rule PruneOptions, now time.Time) []*imageIn
 
 // shouldDelete reports whether an image by itself matches the options and is unused.
 func shouldDelete(s *imageInfo, rule PruneOptions, now time.Time) bool {
+	if rule.only != nil && !rule.only(s) {
+		return false
+	}
+
 	tagged := !s.Cached && len(s.Tags) > 0 || len(s.TaggedIn) > 0 && (!s.Cached || !rule.diskIsFull)
 	return (rule.Name == "" || s.Name == rule.Name) && len(s.UsedBy) == 0 &&
 		now.Sub(s.UsedAt) >= rule.UnusedFor && (!tagged || rule.IncludePushed && s.repo != sourcesRepo)

@@ -119,6 +119,7 @@ type testBrain struct {
 	dir       string
 	disk      *diskspace.Keeper
 	offLimits sync.Map            // addresses to which no project may connect
+	quotas    sync.Map            // MiB for images, by project
 	inUse     map[string][]string // by registry.ImageKey
 }
 
@@ -166,6 +167,13 @@ func newLeader(t *testing.T, dir string, storage *registry.Storage, st registry.
 		},
 		MaxAge: time.Hour,
 		InUse:  func() map[string][]string { return b.inUse },
+		Project: func(name string) app.Project {
+			p := app.Project{Name: name}
+			if mb, ok := b.quotas.Load(name); ok {
+				p.Quota.ImageMB = new(mb.(int))
+			}
+			return p
+		},
 	})
 	if err != nil {
 		t.Fatal(err)

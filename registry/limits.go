@@ -14,6 +14,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/opencontainers/go-digest"
+
 	"lattice/app"
 	"lattice/internal/ratelimit"
 )
@@ -85,6 +87,14 @@ func (r *Registry) startUpload(w http.ResponseWriter, req *http.Request, who Cal
 	mount := url.Values{} // without it, the client is asked for the content, as if the blob weren't there
 	if isRepoName(from.repo) && r.authorize(who, from) == nil && r.mayReadBlob(req.Context(), who, from.repo, from.target) {
 		mount = url.Values{"from": {from.repo}, "mount": {from.target}}
+	}
+	if len(mount) > 0 && r.hasBlob(req.Context(), from.repo, from.target) {
+		release, err := r.reserveBlob(r.payer(who, q.repo), digest.Digest(from.target))
+		defer release()
+		if err != nil {
+			r.refusePush(w, q.repo, err)
+			return
+		}
 	}
 	if who.IsAdmin() {
 		r.change(w, req, who, q, mount)

@@ -17,7 +17,7 @@ import (
 	"lattice/internal/diskspace"
 )
 
-// A roomReader remembers if it has failed for lack of disk space, which the library doesn't pass on.
+// A roomReader remembers if it has failed for lack of disk space or quota, which the library doesn't pass on.
 type roomReader struct {
 	io.Reader
 	full error
@@ -25,14 +25,19 @@ type roomReader struct {
 
 func (r *roomReader) Read(p []byte) (int, error) {
 	n, err := r.Reader.Read(p)
-	if errors.Is(err, diskspace.ErrFull) {
+	if errors.Is(err, diskspace.ErrFull) || errors.Is(err, app.ErrQuota) {
 		r.full = err
 	}
 	return n, err
 }
 
-// refusePush responds that there is no room. The layers that the push has stored so far are no longer kept for it.
+// refusePush responds that there is no room. On a full disk, the layers that the push has stored so far are no longer kept for it.
 func (r *Registry) refusePush(w http.ResponseWriter, repo string, err error) {
+	if errors.Is(err, app.ErrQuota) {
+		writeError(w, http.StatusForbidden, "DENIED", err)
+		return
+	}
+
 	for d, p := range r.unclaimed.Range {
 		if p := p.(pushedPart); p.repo == repo && !p.manifest {
 			r.unclaimed.Delete(d)
@@ -44,7 +49,7 @@ func (r *Registry) refusePush(w http.ResponseWriter, repo string, err error) {
 // continueUpload serves a request for an upload that has been started, unless another one is open. That one would
 // still have the upload's file when it has become a blob, and could change what all projects get for this digest.
 func (r *Registry) continueUpload(w http.ResponseWriter, req *http.Request, who Caller, q request) {
-	release, ok := r.openUploads.TryAcquire(q.path())
+	release, ok := r.openUploads.TryAcquire(r.uploadDir(q.repo, q.target))
 	if !ok {
 		writeError(w, http.StatusConflict, "BLOB_UPLOAD_INVALID", errors.New("another request for this upload is still open: start a new upload"))
 		return
@@ -58,6 +63,10 @@ func (r *Registry) continueUpload(w http.ResponseWriter, req *http.Request, who 
 func (r *Registry) change(w http.ResponseWriter, req *http.Request, who Caller, q request, params url.Values) {
 	resp := &bufferedResponse{ResponseWriter: w, status: http.StatusOK}
 	content := &roomReader{Reader: r.disk.Reader(req.Context(), req.Body, r.dir)}
+	project := r.payer(who, q.repo)
+	if q.what == uploadResource && q.target != "" {
+		content.Reader = r.meterUpload(project, r.uploadDir(q.repo, q.target), content.Reader)
+	}
 	if q.method == http.MethodPut && q.what == manifestResource {
 		if err := r.checkRoomForName(who, q.repo); err != nil {
 			writeError(w, http.StatusForbidden, "DENIED", err)
@@ -65,6 +74,13 @@ func (r *Registry) change(w http.ResponseWriter, req *http.Request, who Caller, 
 		}
 		data, err := io.ReadAll(io.LimitReader(content, maxManifestBytes+1))
 		if content.Reader = io.MultiReader(bytes.NewReader(data), content.Reader); err == nil && len(data) <= maxManifestBytes {
+			releaseQuota, err := r.reserveManifest(project, q.repo, data)
+			defer releaseQuota()
+			if err != nil {
+				r.refusePush(w, q.repo, err)
+				return
+			}
+
 			release, err := r.replicateManifest(req.Context(), q.repo, data)
 			defer release()
 			if err != nil {
@@ -89,7 +105,8 @@ func (r *Registry) change(w http.ResponseWriter, req *http.Request, who Caller, 
 			lock()
 		}
 		if r.forward(resp, req, q, params); resp.status == http.StatusCreated {
-			r.recordPush(req.Context(), who, q, digest.Digest(w.Header().Get("Docker-Content-Digest")))
+			dgst := digest.Digest(w.Header().Get("Docker-Content-Digest"))
+			failed = errors.Join(failed, r.recordPush(req.Context(), who, project, q, dgst))
 		}
 	}()
 	if content.full != nil {
@@ -147,11 +164,16 @@ type bufferedResponse struct {
 func (b *bufferedResponse) WriteHeader(status int)      { b.status = status }
 func (b *bufferedResponse) Write(p []byte) (int, error) { return b.body.Write(p) }
 
-// recordPush records a blob or a manifest that was stored.
-func (r *Registry) recordPush(ctx context.Context, who Caller, q request, dgst digest.Digest) {
+// recordPush records a blob or a manifest that was stored for a project, which may be empty.
+func (r *Registry) recordPush(ctx context.Context, who Caller, project string, q request, dgst digest.Digest) error {
 	if q.what == uploadResource {
-		r.unclaimed.Store(dgst, pushedPart{repo: q.repo, at: time.Now()})
-		return
+		r.unclaimed.Store(dgst, pushedPart{repo: q.repo, project: project, at: time.Now()})
+		return nil
+	}
+	if app.IsFilesRepo(q.repo) { // their repository doesn't say whose they are
+		if err := r.grants.add(q.repo+"@"+dgst.String(), puller{Principal: who.Principal, project: project}, false); err != nil {
+			return err
+		}
 	}
 	if q.byDigest() {
 		r.unclaimed.Store(dgst, pushedPart{repo: q.repo, manifest: true, at: time.Now()})
@@ -168,13 +190,20 @@ func (r *Registry) recordPush(ctx context.Context, who Caller, q request, dgst d
 	case app.IsFilesRepo(q.repo):
 		r.recordUse(q.repo, dgst.String()) // its app is still to be created
 	}
+	return nil
 }
 
-// keepForPush keeps a blob from being deleted, if it's there: a client that finds it won't upload it.
-func (r *Registry) keepForPush(ctx context.Context, repo, dgst string) {
+// keepForPush keeps a blob from being deleted, if it's there and fits the project's quota: a client that finds it won't upload it.
+func (r *Registry) keepForPush(ctx context.Context, project, repo, dgst string) {
 	r.gcLock.RLock()
 	defer r.gcLock.RUnlock()
-	if r.hasBlob(ctx, repo, dgst) {
-		r.unclaimed.Store(digest.Digest(dgst), pushedPart{repo: repo, at: time.Now()})
+	if !r.hasBlob(ctx, repo, dgst) {
+		return
+	}
+
+	release, err := r.reserveBlob(project, digest.Digest(dgst))
+	defer release()
+	if err == nil {
+		r.unclaimed.Store(digest.Digest(dgst), pushedPart{repo: repo, project: project, at: time.Now()})
 	}
 }

@@ -46,6 +46,9 @@ type Config struct {
 
 	// InUse returns the names of the apps that need an image, by ImageKey.
 	InUse func() map[string][]string
+
+	// Project returns the settings of a project, which need not exist.
+	Project func(name string) app.Project
 }
 
 // A Store keeps the names of images for one term.
@@ -80,7 +83,8 @@ type Registry struct {
 
 	pauses pauses
 
-	held sync.Map // its keys are *[]blob: see hold
+	held     sync.Map // its keys are *[]blob: see hold
+	accounts sync.Map // *account by project
 
 	lastReceived atomic.Int64   // when the last download completed, in Unix nanoseconds
 	committing   sync.Mutex     // held while a blob is committed: one at a time, to leave disk and CPU to the brain
@@ -259,7 +263,7 @@ func (r *Registry) Resolve(ctx context.Context, image, owner string, as app.Pull
 func (r *Registry) resolveUpstream(ctx context.Context, x ref, p puller) (string, error) {
 	repo := x.localRepo()
 	if x.digest != "" && p.Username == "" && r.isGranted(ctx, p, repo, x.digest) && r.use(ctx, repo, x.digest) {
-		return x.digest, r.grants.add(repo+"@"+x.digest, p, false)
+		return x.digest, r.grantImage(ctx, x, x.digest, p, false)
 	}
 	dgst, public, err := r.fetchManifest(ctx, x, p)
 	if err != nil && !errors.Is(err, context.Canceled) && !isDenied(err) && !isRefused(err) {
@@ -271,7 +275,7 @@ func (r *Registry) resolveUpstream(ctx context.Context, x ref, p puller) (string
 	if err != nil {
 		return "", err
 	}
-	return dgst, r.grants.add(repo+"@"+dgst, p, public)
+	return dgst, r.grantImage(ctx, x, dgst, p, public)
 }
 
 // cachedDigest returns the digest that p gets for an image while its registry is down, "" if there is none.

@@ -117,7 +117,7 @@ func (r *Registry) serveBlob(w http.ResponseWriter, req *http.Request, who Calle
 	}
 	r.restore(req.Context(), q.repo, blob{Digest: digest.Digest(q.target)})
 	if q.method == http.MethodHead && who.Cell == "" && !isCache(q.repo) {
-		r.keepForPush(req.Context(), q.repo, q.target)
+		r.keepForPush(req.Context(), r.payer(who, q.repo), q.repo, q.target)
 	}
 	if q.method == http.MethodGet {
 		if r.redirectToPeers(w, req, who.Cell, q.repo, q.target) {
@@ -150,6 +150,10 @@ func (r *Registry) recordSent(req *http.Request, cell, dgst string) {
 }
 
 func writePullError(w http.ResponseWriter, err error) {
+	if errors.Is(err, app.ErrQuota) {
+		writeError(w, http.StatusForbidden, "DENIED", err)
+		return
+	}
 	if errors.Is(err, app.ErrInvalid) || isNotFound(err) {
 		writeError(w, http.StatusNotFound, "NAME_UNKNOWN", err)
 		return

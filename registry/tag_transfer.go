@@ -37,7 +37,7 @@ func (r *Registry) Pull(ctx context.Context, project, image string, o PullOption
 	}
 	switch {
 	case t.Digest != "":
-		err = r.grants.add(t.imageKey(), p, false)
+		err = r.grantImage(ctx, x, t.Digest, p, false)
 	case x.host == "" && !p.MayPull(x.repo):
 		err = app.Forbidden("the image %s can't be used: of the cluster's images, only those named %s%s/NAME belong to the project",
 			image, app.ClusterImagePrefix, project)
@@ -66,7 +66,7 @@ func (r *Registry) fetchCurrent(ctx context.Context, x ref, p puller) (string, e
 	if err != nil {
 		return "", err
 	}
-	return dgst, r.grants.add(x.localRepo()+"@"+dgst, p, public)
+	return dgst, r.grantImage(ctx, x, dgst, p, public)
 }
 
 // downloadImage stores all that cells of these platforms need of an image.

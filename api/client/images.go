@@ -72,3 +72,8 @@ func (c *Client) RegistryEndpoint() (base *url.URL, via http.RoundTripper) {
 	}
 	return base, c.http.Transport
 }
+
+// PruneProjectImages deletes unused images of one project, so that they no longer count towards its quota.
+func (c *Client) PruneProjectImages(ctx context.Context, project string, r api.PruneRequest) (app.PruneResult, error) {
+	return call(ctx, c, api.PruneProjectImages.At(project), r)
+}

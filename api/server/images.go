@@ -31,6 +31,7 @@ type Images interface {
 
 	Images(ctx context.Context) ([]app.StoredImage, error) // sorted by name
 	Prune(ctx context.Context, r api.PruneRequest) (app.PruneResult, error)
+	PruneProject(ctx context.Context, project string, r api.PruneRequest) (app.PruneResult, error)
 }
 
 func (s *server) listRegistries(*gin.Context) ([]app.Registry, error) {
@@ -81,4 +82,8 @@ func (s *server) pruneImages(c *gin.Context, r api.PruneRequest) (app.PruneResul
 		return app.PruneResult{}, app.Invalid("unused is %v: it can't be negative", time.Duration(r.UnusedFor))
 	}
 	return s.cfg.Images.Prune(c.Request.Context(), r)
+}
+
+func (s *server) pruneProjectImages(c *gin.Context, r api.PruneRequest) (app.PruneResult, error) {
+	return s.cfg.Images.PruneProject(c.Request.Context(), c.Param("name"), r)
 }

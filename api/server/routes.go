@@ -153,6 +153,7 @@ func (s *server) routes() []route {
 		outOnly(api.GetAllowedImages, s.showAllowedImages),
 		inOnly(api.SetAllowedImages, s.setAllowedImages),
 		inOut(api.PruneImages, s.pruneImages),
+		inOut(api.PruneProjectImages, s.pruneProjectImages),
 		outOnly(api.ListImageTags, s.listTags),
 		inOnly(api.TagImage, s.tagImage),
 		inOnly(api.UntagImage, s.untagImage),

@@ -27,6 +27,9 @@ type project struct {
 	Domains []string         `json:"domains,omitempty"` // see app.Project
 	Follow  app.Follow       `json:"follow,omitzero"`   // see app.Project
 
+	Quota app.Quota      `json:"quota,omitzero"`
+	Usage app.QuotaUsage `json:"usage"`
+
 	SleepAfter app.Duration  `json:"sleep_after,omitzero"` // see app.Project
 	SleepMode  app.SleepMode `json:"sleep_mode,omitempty"` // see app.Project
 
@@ -69,7 +72,7 @@ func listProjects(c *client.Client, ctx context.Context) ([]project, error) {
 	for _, p := range settings {
 		all = append(all, project{
 			Name: p.Name, Apps: []string{}, Allowed: p.Allowed, Domains: p.Domains, Repositories: p.Repositories, Follow: p.Follow,
-			SleepAfter: p.SleepAfter, SleepMode: p.SleepMode,
+			SleepAfter: p.SleepAfter, SleepMode: p.SleepMode, Quota: p.Quota, Usage: p.Usage,
 		})
 	}
 	for _, s := range apps {
@@ -94,6 +97,10 @@ func projectsTable(all []project) *cmdutil.Table {
 	if sleep {
 		columns = append(columns, "Sleeps")
 	}
+	images := slices.ContainsFunc(all, func(p project) bool { return p.Quota.ImageMB != nil })
+	if images {
+		columns = append(columns, "Images")
+	}
 	t.Header(columns...)
 	for _, p := range all {
 		var names []string
@@ -114,6 +121,9 @@ func projectsTable(all []project) *cmdutil.Table {
 			cmdutil.OrDash(p.AppliedFrom)}
 		if sleep {
 			row = append(row, new(app.App).SleepPolicy(app.Project{SleepAfter: p.SleepAfter, SleepMode: p.SleepMode}).String())
+		}
+		if images {
+			row = append(row, usedText(p.Usage.ImageMB, p.Quota.ImageMB, memoryText))
 		}
 		t.Row(row...)
 	}

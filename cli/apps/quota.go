@@ -28,13 +28,13 @@ func newProjectsQuota(st *cmdutil.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "quota [PROJECT]",
 		Short: "Show or set a project's quota",
-		Long: `Show or set a project's quota for memory, instances and volumes. Without flags, print the
+		Long: `Show or set a project's quota for memory, instances, volumes and images. Without flags, print the
 quota and current usage; without PROJECT, do that for all projects. The value none removes a limit.
 
 The instances of running apps count, and so do unfinished tasks and builds. Memory is the sum
 of their limits. Under a memory quota, apps and tasks without a limit get the default one. With
 --volume-size, every volume needs a size limit, which 'volumes set' gives it. If the project has no
-default for that, it gets one of 1G.
+default for that, it gets one of 1G. Images are what the project has pushed, built, pulled and uploaded.
 
 Changes that would exceed a quota are refused, even for admins. Lowering a quota doesn't stop
 running instances.`,
@@ -48,6 +48,7 @@ running instances.`,
 	cmd.Flags().Var(limitFlag{&change.Instances, parseCount}, "instances", "at most `N` instances, tasks and builds")
 	cmd.Flags().Var(limitFlag{&change.Volumes, parseCount}, "volumes", "at most `N` named volumes")
 	cmd.Flags().Var(limitFlag{&change.VolumeMB, cmdutil.ParseMegabytes}, "volume-size", "total `SIZE` of the size limits of all volumes")
+	cmd.Flags().Var(limitFlag{&change.ImageMB, cmdutil.ParseMegabytes}, "images", "total `SIZE` of its images and uploaded files")
 	cmd.Flags().Var(limitFlag{&change.DefaultMemoryMB, cmdutil.ParseMegabytes}, "default-memory",
 		fmt.Sprintf("memory limit `SIZE` for apps and tasks that have none (default: %dM)", app.DefaultMemoryMB))
 	out := cmdutil.FormatFlag(cmd)
@@ -92,7 +93,7 @@ func listQuotas(ctx context.Context, c *client.Client) ([]projectQuota, error) {
 
 func quotasTable(all []projectQuota) *cmdutil.Table {
 	var t cmdutil.Table
-	t.Header("Project", "Memory", "Instances", "Volumes", "Default memory")
+	t.Header("Project", "Memory", "Instances", "Volumes", "Images", "Default memory")
 	for _, q := range all {
 		limit := ""
 		if q.DefaultMemoryMB > 0 {
@@ -100,7 +101,7 @@ func quotasTable(all []projectQuota) *cmdutil.Table {
 		}
 		t.Row(cmdutil.Styled(q.Name, cmdutil.Bold), usedText(q.Usage.MemoryMB, q.Quota.MemoryMB, memoryText),
 			usedText(q.Usage.Instances, q.Quota.Instances, strconv.Itoa), usedText(q.Usage.Volumes, q.Quota.Volumes, strconv.Itoa),
-			cmdutil.OrDash(limit))
+			usedText(q.Usage.ImageMB, q.Quota.ImageMB, memoryText), cmdutil.OrDash(limit))
 	}
 	return &t
 }

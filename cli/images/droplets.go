@@ -129,7 +129,7 @@ func newRemoveDroplet(st *cmdutil.Streams) *cobra.Command {
 		Example: st.Program + " remove-droplet web",
 		Args:    cmdutil.RangeArgs(1, 1, "DROPLET"),
 		RunE: cmdutil.WithClient(func(ctx context.Context, c *client.Client, args []string) error {
-			if err := removeImage(c, ctx, app.ClusterImagePrefix+strings.TrimPrefix(args[0], app.ClusterImagePrefix)); err != nil {
+			if err := removeImage(ctx, c, "", app.ClusterImagePrefix+strings.TrimPrefix(args[0], app.ClusterImagePrefix)); err != nil {
 				return fmt.Errorf("remove the droplet %s: %w", args[0], err)
 			}
 			st.Success(args[0], "Droplet removed")

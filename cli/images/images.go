@@ -87,10 +87,13 @@ func newImagesPrune(st *cmdutil.Streams) *cobra.Command {
 On the brain, images that an app runs or can roll back to are kept, and so are tagged
 images that were pushed, unless --pushed is given. Each cell keeps the images that its instances use.
 
+With --project, only that project's images are deleted, and only on the brain. Its editors can do
+that to make room in its quota.
+
 This also happens automatically for images that were unused for --image-age (30 days),
 and sooner when the disk is fuller than --image-disk (85 %).`,
 		Example: st.Program + " images prune --dry-run\n" + st.Program + " images prune --unused 0s --pushed\n" +
-			st.Program + " images prune --build-cache",
+			st.Program + " images prune --build-cache\n" + st.Program + " images prune --project shop --unused 0s",
 		Args: cmdutil.RangeArgs(0, 0, ""),
 	}
 	cmd.Flags().DurationVar(&unused, "unused", unused, "only delete images that were unused for `DURATION`")
@@ -100,7 +103,7 @@ and sooner when the disk is fuller than --image-disk (85 %).`,
 	out := cmdutil.FormatFlag(cmd)
 	cmd.RunE = cmdutil.WithClient(func(ctx context.Context, c *client.Client, _ []string) error {
 		r.UnusedFor = app.Duration(unused)
-		p, err := c.PruneImages(ctx, r)
+		p, err := prune(ctx, c, st.Project, r)
 		if err != nil {
 			return fmt.Errorf("prune the images: %w", err)
 		}
@@ -130,22 +133,33 @@ and sooner when the disk is fuller than --image-disk (85 %).`,
 	return cmd
 }
 
+// prune deletes the images of one project, or with "" those of the whole cluster.
+func prune(ctx context.Context, c *client.Client, project string, r api.PruneRequest) (app.PruneResult, error) {
+	if project == "" {
+		return c.PruneImages(ctx, r)
+	}
+	return c.PruneProjectImages(ctx, project, r)
+}
+
 func newImagesRemove(st *cmdutil.Streams) *cobra.Command {
+	remove := func(c *client.Client, ctx context.Context, ref string) error {
+		return removeImage(ctx, c, st.Project, ref)
+	}
 	return &cobra.Command{
 		Use:     "remove IMAGE…",
 		Aliases: []string{"rm", "delete"},
 		Short:   "Delete images from the cluster's registry",
 		Long: `Delete images from the cluster's registry. IMAGE is NAME:TAG or NAME@DIGEST as in 'images', or NAME for
 all its versions. An image that an app runs or can roll back to can't be deleted. Cells delete their copies
-when they need room.`,
+when they need room. With --project, editors can remove the images of that project.`,
 		Example: st.Program + " images remove cluster/web:v1\n" + st.Program + " images remove nginx",
 		Args:    cmdutil.RangeArgs(1, -1, "at least one IMAGE"),
-		RunE:    cmdutil.RemoveEach(st, "images", removeImage, "%s removed."),
+		RunE:    cmdutil.RemoveEach(st, "images", remove, "%s removed."),
 	}
 }
 
 // removeImage deletes one version of an image, or all if ref is just a name, unless one is in use.
-func removeImage(c *client.Client, ctx context.Context, ref string) error {
+func removeImage(ctx context.Context, c *client.Client, project, ref string) error {
 	all, err := c.Images(ctx)
 	if err != nil {
 		return fmt.Errorf("list the images: %w", err)
@@ -171,7 +185,10 @@ func removeImage(c *client.Client, ctx context.Context, ref string) error {
 	if r.Image == "" {
 		return fmt.Errorf("image %q %w", ref, app.ErrNotFound)
 	}
-	_, err = c.PruneImages(ctx, r)
+	p, err := prune(ctx, c, project, r)
+	if err == nil && project != "" && len(p.Images) == 0 {
+		return fmt.Errorf("the image %s doesn't belong to the project %s, or is needed elsewhere: ask an admin to remove it", ref, project)
+	}
 	return err
 }
 

@@ -294,7 +294,8 @@ func (l *leader) serveAPI(ctx context.Context) error {
 	handler := server.New(server.Config{
 		Snapshots: l.snapshots, Alerts: l.alerts, Repositories: l.repositories, WriteMetrics: l.writeMetricsFor,
 		Apps: appsAPI{l.sched, l}, Cells: cellsAPI{l.sched, l}, Tasks: tasksAPI{l.sched, l}, Volumes: l.sched, VolumeTransfers: l.volumes,
-		Projects: l.sched, Secrets: secretsAPI{l.sched, l.store.SecretsKey(), l}, Images: l.images, Tags: l.images,
+		Projects: projectsAPI{l.sched, l.images.Registry},
+		Secrets:  secretsAPI{l.sched, l.store.SecretsKey(), l}, Images: l.images, Tags: l.images,
 		Builds: buildsAPI{l}, Registry: l.images.Registry, Logs: l.logs, LogDrains: l.drains,
 		Enrollment: trustAPI{l}, Auth: l.directory, Store: l.store, CLIDownloads: downloads.New(filepath.Join(l.cfg.DataDir, "clients")),
 		Info: api.Info{

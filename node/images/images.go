@@ -29,10 +29,11 @@ type Images struct {
 	log       *slog.Logger
 }
 
-// Open opens the registry. It sets cfg.Peers and cfg.InUse itself.
+// Open opens the registry. It sets cfg.Peers, cfg.InUse and cfg.Project itself.
 func Open(cfg registry.Config, sched *scheduler.Scheduler, bundled map[string]func() (io.ReadCloser, error)) (im *Images, err error) {
 	im = &Images{upstreams: cfg.Upstreams, sched: sched, bundled: bundled, log: cfg.Log}
 	cfg.Peers, cfg.InUse = im.layerPeers, im.imagesInUse
+	cfg.Project = sched.Project
 	if im.Registry, err = registry.Open(cfg); err != nil {
 		return nil, err
 	}
@@ -273,9 +274,7 @@ func (im *Images) Images(ctx context.Context) ([]app.StoredImage, error) {
 
 // Prune also tells all cells to delete their unused images.
 func (im *Images) Prune(ctx context.Context, r api.PruneRequest) (app.PruneResult, error) {
-	p, err := im.Registry.Prune(ctx, registry.PruneOptions{
-		UnusedFor: time.Duration(r.UnusedFor), IncludePushed: r.IncludePushed, Name: r.Image, Digest: r.Digest, DryRun: r.DryRun,
-	})
+	p, err := im.Registry.Prune(ctx, pruneOptions(r))
 	p.Cells = []string{}
 	if err != nil || r.Image != "" {
 		return p, err
@@ -289,6 +288,26 @@ func (im *Images) Prune(ctx context.Context, r api.PruneRequest) (app.PruneResul
 		im.sched.PruneImages(time.Duration(r.UnusedFor), r.BuildCache)
 	}
 	return p, nil
+}
+
+// PruneProject deletes unused images of one project from the brain's registry.
+func (im *Images) PruneProject(ctx context.Context, project string, r api.PruneRequest) (app.PruneResult, error) {
+	if err := app.PrincipalFromContext(ctx).CheckEdit(project); err != nil {
+		return app.PruneResult{}, err
+	}
+	switch {
+	case r.UnusedFor < 0:
+		return app.PruneResult{}, app.Invalid("unused is %v: it can't be negative", r.UnusedFor)
+	case r.BuildCache:
+		return app.PruneResult{}, app.Invalid("the build cache can only be emptied for all projects: omit --project or --build-cache")
+	}
+	return im.Registry.PruneProject(ctx, project, pruneOptions(r))
+}
+
+func pruneOptions(r api.PruneRequest) registry.PruneOptions {
+	return registry.PruneOptions{
+		UnusedFor: time.Duration(r.UnusedFor), IncludePushed: r.IncludePushed, Name: r.Image, Digest: r.Digest, DryRun: r.DryRun,
+	}
 }
 
 // pruneLoginsInterval is the time between two runs of PruneLogins.

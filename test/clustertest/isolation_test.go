@@ -86,6 +86,7 @@ var validBodies = map[string]string{
 	"PUT /projects/:name/follow":         `{"tags": "tag"}`,
 	"PATCH /projects/:name/sleep":        `{"after": "10m"}`,
 	"POST /projects/:name/forget-path":   `{"path": "/", "cell": "a"}`,
+	"POST /projects/:name/prune-images":  `{"unused": "0s", "own": true}`,
 	"POST /backup-checks":                `{"project": "NAME"}`,
 	"PUT /secrets/:name":                 `{"content": "bWluZQ=="}`,
 	"DELETE /secrets/:name":              ``,

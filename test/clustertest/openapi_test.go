@@ -418,6 +418,7 @@ func (a *apiTour) settings() {
 	a.do(`POST /images/untag {"project": "shop", "name": "cluster/unused"}`)
 	a.do(`PUT /images/allowed {"patterns": ["cluster/**"]}`)
 	a.do(`POST /images/prune {"unused": "0s", "own": true, "dry_run": true}`)
+	a.do(`POST /projects/default/prune-images {"unused": "0s", "own": true, "dry_run": true}`)
 	a.do(`POST /gossip/rotate`)
 	a.do(`POST /rebalance {"max_in_flight": 1}`)
 	a.do(`DELETE /rebalance`)

@@ -134,6 +134,7 @@ admin editor shop-editor:
 	PUT /projects/:name/follow
 	PATCH /projects/:name/sleep
 	POST /projects/:name/forget-path
+	POST /projects/:name/prune-images
 	PUT /repositories/:project
 	DELETE /repositories/:project
 	POST /repositories/:project/sync

@@ -11,6 +11,7 @@ const resources = [
   { key: 'memory_mb', flag: 'memory', label: 'Memory', unit: 'MiB', text: memory },
   { key: 'instances', flag: 'instances', label: 'Instances', text: String },
   { key: 'volumes', flag: 'volumes', label: 'Volumes', text: String },
+  { key: 'image_mb', flag: 'images', label: 'Images', unit: 'MiB', text: memory },
 ];
 const noLimit = -1;
 
