@@ -27,8 +27,9 @@ func pathFunctions() map[string]*regexp.Regexp {
 		"syscall":                             system,
 		"golang.org/x/sys/unix":               system,
 		"github.com/containerd/continuity/fs": `.*`,
-		module + "internal/atomicfile":        `.*`,
-		module + "internal/diskspace":         `Keep|Remove|RemoveAll`,
+		"github.com/compose-spec/compose-go/v2/dotenv": `GetEnvFromFile|Load|Read\w*`,
+		module + "internal/atomicfile":                 `.*`,
+		module + "internal/diskspace":                  `Keep|Remove|RemoveAll`,
 	} {
 		all[pkg] = regexp.MustCompile(`^(` + names + `)$`)
 	}
@@ -46,11 +47,14 @@ func trustedPaths() map[string]string {
 		"implements the safe way": `internal/safefs`,
 
 		"runs with the rights of the user who names the files": `
-			cli/... apply/... test/bench/... test/e2e/... test/lab test/gittest test/acmetest test/clustertest examples/...
+			cli/... test/bench/... test/e2e/... test/lab test/gittest test/acmetest test/clustertest examples/...
 			cells/containerd/bundle cells/logship/logshiptest internal/diskspace/disktest
 			internal/tarball/tarball.go:tree internal/tarball/tarball.go:WriteLink
-			internal/tarball/extract.go:isFile registry/archive/save.go registry/archive/parts.go:write
+			internal/tarball/extract.go:isFile registry/archive/save.go
 			registry/archive/archive.go:eachFile registry/archive/archive.go:openDocker registry/archive/archive.go:openOCI`,
+
+		"only lists names, whose files a safefs.Reader opens": `
+			apply/build_builder.go:languagesIn apply/file_events.go:add apply/watch_rules.go:files`,
 
 		"runs inside of a container, with its rights": `
 			node/deploys/child.go
@@ -72,7 +76,7 @@ func trustedPaths() map[string]string {
 			node/backup node/routesync api/downloads logs/drain/set.go node/standby node/history internal/diskspace/remove.go
 			store store/etcd/... cluster events logs registry exec/sshd/old_files.go cloudfoundry/packages.go:receiveBits
 			cells/logship cells/shim cells/volume_files.go cells/agent/record_store.go cells/agent/secrets.go
-			node/deploys/sandbox.go node/state internal/table/import.go node/quorum cells/lease
+			apply/build_services.go:buildFromSource node/deploys/sandbox.go node/state internal/table/import.go node/quorum cells/lease
 			cells/containerd/blobs.go cells/containerd/bundled.go cells/containerd/unbundled.go cells/containerd/containerd.go
 			cells/containerd/server.go cells/containerd/shim_pool.go cells/containerd/orphan_shims.go cells/containerd/snapshotter.go
 			cells/containerd/attach.go cells/containerd/exec_fifo.go cells/containerd/exec_process.go cells/containerd/exec_sync.go

@@ -5,13 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 
 	"lattice/app"
 	"lattice/apply/manifest"
+	"lattice/internal/safefs"
 	"lattice/registry/archive"
 )
 
@@ -151,7 +151,7 @@ func (b *binder) packVolume(holder *directory) (string, error) {
 		files.Digest, err = b.uploads.packDir(app.Volume{Folder: holder.Source, Path: holder.Path}, holder.Dir)
 		files = b.uploads.packed[files.Digest].Files
 	default:
-		files, err = archive.PackParts(parts, func(name, why string) { b.note("skipped %s: %s", name, why) })
+		files, err = archive.PackParts(b.source.reader, parts, func(name, why string) { b.note("skipped %s: %s", name, why) })
 	}
 	if err == nil && b.mayBeOlderThanCopy(holder, files.Digest) {
 		b.remind("%s may be older than the mounted file that was moved into the volume %s, so the services keep that one; "+
@@ -213,13 +213,13 @@ func (b *binder) partsOf(holder *directory) (parts []archive.Part) {
 }
 
 func isMissing(name string) bool {
-	_, err := os.Lstat(name)
+	_, err := safefs.InspectLink(name)
 	return errors.Is(err, fs.ErrNotExist)
 }
 
 // isEmpty reports whether a local path is known to have no data: it is missing, or a directory with at most Git's placeholders.
 func isEmpty(name string) bool {
-	entries, err := os.ReadDir(name)
+	entries, err := safefs.List(name)
 	if err != nil {
 		return errors.Is(err, fs.ErrNotExist)
 	}

@@ -55,7 +55,7 @@ func (b *binder) planSwitch(d, holder *directory, m mounting) error {
 		s.file, s.from.Subpath = path.Base(d.name), app.SingleFileDir
 		u.Source = filepath.Dir(withoutLinks(u.Source))
 	}
-	to, refusal, err := b.cell.grant(d.project, u.Bind)
+	to, refusal, err := b.cell.grant(b.source.reader, d.project, u.Bind)
 	if err != nil || refusal != "" {
 		return cmp.Or(err, fail(BadInput, fmt.Errorf("can't write to %s: %s", u.Name(), refusal)))
 	}

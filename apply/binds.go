@@ -13,6 +13,7 @@ import (
 
 	"lattice/app"
 	"lattice/apply/manifest"
+	"lattice/internal/safefs"
 	"lattice/registry/archive"
 )
 
@@ -72,8 +73,11 @@ type mounting struct {
 	turned  bool                // it isn't mounted, and the directory's files aren't copied either: it has been turned into a volume
 }
 
-// placeBinds completes the apps of f that have binds. It changes nothing outside of f.
+// placeBinds confines the files of f, and completes its apps that have binds. It changes nothing outside of f.
 func (e *Engine) placeBinds(ctx context.Context, f *Files, state State) (err error) {
+	if err := confine(f.source.reader, writtenDirectories(state)); err != nil {
+		return err
+	}
 	if len(f.deferred) == 0 {
 		return nil
 	}
@@ -127,6 +131,9 @@ func (b *binder) place() (err error) {
 					mountBind(&s.App, bind, d.mounting)
 				}
 			}
+		}
+		if err := confine(b.source.reader, directoriesWrittenBy(s.App)); err != nil { // it may have run before the brain kept records
+			return err
 		}
 	}
 
@@ -280,7 +287,7 @@ func isBelow(name, dir string) bool {
 
 // withoutLinks resolves the links in as much of a path as exists.
 func withoutLinks(name string) string {
-	resolved, err := filepath.EvalSymlinks(name)
+	resolved, err := safefs.RealPath(name)
 	if parent := filepath.Dir(name); err != nil && parent != name {
 		return filepath.Join(withoutLinks(parent), filepath.Base(name))
 	}
@@ -346,7 +353,7 @@ func (b *binder) ask(project string, uses []bindUse, mounted mounting) (m mounti
 		if refusal = b.obstacle(u.app.Name); refusal != "" && mounted.cell == "" {
 			return m, refusal, nil
 		}
-		if m.volumes[u.ReadOnly], refusal, err = b.cell.grant(project, u.Bind); refusal != "" || err != nil {
+		if m.volumes[u.ReadOnly], refusal, err = b.cell.grant(b.source.reader, project, u.Bind); refusal != "" || err != nil {
 			return m, refusal, err
 		}
 	}

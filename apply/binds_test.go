@@ -67,7 +67,7 @@ func TestWatchingACopyDeletesOnlyWhatWasCopied(t *testing.T) {
 	b := loadBinds(t, CopyDirectories, `services: {web: {image: box, volumes: ["./src:/app", /app/modules]}}`)
 	src := withoutLinks(b.specs[0].Binds[0].Source)
 	err := errors.Join(os.Mkdir(src+"/lib", 0o755), os.Mkdir(src+"/modules", 0o755), os.WriteFile(src+"/lib/code", nil, 0o644), b.place())
-	rules, _, rulesErr := watchRulesOf(b.specs[0], b.specs[0].App)
+	rules, _, rulesErr := watchRulesOf(nil, b.specs[0], b.specs[0].App)
 	if err = errors.Join(err, rulesErr, os.Rename(src, src+"-old")); err != nil || len(rules) != 1 {
 		t.Fatalf("got %d rules and %v", len(rules), err)
 	}

@@ -14,6 +14,8 @@ import (
 	"github.com/pelletier/go-toml/v2"
 
 	"lattice/app"
+	"lattice/apply/manifest"
+	"lattice/internal/safefs"
 )
 
 // descriptorName is the file in which a source says how Cloud Native Buildpacks build it.
@@ -22,7 +24,7 @@ const descriptorName = "project.toml"
 // NeedsBuildpacks reports whether a directory has no Dockerfile, but something that the usual buildpacks can build.
 func NeedsBuildpacks(dir string) bool {
 	has := func(name string) bool {
-		_, err := os.Stat(filepath.Join(dir, name))
+		_, err := safefs.Inspect(filepath.Join(dir, name))
 		return err == nil
 	}
 	return !has("Dockerfile") && (has("Procfile") || has(descriptorName) || len(languagesIn(dir)) > 0)
@@ -37,7 +39,7 @@ func languagesIn(dir string) []app.Language {
 
 // withDescriptor adds the builder, buildpacks and variables of the project.toml in dir, if r leaves the builder open. The buildpacks
 // and variables that r has take precedence.
-func (e *Engine) withDescriptor(r app.BuildRequest, dir string) (app.BuildRequest, error) {
+func (e *Engine) withDescriptor(reader *safefs.Reader, r app.BuildRequest, dir string) (app.BuildRequest, error) {
 	if r.Builder != app.AutoBuilder {
 		return r, nil
 	}
@@ -52,7 +54,7 @@ func (e *Engine) withDescriptor(r app.BuildRequest, dir string) (app.BuildReques
 			}
 		}
 	}
-	text, err := os.ReadFile(filepath.Join(dir, descriptorName))
+	text, err := reader.ReadFile(filepath.Join(dir, descriptorName), manifest.MaxBytes)
 	if errors.Is(err, fs.ErrNotExist) {
 		return r, nil
 	}

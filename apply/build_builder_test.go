@@ -37,7 +37,7 @@ value = "file"
 		if err := os.WriteFile(filepath.Join(dir, "project.toml"), []byte(tt.file), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		r, err := (&Engine{Progress: Silent{}}).withDescriptor(app.BuildRequest{Build: tt.build}, dir)
+		r, err := (&Engine{Progress: Silent{}}).withDescriptor(nil, app.BuildRequest{Build: tt.build}, dir)
 		if got := fmt.Sprintf("%s %v %v %v", r.Builder, r.Buildpacks, r.Args, err); !strings.Contains(got, tt.want) || !NeedsBuildpacks(dir) {
 			t.Errorf("%s: got %s, want %s", tt.name, got, tt.want)
 		}

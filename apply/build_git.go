@@ -37,7 +37,7 @@ func checkOut(ctx context.Context, g manifest.GitURL, dir string) (string, error
 	if err == nil {
 		err = git("checkout", "--quiet", "--detach", ref)
 	}
-	if _, none := os.Lstat(filepath.Join(dir, ".gitmodules")); err == nil && none == nil {
+	if _, none := safefs.InspectLink(filepath.Join(dir, ".gitmodules")); err == nil && none == nil {
 		err = git("submodule", "update", "--quiet", "--init", "--recursive")
 	}
 	if err == nil {
@@ -51,12 +51,12 @@ func checkOut(ctx context.Context, g manifest.GitURL, dir string) (string, error
 
 // subdirectory returns g.Dir in a checkout. It must be no link, which could point to the user's other files.
 func subdirectory(g manifest.GitURL, dir string) (string, error) {
-	root, err := filepath.EvalSymlinks(dir)
+	root, err := safefs.RealPath(dir)
 	if err != nil {
 		return "", err
 	}
 	sub := filepath.Join(root, filepath.FromSlash(g.Dir))
-	if target, err := filepath.EvalSymlinks(sub); err != nil || target != sub {
+	if target, err := safefs.RealPath(sub); err != nil || target != sub {
 		return "", fail(BadInput, fmt.Errorf("%s has no directory %s", g, g.Dir))
 	}
 	return sub, nil

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"lattice/app"
+	"lattice/internal/safefs"
 	"lattice/registry/archive"
 )
 
@@ -67,11 +68,22 @@ func (t BuildTarget) platforms(cells []app.Cell) []string {
 // contexts are the directories that r.Contexts calls local:0, local:1 and so on.
 func (e *Engine) Build(
 	ctx context.Context, r app.BuildRequest, dir string, target BuildTarget, contexts ...string,
+) (app.BuildResult, error) {
+	reader := &safefs.Reader{}
+	if err := e.confineByCluster(ctx, reader); err != nil {
+		return app.BuildResult{}, err
+	}
+	return e.buildWith(ctx, reader, r, dir, target, contexts...)
+}
+
+// buildWith is Build with a reader that is confined already.
+func (e *Engine) buildWith(
+	ctx context.Context, reader *safefs.Reader, r app.BuildRequest, dir string, target BuildTarget, contexts ...string,
 ) (made app.BuildResult, err error) {
-	if r, err = e.withDescriptor(r, dir); err != nil {
+	if r, err = e.withDescriptor(reader, r, dir); err != nil {
 		return made, err
 	}
-	src, err := openSource(dir, r.Build)
+	src, err := openSource(reader, dir, r.Build)
 	for i := 0; i < len(contexts) && err == nil; i++ {
 		err = src.addContext(contexts[i])
 	}

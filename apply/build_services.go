@@ -19,6 +19,7 @@ import (
 // A serviceBuilder builds the images of Compose services, each once, and after those that it needs as contexts.
 type serviceBuilder struct {
 	e       Engine
+	reader  *safefs.Reader   // confined
 	secrets []compose.Secret // with unique names
 	quiet   bool
 	change  func(*app.Build) // applies the options of the command line; may be nil
@@ -27,8 +28,8 @@ type serviceBuilder struct {
 	made map[api.TagName]string // cluster/NAME@DIGEST
 }
 
-func newServiceBuilder(e *Engine, secrets []compose.Secret, quiet bool) *serviceBuilder {
-	b := &serviceBuilder{e: *e, secrets: secrets, quiet: quiet, made: map[api.TagName]string{}}
+func newServiceBuilder(e *Engine, reader *safefs.Reader, secrets []compose.Secret, quiet bool) *serviceBuilder {
+	b := &serviceBuilder{e: *e, reader: reader, secrets: secrets, quiet: quiet, made: map[api.TagName]string{}}
 	if quiet {
 		b.e.Progress = withoutOutput{e.Progress}
 	}
@@ -110,7 +111,7 @@ func (b *serviceBuilder) buildFromSource(
 		b.change(&r.Build)
 	}
 	if file := what.OutsideDockerfile(); file != "" && r.Inline == "" {
-		dockerfile, err := readFile(file)
+		dockerfile, err := readFile(b.reader, file)
 		if err != nil {
 			return made, err
 		}
@@ -138,7 +139,7 @@ func (b *serviceBuilder) buildFromSource(
 	if err := b.setSecrets(ctx, r); err != nil {
 		return made, err
 	}
-	return b.e.Build(ctx, r, dirs[0], target, dirs[1:]...)
+	return b.e.buildWith(ctx, b.reader, r, dirs[0], target, dirs[1:]...)
 }
 
 // setSecrets sets the secrets of the files that a build needs.

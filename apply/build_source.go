@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -16,11 +15,13 @@ import (
 	"github.com/moby/patternmatcher/ignorefile"
 
 	"lattice/app"
+	"lattice/internal/safefs"
 	"lattice/internal/tarball"
 )
 
 // A buildSource is a directory to build, without the files that are ignored.
 type buildSource struct {
+	reader   *safefs.Reader
 	dir      string
 	ignore   *patternmatcher.PatternMatcher
 	included []string       // files that are included regardless of ignore
@@ -29,24 +30,30 @@ type buildSource struct {
 
 // openSource prepares a directory for upload. Dockerfile builds and buildpacks have
 // different ignore files.
-func openSource(dir string, b app.Build) (*buildSource, error) {
-	info, err := os.Stat(dir)
+func openSource(reader *safefs.Reader, dir string, b app.Build) (*buildSource, error) {
+	if _, err := reader.Resolve(dir); err != nil { // before the build is created
+		return nil, fail(BadFile, err)
+	}
+	info, err := safefs.Inspect(dir)
 	if err != nil {
 		return nil, fail(BadFile, fmt.Errorf("read the directory to build: %w", err))
 	}
 	if !info.IsDir() {
 		return nil, fail(BadFile, fmt.Errorf("%s is a file: pass the directory that contains it", dir))
 	}
-	s := &buildSource{dir: dir}
+	s := &buildSource{reader: reader, dir: dir}
 	var patterns []string
 	if b.Builder != "" {
 		patterns, err = s.readPatterns(gitPatterns, ".cfignore", ".gitignore")
 		patterns = append(patterns, "**/.git", "**/.cfignore")
 	} else {
 		file := b.DockerfilePath()
-		if _, err := os.Stat(filepath.Join(dir, filepath.FromSlash(file))); err != nil && b.Inline == "" {
+		if _, err := safefs.Inspect(filepath.Join(dir, filepath.FromSlash(file))); err != nil && b.Inline == "" {
 			return nil, &Failure{Kind: BadFile, Err: fmt.Errorf("there is no %s in %s", file, dir),
 				Hint: "choose another file with --file, or use buildpacks with --builder IMAGE"}
+		}
+		if _, err := reader.Resolve(filepath.Join(dir, filepath.FromSlash(file))); err != nil && b.Inline == "" {
+			return nil, fail(BadFile, err)
 		}
 		own := file + ".dockerignore"
 		s.included = []string{file, own, ".dockerignore"}
@@ -63,7 +70,7 @@ func openSource(dir string, b app.Build) (*buildSource, error) {
 
 // addContext adds a directory as the next additional context.
 func (s *buildSource) addContext(dir string) error {
-	more, err := openSource(dir, app.Build{Inline: "it needs no Dockerfile"})
+	more, err := openSource(s.reader, dir, app.Build{Inline: "it needs no Dockerfile"})
 	s.contexts = append(s.contexts, more)
 	return err
 }
@@ -71,7 +78,7 @@ func (s *buildSource) addContext(dir string) error {
 // readPatterns reads the first of the files that exists.
 func (s *buildSource) readPatterns(read func(io.Reader) ([]string, error), files ...string) ([]string, error) {
 	for _, name := range files {
-		f, err := os.Open(filepath.Join(s.dir, filepath.FromSlash(name)))
+		f, err := s.reader.Open(filepath.Join(s.dir, filepath.FromSlash(name)))
 		if errors.Is(err, fs.ErrNotExist) {
 			continue
 		}
@@ -131,22 +138,17 @@ func (s *buildSource) include(rel string, dir bool) (take, enter bool) {
 
 // size returns the total size of the included files in bytes.
 func (s *buildSource) size() (total int64, err error) {
-	err = filepath.WalkDir(s.dir, func(p string, d fs.DirEntry, err error) error {
-		if err != nil {
-			return err
-		}
-		rel, err := filepath.Rel(s.dir, p)
-		if err != nil {
-			return err
-		}
-		take, enter := s.include(filepath.ToSlash(rel), d.IsDir())
-		if info, err := d.Info(); err == nil && take && info.Mode().IsRegular() {
-			total += info.Size()
-		}
-		if d.IsDir() && !enter {
-			return filepath.SkipDir
-		}
-		return nil
+	err = s.reader.In(s.dir, func(d *safefs.Dir) error {
+		return d.Walk(func(e safefs.Entry) error {
+			take, enter := s.include(e.Path, e.IsDir())
+			if take && e.Mode().IsRegular() {
+				total += e.Size()
+			}
+			if e.IsDir() && !enter {
+				return fs.SkipDir
+			}
+			return nil
+		})
 	})
 	for i := 0; i < len(s.contexts) && err == nil; i++ {
 		var more int64
@@ -167,7 +169,7 @@ func (s *buildSource) pack(told func(done int64), skipped func(name, why string)
 	go func() {
 		z, err := gzip.NewWriterLevel(w, gzip.BestSpeed)
 		if err == nil {
-			err = tarball.WriteTrees(&countingWriter{w: z, report: told}, trees, skipped)
+			err = tarball.WriteTrees(&countingWriter{w: z, report: told}, s.reader, trees, skipped)
 		}
 		if err == nil {
 			err = z.Close()

@@ -16,6 +16,7 @@ import (
 	"lattice/apply/compose"
 	"lattice/apply/manifest"
 	"lattice/apply/yaml"
+	"lattice/internal/safefs"
 )
 
 // composeNames are the files that Compose looks for, in this order.
@@ -37,7 +38,7 @@ func ComposeFilesIn(dir string) (files []string) {
 }
 
 func isFile(path string) bool {
-	info, err := os.Stat(path)
+	info, err := safefs.Inspect(path)
 	return err == nil && !info.IsDir()
 }
 
@@ -49,6 +50,8 @@ type ComposeProject struct {
 	// Files are its services as the files describe them, with names that include the project. Nil if only the project's name
 	// was given: then commands act on what the cluster has of it.
 	Files *compose.Project
+
+	reader *safefs.Reader // that has read Files
 }
 
 // Has reports whether the files have an app or task in their active profiles. Without files, it reports whether the app is in
@@ -82,11 +85,12 @@ func OpenProject(ctx context.Context, src Source) (ComposeProject, error) {
 func OpenFiles(ctx context.Context, src Source) (ComposeProject, error) { return src.openFiles(ctx) }
 
 func (src *Source) openFiles(ctx context.Context) (ComposeProject, error) {
+	src.reader = &safefs.Reader{}
 	dir, files, err := src.readComposeFiles()
 	if err != nil {
 		return ComposeProject{}, err
 	}
-	p, err := compose.Describe(ctx, dir, files, src.composeEnv(), src.Services...)
+	p, err := compose.Describe(ctx, src.reader, dir, files, src.composeEnv(), src.Services...)
 	if err != nil {
 		return ComposeProject{}, composeError(files, err)
 	}
@@ -95,7 +99,7 @@ func (src *Source) openFiles(ctx context.Context) (ComposeProject, error) {
 	if name == app.DefaultProject {
 		keepVolumes(p.Specs, p.Name)
 	}
-	return ComposeProject{Name: name, Dir: dir, Files: &p}, nil
+	return ComposeProject{Name: name, Dir: dir, Files: &p, reader: src.reader}, nil
 }
 
 // LoadConfig reads the Compose project of src for 'compose config'.
@@ -104,7 +108,7 @@ func LoadConfig(ctx context.Context, src Source, o compose.ConfigOptions) (*comp
 	if err != nil {
 		return nil, err
 	}
-	c, err := compose.LoadConfig(ctx, dir, files, src.composeEnv(), o)
+	c, err := compose.LoadConfig(ctx, src.reader, dir, files, src.composeEnv(), o)
 	if err != nil {
 		return nil, composeError(files, err)
 	}
@@ -203,12 +207,12 @@ func (src *Source) readEnvFiles(dir string) (err error) {
 	}
 	env := map[string]string{}
 	if len(paths) == 0 {
-		if env, err = compose.WithDotEnv(dir, src.Env); err != nil {
+		if env, err = compose.WithDotEnv(src.reader, dir, src.Env); err != nil {
 			return err
 		}
 	}
 	for _, path := range paths {
-		more, err := compose.ReadEnvFile(absPath(path, src.Dir), func(name string) (string, bool) {
+		more, err := compose.ReadEnvFile(src.reader, absPath(path, src.Dir), func(name string) (string, bool) {
 			if value, ok := src.Env[name]; ok {
 				return value, true
 			}
@@ -232,7 +236,7 @@ func (src *Source) readEnvFiles(dir string) (err error) {
 // readFile reads a file, or Stdin if path is "-".
 func (src *Source) readFile(path string) (compose.File, error) {
 	if path != "-" || src.Stdin == nil {
-		return readFile(absPath(path, src.Dir))
+		return readFile(src.reader, absPath(path, src.Dir))
 	}
 	data, err := io.ReadAll(io.LimitReader(src.Stdin, manifest.MaxBytes+1))
 	if err != nil {

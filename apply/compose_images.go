@@ -50,6 +50,9 @@ type BuildOptions struct {
 // services keep their images until the next deployment. p must have files.
 func (e *Engine) BuildServices(ctx context.Context, p ComposeProject, o BuildOptions) error {
 	specs := withContexts(o.specs(p), p.Name)
+	if err := e.confineByCluster(ctx, p.reader); err != nil {
+		return err
+	}
 	if err := e.checkBuilds(p, specs); err != nil {
 		return err
 	}
@@ -58,7 +61,7 @@ func (e *Engine) BuildServices(ctx context.Context, p ComposeProject, o BuildOpt
 	}
 	secrets := slices.Clone(p.Files.Secrets)
 	renameSecrets(secrets, func(name string) string { return app.JoinName(name, p.Name) })
-	b := newServiceBuilder(e, secrets, o.Quiet)
+	b := newServiceBuilder(e, p.reader, secrets, o.Quiet)
 	b.change = func(r *app.Build) {
 		args := map[string]string{}
 		maps.Copy(args, r.Args)

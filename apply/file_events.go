@@ -6,13 +6,14 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
-	"os"
 	"path/filepath"
 	"slices"
 	"syscall"
 	"time"
 
 	"github.com/fsnotify/fsnotify"
+
+	"lattice/internal/safefs"
 )
 
 // An editor or git changes many files in a row, so changes are collected until there is a pause.
@@ -38,7 +39,7 @@ func watchFiles(paths []string, wanted func(dir string) bool) (*fileEvents, erro
 	f := &fileEvents{Watcher: w, wanted: wanted, watched: map[string]bool{}}
 	for _, name := range paths {
 		dir := filepath.Dir(name) // it may be replaced
-		for _, err := os.Stat(dir); errors.Is(err, fs.ErrNotExist) && dir != filepath.Dir(dir); _, err = os.Stat(dir) {
+		for _, err := safefs.Inspect(dir); errors.Is(err, fs.ErrNotExist) && dir != filepath.Dir(dir); _, err = safefs.Inspect(dir) {
 			dir = filepath.Dir(dir)
 		}
 		if err := errors.Join(f.add(dir, func(string) {}), f.add(name, func(string) {})); err != nil {

@@ -126,7 +126,7 @@ func (e *Engine) provideImages(ctx context.Context, f *Files, steps []Step, stat
 	if err := e.pullDue(ctx, specs, live, state.Images, o.Images); err != nil {
 		return err
 	}
-	b := newServiceBuilder(e, f.secrets, o.Images.QuietBuild)
+	b := newServiceBuilder(e, f.source.reader, f.secrets, o.Images.QuietBuild)
 	for _, s := range specs {
 		if o.Images.mustBuild(s, state.Images[tagOf(s)]) {
 			b.add(s)

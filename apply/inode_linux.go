@@ -1,13 +1,14 @@
 package apply
 
 import (
-	"os"
 	"syscall"
+
+	"lattice/internal/safefs"
 )
 
 // inodeOf returns the number of a file in its file system.
 func inodeOf(name string) (uint64, error) {
-	info, err := os.Stat(name)
+	info, err := safefs.Inspect(name)
 	if err != nil {
 		return 0, err
 	}

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -14,10 +13,11 @@ import (
 	"lattice/app"
 	"lattice/apply/compose"
 	"lattice/apply/manifest"
+	"lattice/internal/safefs"
 )
 
 // A Source says which files to load, and stands in for the working directory and environment of a process. Files may
-// name any others, which are read with the rights of this process.
+// name any others, which are read with the rights of this process, but not through links that a service may have made.
 type Source struct {
 	Dir string            // where relative paths start; empty: the process's working directory
 	Env map[string]string // for variables in the files
@@ -57,6 +57,8 @@ type Source struct {
 	// AsCompose is for the commands of 'compose', which people run all day. Engine.Prepare then reports Files.Notes with its own, but
 	// only if a service is created or changed, and asks less about other directories.
 	AsCompose bool
+
+	reader *safefs.Reader // opens all files; see confine
 }
 
 // Files are apps, secrets and log drains as files describe them.
@@ -84,7 +86,8 @@ type Files struct {
 
 // Load reads and validates the files of src. Even with an error, the result has the warnings and notes so far.
 func Load(ctx context.Context, src Source) (*Files, error) {
-	d := &Files{source: src, deferred: map[string]app.App{}}
+	src.reader = &safefs.Reader{}
+	d := &Files{source: src, uploads: Uploads{reader: src.reader}, deferred: map[string]app.App{}}
 	if err := checkDirectoryMode(src.Directories); err != nil {
 		return d, err
 	}
@@ -143,13 +146,13 @@ func (d *Files) add(ctx context.Context, path string) error {
 		return d.parse(ctx, absPath(".", d.source.Dir), file)
 	}
 	path = absPath(path, d.source.Dir)
-	info, err := os.Stat(path)
+	info, err := safefs.Inspect(path)
 	if err != nil {
 		return fail(BadFile, err)
 	}
 	if !info.IsDir() {
 		d.setDefaultName(strings.TrimSuffix(filepath.Base(path), filepath.Ext(path)))
-		file, err := readFile(path)
+		file, err := readFile(d.source.reader, path)
 		if err != nil {
 			return err
 		}
@@ -164,7 +167,7 @@ func (d *Files) addDir(ctx context.Context, path string) error {
 		return fail(BadFile, err)
 	}
 	d.setDefaultName(filepath.Base(full))
-	entries, err := os.ReadDir(path)
+	entries, err := safefs.List(path)
 	if err != nil {
 		return fail(BadFile, err)
 	}
@@ -175,7 +178,7 @@ func (d *Files) addDir(ctx context.Context, path string) error {
 			continue
 		}
 		found = true
-		file, err := readFile(filepath.Join(path, e.Name()))
+		file, err := readFile(d.source.reader, filepath.Join(path, e.Name()))
 		if err != nil {
 			return err
 		}
@@ -251,7 +254,7 @@ func (d *Files) addProject(ctx context.Context, dir string, files []compose.File
 		return composeError(files, err)
 	}
 	project := cmp.Or(d.source.Project, p.Name)
-	if d.Compose = (ComposeProject{Name: project, Dir: full, Files: &p}); len(d.specs) == 0 && p.Name != "" {
+	if d.Compose = (ComposeProject{Name: project, Dir: full, Files: &p, reader: d.source.reader}); len(d.specs) == 0 && p.Name != "" {
 		d.set = p.Name
 	}
 	inProject := func(name string) string { return app.JoinName(name, project) }
@@ -275,9 +278,9 @@ func (d *Files) addProject(ctx context.Context, dir string, files []compose.File
 
 func (src Source) loadProject(ctx context.Context, dir string, files []compose.File) (compose.Project, error) {
 	if src.Override != nil {
-		return compose.LoadOverridden(ctx, dir, files, src.composeEnv(), *src.Override)
+		return compose.LoadOverridden(ctx, src.reader, dir, files, src.composeEnv(), *src.Override)
 	}
-	return compose.Load(ctx, dir, files, src.composeEnv(), src.Services...)
+	return compose.Load(ctx, src.reader, dir, files, src.composeEnv(), src.Services...)
 }
 
 // sourceFiles returns where files were read from: they may be links.
@@ -357,9 +360,9 @@ func keepVolumes(specs []manifest.Spec, project string) {
 }
 
 // readFile reads a file of at most manifest.MaxBytes.
-func readFile(path string) (compose.File, error) {
+func readFile(reader *safefs.Reader, path string) (compose.File, error) {
 	var content []byte
-	f, err := os.Open(path)
+	f, err := reader.Open(path)
 	if err == nil {
 		defer f.Close()
 		content, err = io.ReadAll(io.LimitReader(f, manifest.MaxBytes+1))

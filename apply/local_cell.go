@@ -13,6 +13,7 @@ import (
 	"lattice/api"
 	"lattice/app"
 	"lattice/apply/manifest"
+	"lattice/internal/safefs"
 )
 
 // A localCell is a cell of the cluster on this machine, with a connection to its socket.
@@ -57,8 +58,11 @@ func (e *Engine) findLocalCell(ctx context.Context) (*localCell, error) {
 }
 
 // grant returns the volume that mounts a bind, without its Path, or why there is none.
-func (c *localCell) grant(project string, b manifest.Bind) (v app.Volume, refusal string, err error) {
-	r := app.GrantRequest{Project: project, Dir: withoutLinks(b.Dir), Source: withoutLinks(b.Source), ReadOnly: b.ReadOnly}
+func (c *localCell) grant(reader *safefs.Reader, project string, b manifest.Bind) (v app.Volume, refusal string, err error) {
+	r := app.GrantRequest{Project: project, Dir: withoutLinks(b.Dir), ReadOnly: b.ReadOnly}
+	if r.Source, err = reader.Resolve(b.Source); err != nil {
+		return v, "", fail(BadInput, err)
+	}
 	if home, err := os.UserHomeDir(); err == nil && isBelow(withoutLinks(home), r.Source) { // the cell only knows /etc/passwd
 		return v, r.Source + " is or contains your home directory", nil
 	}

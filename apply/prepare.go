@@ -6,13 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 
 	"lattice/app"
 	"lattice/apply/manifest"
+	"lattice/internal/safefs"
 )
 
 // Prepare reads the cluster's state and returns the Plan for it. Unless o.Preview is set, it first pulls and builds the images
@@ -180,7 +180,7 @@ func (d *Files) succeeds(other string) bool {
 	if named := d.Compose.Files.NamedByVariable; named || !sameHost {
 		return named
 	}
-	_, err := os.Stat(path)
+	_, err := safefs.Inspect(path)
 	return filepath.Base(path) != filepath.Base(d.Compose.Dir) || errors.Is(err, fs.ErrNotExist)
 }
 

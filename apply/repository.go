@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
-	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -15,6 +14,7 @@ import (
 
 	"lattice/app"
 	"lattice/apply/manifest"
+	"lattice/internal/safefs"
 )
 
 // HasComposeFile reports whether Compose would find a file in a directory that has files with these names.
@@ -32,7 +32,7 @@ func AppFilesIn(dir string) []string {
 	}
 	for _, sub := range []string{".", ".lattice", "lattice", "apps", "deploy"} {
 		var files []string
-		entries, _ := os.ReadDir(filepath.Join(dir, sub)) // most don't exist
+		entries, _ := safefs.List(filepath.Join(dir, sub)) // most don't exist
 		for _, e := range entries {
 			if ext := filepath.Ext(e.Name()); !e.IsDir() && (ext == ".yaml" || ext == ".yml") && !strings.HasPrefix(e.Name(), ".") {
 				files = append(files, filepath.Join(dir, sub, e.Name()))
@@ -47,7 +47,7 @@ func AppFilesIn(dir string) []string {
 
 // looksLikeAppFile doesn't parse the file, because it must also recognize one with a syntax error.
 func looksLikeAppFile(path string) bool {
-	file, err := readFile(path)
+	file, err := readFile(nil, path)
 	has := func(key string) bool { return regexp.MustCompile(`(?m)^` + key + `:`).Match(file.Content) }
 	return err == nil && (has("name") && has("image") || has("apps") && has(`[ -]+image`))
 }
@@ -63,8 +63,8 @@ func checkInRepository(root, dir string, files []manifest.LocalFile) error {
 			}
 		}
 		path := absPath(f.Path, dir)
-		_, missing := os.Stat(path)
-		_, missingLink := os.Lstat(path)
+		_, missing := safefs.Inspect(path)
+		_, missingLink := safefs.InspectLink(path)
 		rel, err := filepath.Rel(root, path)
 		inside := err == nil && filepath.IsLocal(rel) && (missing == nil || missingLink != nil)
 		if !inside && path != "/etc/localtime" && path != "/etc/timezone" {
@@ -88,7 +88,7 @@ func (e *Engine) PrepareSource(ctx context.Context, name, dir string, env map[st
 	image := app.ClusterImagePrefix + project + "/" + short
 	if !preview {
 		r := app.BuildRequest{Build: app.Build{Image: image, Source: filepath.Base(dir)}, Project: BuildProject(name)}
-		if _, err := os.Lstat(filepath.Join(dir, "Dockerfile")); errors.Is(err, fs.ErrNotExist) {
+		if _, err := safefs.InspectLink(filepath.Join(dir, "Dockerfile")); errors.Is(err, fs.ErrNotExist) {
 			r.Builder = app.AutoBuilder
 		}
 		made, err := e.Build(ctx, r, dir, BuildTarget{Apps: []app.App{a}})

@@ -5,13 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 
 	"lattice/api/client"
 	"lattice/app"
+	"lattice/internal/safefs"
 	"lattice/registry/archive"
 )
 
@@ -23,6 +23,7 @@ const maxUnasked = 100_000_000
 type Uploads struct {
 	Warn func(format string, args ...any) // required; told about files that are skipped, such as sockets
 
+	reader *safefs.Reader
 	packed map[string]upload // by digest
 	dirs   map[string]string // digests of the directories of volumes, which several apps may have, by path
 }
@@ -74,7 +75,7 @@ func (u *Uploads) packDir(v app.Volume, dir string) (string, error) {
 		return digest, nil
 	}
 	packed, err := archive.PackNothing()
-	switch info, statErr := os.Stat(path); {
+	switch info, statErr := safefs.Inspect(path); {
 	case errors.Is(statErr, fs.ErrNotExist):
 	case statErr != nil:
 		return "", statErr
@@ -115,14 +116,23 @@ func (u *Uploads) add(f archive.Files, name string) {
 // read packs a file or directory, leaving out the entry named skip.
 func (u *Uploads) read(path, dir, skip string) (archive.Files, error) {
 	path = absPath(path, dir)
-	if _, err := os.Stat(path); err != nil {
+	if _, err := safefs.Inspect(path); err != nil {
 		return archive.Files{}, err
 	}
-	return archive.PackFiles(path, skip, func(name, why string) { u.Warn("skipped %s: %s", name, why) })
+	if u.reader == nil {
+		u.reader = &safefs.Reader{}
+	}
+	return archive.PackFiles(u.reader, path, skip, func(name, why string) { u.Warn("skipped %s: %s", name, why) })
 }
 
 // Upload uploads the files that apps need and the cluster doesn't have. If that is more than 100 MB, it asks first.
 func (e *Engine) Upload(ctx context.Context, u *Uploads, apps ...app.App) error {
+	if u.reader.HasFollowedLinks() { // the registry refuses files that differ from those that were packed
+		if err := e.confineByCluster(ctx, u.reader); err != nil {
+			return err
+		}
+	}
+
 	to := Registry(e.Brain)
 	var missing []upload
 	var total int64

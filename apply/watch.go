@@ -71,7 +71,7 @@ func (w *watchSession) findRules(ctx context.Context, steps []Step) error {
 		if !slices.ContainsFunc(steps, func(step Step) bool { return step.App == s.App.Name }) {
 			continue
 		}
-		rules, warnings, err := watchRulesOf(s, live[s.App.Name])
+		rules, warnings, err := watchRulesOf(w.files.source.reader, s, live[s.App.Name])
 		if err != nil {
 			return err
 		}
@@ -160,7 +160,7 @@ func (w *watchSession) sync(ctx context.Context, r *watchRule, paths []string) e
 	changes, states := r.changes(paths), map[string]string{}
 	for _, c := range changes {
 		if r.copied != nil {
-			states[c.From] = tarball.State(c.From) // before the copy: a later edit has its own event
+			states[c.From] = tarball.State(r.reader, c.From) // before the copy: a later edit has its own event
 		}
 	}
 	for _, c := range containers {
@@ -196,7 +196,7 @@ func (w *watchSession) sendChanges(ctx context.Context, c ServiceContainer, user
 	unread := make(chan error, 1)
 	go func() {
 		buffered := bufio.NewWriterSize(out, app.MaxFrame)
-		out.CloseWithError(errors.Join(tarball.WriteChanges(buffered, changes), buffered.Flush()))
+		out.CloseWithError(errors.Join(tarball.WriteChanges(buffered, w.files.source.reader, changes), buffered.Flush()))
 	}()
 	go func() {
 		if err := app.SendStream(link, app.ChanStdin, in); err != nil {

@@ -13,6 +13,7 @@ import (
 
 	"lattice/app"
 	"lattice/apply/manifest"
+	"lattice/internal/safefs"
 	"lattice/internal/tarball"
 )
 
@@ -23,6 +24,7 @@ var unwatched = strings.Fields(`**/.git **/.idea **/*~ **/.*.sw[nopx] **/4913 **
 // A watchRule is a rule of develop.watch, or stands for a copy of a file or directory.
 type watchRule struct {
 	manifest.WatchRule
+	reader          *safefs.Reader
 	service         string
 	include, ignore *patternmatcher.PatternMatcher
 	build           *buildSource // what its .dockerignore excludes is ignored, too; may be nil
@@ -33,13 +35,15 @@ type watchRule struct {
 }
 
 // watchRulesOf returns the rules for a service that runs as live, and warnings.
-func watchRulesOf(s manifest.Spec, live app.App) (rules []*watchRule, warnings []string, err error) {
+func watchRulesOf(reader *safefs.Reader, s manifest.Spec, live app.App) (rules []*watchRule, warnings []string, err error) {
 	var build *buildSource
 	if s.Build != nil {
-		build, _ = openSource(withoutLinks(s.Build.Dir), s.Build.Build) // the build reports its errors
+		build, _ = openSource(reader, withoutLinks(s.Build.Dir), s.Build.Build) // the build reports its errors
 	}
 	for _, r := range s.Watch {
-		r.Path = withoutLinks(r.Path)
+		if r.Path, err = reader.Resolve(r.Path); err != nil {
+			return nil, nil, fail(BadInput, err)
+		}
 		if r.Target != "" && len(r.Exec.Command) == 0 &&
 			slices.ContainsFunc(s.Binds, func(b manifest.Bind) bool { return isBelow(r.Path, withoutLinks(b.Source)) }) {
 			warnings = append(warnings, fmt.Sprintf("service %s: the rule for %s is ignored, because it mounts that", s.App.ServiceName(), r.Path))
@@ -49,10 +53,14 @@ func watchRulesOf(s manifest.Spec, live app.App) (rules []*watchRule, warnings [
 	}
 	for _, b := range s.Binds {
 		if r := ruleForCopy(b, live); r != nil {
+			if r.Path, err = reader.Resolve(b.Source); err != nil {
+				return nil, nil, fail(BadInput, err)
+			}
 			rules = append(rules, r)
 		}
 	}
 	for _, r := range rules {
+		r.reader = reader
 		r.service = s.App.ServiceName()
 		if r.include, err = patternmatcher.New(r.Include); err == nil {
 			r.ignore, err = patternmatcher.New(slices.Concat(r.Ignore, unwatched))
@@ -62,16 +70,16 @@ func watchRulesOf(s manifest.Spec, live app.App) (rules []*watchRule, warnings [
 		}
 		if r.copied != nil {
 			for _, name := range r.files() {
-				r.copied[name] = tarball.State(name)
+				r.copied[name] = tarball.State(r.reader, name)
 			}
 		}
 	}
 	return rules, warnings, nil
 }
 
-// ruleForCopy returns the rule that keeps the copy of a bind up to date, or nil if it needs none.
+// ruleForCopy returns the rule that keeps the copy of a bind up to date, without its Path, or nil if it needs none.
 func ruleForCopy(b manifest.Bind, live app.App) *watchRule {
-	r := &watchRule{WatchRule: manifest.WatchRule{Path: withoutLinks(b.Source)}}
+	r := &watchRule{}
 	switch i := volumeAt(live, b.Path); {
 	case configFileAt(live, b.Path) >= 0: // it belongs to a revision
 		r.Rebuild = true
@@ -153,12 +161,12 @@ func (r *watchRule) changes(paths []string) (all []tarball.Change) {
 		changed[name] = true
 	}
 	for _, name := range slices.Backward(slices.Sorted(maps.Keys(r.copied))) { // a moved directory has no events for its content
-		if name != r.Path && hasChanged(name, r.Path, changed) && tarball.State(name) == tarball.Missing {
+		if name != r.Path && hasChanged(name, r.Path, changed) && tarball.State(r.reader, name) == tarball.Missing {
 			add(name, r.copied[name])
 		}
 	}
 	for _, name := range paths {
-		if base, known := r.copied[name]; name != r.Path && tarball.State(name) != tarball.Missing {
+		if base, known := r.copied[name]; name != r.Path && tarball.State(r.reader, name) != tarball.Missing {
 			if !known {
 				base = tarball.Missing
 			}

@@ -16,7 +16,7 @@ func TestAppArmorOption(t *testing.T) {
 		`security_opt: ["apparmor=strict"], privileged: true`:         "strict",
 	} {
 		file := compose.File{Name: "compose.yaml", Content: []byte("name: shop\nservices: {web: {image: x, " + settings + "}}")}
-		p, err := compose.Load(t.Context(), t.TempDir(), []compose.File{file}, nil)
+		p, err := compose.Load(t.Context(), nil, t.TempDir(), []compose.File{file}, nil)
 		if err != nil {
 			t.Fatal(err)
 		}

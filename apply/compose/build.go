@@ -3,7 +3,6 @@ package compose
 import (
 	"cmp"
 	"maps"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -12,6 +11,7 @@ import (
 
 	"lattice/app"
 	"lattice/apply/manifest"
+	"lattice/internal/safefs"
 )
 
 // image describes when the image of the service is pulled, and how it's built.
@@ -105,7 +105,7 @@ func (c converter) checkContext(context string) {
 	if scheme, _, isURL := strings.Cut(context, "://"); isURL {
 		c.addUnsupported("build: a context at %s:// must be a Git repository, whose name ends in .git; download or unpack anything else first",
 			scheme)
-	} else if info, err := os.Stat(context); err == nil && !info.IsDir() {
+	} else if info, err := safefs.Inspect(context); err == nil && !info.IsDir() {
 		c.addUnsupported("build: %s is not a directory", context)
 	}
 }

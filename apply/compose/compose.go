@@ -5,18 +5,19 @@
 package compose
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"crypto/sha256"
 	"fmt"
 	"io"
 	"maps"
-	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/compose-spec/compose-go/v2/dotenv"
 	"github.com/compose-spec/compose-go/v2/interpolation"
@@ -28,6 +29,7 @@ import (
 	"lattice/app"
 	"lattice/apply/manifest"
 	"lattice/apply/yaml"
+	"lattice/internal/safefs"
 )
 
 // A File is one of the files of a project. Later files override earlier ones.
@@ -70,6 +72,7 @@ type Project struct {
 	notes, unsupported []message
 	builds             map[string]*manifest.Build // of the services that others use as contexts
 	model              *types.Project
+	reader             *safefs.Reader
 }
 
 // A message is about a service, or about the whole file if service is empty.
@@ -103,9 +106,11 @@ const maxNamed = 4 // services in a message
 
 // Load reads files. Relative paths in them start at dir. Variables come from env, then from dir/.env unless
 // COMPOSE_DISABLE_ENV_FILE is true. COMPOSE_PROJECT_NAME names the project. The active profiles are those in COMPOSE_PROFILES
-// and the profiles of the named services. Errors are app.ErrInvalid.
-func Load(ctx context.Context, dir string, files []File, env map[string]string, services ...string) (Project, error) {
-	p, envErr, err := load(ctx, dir, files, env, services, nil)
+// and the profiles of the named services. reader opens the files that they name, and may be nil. Errors are app.ErrInvalid.
+func Load(
+	ctx context.Context, reader *safefs.Reader, dir string, files []File, env map[string]string, services ...string,
+) (Project, error) {
+	p, envErr, err := load(ctx, reader, dir, files, env, services, nil)
 	if err = cmp.Or(err, envErr); err == nil && len(p.Specs) == 0 {
 		err = app.Invalid("no service is enabled in it")
 	}
@@ -114,24 +119,28 @@ func Load(ctx context.Context, dir string, files []File, env map[string]string, 
 
 // Describe is Load for commands that create no containers. The project may be empty, and its services lack the variables
 // of env_file that can't be read.
-func Describe(ctx context.Context, dir string, files []File, env map[string]string, services ...string) (Project, error) {
-	p, _, err := load(ctx, dir, files, env, services, nil)
+func Describe(
+	ctx context.Context, reader *safefs.Reader, dir string, files []File, env map[string]string, services ...string,
+) (Project, error) {
+	p, _, err := load(ctx, reader, dir, files, env, services, nil)
 	return p, err
 }
 
-func load(ctx context.Context, dir string, files []File, env map[string]string, services []string, o *Override,
+func load(
+	ctx context.Context, reader *safefs.Reader, dir string, files []File, env map[string]string, services []string, o *Override,
 ) (out Project, envErr, err error) {
-	details, err := configDetails(dir, files, env)
+	details, err := configDetails(reader, dir, files, env)
 	if err != nil {
 		return out, nil, err
 	}
-	r, named := newProjectLoader(dir), details.Environment["COMPOSE_PROJECT_NAME"] != "" // the loader sets it
-	project, err := r.load(ctx, details, services)
+	r, named := newProjectLoader(reader, dir), details.Environment["COMPOSE_PROJECT_NAME"] != "" // the loader sets it
+	project, err := r.load(ctx, details, services, r.hideWatchPaths)
 	if err != nil {
 		return out, nil, err
 	}
+	r.restoreWatchPaths(project)
 	r.dropInherited(project)
-	if envErr = resolveEnvironments(project); o != nil {
+	if envErr = resolveEnvironments(reader, project); o != nil {
 		if err := r.applyOverride(project, *o); err != nil {
 			return out, nil, err
 		}
@@ -140,7 +149,7 @@ func load(ctx context.Context, dir string, files []File, env map[string]string, 
 		project.Name = ProjectName(project.Name)
 	}
 	out = Project{Name: setName(project.Name), LocalFiles: r.loaded.files, Env: project.Environment, model: project,
-		NamedByVariable: named, Disabled: slices.Sorted(maps.Keys(project.DisabledServices))}
+		reader: reader, NamedByVariable: named, Disabled: slices.Sorted(maps.Keys(project.DisabledServices))}
 	out.uses(".env", "read for variables")
 	r.addNotes(&out, project)
 	for _, name := range dependencyOrder(project.Services) {
@@ -154,8 +163,8 @@ func load(ctx context.Context, dir string, files []File, env map[string]string, 
 }
 
 // configDetails checks files, and returns what the loader needs.
-func configDetails(dir string, files []File, env map[string]string) (types.ConfigDetails, error) {
-	vars, err := WithDotEnv(dir, env)
+func configDetails(reader *safefs.Reader, dir string, files []File, env map[string]string) (types.ConfigDetails, error) {
+	vars, err := WithDotEnv(reader, dir, env)
 	details := types.ConfigDetails{WorkingDir: dir, Environment: vars}
 	if err != nil {
 		return details, err
@@ -173,10 +182,10 @@ func configDetails(dir string, files []File, env map[string]string) (types.Confi
 }
 
 // resolveEnvironments resolves the variables of all services, and returns the first error.
-func resolveEnvironments(project *types.Project) (first error) {
+func resolveEnvironments(reader *safefs.Reader, project *types.Project) (first error) {
 	for _, name := range project.ServiceNames() {
 		s := project.Services[name]
-		if err := resolveEnvironment(&s, project.Environment); err != nil && first == nil {
+		if err := resolveEnvironment(reader, &s, project.Environment); err != nil && first == nil {
 			first = app.Invalid("service %s: env_file: %s", name, err)
 		}
 		project.Services[name] = s
@@ -194,16 +203,21 @@ func IsTrue(value string) bool {
 var loaderMessages = strings.NewReplacer("👻", ".", " false schema", ": unknown attribute")
 
 // WithDotEnv returns a copy of env with the variables of dir/.env added, unless COMPOSE_DISABLE_ENV_FILE is true.
-func WithDotEnv(dir string, env map[string]string) (map[string]string, error) {
+func WithDotEnv(reader *safefs.Reader, dir string, env map[string]string) (map[string]string, error) {
 	all := maps.Clone(env)
 	if all == nil {
 		all = map[string]string{}
 	}
 	path := filepath.Join(dir, ".env")
-	if info, err := os.Stat(path); err != nil || info.IsDir() || IsTrue(env["COMPOSE_DISABLE_ENV_FILE"]) {
+	if info, err := safefs.Inspect(path); err != nil || info.IsDir() || IsTrue(env["COMPOSE_DISABLE_ENV_FILE"]) {
 		return all, nil
 	}
-	more, err := dotenv.GetEnvFromFile(all, []string{path})
+
+	content, err := reader.ReadFile(path, maxEnvFileBytes)
+	if err != nil {
+		return nil, app.Invalid("%s", err)
+	}
+	more, err := dotenv.ParseWithLookup(bytes.NewReader(content), types.Mapping(all).Resolve)
 	if err != nil {
 		return nil, app.Invalid("%s can't be read: each line must be NAME=VALUE", path)
 	}
@@ -218,11 +232,14 @@ type projectLoader struct {
 	absolute    map[string]bool // see recordSource
 	hookValues  map[string]bool // see dropInherited
 	loaded      loadedFiles
+	reader      *safefs.Reader
+	watchPaths  []string // see hideWatchPaths
 }
 
-func newProjectLoader(dir string) *projectLoader {
+func newProjectLoader(reader *safefs.Reader, dir string) *projectLoader {
 	return &projectLoader{
 		unsetVars: map[string]bool{}, absolute: map[string]bool{}, hookValues: map[string]bool{}, loaded: loadedFiles{dirs: []string{dir}},
+		reader: reader,
 	}
 }
 
@@ -230,10 +247,18 @@ func newProjectLoader(dir string) *projectLoader {
 func (l *projectLoader) load(ctx context.Context, details types.ConfigDetails, services []string, more ...func(*loader.Options),
 ) (*types.Project, error) {
 	defer silenceLoader()()
+	start := time.Now()
 	p, err := loader.LoadWithContext(ctx, details, append(l.options(details), more...)...)
 	if err != nil {
 		return nil, loaderError(err)
 	}
+	if err := l.loaded.verify(l.reader, start); err != nil {
+		return nil, loaderError(err)
+	}
+	if err := resolveLabels(l.reader, p); err != nil {
+		return nil, err
+	}
+
 	profiles := p.Profiles
 	for _, name := range services {
 		if s, disabled := p.DisabledServices[name]; disabled {
@@ -277,6 +302,7 @@ func (l *projectLoader) options(details types.ConfigDetails) []func(*loader.Opti
 			TypeCastMapping: l.loaded.watch(l.withShortSyntax(o.Interpolate.TypeCastMapping)),
 		}
 		o.SkipResolveEnvironment = true // see resolveEnvironment
+		o.SkipResolveLabels = true      // see resolveLabels
 		for profile := range strings.SplitSeq(details.Environment["COMPOSE_PROFILES"], ",") {
 			if profile = strings.TrimSpace(profile); profile != "" {
 				o.Profiles = append(o.Profiles, profile)

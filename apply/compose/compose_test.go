@@ -18,7 +18,7 @@ import (
 
 func load(t *testing.T, text string, env map[string]string) (compose.Project, error) {
 	t.Helper()
-	return compose.Load(t.Context(), t.TempDir(), []compose.File{{Name: "compose.yaml", Content: []byte(text)}}, env)
+	return compose.Load(t.Context(), nil, t.TempDir(), []compose.File{{Name: "compose.yaml", Content: []byte(text)}}, env)
 }
 
 func TestLoad(t *testing.T) {
@@ -74,7 +74,7 @@ volumes:
   data: {}
   share: {driver_opts: {type: nfs, o: 'addr=10.0.0.1,rw', device: ':/export'}}
 `
-	p, err := compose.Load(t.Context(), dir, []compose.File{
+	p, err := compose.Load(t.Context(), nil, dir, []compose.File{
 		{Name: "compose.yaml", Content: []byte(base)},
 		{Name: "compose.override.yaml", Content: []byte("services:\n  web:\n    healthcheck: {test: curl -f localhost}\n")},
 	}, map[string]string{"OVER": "caller", "FROM_CALLER": "yes"})
@@ -468,7 +468,7 @@ func FuzzLoad(f *testing.F) {
 		if strings.Contains(text, "file") || strings.Contains(text, "include") || strings.Contains(text, "extends") {
 			t.Skip() // don't read files of this machine
 		}
-		p, err := compose.Load(t.Context(), dir, []compose.File{{Name: "compose.yaml", Content: []byte(text)}}, nil)
+		p, err := compose.Load(t.Context(), nil, dir, []compose.File{{Name: "compose.yaml", Content: []byte(text)}}, nil)
 		if err != nil {
 			if !errors.Is(err, app.ErrInvalid) {
 				t.Fatalf("%v is not ErrInvalid", err)

@@ -17,6 +17,7 @@ import (
 
 	"lattice/app"
 	"lattice/apply/yaml"
+	"lattice/internal/safefs"
 )
 
 // ConfigOptions say how 'compose config' reads a project. The zero value resolves and checks everything.
@@ -38,12 +39,14 @@ type Config struct {
 }
 
 // LoadConfig reads files as Load does. Errors are app.ErrInvalid.
-func LoadConfig(ctx context.Context, dir string, files []File, env map[string]string, o ConfigOptions) (*Config, error) {
-	details, err := configDetails(dir, files, env)
+func LoadConfig(
+	ctx context.Context, reader *safefs.Reader, dir string, files []File, env map[string]string, o ConfigOptions,
+) (*Config, error) {
+	details, err := configDetails(reader, dir, files, env)
 	if err != nil {
 		return nil, err
 	}
-	l, c := newProjectLoader(dir), &Config{}
+	l, c := newProjectLoader(reader, dir), &Config{}
 	options := func(lo *loader.Options) {
 		lo.SkipInterpolation, lo.SkipNormalization = o.NoInterpolate, o.NoNormalize
 		lo.ResolvePaths, lo.SkipConsistencyCheck = !o.NoPathResolution, o.NoConsistency
@@ -68,7 +71,7 @@ func LoadConfig(ctx context.Context, dir string, files []File, env map[string]st
 		c.project = c.project.WithoutUnnecessaryResources()
 	}
 	if !o.NoEnvResolution {
-		c.envErr = resolveEnvironments(c.project)
+		c.envErr = resolveEnvironments(reader, c.project)
 		for name, s := range c.project.Services {
 			s.EnvFiles = nil
 			c.project.Services[name] = s

@@ -6,7 +6,6 @@ import (
 	"io"
 	"io/fs"
 	"maps"
-	"os"
 	"regexp"
 	"strconv"
 	"strings"
@@ -15,17 +14,18 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 
 	"lattice/app"
+	"lattice/internal/safefs"
 )
 
 // ReadEnvFile reads a file of environment variables as Compose does for env_file. Values may be
 // quoted, and contain variables: these take their values from earlier lines, or else from
-// lookup. A name without a value gets it from lookup, or is left out. Errors never contain values.
-func ReadEnvFile(path string, lookup func(string) (string, bool)) (map[string]string, error) {
-	return readEnvFile(path, "", lookup)
+// lookup. A name without a value gets it from lookup, or is left out. Errors never contain values. reader may be nil.
+func ReadEnvFile(reader *safefs.Reader, path string, lookup func(string) (string, bool)) (map[string]string, error) {
+	return readEnvFile(reader, path, "", lookup)
 }
 
-func readEnvFile(path, format string, lookup func(string) (string, bool)) (map[string]string, error) {
-	f, err := os.Open(path)
+func readEnvFile(reader *safefs.Reader, path, format string, lookup func(string) (string, bool)) (map[string]string, error) {
+	f, err := reader.Open(path)
 	if err != nil {
 		return nil, err
 	}
@@ -85,11 +85,11 @@ func parseRawEnvFile(r io.Reader, path string, vars map[string]string, lookup fu
 
 // resolveEnvironment merges env_file into environment, which takes precedence, and looks
 // up variables without a value in vars.
-func resolveEnvironment(s *types.ServiceConfig, vars types.Mapping) error {
+func resolveEnvironment(reader *safefs.Reader, s *types.ServiceConfig, vars types.Mapping) error {
 	s.Environment = s.Environment.Resolve(vars.Resolve)
 	all := types.Mapping{}
 	for _, file := range s.EnvFiles {
-		more, err := readEnvFile(file.Path, file.Format, func(name string) (string, bool) {
+		more, err := readEnvFile(reader, file.Path, file.Format, func(name string) (string, bool) {
 			if value, ok := vars.Resolve(name); ok {
 				return value, true
 			}
@@ -108,5 +108,32 @@ func resolveEnvironment(s *types.ServiceConfig, vars types.Mapping) error {
 		maps.Copy(all, more)
 	}
 	s.Environment = all.ToMappingWithEquals().OverrideBy(s.Environment)
+	return nil
+}
+
+// resolveLabels merges label_file into the labels of all services, which take precedence. The loader would follow any link.
+func resolveLabels(reader *safefs.Reader, project *types.Project) error {
+	for name, s := range project.Services {
+		specs := []*types.ContainerSpec{&s.ContainerSpec}
+		for i := range s.PreStart {
+			specs = append(specs, &s.PreStart[i].ContainerSpec)
+		}
+
+		for _, spec := range specs {
+			all := types.Mapping{}
+			for _, path := range spec.LabelFiles {
+				more, err := readEnvFile(reader, path, "", all.Resolve)
+				if err != nil {
+					return app.Invalid("service %s: label_file: %s", name, err)
+				}
+				maps.Copy(all, more)
+			}
+			if len(all) > 0 {
+				maps.Copy(all, spec.Labels)
+				spec.Labels = types.Labels(all)
+			}
+		}
+		project.Services[name] = s
+	}
 	return nil
 }

@@ -16,6 +16,7 @@ import (
 
 	"lattice/app"
 	"lattice/apply/manifest"
+	"lattice/internal/safefs"
 )
 
 // configs adds the service's configs to the app, and returns those that may be mounted like local files among its volumes.
@@ -23,7 +24,7 @@ func (c converter) configs(a *app.App) (binds []manifest.Bind) {
 	for _, ref := range c.service.Configs {
 		config := c.project.Configs[ref.Source]
 		f := app.ConfigFile{Path: path.Join("/", cmp.Or(ref.Target, ref.Source)), Source: config.File, Content: config.Content}
-		if _, err := os.Stat(f.Source); err == nil && ref.UID+ref.GID == "" && ref.Mode == nil { // only a copy can have those
+		if _, err := safefs.Inspect(f.Source); err == nil && ref.UID+ref.GID == "" && ref.Mode == nil { // only a copy can have those
 			binds = append(binds, c.addBind(a, types.ServiceVolumeConfig{Source: f.Source, Target: f.Path, ReadOnly: true})...)
 			continue
 		}
@@ -76,7 +77,7 @@ func (c converter) addBind(a *app.App, v types.ServiceVolumeConfig) []manifest.B
 
 // bind adds a local file or directory to the app. It reports whether the app has a copy that may become a mount.
 func (c converter) bind(a *app.App, v types.ServiceVolumeConfig) bool {
-	info, err := os.Stat(v.Source)
+	info, err := safefs.Inspect(v.Source)
 	f := app.ConfigFile{Path: path.Clean(v.Target), Source: v.Source, Writable: !v.ReadOnly}
 	switch {
 	case v.Source == "/lib/modules", v.Source == "/usr/src":

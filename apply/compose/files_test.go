@@ -79,7 +79,7 @@ func TestFilesOfThisMachine(t *testing.T) {
 		if !strings.HasPrefix(volume, "{") {
 			volume = "'" + volume + "'"
 		}
-		p, err := compose.Load(t.Context(), project,
+		p, err := compose.Load(t.Context(), nil, project,
 			[]compose.File{{Name: "c.yaml", Content: []byte("services: {web: {image: x, volumes: [" + volume + "]}}\nvolumes: {db_named: {}}")}},
 			nil)
 		if err != nil {

@@ -34,7 +34,7 @@ services:
     volumes: ["/var/run/docker.sock:/var/run/docker.sock", "state:/state"]
 volumes: {state: {}}
 `
-	p, err := compose.Load(t.Context(), dir, []compose.File{{Name: dir + "/compose.yaml", Content: []byte(file)}}, nil)
+	p, err := compose.Load(t.Context(), nil, dir, []compose.File{{Name: dir + "/compose.yaml", Content: []byte(file)}}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -4,11 +4,13 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"github.com/compose-spec/compose-go/v2/interpolation"
 	"github.com/compose-spec/compose-go/v2/tree"
 
 	"lattice/apply/manifest"
+	"lattice/internal/safefs"
 )
 
 // loadedFiles records the files that the loader reads for include and extends. The loader doesn't report
@@ -18,6 +20,9 @@ type loadedFiles struct {
 	dirs    []string // where relative paths may start
 	envDirs []string // further ones for env_file, which nested includes resolve from the current directory
 	files   []manifest.LocalFile
+
+	// variables are the files with variables that an include names, also through its project_directory. They need not exist.
+	variables []string
 }
 
 // watch adds the hooks to casts.
@@ -38,10 +43,15 @@ func (l *loadedFiles) watch(casts map[tree.Path]interpolation.Cast) map[tree.Pat
 
 func (l *loadedFiles) include(path string) {
 	l.add(existing(l.dirs, path), "read as an included file")
-	l.projectDirectory(filepath.Dir(path))
+	l.addDirectory(filepath.Dir(path))
 }
 
 func (l *loadedFiles) projectDirectory(path string) {
+	l.variables = appendNew(l.variables, candidates(slices.Concat(l.dirs, l.envDirs), filepath.Join(path, ".env"))...)
+	l.addDirectory(path)
+}
+
+func (l *loadedFiles) addDirectory(path string) {
 	found := existing(l.dirs, path)
 	l.add(existing(found, ".env"), "read for the variables of an included file")
 	l.dirs = appendNew(l.dirs, found...)
@@ -52,6 +62,7 @@ func (l *loadedFiles) projectDirectory(path string) {
 
 func (l *loadedFiles) envFile(path string) {
 	if path != os.DevNull {
+		l.variables = appendNew(l.variables, candidates(slices.Concat(l.dirs, l.envDirs), path)...)
 		l.add(existing(slices.Concat(l.dirs, l.envDirs), path), "read for the variables of an included file")
 	}
 }
@@ -67,18 +78,41 @@ func (l *loadedFiles) add(paths []string, use string) {
 	}
 }
 
-// existing returns what exists of a path that starts at any of dirs.
-func existing(dirs []string, path string) (found []string) {
-	for _, dir := range dirs {
-		full := path
-		if !filepath.IsAbs(path) {
-			full = filepath.Join(dir, path)
-		}
-		if _, err := os.Stat(full); err == nil {
-			found = appendNew(found, full)
+// verify tells reader about the files that the loader has opened by itself since start.
+//
+// It looks for links that have come and gone meanwhile only on the way to variables. Whoever can do that to a Compose file, or to
+// the .env beside it, could as well write any path into that file.
+func (l *loadedFiles) verify(reader *safefs.Reader, start time.Time) error {
+	for _, f := range l.files {
+		if _, err := reader.Resolve(f.Path); err != nil {
+			return err
 		}
 	}
-	return found
+	for _, path := range l.variables {
+		if err := reader.Verify(path, start); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// candidates returns what a path can stand for that starts at any of dirs.
+func candidates(dirs []string, path string) (all []string) {
+	if filepath.IsAbs(path) {
+		return []string{path}
+	}
+	for _, dir := range dirs {
+		all = appendNew(all, filepath.Join(dir, path))
+	}
+	return all
+}
+
+// existing returns the candidates that exist.
+func existing(dirs []string, path string) []string {
+	return slices.DeleteFunc(candidates(dirs, path), func(full string) bool {
+		_, err := safefs.Inspect(full)
+		return err != nil
+	})
 }
 
 func appendNew(list []string, more ...string) []string {

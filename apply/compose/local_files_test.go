@@ -63,7 +63,7 @@ func TestFilesOutsideOfTheProject(t *testing.T) {
 	} {
 		for _, dir := range []string{filepath.Join(top, "shop"), filepath.Join(top, "alias")} {
 			files := []compose.File{{Name: filepath.Join(dir, "compose.yaml"), Content: []byte(text)}}
-			p, err := compose.Load(t.Context(), dir, files, map[string]string{"HOME_DIR": "../home"})
+			p, err := compose.Load(t.Context(), nil, dir, files, map[string]string{"HOME_DIR": "../home"})
 			if err != nil {
 				t.Errorf("%s: %v", text, err)
 				continue

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"net/url"
-	"os"
 	"path/filepath"
 	"reflect"
 	"slices"
@@ -69,7 +68,7 @@ func (c converter) logReceiver(driver string, options map[string]string) (to app
 				path = filepath.Join(c.project.WorkingDir, path)
 			}
 			c.out.uses(path, "uploaded to forward the logs of "+c.service.Name)
-			pem, readErr := os.ReadFile(path)
+			pem, readErr := c.out.reader.ReadFile(path, maxEnvFileBytes)
 			err = cmp.Or(err, readErr)
 			all += string(pem) + "\n"
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 
 	"lattice/app"
+	"lattice/internal/safefs"
 )
 
 // An Override is what the options of 'compose run' change in a service. Zero values change nothing, except as noted.
@@ -36,8 +37,10 @@ type Override struct {
 }
 
 // LoadOverridden is Load with one service changed.
-func LoadOverridden(ctx context.Context, dir string, files []File, env map[string]string, o Override) (Project, error) {
-	p, envErr, err := load(ctx, dir, files, env, []string{o.Service}, &o)
+func LoadOverridden(
+	ctx context.Context, reader *safefs.Reader, dir string, files []File, env map[string]string, o Override,
+) (Project, error) {
+	p, envErr, err := load(ctx, reader, dir, files, env, []string{o.Service}, &o)
 	return p, cmp.Or(err, envErr)
 }
 
@@ -65,15 +68,15 @@ func (l *projectLoader) applyOverride(project *types.Project, o Override) error 
 		}
 		s.Labels = s.Labels.Add(name, value)
 	}
-	err := cmp.Or(o.setEnvironment(&s, project.Environment), o.setPorts(&s), l.addVolumes(project, &s, o))
+	err := cmp.Or(o.setEnvironment(l.reader, &s, project.Environment), o.setPorts(&s), l.addVolumes(project, &s, o))
 	project.Services[o.Service] = s
 	return err
 }
 
-func (o Override) setEnvironment(s *types.ServiceConfig, vars types.Mapping) error {
+func (o Override) setEnvironment(reader *safefs.Reader, s *types.ServiceConfig, vars types.Mapping) error {
 	given := types.NewMappingWithEquals(o.Env).Resolve(vars.Resolve).RemoveEmpty().ToMapping()
 	for _, file := range o.EnvFiles {
-		more, err := readEnvFile(o.absolute(file), "", given.Resolve)
+		more, err := readEnvFile(reader, o.absolute(file), "", given.Resolve)
 		if err != nil {
 			return app.Invalid("--env-from-file: %s", err)
 		}

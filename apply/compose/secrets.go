@@ -2,7 +2,6 @@ package compose
 
 import (
 	"cmp"
-	"os"
 	"path"
 	"regexp"
 	"slices"
@@ -12,12 +11,14 @@ import (
 
 	"lattice/app"
 	"lattice/apply/manifest"
+	"lattice/internal/safefs"
 )
 
 // A Secret is one whose content the files name, and that a service uses.
 type Secret struct {
 	Name string // in the project
 
+	reader   *safefs.Reader
 	file     string // absolute path; empty: variable
 	variable string
 	value    *string // of variable; nil: it isn't set
@@ -27,14 +28,14 @@ type Secret struct {
 func (s Secret) Read() ([]byte, error) {
 	switch {
 	case s.file != "":
-		info, err := os.Stat(s.file)
+		info, err := safefs.Inspect(s.file)
 		if err == nil && info.Size() > app.MaxSecretBytes {
 			err = app.Invalid("%s has %d bytes: the limit for a secret is %d", s.file, info.Size(), app.MaxSecretBytes)
 		}
 		if err != nil {
 			return nil, err
 		}
-		return os.ReadFile(s.file)
+		return s.reader.ReadFile(s.file, app.MaxSecretBytes)
 	case s.value == nil:
 		return nil, app.Invalid("variable %s is not set", s.variable)
 	}
@@ -45,7 +46,7 @@ func (s Secret) Read() ([]byte, error) {
 func (c converter) secrets(a *app.App) (binds []manifest.Bind) {
 	for _, s := range c.service.Secrets {
 		source := c.project.Secrets[s.Source].File
-		if info, err := os.Stat(source); err == nil && info.IsDir() {
+		if info, err := safefs.Inspect(source); err == nil && info.IsDir() {
 			at := cmp.Or(s.Target, s.Source)
 			if !path.IsAbs(at) {
 				at = path.Join("/run/secrets", at)
@@ -76,7 +77,7 @@ func (p *Project) addSecret(name string, config types.SecretConfig, env types.Ma
 	if slices.ContainsFunc(p.Secrets, func(s Secret) bool { return s.Name == name }) {
 		return
 	}
-	s := Secret{Name: name, file: config.File, variable: config.Environment}
+	s := Secret{Name: name, reader: p.reader, file: config.File, variable: config.Environment}
 	if value, ok := env[config.Environment]; ok {
 		s.value = &value
 	}

@@ -12,7 +12,7 @@ import (
 
 func TestBuildSecrets(t *testing.T) {
 	dir := t.TempDir()
-	p, err := compose.Load(t.Context(), dir, []compose.File{{Name: "c.yaml", Content: []byte(`
+	p, err := compose.Load(t.Context(), nil, dir, []compose.File{{Name: "c.yaml", Content: []byte(`
 services:
   web: {build: {context: ., dockerfile_inline: "FROM x", secrets: [npm.rc, {source: theirs, target: token}]}}
 secrets:

@@ -69,7 +69,7 @@ func TestEnvFiles(t *testing.T) {
 	env := map[string]string{"USER": "root", "SHELL": "/bin/sh", "FROM_CALLER": "yes"}
 	text := `services: {web: {image: x, env_file: [./a.env, {path: raw.env, format: ` +
 		`raw}, {path: none.env, required: false}], environment: {X: "2"}}}`
-	p, err := compose.Load(t.Context(), dir, []compose.File{{Name: "compose.yaml", Content: []byte(text)}}, env)
+	p, err := compose.Load(t.Context(), nil, dir, []compose.File{{Name: "compose.yaml", Content: []byte(text)}}, env)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -79,7 +79,7 @@ func TestEnvFiles(t *testing.T) {
 	if got := p.Specs[0].App.Env; !reflect.DeepEqual(got, want) {
 		t.Errorf("got  %q\nwant %q", got, want)
 	}
-	_, err = compose.Load(t.Context(), dir,
+	_, err = compose.Load(t.Context(), nil, dir,
 		[]compose.File{{Name: "compose.yaml", Content: []byte(`services: {web: {image: x, env_file: bad.env}}`)}}, env)
 	if err == nil || !strings.Contains(err.Error(), "line ") || strings.Contains(err.Error(), "s3cr3t") {
 		t.Errorf("got %v", err)
@@ -94,7 +94,8 @@ func FuzzReadEnvFile(f *testing.F) {
 		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := compose.ReadEnvFile(path, func(string) (string, bool) { return "", false }); err != nil && !errors.Is(err, app.ErrInvalid) {
+		_, err := compose.ReadEnvFile(nil, path, func(string) (string, bool) { return "", false })
+		if err != nil && !errors.Is(err, app.ErrInvalid) {
 			t.Fatalf("%v is not ErrInvalid", err)
 		}
 	})

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"unicode"
+
+	"lattice/internal/safefs"
 )
 
 // A LocalFile is a file or directory of the user's machine that is read or uploaded because a manifest names it.
@@ -86,7 +88,7 @@ func Outside(dir string, files []LocalFile) (outside []LocalFile, err error) {
 	if dir, err = filepath.Abs(dir); err != nil {
 		return nil, err
 	}
-	realDir, err := filepath.EvalSymlinks(dir)
+	realDir, err := safefs.RealPath(dir)
 	if err != nil {
 		return nil, err
 	}
@@ -96,7 +98,7 @@ func Outside(dir string, files []LocalFile) (outside []LocalFile, err error) {
 		}
 		// Some readers clean the path first and some don't, which differs for LINK/../NAME.
 		for _, path := range []string{f.Path, filepath.Clean(f.Path)} {
-			target, err := filepath.EvalSymlinks(path)
+			target, err := safefs.RealPath(path)
 			if err != nil || isIn(realDir, target) { // what can't be resolved can't be read
 				continue
 			}

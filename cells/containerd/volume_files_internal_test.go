@@ -47,7 +47,7 @@ func merge(t *testing.T, from, volume string, base map[string]string) (map[strin
 	defer root.Close()
 	after, err := mergeFiles(t.Context(), func() (io.ReadCloser, error) {
 		var b bytes.Buffer
-		err := tarball.WriteContent(&b, from, "", func(string, string) {})
+		err := tarball.WriteContent(&b, nil, from, "", func(string, string) {})
 		return io.NopCloser(&b), err
 	}, root, base)
 	if err != nil {

@@ -93,8 +93,8 @@ func isSpecial(e fs.DirEntry) bool { return e.Type()&^(fs.ModeDir|fs.ModeSymlink
 
 // equal reports whether both sides have a directory, or the same link or file.
 func (m mirror) equal(name string) bool {
-	state := tarball.State(filepath.Join(m.from, name))
-	return state != tarball.Unknown && state == tarball.State(filepath.Join(m.to, name))
+	state := tarball.State(nil, filepath.Join(m.from, name))
+	return state != tarball.Unknown && state == tarball.State(nil, filepath.Join(m.to, name))
 }
 
 // copy copies what only from has.

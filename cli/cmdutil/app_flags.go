@@ -168,7 +168,7 @@ func Variables(file string, vars []string) (map[string]string, error) {
 	env := map[string]string{}
 	if file != "" {
 		var err error
-		if env, err = compose.ReadEnvFile(file, os.LookupEnv); errors.Is(err, app.ErrInvalid) {
+		if env, err = compose.ReadEnvFile(nil, file, os.LookupEnv); errors.Is(err, app.ErrInvalid) {
 			return nil, err
 		} else if err != nil {
 			return nil, Fail(ExitFile, fmt.Errorf("read the environment: %w", err))

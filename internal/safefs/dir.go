@@ -5,6 +5,8 @@
 // descriptors, so no symbolic link or ".." gets out, even if the files change meanwhile. Only regular
 // files are opened for reading: a named pipe would block, and a device acts on being opened.
 //
+// A Reader is for paths that a user names, and of which containers can influence a part.
+//
 // TestFilesAreOpenedSafely, in the module's root, keeps functions that take plain paths out of the
 // code that needs this package. A Dir is safe for concurrent use.
 package safefs

@@ -12,6 +12,8 @@ import (
 	"path/filepath"
 	"syscall"
 	"time"
+
+	"lattice/internal/safefs"
 )
 
 // A Change makes a path in a container what a local one is now: a file, a link, a directory without its content, or nothing.
@@ -30,8 +32,8 @@ const (
 	Unknown = "unknown" // it can't be read
 )
 
-// State identifies the type and content of a file, without following a link.
-func State(name string) string {
+// State identifies the type and content of a file, without following a link. reader may be nil.
+func State(reader *safefs.Reader, name string) string {
 	info, err := os.Lstat(name)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
@@ -42,7 +44,7 @@ func State(name string) string {
 		target, _ := os.Readlink(name) // others have none
 		return info.Mode().Type().String() + filepath.ToSlash(target)
 	}
-	f, err := os.Open(name)
+	f, err := reader.Open(name)
 	if err != nil {
 		return Unknown
 	}
@@ -60,17 +62,21 @@ const (
 )
 
 // WriteChanges writes a stream for ApplyChanges. Devices, pipes and sockets are left out.
-func WriteChanges(w io.Writer, changes []Change) error {
+func WriteChanges(w io.Writer, reader *safefs.Reader, changes []Change) error {
 	tw := tar.NewWriter(w)
 	for _, c := range changes {
-		if err := writeChange(tw, c); err != nil {
+		if err := writeChange(tw, reader, c); err != nil {
 			return err
 		}
 	}
 	return tw.Close()
 }
 
-func writeChange(tw *tar.Writer, c Change) error {
+func writeChange(tw *tar.Writer, reader *safefs.Reader, c Change) error {
+	if _, err := reader.Resolve(filepath.Dir(c.From)); err != nil {
+		return err
+	}
+
 	h := &tar.Header{Name: c.To, Typeflag: typeDeleted, Format: tar.FormatPAX, PAXRecords: map[string]string{baseRecord: c.Base}}
 	info, err := os.Lstat(c.From)
 	switch {
@@ -88,7 +94,7 @@ func writeChange(tw *tar.Writer, c Change) error {
 	case !info.Mode().IsRegular():
 		return nil
 	}
-	f, err := os.Open(c.From)
+	f, err := reader.Open(c.From)
 	if err != nil {
 		return err
 	}
@@ -126,7 +132,7 @@ func applyChange(h *tar.Header, content io.Reader, kept func(string)) error {
 	}
 	remove, conflict := os.RemoveAll, false
 	if base != "" {
-		now := State(name)
+		now := State(nil, name)
 		remove, conflict = os.Remove, now == Unknown || now != base && now != Missing
 	}
 	if conflict && (h.Typeflag == typeDeleted || h.Typeflag == tar.TypeDir) {
@@ -145,7 +151,7 @@ func applyChange(h *tar.Header, content io.Reader, kept func(string)) error {
 		return err
 	}
 	if conflict {
-		if State(temp) != State(name) {
+		if State(nil, temp) != State(nil, name) {
 			kept(name)
 		}
 		return nil

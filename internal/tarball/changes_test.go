@@ -37,12 +37,13 @@ func TestChangesKeepWhatOnlyTheOtherSideHas(t *testing.T) {
 		put(dir+"/remote/sub/file", c.remote)
 		change := Change{From: dir + "/local", To: dir + "/remote/sub/file"}
 		if c.base != "any" {
-			change.Base = State(dir + "/base")
+			change.Base = State(nil, dir+"/base")
 		}
-		gone := Change{From: dir + "/gone", To: dir + "/remote", Base: State(dir)} // only if it is empty
+		gone := Change{From: dir + "/gone", To: dir + "/remote", Base: State(nil, dir)} // only if it is empty
 		var stream bytes.Buffer
 		kept := false
-		if err := errors.Join(WriteChanges(&stream, []Change{change, gone}), ApplyChanges(&stream, func(string) { kept = true })); err != nil {
+		err := errors.Join(WriteChanges(&stream, nil, []Change{change, gone}), ApplyChanges(&stream, func(string) { kept = true }))
+		if err != nil {
 			t.Errorf("%s: %v", c.name, err)
 		}
 		if got, _ := os.ReadFile(change.To); string(got) != c.want || kept != c.kept {

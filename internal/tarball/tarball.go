@@ -60,11 +60,11 @@ type Tree struct {
 }
 
 // WriteTrees is like WriteFiltered for several directories.
-func WriteTrees(w io.Writer, trees []Tree, skipped func(path, why string)) error {
+func WriteTrees(w io.Writer, reader *safefs.Reader, trees []Tree, skipped func(path, why string)) error {
 	x := writer{tw: tar.NewWriter(w), skipped: skipped}
 	for _, t := range trees {
 		x.links = map[inode]string{} // so that each can be moved or changed by itself
-		if err := safefs.In(t.Dir, func(d *safefs.Dir) error { return x.entries(d, t.As, t.Wanted) }); err != nil {
+		if err := reader.In(t.Dir, func(d *safefs.Dir) error { return x.entries(d, t.As, t.Wanted) }); err != nil {
 			return err
 		}
 	}
@@ -74,8 +74,8 @@ func WriteTrees(w io.Writer, trees []Tree, skipped func(path, why string)) error
 // WriteContent is like Write, but calls the file or directory "content", and leaves out owners, times
 // and which names are links to the same file. So what is equal makes an equal stream, and can be
 // found by its digest. without is the path of a file or directory in it that is left out, or "".
-func WriteContent(w io.Writer, name, without string, skipped func(path, why string)) error {
-	x := writer{tw: tar.NewWriter(w), links: map[inode]string{}, skipped: skipped, contentOnly: true}
+func WriteContent(w io.Writer, reader *safefs.Reader, name, without string, skipped func(path, why string)) error {
+	x := writer{tw: tar.NewWriter(w), links: map[inode]string{}, skipped: skipped, contentOnly: true, reader: reader}
 	return x.tree(name, "content", func(rel string, _ bool) (take, enter bool) { return rel != without, rel != without })
 }
 
@@ -104,6 +104,7 @@ func Copy(dst, src *safefs.Dir) error {
 // A writer is the state of writing one stream.
 type writer struct {
 	tw          *tar.Writer
+	reader      *safefs.Reader // may be nil
 	links       map[inode]string
 	skipped     func(path, why string)
 	contentOnly bool
@@ -119,13 +120,13 @@ type source struct {
 }
 
 // tree writes the file or directory name, whose entries start with top. The caller has chosen name, so
-// links in it are followed.
+// links in it are followed as far as w.reader allows.
 func (w writer) tree(name, top string, wanted func(rel string, dir bool) (take, enter bool)) error {
 	info, err := os.Stat(name)
 	if err == nil && info.IsDir() {
-		return safefs.In(name, func(d *safefs.Dir) error { return w.directory(d, top, wanted) })
+		return w.reader.In(name, func(d *safefs.Dir) error { return w.directory(d, top, wanted) })
 	}
-	file := source{FileInfo: info, path: name, open: func() (*os.File, error) { return os.Open(name) }}
+	file := source{FileInfo: info, path: name, open: func() (*os.File, error) { return w.reader.Open(name) }}
 	if err != nil { // it may be a link to nothing
 		if file.FileInfo, err = os.Lstat(name); err != nil {
 			return err

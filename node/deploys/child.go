@@ -262,7 +262,7 @@ func (c *child) findVariables(ctx context.Context, src apply.Source) {
 	if err != nil {
 		return
 	}
-	env, _ := compose.WithDotEnv(src.Dir, src.Env)
+	env, _ := compose.WithDotEnv(nil, src.Dir, src.Env)
 	all := config.Variables()
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		_, set := env[name]

@@ -17,6 +17,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/types"
 
 	"lattice/app"
+	"lattice/internal/safefs"
 	"lattice/internal/tarball"
 )
 
@@ -37,9 +38,11 @@ const emptyConfig = "{}"
 
 // PackFiles reads the file or directory at path, except what is called without in it; "" is for
 // nothing. It calls skipped for each file that can't be copied, such as a socket.
-func PackFiles(path, without string, skipped func(path, why string)) (Files, error) {
-	f, err := packFiles(func(w io.Writer) error { return tarball.WriteContent(w, path, without, skipped) })
-	f.write = func(w io.Writer) error { return tarball.WriteContent(w, path, without, func(string, string) {}) }
+func PackFiles(reader *safefs.Reader, path, without string, skipped func(path, why string)) (Files, error) {
+	f, err := packFiles(func(w io.Writer) error { return tarball.WriteContent(w, reader, path, without, skipped) })
+	f.write = func(w io.Writer) error {
+		return tarball.WriteContent(w, reader, path, without, func(string, string) {})
+	}
 	return f, err
 }
 

@@ -20,7 +20,7 @@ import (
 
 func pack(t *testing.T, path string) archive.Files {
 	t.Helper()
-	f, err := archive.PackFiles(path, "", func(path, why string) { t.Errorf("%s skipped: %s", path, why) })
+	f, err := archive.PackFiles(nil, path, "", func(path, why string) { t.Errorf("%s skipped: %s", path, why) })
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -56,7 +56,7 @@ func TestFilesAreFoundByContent(t *testing.T) {
 	}
 	write("e/x", "1", 0o644)
 	write("e/.git/index", "1", 0o644)
-	if e, err := archive.PackFiles(filepath.Join(dir, "e"), ".git", func(string, string) {}); e.Digest != a.Digest || err != nil {
+	if e, err := archive.PackFiles(nil, filepath.Join(dir, "e"), ".git", func(string, string) {}); e.Digest != a.Digest || err != nil {
 		t.Errorf("without .git: got %s, %v, want %s", e.Digest, err, a.Digest)
 	}
 	for _, other := range []string{"c", "d", "a/x"} {

@@ -5,10 +5,10 @@ import (
 	"errors"
 	"io"
 	"io/fs"
-	"os"
 	"path"
 	"strings"
 
+	"lattice/internal/safefs"
 	"lattice/internal/tarball"
 )
 
@@ -20,11 +20,11 @@ type Part struct {
 }
 
 // PackParts is like PackFiles for a directory that consists of parts. No file may be in two of them.
-func PackParts(parts []Part, skipped func(path, why string)) (Files, error) {
+func PackParts(reader *safefs.Reader, parts []Part, skipped func(path, why string)) (Files, error) {
 	write := func(w io.Writer, skipped func(path, why string)) error {
 		tw := tar.NewWriter(w)
 		for _, part := range parts {
-			if err := part.write(tw, skipped); err != nil {
+			if err := part.write(tw, reader, skipped); err != nil {
 				return err
 			}
 		}
@@ -36,15 +36,15 @@ func PackParts(parts []Part, skipped func(path, why string)) (Files, error) {
 	return f, err
 }
 
-func (p Part) write(tw *tar.Writer, skipped func(path, why string)) error {
+func (p Part) write(tw *tar.Writer, reader *safefs.Reader, skipped func(path, why string)) error {
 	top := path.Join("content", p.Subpath)
-	if _, err := os.Stat(p.Source); errors.Is(err, fs.ErrNotExist) {
+	if _, err := safefs.Inspect(p.Source); errors.Is(err, fs.ErrNotExist) {
 		return tw.WriteHeader(&tar.Header{Typeflag: tar.TypeDir, Name: top + "/", Mode: 0o755, Format: tar.FormatPAX})
 	}
 
 	r, w := io.Pipe()
 	defer r.Close()
-	go func() { w.CloseWithError(tarball.WriteContent(w, p.Source, p.Without, skipped)) }()
+	go func() { w.CloseWithError(tarball.WriteContent(w, reader, p.Source, p.Without, skipped)) }()
 
 	for tr := tar.NewReader(r); ; {
 		h, err := tr.Next()

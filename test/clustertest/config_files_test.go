@@ -29,7 +29,7 @@ func uploadAs(t *testing.T, c *clustertest.Cluster, token, text string) string {
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	f, err := archive.PackFiles(path, "", func(string, string) {})
+	f, err := archive.PackFiles(nil, path, "", func(string, string) {})
 	if err == nil {
 		err = f.Push(t.Context(), registryAs(c, token))
 	}

@@ -1,0 +1,61 @@
+package apply
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"lattice/app"
+	"lattice/internal/safefs"
+)
+
+// writtenDirectories returns the directories of machines that containers can write to, or could before a 'compose down'. A link in
+// one of them may be a container's work. Their cells make no difference, because a directory can be on shared storage.
+func writtenDirectories(state State) (dirs []string) {
+	for _, p := range state.Projects {
+		for _, use := range p.Directories {
+			if use.IsMounted() && !use.File {
+				dirs = append(dirs, use.HostPath())
+			}
+		}
+	}
+	for _, st := range state.Apps {
+		dirs = append(dirs, directoriesWrittenBy(st.App)...)
+	}
+
+	slices.Sort(dirs)
+	return slices.Compact(dirs)
+}
+
+func directoriesWrittenBy(a app.App) (dirs []string) {
+	for _, d := range a.WrittenData(0) {
+		closed := d.Path == "/etc" // it belongs to root, and many projects read the link /etc/localtime
+		if d.Kind == app.DataHostPath && !d.Mount.Grant.File && !closed {
+			dirs = append(dirs, d.Path)
+		}
+	}
+	return dirs
+}
+
+// confine keeps reader from following links out of dirs, and returns a Failure if it has done so already. Nothing that reader has
+// read may be sent to the cluster before that.
+func confine(reader *safefs.Reader, dirs []string) error {
+	for _, dir := range dirs {
+		if err := reader.Confine(withoutLinks(dir)); err != nil {
+			return fail(BadInput, err)
+		}
+	}
+	return nil
+}
+
+// confineByCluster is confine with the cluster's writtenDirectories, for callers that have no State.
+func (e *Engine) confineByCluster(ctx context.Context, reader *safefs.Reader) (err error) {
+	var state State
+	if state.Apps, err = e.Brain.Apps(ctx); err != nil {
+		return fmt.Errorf("list the apps: %w", err)
+	}
+	if state.Projects, err = e.Brain.Projects(ctx); err != nil {
+		return fmt.Errorf("list the projects: %w", err)
+	}
+	return confine(reader, writtenDirectories(state))
+}

@@ -1,0 +1,89 @@
+package apply
+
+import (
+	"errors"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"lattice/app"
+	"lattice/internal/tarball"
+)
+
+// readAll reads the files that a deploy and a watch of the project in dir would send to a cluster in a state.
+func readAll(t *testing.T, dir string, state State) error {
+	f, err := Load(t.Context(), Source{Dir: dir})
+	if err != nil {
+		return err
+	}
+	if err := new(Engine).placeBinds(t.Context(), f, state); err != nil {
+		return err
+	}
+
+	for _, s := range f.secrets {
+		if _, err := s.Read(); err != nil {
+			return err
+		}
+	}
+	for _, s := range f.specs {
+		rules, _, err := watchRulesOf(f.source.reader, s, app.App{})
+		for _, r := range rules {
+			err = errors.Join(err, tarball.WriteChanges(io.Discard, f.source.reader, r.changes(r.files())))
+		}
+		if err == nil && s.Build != nil {
+			_, err = openSource(f.source.reader, s.Build.Dir, s.Build.Build)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func TestLinksDoNotLeaveMountedDirectories(t *testing.T) {
+	const web = "services: {web: {image: a, "
+	for name, tt := range map[string]struct{ compose, link, target string }{
+		"secret":            {web + "secrets: [k]}}\nsecrets: {k: {file: link}}", "link", "vars"},
+		"config":            {web + "configs: [k]}}\nconfigs: {k: {file: link}}", "link", "vars"},
+		"config with mode":  {web + "configs: [{source: k, mode: 0400}]}}\nconfigs: {k: {file: link}}", "link", "vars"},
+		"copy":              {web + "volumes: ['./link:/d']}}", "link", "."},
+		"env_file":          {web + "env_file: link/vars}}", "link", "."},
+		"label_file":        {web + "label_file: [link]}}", "link", "vars"},
+		".env":              {web + "}}", ".env", "vars"},
+		"override":          {web + "}}", "compose.override.yaml", "db.yaml"},
+		"include":           {web + "}}\ninclude: [link]", "link", "db.yaml"},
+		"include's env":     {web + "}}\ninclude: [{path: ../host/db.yaml, env_file: link}]", "link", "vars"},
+		"extends":           {web + "extends: {file: link, service: db}}}", "link", "db.yaml"},
+		"context":           {web + "build: link}}", "link", "."},
+		"Dockerfile":        {web + "build: .}}", "Dockerfile", "Dockerfile"},
+		".dockerignore":     {web + "build: {dockerfile_inline: FROM a}}}", ".dockerignore", "vars"},
+		"watched directory": {web + "develop: {watch: [{action: sync, path: link, target: /d}]}}}", "link", "."},
+	} {
+		t.Run(name, func(t *testing.T) {
+			top := withoutLinks(writeFiles(t, map[string]string{
+				"shop/compose.yaml": tt.compose, "host/vars": "A=b", "host/db.yaml": "services: {db: {image: a}}", "host/Dockerfile": "FROM a",
+			}))
+			dir := filepath.Join(top, "shop")
+			if err := os.Symlink(filepath.Join(top, "host", tt.target), filepath.Join(dir, tt.link)); err != nil {
+				t.Fatal(err)
+			}
+
+			mounting := func(readOnly bool) State {
+				a := app.App{Name: "web.other", Spec: app.Spec{Volumes: []app.Volume{{Source: dir, Path: "/d", ReadOnly: readOnly}}}}
+				return State{Apps: []app.Status{{App: a}}}
+			}
+			if err := readAll(t, dir, mounting(true)); err != nil {
+				t.Errorf("the user's own link: %v", err)
+			}
+
+			afterDown := State{Projects: []app.Project{{Name: "other", Directories: []app.DirectoryUse{{Name: ".", Dir: dir}}}}}
+			for _, state := range []State{mounting(false), afterDown} {
+				if err := readAll(t, dir, state); err == nil || !strings.Contains(err.Error(), "through a link") {
+					t.Errorf("a link that a service may have made: %v", err)
+				}
+			}
+		})
+	}
+}

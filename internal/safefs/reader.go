@@ -1,0 +1,222 @@
+package safefs
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"time"
+)
+
+// A Reader reads the files that a user names, on a machine where containers can write to some directories. It follows links like
+// any program, but never out of such a directory.
+//
+// Which directories those are may only be known after some files have been read. A Reader therefore remembers the links that it has
+// followed, and Confine checks them afterwards. It always opens the very path that it has resolved, through no link.
+//
+// The zero value is ready for use, also concurrently. A nil Reader follows all links. So does any Reader on other systems than Linux,
+// where no cell runs.
+type Reader struct {
+	mu       sync.Mutex
+	confined []string
+	followed map[LinkError]bool
+	changed  []string // directories that have changed while other code was reading in them
+}
+
+// A LinkError says that a path leads out of a confined directory through a link in it.
+type LinkError struct {
+	Link   string // absolute
+	Target string // what the whole path resolves to
+}
+
+func (e LinkError) Error() string {
+	return fmt.Sprintf("%q leads to %q through a link that a service may have made: remove the link, or if you made it, "+
+		"name its target instead or mount its directory read-only", e.Link, e.Target)
+}
+
+// leaves reports whether the link is in dir, and its target isn't.
+func (e LinkError) leaves(dir string) bool { return isWithin(e.Link, dir) && !isWithin(e.Target, dir) }
+
+func isWithin(name, dir string) bool {
+	rel, err := filepath.Rel(dir, name)
+	return err == nil && filepath.IsLocal(rel)
+}
+
+// Confine adds directories that containers can write to, by absolute paths without links. If it returns an error, such as a
+// LinkError, what has been read so far may come from outside of them, and must not be used.
+func (r *Reader) Confine(dirs ...string) error {
+	if r == nil {
+		return nil
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+
+	r.confined = append(r.confined, dirs...)
+	for _, dir := range dirs {
+		for link := range r.followed {
+			if link.leaves(dir) {
+				return link
+			}
+		}
+		for _, changed := range r.changed {
+			if isWithin(changed, dir) {
+				return fmt.Errorf("%q has changed while a file in it was read, and a service can write there: "+
+					"try again, or stop that service first", changed)
+			}
+		}
+	}
+	return nil
+}
+
+// HasFollowedLinks reports whether any path so far has passed through a link.
+func (r *Reader) HasFollowedLinks() bool {
+	if r == nil {
+		return false
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return len(r.followed) > 0
+}
+
+// Resolve returns the absolute path without links that name stands for. It need not exist. The error may be a LinkError.
+func (r *Reader) Resolve(name string) (string, error) {
+	target, links, err := resolveLinks(name)
+	if err != nil || r == nil {
+		return target, err
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+
+	if r.followed == nil {
+		r.followed = map[LinkError]bool{}
+	}
+	for _, path := range links {
+		link := LinkError{Link: path, Target: target}
+		if slices.ContainsFunc(r.confined, link.leaves) {
+			return "", link
+		}
+		r.followed[link] = true
+	}
+	return target, nil
+}
+
+// Open opens a file for reading. That can be a pipe, as in --env-file <(command). The caller must close it.
+func (r *Reader) Open(name string) (*os.File, error) {
+	dir := filepath.Dir(name)
+	isDescriptor := name == "/dev/stdin" || dir == "/dev/fd" || dir == "/proc/self/fd"
+	if r == nil || isDescriptor {
+		return os.Open(name)
+	}
+
+	resolved, err := r.Resolve(name)
+	if err != nil {
+		return nil, err
+	}
+	f, err := openResolved(resolved)
+	if err != nil {
+		return nil, pathError("open", name, err)
+	}
+	return f, nil
+}
+
+// OpenDir opens a directory. The caller must close it.
+func (r *Reader) OpenDir(name string) (*Dir, error) {
+	d, err := Open(name)
+	if err != nil || r == nil {
+		return d, err
+	}
+	if err := r.checkIs(d, name); err != nil {
+		return nil, errors.Join(err, d.Close())
+	}
+	return d, nil
+}
+
+// checkIs returns an error unless d is what Open finds at name.
+func (r *Reader) checkIs(d *Dir, name string) error {
+	f, err := r.Open(name)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+
+	want, err := f.Stat()
+	if err != nil {
+		return err
+	}
+	got, err := d.Stat(".")
+	if err == nil && !os.SameFile(want, got) {
+		return pathError("open", name, errors.New("it has just been replaced: try again"))
+	}
+	return err
+}
+
+// In calls f with a directory, and closes it afterwards.
+func (r *Reader) In(name string, f func(*Dir) error) error {
+	d, err := r.OpenDir(name)
+	if err != nil {
+		return err
+	}
+	defer d.Close()
+	return f(d)
+}
+
+// ReadFile returns the content of a file, or ErrTooLarge if it has more than limit bytes.
+func (r *Reader) ReadFile(name string, limit int64) ([]byte, error) {
+	f, err := r.Open(name)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+
+	data, err := io.ReadAll(io.LimitReader(f, limit+1))
+	if err == nil && int64(len(data)) > limit {
+		return nil, pathError("read", name, fmt.Errorf("%w: the limit is %d bytes", ErrTooLarge, limit))
+	}
+	return data, err
+}
+
+// clockTick is more than the times of files can lag behind the clock.
+const clockTick = 20 * time.Millisecond
+
+// Verify is for a file that a library has opened by its path, at since or later. A link may have been there for just that moment,
+// so later calls of Confine also fail if a confined directory on the way has changed meanwhile.
+func (r *Reader) Verify(name string, since time.Time) error {
+	resolved, err := r.Resolve(name)
+	if err != nil || r == nil {
+		return err
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+
+	paths := []string{resolved}
+	for link := range r.followed {
+		if link.Target == resolved {
+			paths = append(paths, link.Link)
+		}
+	}
+	for _, path := range paths {
+		for dir := filepath.Dir(path); dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
+			if changeTime(dir).After(since.Add(-clockTick)) {
+				r.changed = append(r.changed, dir)
+			}
+		}
+	}
+	return nil
+}
+
+// Inspect says whether a path exists and what it is, following all links. Like InspectLink, List and RealPath, it reads no file's
+// content: use it to choose what to read, and a Reader to read that.
+func Inspect(name string) (fs.FileInfo, error) { return os.Stat(name) }
+
+// InspectLink is like Inspect, but describes a link itself.
+func InspectLink(name string) (fs.FileInfo, error) { return os.Lstat(name) }
+
+// List returns the entries of a directory, sorted by name. See Inspect.
+func List(name string) ([]fs.DirEntry, error) { return os.ReadDir(name) }
+
+// RealPath returns an existing path without its links. See Inspect.
+func RealPath(name string) (string, error) { return filepath.EvalSymlinks(name) }

@@ -1,0 +1,63 @@
+package safefs
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// resolveLinks returns the absolute path without links for name, and the links on the way.
+func resolveLinks(name string) (resolved string, links []string, err error) {
+	if !filepath.IsAbs(name) {
+		dir, err := os.Getwd()
+		if err != nil {
+			return "", nil, err
+		}
+		name = dir + "/" + name
+	}
+
+	resolved, err = Resolve(name, func(path string) (string, error) {
+		target, _ := os.Readlink(path) // openResolved reports what is wrong with the path
+		if target != "" {
+			links = append(links, path)
+		}
+		return target, nil
+	})
+	return resolved, links, err
+}
+
+// openResolved opens a result of resolveLinks. It fails if the path has a link by now, or is a device other than /dev/null.
+func openResolved(path string) (*os.File, error) {
+	if info, err := os.Lstat(path); err == nil && info.Mode()&fs.ModeDevice != 0 && path != os.DevNull {
+		return nil, ErrNotRegular
+	}
+
+	parent, _, err := handleWithoutLinks(filepath.Dir(path))
+	if err != nil {
+		return nil, err
+	}
+	defer parent.Close()
+
+	for {
+		fd, err := unix.Openat(int(parent.Fd()), filepath.Base(path), unix.O_RDONLY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
+		if err == nil {
+			return os.NewFile(uintptr(fd), path), nil
+		}
+		if !errors.Is(err, unix.EINTR) {
+			return nil, err
+		}
+	}
+}
+
+// changeTime returns the ctime of a file, which its owner can't set, or the zero time if it's missing.
+func changeTime(path string) time.Time {
+	var st unix.Stat_t
+	if unix.Lstat(path, &st) != nil {
+		return time.Time{}
+	}
+	return time.Unix(st.Ctim.Unix())
+}

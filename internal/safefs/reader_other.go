@@ -1,0 +1,27 @@
+//go:build !linux
+
+package safefs
+
+import (
+	"os"
+	"path/filepath"
+	"time"
+)
+
+// resolveLinks resolves as much of a path as exists. It reports no links, because no container can have made one here.
+func resolveLinks(name string) (resolved string, links []string, err error) {
+	if name, err = filepath.Abs(name); err != nil {
+		return "", nil, err
+	}
+
+	resolved, err = filepath.EvalSymlinks(name)
+	if parent := filepath.Dir(name); err != nil && parent != name {
+		resolved, _, err = resolveLinks(parent)
+		resolved = filepath.Join(resolved, filepath.Base(name))
+	}
+	return resolved, nil, err
+}
+
+func openResolved(path string) (*os.File, error) { return os.Open(path) }
+
+func changeTime(string) time.Time { return time.Time{} }
