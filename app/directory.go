@@ -41,13 +41,9 @@ func (v Volume) IsGranted() bool { return v.Grant != Grant{} }
 // HasGrants reports whether the containers mount something of a Compose project's directory.
 func (s *Spec) HasGrants() bool { return slices.ContainsFunc(s.Volumes, Volume.IsGranted) }
 
-// CheckEntry returns an ErrForbidden if editors may not change an app of p, or run anything in it, because it has a Grant.
-// With that they could change what its owner runs on the machine.
+// CheckEntry is Mounts.CheckEntry for an editor of p, as far as that can be told from the app alone.
 func (p Project) CheckEntry(a App) error {
-	if i := slices.IndexFunc(a.Volumes, Volume.IsGranted); i >= 0 {
-		return p.Check(PermissionFolders, "the directory "+a.Volumes[i].Source+", which "+a.Name+" mounts")
-	}
-	return nil
+	return Mounts{Project: p}.CheckEntry(ProjectPrincipal(p.Name), &a)
 }
 
 // IsWithin reports whether a clean, absolute path is dir or below it.

@@ -177,9 +177,14 @@ func (a *App) FollowObstacle(f Follow) string {
 	case len(a.PreStart) > 0:
 		return "it has pre_start hooks, which only 'ltc compose up' runs"
 	case what != "" && !f.HostAccess:
-		return fmt.Sprintf("it uses %s; an admin can allow automatic updates with 'ltc update %s --follow-host-access'", what, a.Name)
+		return a.HostAccessObstacle(what)
 	}
 	return ""
+}
+
+// HostAccessObstacle is the FollowObstacle of an app that uses something of its cell.
+func (a *App) HostAccessObstacle(what string) string {
+	return fmt.Sprintf("it uses %s; an admin can allow automatic updates with 'ltc update %s --follow-host-access'", what, a.Name)
 }
 
 // RolledBackAt returns when the version with a digest was rolled back, and whether it was.

@@ -139,6 +139,7 @@ func (b *binder) place() (err error) {
 
 	b.deferred = nil
 	b.pin()
+	b.remindOfGuests()
 	return b.validate()
 }
 

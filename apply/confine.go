@@ -59,3 +59,23 @@ func (e *Engine) confineByCluster(ctx context.Context, reader *safefs.Reader) (e
 	}
 	return confine(reader, writtenDirectories(state))
 }
+
+// remindOfGuests names the apps that aren't in the files, but will reach a directory that those mount. An editor may have put one
+// into a service's network while nothing was mounted.
+func (b *binder) remindOfGuests() {
+	var mounts app.Mounts
+	for i := range b.specs {
+		mounts.Specs = append(mounts.Specs, &b.specs[i].App)
+	}
+
+	for _, st := range b.state.Apps {
+		guest := st.App
+		inFiles := slices.ContainsFunc(mounts.Specs, func(a *app.App) bool { return a.Name == guest.Name })
+		if inFiles || guest.NetworkOf == "" || guest.HasGrants() {
+			continue
+		}
+		if reached := mounts.Reach(&guest); reached != "" {
+			b.remind("%s isn't in the files, but reaches %s: remove it unless you trust it", guest.Name, reached)
+		}
+	}
+}

@@ -32,6 +32,9 @@ type Config struct {
 	// Authenticate returns the sender of a request. Its error is shown to the client.
 	Authenticate func(*http.Request) (Caller, error)
 
+	// CheckTag returns an error if who may not move a tag because of what runs it. Nil allows all.
+	CheckTag func(who app.Principal, repo, tag string) error
+
 	// CheckDestination returns an error unless the registry may connect to an address for the restricted users of a
 	// project. It isn't asked about registries that an admin has added.
 	CheckDestination func(project, protocol string, to netip.AddrPort) error

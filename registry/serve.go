@@ -36,6 +36,12 @@ func (r *Registry) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 		writeError(w, http.StatusNotFound, "UNSUPPORTED", errors.New("the registry has no such path"))
 		return
 	}
+	if movesTag := q.what == manifestResource && !q.isRead() && !q.byDigest(); movesTag && r.cfg.CheckTag != nil {
+		if err := r.cfg.CheckTag(who.Principal, q.repo, q.target); err != nil {
+			writeError(w, http.StatusForbidden, "DENIED", err)
+			return
+		}
+	}
 	if who.Cell == "" && !who.IsAdmin() {
 		release, err := r.requests.Acquire(req.Context(), who.Name)
 		if err != nil {

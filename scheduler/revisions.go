@@ -51,6 +51,9 @@ func (s *Scheduler) rolledBack(ctx context.Context, now app.App, revision uint64
 	if err != nil {
 		return now, err
 	}
+	if err := s.Mounts(app.ProjectOf(now.Name)).CheckEntry(app.PrincipalFromContext(ctx), &to); err != nil {
+		return now, err
+	}
 	if err := checkRollbackKeepsData(now, to); err != nil {
 		return now, err
 	}

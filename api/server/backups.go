@@ -110,8 +110,8 @@ func (s *server) findBackups(c *gin.Context, names []string) (found []app.Volume
 		case callerOf(c).IsAdmin():
 		case all[i].State:
 			err = app.Forbidden("only an admin manages the backups of the cluster's state")
-		case all[i].Directory != "": // or its files could be read in a volume
-			err = s.cfg.Projects.Project(all[i].Project).Check(app.PermissionFolders, "the backups of the directory "+all[i].Directory)
+		default:
+			err = app.Mounts{Project: s.cfg.Projects.Project(all[i].Project)}.CheckBackup(callerOf(c), all[i])
 		}
 		if err != nil {
 			return nil, err

@@ -44,6 +44,9 @@ func (s appsAPI) withAddresses(sts []app.Status) []app.Status {
 // Create also pins the image to a digest, and deletes the log of a former app
 // with the same name.
 func (s appsAPI) Create(ctx context.Context, a app.App) (app.App, error) {
+	if err := s.l.checkEntry(ctx, a.Name, a); err != nil {
+		return a, err
+	}
 	if err := s.l.checkNFSServers(ctx, a.Name, nil, a.Volumes); err != nil {
 		return a, err
 	}
@@ -65,6 +68,9 @@ func (s appsAPI) Create(ctx context.Context, a app.App) (app.App, error) {
 // Update resolves the image again if it has changed, if pull is set, if a.Digest is
 // where its tag has moved to, or if the request has a registry login.
 func (s appsAPI) Update(ctx context.Context, a app.App, o app.RolloutOptions, pull bool) (app.App, error) {
+	if err := s.l.checkEntry(ctx, a.Name, a); err != nil {
+		return a, err
+	}
 	now, err := s.Scheduler.Status(a.Name)
 	if err == nil {
 		err = s.l.checkNFSServers(ctx, a.Name, now.App.Volumes, a.Volumes)
@@ -100,11 +106,17 @@ func (s appsAPI) Update(ctx context.Context, a app.App, o app.RolloutOptions, pu
 
 // DryRunCreate also considers the platforms of the image.
 func (s appsAPI) DryRunCreate(ctx context.Context, a app.App) (app.DryRun, error) {
+	if err := s.l.checkEntry(ctx, a.Name, a); err != nil {
+		return app.DryRun{}, err
+	}
 	return s.Scheduler.DryRunCreate(ctx, s.l.images.WithPlatforms(ctx, a))
 }
 
 // DryRunUpdate also considers the platforms of a new image.
 func (s appsAPI) DryRunUpdate(ctx context.Context, a app.App, o app.RolloutOptions) (app.DryRun, error) {
+	if err := s.l.checkEntry(ctx, a.Name, a); err != nil {
+		return app.DryRun{}, err
+	}
 	now, err := s.Scheduler.Status(a.Name)
 	if a.Image != now.App.Image || !s.l.images.HasMovedTo(ctx, now.App, a.Digest) {
 		a.Digest = ""
@@ -134,6 +146,9 @@ type tasksAPI struct {
 // CreateTask also pins the image, and deletes the log of a former app or task
 // with the same name.
 func (s tasksAPI) CreateTask(ctx context.Context, t app.Task) (app.Task, error) {
+	if err := s.l.checkEntry(ctx, t.Name, t.App); err != nil {
+		return t, err
+	}
 	if err := s.l.checkNFSServers(ctx, t.Name, nil, t.App.Volumes); err != nil {
 		return t, err
 	}
@@ -167,6 +182,9 @@ func (s tasksAPI) CreateTask(ctx context.Context, t app.Task) (app.Task, error) 
 
 // CreateSchedule also pins the image, for all tasks of the schedule.
 func (s tasksAPI) CreateSchedule(ctx context.Context, x app.Schedule) (app.Schedule, error) {
+	if err := s.l.checkEntry(ctx, x.Name, x.Task.App); err != nil {
+		return x, err
+	}
 	if err := s.l.checkNFSServers(ctx, x.Name, nil, x.Task.App.Volumes); err != nil {
 		return x, err
 	}

@@ -23,6 +23,14 @@ func (s secretsAPI) SetSecret(ctx context.Context, name string, content []byte, 
 		}
 	}
 	v := app.StoredSecret{Name: name, Version: s.key.Digest(content, name), Encrypted: s.key.Encrypt(content, name)}
+	if refusal := s.l.checkSecretUsers(ctx, name); refusal != nil {
+		changed, apps, err := s.Scheduler.SetSecret(ctx, v, true)
+		if changed || len(apps) > 0 {
+			err = refusal
+		}
+		return api.SecretChange{Apps: []string{}}, err // a deploy of other services sends the same content
+	}
+
 	changed, apps, err := s.Scheduler.SetSecret(ctx, v, dryRun)
 	return api.SecretChange{Changed: changed, Apps: append([]string{}, apps...)}, err
 }

@@ -257,6 +257,7 @@ func (l *leader) openRegistry(dir string) error {
 	l.images, err = images.Open(registry.Config{
 		Storage: l.imageStorage, Store: l.store, Upstreams: upstreams, Log: l.log.With("part", "registry"), Emit: l.journal.Emit,
 		Authenticate: func(r *http.Request) (registry.Caller, error) { return l.directory.RegistryCaller(r, l.sched.Task) },
+		CheckTag:     l.checkTagUsers,
 		CheckDestination: func(project, protocol string, to netip.AddrPort) error {
 			return l.checkDestination(l.sched.Project(project), protocol, to)
 		},

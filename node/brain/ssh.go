@@ -1,7 +1,6 @@
 package brain
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -46,10 +45,8 @@ func (e execAPI) Open(ctx, in context.Context, o app.SessionSpec) (app.SessionCo
 			return nil, err
 		}
 	}
-	if !who.IsAdmin() {
-		if err := e.checkEntry(o.Target); err != nil {
-			return nil, err
-		}
+	if err := e.l.checkEntry(app.WithPrincipal(ctx, who), o.Target.App, e.specOf(o.Target)); err != nil {
+		return nil, err
 	}
 	s, err := e.Broker.Open(ctx, in, o)
 	if err != nil {
@@ -58,29 +55,20 @@ func (e execAPI) Open(ctx, in context.Context, o app.SessionSpec) (app.SessionCo
 	return s, nil
 }
 
-// checkEntry returns an error if editors may not enter a container. It may be of an earlier revision than its app.
-func (e execAPI) checkEntry(in app.Instance) error {
-	project := e.l.sched.Project(app.ProjectOf(in.App))
-	check := func(a app.App) error {
-		name, _ := app.SplitName(a.NetworkOf)
-		other, _ := e.l.sched.Status(app.JoinName(name, project.Name)) // zero if it shares no network
-		return cmp.Or(project.CheckEntry(a), project.CheckEntry(other.App))
-	}
+// specOf returns what a container runs, or the zero value if that is no longer known. It may be an earlier revision of its app.
+func (e execAPI) specOf(in app.Instance) app.App {
 	if in.Task != nil {
-		t, err := e.l.sched.Task(in.App)
-		return cmp.Or(err, check(t.App))
+		t, _ := e.l.sched.Task(in.App)
+		return t.App
 	}
-	st, err := e.l.sched.Status(in.App)
-	if err != nil || st.App.Revision == in.Revision {
-		return cmp.Or(err, check(st.App))
-	}
-	revisions, err := e.l.sched.Revisions(in.App)
+
+	revisions, _ := e.l.sched.Revisions(in.App)
 	for _, r := range revisions {
 		if r.App.Revision == in.Revision {
-			err = cmp.Or(err, check(r.App))
+			return r.App
 		}
 	}
-	return cmp.Or(err, check(st.App))
+	return app.App{}
 }
 
 // sshKeys are the keys of the SSH server.

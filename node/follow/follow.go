@@ -190,6 +190,10 @@ func (p *project) check(ctx context.Context, a app.App, f app.Follow, status *ap
 	if status.Held = hold(s, f, p.services(&a), deploying, time.Now()); status.Held != "" {
 		return false, nil
 	}
+	if reached := p.Scheduler.Mounts(p.name).Reach(&a); reached != "" && !f.HostAccess {
+		status.Held = a.HostAccessObstacle(reached)
+		return false, nil
+	}
 	if err = found.failed[a.Name]; err == nil {
 		err = p.update(p.withRights(ctx, rights, a.Image), a, found.ImageVersion)
 	}
