@@ -310,7 +310,7 @@ func (r BuildRequest) Task() Task {
 		a.Secrets = append(a.Secrets, SecretFile{Secret: r.Secrets[id], Path: path.Join(BuildSecretsDir, id), Mode: "0400"})
 	}
 	b := r.Build
-	name := TaskName("build-" + path.Base(strings.TrimPrefix(b.Image, ClusterImagePrefix)))
+	name := TaskName(buildPrefix + path.Base(strings.TrimPrefix(b.Image, ClusterImagePrefix)))
 	return Task{Name: JoinName(name, r.Project), App: a, TaskOptions: TaskOptions{
 		Build: &b, ResultFile: BuildResultFile, Timeout: Duration(cmp.Or(time.Duration(r.Timeout), DefaultBuildTimeout)),
 	}}

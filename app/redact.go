@@ -28,9 +28,10 @@ const (
 )
 
 // Redact returns v as a viewer may see it: with RedactedValue in place of every secret, at any depth.
+// It also withholds the output of builds and deploys, see outputHolder.
 // It doesn't change v, and the result shares with v the parts that have no secrets.
 func Redact[T any](v T) T {
-	return mapSecrets(v, func(secretKind, string) string { return RedactedValue })
+	return mapWith(v, secretMapper{secret: func(secretKind, string) string { return RedactedValue }, withholdOutput: true})
 }
 
 // HideSecrets is like Redact for users who may know the secrets, but haven't asked for them. It uses
@@ -53,10 +54,17 @@ func SecretsIn(v any) (all []string) {
 	return all
 }
 
-// A secretMapper returns what replaces a secret.
-type secretMapper func(kind secretKind, secret string) string
+// A secretMapper replaces the secrets in a value.
+type secretMapper struct {
+	secret         func(kind secretKind, secret string) string // returns the replacement
+	withholdOutput bool
+}
 
-func mapSecrets[T any](v T, f secretMapper) T {
+func mapSecrets[T any](v T, f func(kind secretKind, secret string) string) T {
+	return mapWith(v, secretMapper{secret: f})
+}
+
+func mapWith[T any](v T, f secretMapper) T {
 	var out T
 	reflect.ValueOf(&out).Elem().Set(f.walk(reflect.ValueOf(&v).Elem(), ""))
 	return out
@@ -88,7 +96,7 @@ func (m secretMapper) walk(v reflect.Value, kind secretKind) reflect.Value {
 		for it := v.MapRange(); it.Next(); {
 			value := m.walk(it.Value(), kind)
 			if value.Kind() == reflect.String && kind == secretValue && value.IsZero() { // an empty variable is a secret, too
-				value = reflect.ValueOf(m(kind, "")).Convert(value.Type())
+				value = reflect.ValueOf(m.secret(kind, "")).Convert(value.Type())
 			}
 			out.SetMapIndex(it.Key(), value)
 		}
@@ -96,6 +104,9 @@ func (m secretMapper) walk(v reflect.Value, kind secretKind) reflect.Value {
 		out.Set(v)
 		for _, field := range secretFields(v.Type()) {
 			out.Field(field.index).Set(m.walk(v.Field(field.index), field.kind))
+		}
+		if holder, ok := out.Addr().Interface().(outputHolder); ok && m.withholdOutput {
+			holder.withholdOutput()
 		}
 	default:
 		panic(fmt.Sprintf("a field of type %s can't have the tag secret", v.Type()))
@@ -107,25 +118,25 @@ func (m secretMapper) walk(v reflect.Value, kind secretKind) reflect.Value {
 func (m secretMapper) replace(kind secretKind, text string) string {
 	switch kind {
 	case secretValue, secretDigest:
-		return m(kind, text)
+		return m.secret(kind, text)
 	case secretPassword:
 		if user, hash, ok := strings.Cut(text, ":"); ok {
-			return user + ":" + m(kind, hash)
+			return user + ":" + m.secret(kind, hash)
 		}
-		return m(kind, text)
+		return m.secret(kind, text)
 	case secretURL:
 		u, err := url.Parse(text)
 		switch {
 		case err != nil || u.Host == "":
-			return m(kind, text)
+			return m.secret(kind, text)
 		case strings.Trim(u.Path, "/")+u.RawQuery+u.Fragment == "" && u.User == nil:
 			return u.Scheme + "://" + u.Host
 		}
-		return u.Scheme + "://" + u.Host + "/" + m(kind, text)
+		return u.Scheme + "://" + u.Host + "/" + m.secret(kind, text)
 	case secretOption:
 		key, _, _ := strings.Cut(text, "=")
 		if name, value, ok := strings.Cut(text, ": "); ok && strings.HasSuffix(key, "-header") {
-			return name + ": " + m(kind, value)
+			return name + ": " + m.secret(kind, value)
 		}
 		return text
 	}
@@ -159,9 +170,13 @@ func mayHoldSecrets(t reflect.Type) bool {
 	case reflect.Pointer, reflect.Slice, reflect.Array, reflect.Map:
 		return mayHoldSecrets(t.Elem())
 	case reflect.Struct:
-		return len(secretFields(t)) > 0
+		return len(secretFields(t)) > 0 || holdsOutput(t)
 	}
 	return t.Kind() == reflect.Interface
+}
+
+func holdsOutput(t reflect.Type) bool {
+	return reflect.PointerTo(t).Implements(reflect.TypeFor[outputHolder]())
 }
 
 // fieldHoldsSecrets reports whether f has the tag or contains a field with it. seen stops the search in recursive types.
@@ -173,7 +188,7 @@ func fieldHoldsSecrets(f reflect.StructField, seen map[reflect.Type]bool) bool {
 	for t.Kind() == reflect.Pointer || t.Kind() == reflect.Slice || t.Kind() == reflect.Array || t.Kind() == reflect.Map {
 		t = t.Elem()
 	}
-	if f.Tag.Get("secret") != "" || t.Kind() == reflect.Interface {
+	if f.Tag.Get("secret") != "" || t.Kind() == reflect.Interface || holdsOutput(t) {
 		return true
 	}
 	if t.Kind() != reflect.Struct || seen[t] {

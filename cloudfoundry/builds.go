@@ -117,7 +117,7 @@ func (c *call) buildResource(a cfApp, b buildRecord) buildResource {
 	r := buildResource{
 		common: c.newCommon("builds", b.GUID, "", b.CreatedAt, time.Time{}, b.Metadata,
 			paths{"app": "apps/" + b.App}, relationships{"app": to(b.App)}),
-		State: b.State, Error: nullable(b.Error), Lifecycle: a.lifecycle(), Package: identifier{b.Package},
+		State: b.State, Error: nullable(c.buildError(b)), Lifecycle: a.lifecycle(), Package: identifier{b.Package},
 		CreatedBy: buildCreator{GUID: c.derive("user", b.User), Name: b.User},
 		MemoryMB:  cmp.Or(b.MemoryMB, app.DefaultBuildMemoryMB), DiskMB: cmp.Or(b.DiskMB, app.DefaultBuildDiskMB), LogRate: -1,
 	}

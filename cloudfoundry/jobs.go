@@ -72,7 +72,7 @@ func (c *call) showJob() (any, error) {
 			return nil, err
 		}
 		if job.Operation, at = "droplet.upload", b.CreatedAt; b.State == "FAILED" {
-			job.State, job.Errors = "FAILED", []errorBody{{170001, "CF-StagingError", b.Error}}
+			job.State, job.Errors = "FAILED", []errorBody{{170001, "CF-StagingError", c.buildError(b)}}
 		} else if b.State != "STAGED" {
 			job.State = "PROCESSING"
 		}

@@ -119,7 +119,7 @@ func (c *call) logsOf(a cfApp, own logSource) []logSource {
 	for _, t := range tasks[:min(maxLoggedTasks, len(tasks))] {
 		all = append(all, logSource{name: t.Task, output: "APP/TASK/" + t.Name, tags: own.tags})
 	}
-	if builds := c.buildsOf(a); len(builds) > 0 && builds[0].Task != "" {
+	if builds := c.buildsOf(a); len(builds) > 0 && builds[0].Task != "" && c.readsSecrets() {
 		all = append(all, logSource{name: builds[0].Task, output: sourceStaging, tags: own.tags})
 	}
 	return all

@@ -169,6 +169,10 @@ func (c *call) follow(b buildRecord, hold time.Duration) (buildRecord, error) {
 	} else if err != nil || t.State != app.Completed {
 		return b, err
 	}
+	if t.Failed && !c.readsSecrets() { // the record must not get what this user sees of the error
+		b.State, b.Error = "FAILED", app.WithheldReason
+		return b, nil
+	}
 	return c.updateBuild(b.GUID, func(now *buildRecord) {
 		var result app.BuildResult
 		_ = json.Unmarshal([]byte(t.Result), &result) // there is none if the build was cancelled
@@ -179,6 +183,17 @@ func (c *call) follow(b buildRecord, hold time.Duration) (buildRecord, error) {
 		now.State, now.Droplet, now.Image = "STAGED", cmp.Or(now.Droplet, app.NewGUID()), b.Image+"@"+result.Digest
 		now.Command, now.Processes = cmp.Or(now.Command, result.Processes[webProcess]), withBuiltProcesses(now.Processes, result.Processes)
 	})
+}
+
+// readsSecrets reports whether the user may see the output of staging.
+func (c *call) readsSecrets() bool { return app.Principal{Role: app.Role(c.who.Role)}.ReadsSecrets() }
+
+// buildError returns why a build has failed, as the user may see it, or "" if it hasn't.
+func (c *call) buildError(b buildRecord) string {
+	if b.Error != "" && !c.readsSecrets() {
+		return stagingError(app.WithheldReason)
+	}
+	return b.Error
 }
 
 func (s *Server) updateBuild(guid string, change func(*buildRecord)) (buildRecord, error) {

@@ -67,6 +67,9 @@ func (s *server) streamLogs(c *gin.Context, named []string, apps func(string) bo
 	for i := 0; err == nil && i < len(named); i++ {
 		err = s.checkLog(callerOf(c), named[i])
 	}
+	if err == nil {
+		apps, err = s.readableLogs(callerOf(c), named, apps)
+	}
 	if err != nil {
 		s.respondError(c, err)
 		return

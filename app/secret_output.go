@@ -1,0 +1,83 @@
+package app
+
+import (
+	"encoding/json"
+	"strings"
+)
+
+// What a build or a deploy prints can quote build arguments, variables and files, and so can its error and the image that it
+// makes. This file says who reads that output, and where it is.
+
+// ReadsSecrets reports whether who may see the secrets of its projects, and the output that can hold them.
+func (who Principal) ReadsSecrets() bool { return who.CanEdit() }
+
+// WithheldReason replaces the error of a build or deploy for those who don't read secrets.
+const WithheldReason = "only editors can see why it has failed"
+
+// buildPrefix begins the name of every build's task.
+const buildPrefix = "build-"
+
+// ReadsLog reports whether who may read the log with a name. A build's lines can arrive after its task is gone, so every name that
+// a build can have counts as one, unless isOrdinary knows it as an app or another kind of task.
+func (who Principal) ReadsLog(name string, isOrdinary func(name string) bool) bool {
+	if !who.Sees(name) {
+		return false
+	}
+	return who.ReadsSecrets() || !strings.HasPrefix(name, buildPrefix) || isOrdinary(name)
+}
+
+// An outputHolder has such output in fields that can't have the tag secret, because editors need to see them without asking.
+// Redact calls withholdOutput on a shallow copy.
+type outputHolder interface{ withholdOutput() }
+
+func (d *Deploy) withholdOutput() {
+	if d.State == DeployFailed {
+		d.Error = WithheldReason
+	}
+}
+
+func (r *RepositoryStatus) withholdOutput() {
+	if r.Error != "" {
+		r.Error = WithheldReason
+	}
+}
+
+func (a *Alert) withholdOutput() {
+	if a.Rule == AlertDeploy {
+		a.Cause = WithheldReason
+		a.Command, a.Advice = "", ""
+	}
+}
+
+func (b *Build) withholdOutput() {
+	if b.Inline != "" { // Compose has put the values of variables into it
+		b.Inline = RedactedValue
+	}
+}
+
+func (t *Task) withholdOutput() {
+	if t.Build == nil {
+		return
+	}
+
+	t.Result = withoutBuildError(t.Result)
+	if t.Instance != nil && t.Instance.Task != nil {
+		instance, attempt := *t.Instance, *t.Instance.Task
+		attempt.Result = withoutBuildError(attempt.Result)
+		instance.Task = &attempt
+		t.Instance = &instance
+	}
+}
+
+// withoutBuildError returns the JSON of a BuildResult with WithheldReason as its error, if it has one. It's "" for any other text.
+func withoutBuildError(text string) string {
+	var result BuildResult
+	if json.Unmarshal([]byte(text), &result) != nil {
+		return ""
+	}
+	if result.Error != "" {
+		result.Error = WithheldReason
+	}
+	data, _ := json.Marshal(result) // it only has strings
+	return string(data)
+}
