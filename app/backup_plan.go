@@ -81,6 +81,10 @@ type VolumeBackupPlan struct {
 
 	// Fields below are set by the brain.
 
+	// ProjectOwned says that an editor has set the plan, so that all editors of its project can change it and delete its backups.
+	// Otherwise it's the cluster's, like all plans of version 0.2.0, and only admins can. Either way, it outlasts its user.
+	ProjectOwned bool `json:"project_owned,omitempty"`
+
 	NextAt       time.Time `json:"next_at,omitzero"`       // when the next backup is due
 	Error        string    `json:"error,omitempty"`        // why the last planned backup failed, until one succeeds
 	FailingSince time.Time `json:"failing_since,omitzero"` // the first of the failures in a row

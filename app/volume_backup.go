@@ -35,6 +35,9 @@ type VolumeBackup struct {
 	Project  string `json:"project,omitempty"`  // whose repository has the snapshot; empty for the cluster's state
 	Plan     string `json:"plan,omitempty"`     // volume, project or cluster: the plan that has made it, and deletes it; empty: a user
 
+	// ProjectOwned says that a plan of the project's editors has made it, or for an archive, an editor.
+	ProjectOwned bool `json:"project_owned,omitempty"`
+
 	ArchiveBytes int64  `json:"archive_bytes,omitempty"` // size of an archive
 	SHA256       string `json:"sha256,omitempty"`        // of an archive, in hexadecimal
 

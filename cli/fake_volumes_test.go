@@ -61,7 +61,7 @@ func (c *fakeCopies) Restore(
 	return app.VolumeProgress{Cell: "cell-1", Kept: []string{"redis-0a1b2c3d.shop/data/0"}}, nil
 }
 
-func (c *fakeCopies) PlanVolume(string, app.VolumeBackupPlan) error { return nil }
+func (c *fakeCopies) PlanVolume(context.Context, string, app.VolumeBackupPlan) error { return nil }
 
 func (c *fakeCopies) Status() app.BackupStatus { return app.BackupStatus{Passphrase: true} }
 

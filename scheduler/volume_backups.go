@@ -34,18 +34,30 @@ func AfterPlannedBackup(p app.VolumeBackupPlan, failure error, now time.Time) ap
 	return p.WithResult(failure, now)
 }
 
-// PlanVolumeBackups sets when a volume is backed up; an empty Cron ends that.
-func (s *Scheduler) PlanVolumeBackups(id string, p app.VolumeBackupPlan) error {
+// PlanVolumeBackups sets when a volume is backed up; an empty Cron ends that. See app.ReplaceBackupPlan for who may.
+func (s *Scheduler) PlanVolumeBackups(ctx context.Context, id string, p app.VolumeBackupPlan) error {
 	s.writeMu.Lock()
 	defer s.writeMu.Unlock()
 	v, err := s.FindVolume(id, app.VolumeKey{})
 	if err != nil {
 		return err
 	}
-	if v.Backups = nil; p.Cron != "" {
+	if p.Cron != "" {
 		if p, err = NewBackupPlan(p, time.Now()); err != nil {
 			return err
 		}
+	}
+
+	var old app.VolumeBackupPlan
+	if v.Backups != nil {
+		old = *v.Backups
+	}
+	if p, err = app.ReplaceBackupPlan(app.PrincipalFromContext(ctx), old, p); err != nil {
+		return err
+	}
+
+	v.Backups = nil
+	if p.Cron != "" {
 		v.Backups = &p
 	}
 	return s.commit(app.StoreChange{PutVolumes: []app.StoredVolume{v}})
@@ -168,6 +180,7 @@ func (s *Scheduler) restoreChange(all []RestoredVolume) (c app.StoreChange, err 
 			}
 		}
 		v, old := r.StoredVolume, s.volumes[r.Replaces]
+		v.Backups = old.Backups // the plan may have changed during the restore
 		switch lost := s.cellUnavailable(old.Cell) || s.volumeState(old, false) == app.VolumeLost; {
 		case r.Replaces == "":
 		case old.Removing || old.VolumeKey != v.VolumeKey:

@@ -31,8 +31,8 @@ type Backups interface {
 
 	Status() app.BackupStatus
 	SetPassphrase(ctx context.Context, passphrase string) error
-	Plan(scope app.BackupScope, p app.VolumeBackupPlan) error
-	PlanVolume(id string, p app.VolumeBackupPlan) error
+	Plan(ctx context.Context, scope app.BackupScope, p app.VolumeBackupPlan) error
+	PlanVolume(ctx context.Context, id string, p app.VolumeBackupPlan) error
 }
 
 func (s *server) backUpVolume(c *gin.Context, r api.VolumeBackupRequest) (job[app.VolumeProgress], error) {
@@ -134,14 +134,14 @@ func (s *server) removeVolumeBackup(c *gin.Context) error {
 }
 
 func (s *server) planVolumeBackups(c *gin.Context, p app.VolumeBackupPlan) error {
-	return s.cfg.Backups.PlanVolume(c.Param("id"), p)
+	return s.cfg.Backups.PlanVolume(c.Request.Context(), c.Param("id"), p)
 }
 
-func (s *server) planBackups(_ *gin.Context, r api.BackupPlanRequest) error {
+func (s *server) planBackups(c *gin.Context, r api.BackupPlanRequest) error {
 	if err := r.BackupScope.Validate(); err != nil {
 		return err
 	}
-	return s.cfg.Backups.Plan(r.BackupScope, r.Plan)
+	return s.cfg.Backups.Plan(c.Request.Context(), r.BackupScope, r.Plan)
 }
 
 func (s *server) checkBackups(_ *gin.Context, scope app.BackupScope) (job[app.VolumeProgress], error) {

@@ -38,7 +38,8 @@ copied while their instances run, which are then paused for what has changed mea
 programs that keep unsaved data in memory, use --stop, which shuts them down and starts them again.
 
 With --every, the brain makes backups on that schedule until you pass --every off. Times are in UTC.
-The plan of a project or the cluster also covers later volumes. A plan only deletes its own backups.` + volumeArgumentHelp,
+The plan of a project or the cluster also covers later volumes. A plan only deletes its own backups.
+Only admins can change a plan that an admin has set, or delete its backups.` + volumeArgumentHelp,
 		Example: st.Program + " volumes backup db\n" + st.Program + " volumes backup --project shop --stop\n" +
 			st.Program + " volumes backup --cluster --every '30 3 * * *' --keep 7 --keep-monthly 12",
 	}
@@ -191,6 +192,9 @@ func newVolumesBackups(st *cmdutil.Streams) *cobra.Command {
 				}
 				if b.SHA256 != "" {
 					by = "– (an archive)"
+				}
+				if b.IsProtected() {
+					by += ", protected"
 				}
 				if b.Problem != "" {
 					t.Row(cmdutil.Styled(b.Name, cmdutil.Bold), cmdutil.Styled(b.Problem, cmdutil.Red))
@@ -350,7 +354,7 @@ func planSubject(p app.BackupPlan) string {
 
 func plansTable(all []app.BackupPlan) *cmdutil.Table {
 	var t cmdutil.Table
-	t.Header("Plan for", "Schedule", "Keeps", "Next", "Problem")
+	t.Header("Plan for", "Schedule", "Keeps", "Next", "Managed by", "Problem")
 	for _, p := range all {
 		var keeps []string
 		for i, n := range []int{p.Keep, p.KeepDaily, p.KeepWeekly, p.KeepMonthly} {
@@ -358,8 +362,12 @@ func plansTable(all []app.BackupPlan) *cmdutil.Table {
 				keeps = append(keeps, fmt.Sprint(n, " ", []string{"newest", "daily", "weekly", "monthly"}[i]))
 			}
 		}
+		managers := "admins"
+		if p.ProjectOwned {
+			managers = "editors"
+		}
 		t.Row(cmdutil.Styled(planSubject(p), cmdutil.Bold), p.Cron, cmp.Or(strings.Join(keeps, ", "), "all"), cmdutil.LocalTime(p.NextAt),
-			cmdutil.Styled(p.Error, cmdutil.Red))
+			managers, cmdutil.Styled(p.Error, cmdutil.Red))
 	}
 	return &t
 }

@@ -16,7 +16,7 @@ func (b *Backups) Archive(ctx context.Context, id string) (app.VolumeBackup, err
 	if b.repos.Ready() == nil {
 		return app.VolumeBackup{}, nil
 	}
-	backup, err := b.archive(ctx, id, false)
+	backup, err := b.archive(ctx, id, app.VolumeBackupPlan{ProjectOwned: !app.PrincipalFromContext(ctx).IsAdmin()})
 	sources := b.sources(api.BackupRequest{Volumes: []string{id}})
 	fail(sources, err)
 	b.recordResults(sources, ctx.Err() == nil)
@@ -24,20 +24,21 @@ func (b *Backups) Archive(ctx context.Context, id string) (app.VolumeBackup, err
 }
 
 // archive pauses or stops the users of a volume for as long as it takes.
-func (b *Backups) archive(ctx context.Context, id string, stop bool) (backup app.VolumeBackup, err error) {
+func (b *Backups) archive(ctx context.Context, id string, p app.VolumeBackupPlan) (backup app.VolumeBackup, err error) {
 	v, err := b.vc.FindVolume(id, app.VolumeKey{})
 	if err != nil {
 		return backup, err
 	}
 	backup = app.VolumeBackup{Volume: v.VolumeKey, At: time.Now().UTC(), Cell: v.Cell, Bytes: b.vc.measure(ctx, v)}.Named()
-	if stop {
+	backup.ProjectOwned = p.ProjectOwned
+	if p.Stop {
 		release, err := b.holdAll(ctx, []string{id}, "is being backed up")
 		if err != nil {
 			return backup, err
 		}
 		defer release()
 	}
-	err = b.vc.send(ctx, v, !stop, func(app.VolumeProgress) {}, func(r io.Reader) error {
+	err = b.vc.send(ctx, v, !p.Stop, func(app.VolumeProgress) {}, func(r io.Reader) error {
 		backup, err = b.repos.SaveArchive(ctx, backup, r)
 		return err
 	})
@@ -47,11 +48,13 @@ func (b *Backups) archive(ctx context.Context, id string, stop bool) (backup app
 // archiveAsPlanned carries out a plan of version 0.1.0 as that did. Backups must not stop with an upgrade, only because nobody has set
 // a passphrase yet.
 func (b *Backups) archiveAsPlanned(ctx context.Context, s *source) error {
-	if _, err := b.archive(ctx, s.volumeID, s.retention.Stop); err != nil {
+	if _, err := b.archive(ctx, s.volumeID, s.retention); err != nil {
 		return err
 	}
 	all, err := b.List(ctx)
-	all = slices.DeleteFunc(all, func(other app.VolumeBackup) bool { return other.Volume != s.Volume || other.Snapshot != "" })
+	all = slices.DeleteFunc(all, func(other app.VolumeBackup) bool {
+		return other.Volume != s.Volume || other.Snapshot != "" || other.ProjectOwned != s.retention.ProjectOwned
+	})
 	for _, old := range s.retention.Surplus(all) {
 		err = cmp.Or(err, b.repos.Remove(ctx, old, false))
 	}

@@ -21,23 +21,35 @@ const (
 )
 
 // PlanVolume sets when a volume is backed up; an empty Cron ends that.
-func (b *Backups) PlanVolume(id string, p app.VolumeBackupPlan) error {
+func (b *Backups) PlanVolume(ctx context.Context, id string, p app.VolumeBackupPlan) error {
 	if err := b.repos.Ready(); err != nil && p.Cron != "" {
 		return err
 	}
-	return b.vc.PlanVolumeBackups(id, p)
+	return b.vc.PlanVolumeBackups(ctx, id, p)
 }
 
-// Plan sets when a project or the cluster is backed up; an empty Cron ends that.
-func (b *Backups) Plan(scope app.BackupScope, p app.VolumeBackupPlan) error {
-	if p.Cron == "" {
-		return b.plans.Delete(scope.Flag())
+// Plan sets when a project or the cluster is backed up; an empty Cron ends that. See app.ReplaceBackupPlan for who may.
+func (b *Backups) Plan(ctx context.Context, scope app.BackupScope, p app.VolumeBackupPlan) (err error) {
+	if p.Cron != "" {
+		p, err = scheduler.NewBackupPlan(p, time.Now())
+		if err = cmp.Or(err, b.repos.Ready()); err != nil {
+			return err
+		}
 	}
-	p, err := scheduler.NewBackupPlan(p, time.Now())
-	if err = cmp.Or(err, b.repos.Ready()); err != nil {
-		return err
-	}
-	return b.plans.Put(scope.Flag(), app.BackupPlan{BackupScope: scope, VolumeBackupPlan: p})
+
+	return b.plans.Change(func(changes map[string]*app.BackupPlan) error {
+		old, _ := b.plans.Get(scope.Flag())
+		next, err := app.ReplaceBackupPlan(app.PrincipalFromContext(ctx), old.VolumeBackupPlan, p)
+		if err != nil {
+			return err
+		}
+
+		changes[scope.Flag()] = nil
+		if next.Cron != "" {
+			changes[scope.Flag()] = &app.BackupPlan{BackupScope: scope, VolumeBackupPlan: next}
+		}
+		return nil
+	})
 }
 
 // changePlan changes the plan of a scope, if it has one.

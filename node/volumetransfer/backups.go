@@ -77,8 +77,11 @@ func (b *Backups) List(ctx context.Context) ([]app.VolumeBackup, error) {
 	return b.repos.List(ctx)
 }
 
-// Remove deletes a backup that List has returned.
+// Remove deletes a backup that List has returned, if the principal of ctx may.
 func (b *Backups) Remove(ctx context.Context, backup app.VolumeBackup) error {
+	if err := backup.CheckRemove(app.PrincipalFromContext(ctx)); err != nil {
+		return err
+	}
 	defer b.publish()
 	return b.repos.Remove(ctx, backup, true)
 }
@@ -292,6 +295,7 @@ func (r run) inTurn(ctx context.Context, project string, sources []*source, save
 	at := time.Now().UTC().Truncate(time.Millisecond)
 	for _, s := range sources {
 		s.At, s.Plan = at, r.plan
+		s.ProjectOwned = s.retention.ProjectOwned
 		s.VolumeBackup = s.Named()
 	}
 	if fail(sources, save(ctx, sources)); r.plan == "" || r.repos.MayBeDamaged(project) {
@@ -309,7 +313,8 @@ func (r run) inTurn(ctx context.Context, project string, sources []*source, save
 func (r run) deleteSurplus(ctx context.Context, s *source) error {
 	all, err := r.repos.ListProject(ctx, s.Project)
 	all = slices.DeleteFunc(all, func(b app.VolumeBackup) bool {
-		return b.Source() != s.Source() || b.Plan != r.plan || b.At.After(s.At) // if a clock was ahead, the new one is still kept
+		samePlan := b.Plan == r.plan && b.ProjectOwned == s.ProjectOwned
+		return b.Source() != s.Source() || !samePlan || b.At.After(s.At) // if a clock was ahead, the new one is still kept
 	})
 	for _, old := range s.retention.Surplus(all) {
 		err = cmp.Or(err, r.repos.Remove(ctx, old, false))

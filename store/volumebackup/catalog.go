@@ -36,6 +36,9 @@ func Tags(b app.VolumeBackup) []string {
 	if b.Plan != "" {
 		tags = append(tags, "plan="+b.Plan)
 	}
+	if b.ProjectOwned {
+		tags = append(tags, "owner=project")
+	}
 	return tags
 }
 
@@ -47,6 +50,7 @@ func fromTags(project, snapshot string, tags []string) app.VolumeBackup {
 		values[name] = value
 	}
 	b := app.VolumeBackup{Snapshot: snapshot, Project: project, Plan: values["plan"], State: project == ""}
+	b.ProjectOwned = values["owner"] == "project"
 	b.Cell, _ = url.QueryUnescape(values["cell"])
 	bytes, _ := strconv.ParseUint(values[strings.TrimSuffix(app.BackupBytesTag, "=")], 10, 62)
 	b.Bytes = int64(bytes)

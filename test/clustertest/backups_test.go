@@ -129,3 +129,43 @@ func TestPlansOfOlderVersionsGoOnWithArchives(t *testing.T) {
 		t.Error("it's still a problem")
 	}
 }
+
+func TestEditorsCannotDeleteTheBackupsOfAnAdminsPlan(t *testing.T) {
+	t.Parallel()
+	c, ctx := clustertest.New(t), t.Context()
+	c.AddCell("a")
+	c.SetPassphrase()
+	createKeeper(t, c, "db.shop", "a")
+	const source = "db.shop/data/0"
+	ann, id := addUser(t, c, "editor", "shop"), findVolume(t, c, source).ID
+	scope := app.BackupScope{Project: "shop"}
+	often, off := app.VolumeBackupPlan{Cron: "@every 1s", Keep: 1}, app.VolumeBackupPlan{}
+	refused := func(err error) {
+		t.Helper()
+		if !errors.Is(err, app.ErrForbidden) {
+			t.Errorf("got %v, want a refusal", err)
+		}
+	}
+
+	must(0, c.PlanVolumeBackups(ctx, id, app.VolumeBackupPlan{Cron: "@every 1000h"}))(t)
+	must(0, c.PlanBackups(ctx, scope, often))(t)
+	refused(ann.PlanVolumeBackups(ctx, id, often))
+	refused(ann.PlanBackups(ctx, scope, off))
+	c.Wait("the admin's plan has made a backup", func() bool { return len(backupsOf(t, c, source)) > 0 })
+
+	must(0, c.PlanBackups(ctx, scope, off))(t)
+	must(0, ann.PlanBackups(ctx, scope, often))(t)
+	c.Wait("the editor's plan has made a backup", func() bool { return slices.ContainsFunc(backupsOf(t, c, source), isProjectOwned) })
+	must(0, ann.PlanBackups(ctx, scope, off))(t)
+	byHand := must(ann.BackUpVolume(ctx, id, api.VolumeBackupRequest{}, func(app.VolumeProgress) {}))(t) // after the plan has pruned
+	must(0, ann.RemoveVolumeBackup(ctx, byHand.Name))(t)
+
+	protected := slices.DeleteFunc(backupsOf(t, c, source), isProjectOwned)
+	if len(protected) != 1 {
+		t.Fatalf("the admin's plan has the backups %v, want one", protected)
+	}
+	refused(ann.RemoveVolumeBackup(ctx, protected[0].Name))
+	must(0, c.RemoveVolumeBackup(ctx, protected[0].Name))(t)
+}
+
+func isProjectOwned(b app.VolumeBackup) bool { return b.ProjectOwned }
