@@ -42,6 +42,9 @@ var (
 		Role: Admins, Scope: WholeCluster,
 		Summary: "Remove a user", Returns: "The user was removed, and their sessions have ended.",
 	})
+	DryRunChangeUser = dryRunOf[NewUser](ChangeUser)
+	DryRunRemoveUser = dryRunOf[RemovedUser](RemoveUser)
+
 	ListSSHKeys = declare[None, []SSHKey]("users.listSSHKeys", "GET /ssh-keys", Operation{
 		Role: Editors, Scope: NoProject,
 		Summary: "List SSH keys", Returns: "All keys for admins, and their own keys for editors.",

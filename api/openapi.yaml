@@ -140,7 +140,6 @@ paths:
       x-role: viewer
       security:
         - token: []
-        - cookie: []
       responses:
         "200":
           description: Information about the brain.
@@ -162,7 +161,6 @@ paths:
       x-role: editor
       security:
         - token: []
-        - cookie: []
       parameters:
         - name: dry_run
           in: query
@@ -203,7 +201,6 @@ paths:
       x-role: viewer
       security:
         - token: []
-        - cookie: []
       parameters:
         - name: watch
           in: query
@@ -233,7 +230,6 @@ paths:
       x-role: viewer
       security:
         - token: []
-        - cookie: []
       parameters:
         - name: name
           in: path
@@ -268,7 +264,6 @@ paths:
       x-role: editor
       security:
         - token: []
-        - cookie: []
       parameters:
         - name: name
           in: path
@@ -312,7 +307,6 @@ paths:
       x-role: editor
       security:
         - token: []
-        - cookie: []
       parameters:
         - name: name
           in: path
@@ -341,7 +335,6 @@ paths:
       x-role: editor
       security:
         - token: []
-        - cookie: []
       parameters:
         - name: name
           in: path
@@ -382,7 +375,6 @@ paths:
       x-role: editor
       security:
         - token: []
-        - cookie: []
       parameters:
         - name: name
           in: path
@@ -414,7 +406,6 @@ paths:
       x-role: editor
       security:
         - token: []
-        - cookie: []
       parameters:
         - name: name
           in: path
@@ -447,7 +438,6 @@ paths:
       x-role: viewer
       security:
         - token: []
-        - cookie: []
       parameters:
         - name: name
           in: path
@@ -473,7 +463,6 @@ paths:
       x-role: viewer
       security:
         - token: []
-        - cookie: []
       parameters:
         - name: name
           in: path
@@ -499,7 +488,6 @@ paths:
       x-role: editor
       security:
         - token: []
-        - cookie: []
       parameters:
         - name: name
           in: path
@@ -533,7 +521,6 @@ paths:
       x-role: editor
       security:
         - token: []
-        - cookie: []
       parameters:
         - name: name
           in: path
@@ -570,7 +557,6 @@ paths:
       x-role: editor
       security:
         - token: []
-        - cookie: []
       parameters:
         - name: name
           in: path
@@ -598,7 +584,6 @@ paths:
       x-role: editor
       security:
         - token: []
-        - cookie: []
       parameters:
         - name: name
           in: path
@@ -626,7 +611,6 @@ paths:
       x-role: editor
       security:
         - token: []
-        - cookie: []
       parameters:
         - name: name
           in: path
@@ -660,7 +644,6 @@ paths:
       x-role: editor
       security:
         - token: []
-        - cookie: []
       parameters:
         - name: name
           in: path
@@ -688,7 +671,6 @@ paths:
       x-role: viewer
       security:
         - token: []
-        - cookie: []
       parameters:
         - name: name
           in: path
@@ -759,7 +741,6 @@ paths:
       x-role: viewer
       security:
         - token: []
-        - cookie: []
       parameters:
         - name: app
           in: query
@@ -833,7 +814,6 @@ paths:
       x-role: editor
       security:
         - token: []
-        - cookie: []
       parameters:
         - name: name
           in: path
@@ -862,7 +842,6 @@ paths:
       x-role: viewer
       security:
         - token: []
-        - cookie: []
       responses:
         "200":
           description: The routes with their instances, sorted by host and path.
@@ -881,7 +860,6 @@ paths:
       x-role: viewer
       security:
         - token: []
-        - cookie: []
       parameters:
         - name: app
           in: query
@@ -940,7 +918,6 @@ paths:
       x-role: viewer
       security:
         - token: []
-        - cookie: []
       responses:
         "200":
           description: The brain's findings.
@@ -959,7 +936,6 @@ paths:
       x-role: viewer
       security:
         - token: []
-        - cookie: []
       responses:
         "200":
           description: The problems that the caller can see.
@@ -978,7 +954,6 @@ paths:
       x-role: viewer
       security:
         - token: []
-        - cookie: []
       responses:
         "200":
           description: The alerts that the caller can see, the newest first.
@@ -997,7 +972,6 @@ paths:
       x-role: viewer
       security:
         - token: []
-        - cookie: []
       responses:
         "200":
           description: The receivers, without their secrets.
@@ -1018,7 +992,6 @@ paths:
       x-role: editor
       security:
         - token: []
-        - cookie: []
       requestBody:
         required: true
         content:
@@ -1046,7 +1019,6 @@ paths:
       x-role: editor
       security:
         - token: []
-        - cookie: []
       parameters:
         - name: name
           in: path
@@ -1071,7 +1043,6 @@ paths:
       x-role: editor
       security:
         - token: []
-        - cookie: []
       parameters:
         - name: name
           in: path
@@ -1096,7 +1067,6 @@ paths:
       x-role: viewer
       security:
         - token: []
-        - cookie: []
       responses:
         "200":
           description: The silences that haven't ended.
@@ -1114,7 +1084,6 @@ paths:
       x-role: editor
       security:
         - token: []
-        - cookie: []
       requestBody:
         required: true
         content:
@@ -1142,7 +1111,6 @@ paths:
       x-role: editor
       security:
         - token: []
-        - cookie: []
       parameters:
         - name: id
           in: path
@@ -1167,7 +1135,6 @@ paths:
       x-role: admin
       security:
         - token: []
-        - cookie: []
       responses:
         "200":
           description: The content of each file by its name, without secrets.
@@ -1189,7 +1156,6 @@ paths:
       x-role: editor
       security:
         - token: []
-        - cookie: []
       parameters:
         - name: X-Registry-Authorization
           in: header
@@ -1221,7 +1187,6 @@ paths:
       x-role: viewer
       security:
         - token: []
-        - cookie: []
       parameters:
         - name: watch
           in: query
@@ -1248,7 +1213,6 @@ paths:
       x-role: viewer
       security:
         - token: []
-        - cookie: []
       parameters:
         - name: name
           in: path
@@ -1280,7 +1244,6 @@ paths:
       x-role: editor
       security:
         - token: []
-        - cookie: []
       parameters:
         - name: name
           in: path
@@ -1305,7 +1268,6 @@ paths:
       x-role: editor
       security:
         - token: []
-        - cookie: []
       parameters:
         - name: name
           in: path
@@ -1333,7 +1295,6 @@ paths:
       x-role: editor
       security:
         - token: []
-        - cookie: []
       parameters:
         - name: name
           in: path
@@ -1360,7 +1321,6 @@ paths:
       x-role: editor
       security:
         - token: []
-        - cookie: []
       requestBody:
         required: true
         content:
@@ -1387,7 +1347,6 @@ paths:
       x-role: viewer
       security:
         - token: []
-        - cookie: []
       parameters:
         - name: watch
           in: query
@@ -1417,7 +1376,6 @@ paths:
       x-role: editor
       security:
         - token: []
-        - cookie: []
       parameters:
         - name: name
           in: path
@@ -1448,7 +1406,6 @@ paths:
       x-role: editor
       security:
         - token: []
-        - cookie: []
       parameters:
         - name: X-Registry-Authorization
           in: header
@@ -1480,7 +1437,6 @@ paths:
       x-role: viewer
       security:
         - token: []
-        - cookie: []
       parameters:
         - name: watch
           in: query
@@ -1507,7 +1463,6 @@ paths:
       x-role: viewer
       security:
         - token: []
-        - cookie: []
       parameters:
         - name: name
           in: path
@@ -1539,7 +1494,6 @@ paths:
       x-role: editor
       security:
         - token: []
-        - cookie: []
       parameters:
         - name: name
           in: path
@@ -1564,7 +1518,6 @@ paths:
       x-role: admin
       security:
         - token: []
-        - cookie: []
       parameters:
         - name: follow
           in: query
@@ -1629,7 +1582,6 @@ paths:
       x-role: viewer
       security:
         - token: []
-        - cookie: []
       parameters:
         - name: os
           in: path
@@ -1664,7 +1616,6 @@ paths:
       x-role: viewer
       security:
         - token: []
-        - cookie: []
       parameters:
         - name: watch
           in: query
@@ -1691,7 +1642,6 @@ paths:
       x-role: admin-or-cell
       security:
         - token: []
-        - cookie: []
         - cellCertificate: []
       parameters:
         - name: id
@@ -1722,7 +1672,6 @@ paths:
       x-role: admin-or-cell
       security:
         - token: []
-        - cookie: []
         - cellCertificate: []
       parameters:
         - name: id
@@ -1748,7 +1697,6 @@ paths:
       x-role: viewer
       security:
         - token: []
-        - cookie: []
       responses:
         "200":
           description: What rebalancing would move, or still has to move.
@@ -1766,7 +1714,6 @@ paths:
       x-role: admin
       security:
         - token: []
-        - cookie: []
       requestBody:
         required: true
         content:
@@ -1793,7 +1740,6 @@ paths:
       x-role: admin
       security:
         - token: []
-        - cookie: []
       responses:
         "204":
           description: The remaining moves were canceled.
@@ -1815,7 +1761,6 @@ paths:
       x-role: viewer
       security:
         - token: []
-        - cookie: []
       responses:
         "200":
           description: The strays, sorted by cell.
@@ -1834,7 +1779,6 @@ paths:
       x-role: admin
       security:
         - token: []
-        - cookie: []
       requestBody:
         required: true
         content:
@@ -1862,7 +1806,6 @@ paths:
       x-role: admin
       security:
         - token: []
-        - cookie: []
       requestBody:
         required: true
         content:
@@ -1902,7 +1845,7 @@ paths:
             schema: {$ref: '#/components/schemas/LoginRequest'}
       responses:
         "200":
-          description: The session. The response sets its cookie.
+          description: The session, with its token.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/LoginSession'}
@@ -1921,7 +1864,6 @@ paths:
       x-role: viewer
       security:
         - token: []
-        - cookie: []
       responses:
         "200":
           description: The caller's session.
@@ -1939,7 +1881,6 @@ paths:
       x-role: viewer
       security:
         - token: []
-        - cookie: []
       responses:
         "204":
           description: The session has ended.
@@ -1958,7 +1899,6 @@ paths:
       x-role: viewer
       security:
         - token: []
-        - cookie: []
       responses:
         "201":
           description: A code that works once, for a minute.
@@ -1980,7 +1920,6 @@ paths:
       x-role: viewer
       security:
         - token: []
-        - cookie: []
       responses:
         "200":
           description: 'Server-sent events: first the complete state, then changes.'
@@ -1999,7 +1938,6 @@ paths:
       x-role: viewer
       security:
         - token: []
-        - cookie: []
       parameters:
         - name: app
           in: query
@@ -2032,7 +1970,6 @@ paths:
       x-role: viewer
       security:
         - token: []
-        - cookie: []
       responses:
         "200":
           description: The metrics. Users who are limited to projects only get those of their apps and volumes.
@@ -2051,7 +1988,6 @@ paths:
       x-role: admin
       security:
         - token: []
-        - cookie: []
       responses:
         "200":
           description: The users, sorted by name.
@@ -2069,7 +2005,6 @@ paths:
       x-role: admin
       security:
         - token: []
-        - cookie: []
       requestBody:
         required: true
         content:
@@ -2100,13 +2035,16 @@ paths:
       x-role: admin
       security:
         - token: []
-        - cookie: []
       parameters:
         - name: name
           in: path
           required: true
           description: The user's name.
           schema: {type: string}
+        - name: dry_run
+          in: query
+          description: Change nothing, and only return what would happen. Errors are the same as without it.
+          schema: {type: boolean}
       requestBody:
         required: true
         content:
@@ -2133,16 +2071,24 @@ paths:
       x-role: admin
       security:
         - token: []
-        - cookie: []
       parameters:
         - name: name
           in: path
           required: true
           description: The user's name.
           schema: {type: string}
+        - name: dry_run
+          in: query
+          description: Change nothing, and only return what would happen. Errors are the same as without it.
+          schema: {type: boolean}
       responses:
         "204":
           description: The user was removed, and their sessions have ended.
+        "200":
+          description: With `dry_run=true`, a `RemovedUser`.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/RemovedUser'}
         "401": {$ref: '#/components/responses/Unauthorized'}
         "403": {$ref: '#/components/responses/Forbidden'}
         "404": {$ref: '#/components/responses/NotFound'}
@@ -2158,7 +2104,6 @@ paths:
       x-role: editor
       security:
         - token: []
-        - cookie: []
       responses:
         "200":
           description: All keys for admins, and their own keys for editors.
@@ -2176,7 +2121,6 @@ paths:
       x-role: editor
       security:
         - token: []
-        - cookie: []
       requestBody:
         required: true
         content:
@@ -2204,7 +2148,6 @@ paths:
       x-role: editor
       security:
         - token: []
-        - cookie: []
       parameters:
         - name: name
           in: path
@@ -2229,7 +2172,6 @@ paths:
       x-role: viewer
       security:
         - token: []
-        - cookie: []
       responses:
         "200":
           description: The registries, without passwords.
@@ -2248,7 +2190,6 @@ paths:
       x-role: admin
       security:
         - token: []
-        - cookie: []
       parameters:
         - name: host
           in: path
@@ -2282,7 +2223,6 @@ paths:
       x-role: admin
       security:
         - token: []
-        - cookie: []
       parameters:
         - name: host
           in: path
@@ -2307,7 +2247,6 @@ paths:
       x-role: viewer
       security:
         - token: []
-        - cookie: []
       responses:
         "200":
           description: The volumes, sorted by app, name and index.
@@ -2326,7 +2265,6 @@ paths:
       x-role: viewer
       security:
         - token: []
-        - cookie: []
       responses:
         "200":
           description: The settings. Projects, apps and volumes can have their own.
@@ -2347,7 +2285,6 @@ paths:
       x-role: editor
       security:
         - token: []
-        - cookie: []
       requestBody:
         required: true
         content:
@@ -2375,7 +2312,6 @@ paths:
       x-role: editor
       security:
         - token: []
-        - cookie: []
       parameters:
         - name: id
           in: path
@@ -2400,7 +2336,6 @@ paths:
       x-role: editor
       security:
         - token: []
-        - cookie: []
       parameters:
         - name: id
           in: path
@@ -2434,7 +2369,6 @@ paths:
       x-role: editor
       security:
         - token: []
-        - cookie: []
       parameters:
         - name: id
           in: path
@@ -2468,7 +2402,6 @@ paths:
       x-role: editor
       security:
         - token: []
-        - cookie: []
       parameters:
         - name: id
           in: path
@@ -2501,7 +2434,6 @@ paths:
       x-role: editor
       security:
         - token: []
-        - cookie: []
       parameters:
         - name: id
           in: path
@@ -2540,7 +2472,6 @@ paths:
       x-role: editor
       security:
         - token: []
-        - cookie: []
       parameters:
         - name: id
           in: path
@@ -2579,7 +2510,6 @@ paths:
       x-role: editor
       security:
         - token: []
-        - cookie: []
       parameters:
         - name: id
           in: path
@@ -2613,7 +2543,6 @@ paths:
       x-role: editor
       security:
         - token: []
-        - cookie: []
       parameters:
         - name: id
           in: path
@@ -2650,7 +2579,6 @@ paths:
       x-role: viewer
       security:
         - token: []
-        - cookie: []
       parameters:
         - name: id
           in: path
@@ -2681,7 +2609,6 @@ paths:
       x-role: editor
       security:
         - token: []
-        - cookie: []
       parameters:
         - name: id
           in: path
@@ -2715,7 +2642,6 @@ paths:
       x-role: editor
       security:
         - token: []
-        - cookie: []
       parameters:
         - name: id
           in: path
@@ -2746,7 +2672,6 @@ paths:
       x-role: viewer
       security:
         - token: []
-        - cookie: []
       responses:
         "200":
           description: The backups.
@@ -2767,7 +2692,6 @@ paths:
       x-role: editor
       security:
         - token: []
-        - cookie: []
       requestBody:
         required: true
         content:
@@ -2795,7 +2719,6 @@ paths:
       x-role: editor
       security:
         - token: []
-        - cookie: []
       parameters:
         - name: name
           in: path
@@ -2829,7 +2752,6 @@ paths:
       x-role: editor
       security:
         - token: []
-        - cookie: []
       parameters:
         - name: name
           in: path
@@ -2854,7 +2776,6 @@ paths:
       x-role: viewer
       security:
         - token: []
-        - cookie: []
       responses:
         "200":
           description: Their state.
@@ -2873,7 +2794,6 @@ paths:
       x-role: editor
       security:
         - token: []
-        - cookie: []
       requestBody:
         required: true
         content:
@@ -2898,7 +2818,6 @@ paths:
       x-role: editor
       security:
         - token: []
-        - cookie: []
       requestBody:
         required: true
         content:
@@ -2929,7 +2848,6 @@ paths:
       x-role: admin
       security:
         - token: []
-        - cookie: []
       requestBody:
         required: true
         content:
@@ -2954,7 +2872,6 @@ paths:
       x-role: viewer
       security:
         - token: []
-        - cookie: []
       responses:
         "200":
           description: The secrets without their content, sorted by name.
@@ -2973,7 +2890,6 @@ paths:
       x-role: editor
       security:
         - token: []
-        - cookie: []
       parameters:
         - name: name
           in: path
@@ -3013,7 +2929,6 @@ paths:
       x-role: editor
       security:
         - token: []
-        - cookie: []
       parameters:
         - name: name
           in: path
@@ -3038,7 +2953,6 @@ paths:
       x-role: viewer
       security:
         - token: []
-        - cookie: []
       responses:
         "200":
           description: The services, without their credentials.
@@ -3057,7 +2971,6 @@ paths:
       x-role: editor
       security:
         - token: []
-        - cookie: []
       parameters:
         - name: name
           in: path
@@ -3082,7 +2995,6 @@ paths:
       x-role: editor
       security:
         - token: []
-        - cookie: []
       parameters:
         - name: name
           in: path
@@ -3118,7 +3030,6 @@ paths:
       x-role: editor
       security:
         - token: []
-        - cookie: []
       parameters:
         - name: name
           in: path
@@ -3143,7 +3054,6 @@ paths:
       x-role: viewer
       security:
         - token: []
-        - cookie: []
       parameters:
         - name: project
           in: query
@@ -3170,7 +3080,6 @@ paths:
       x-role: editor
       security:
         - token: []
-        - cookie: []
       requestBody:
         required: true
         content:
@@ -3198,7 +3107,6 @@ paths:
       x-role: editor
       security:
         - token: []
-        - cookie: []
       requestBody:
         required: true
         content:
@@ -3226,7 +3134,6 @@ paths:
       x-role: viewer
       security:
         - token: []
-        - cookie: []
       parameters:
         - name: id
           in: path
@@ -3252,7 +3159,6 @@ paths:
       x-role: editor
       security:
         - token: []
-        - cookie: []
       parameters:
         - name: id
           in: path
@@ -3287,7 +3193,6 @@ paths:
       x-role: editor
       security:
         - token: []
-        - cookie: []
       parameters:
         - name: id
           in: path
@@ -3312,7 +3217,6 @@ paths:
       x-role: viewer
       security:
         - token: []
-        - cookie: []
       responses:
         "200":
           description: The log drains, without their secrets.
@@ -3334,7 +3238,6 @@ paths:
       x-role: editor
       security:
         - token: []
-        - cookie: []
       parameters:
         - name: name
           in: path
@@ -3371,7 +3274,6 @@ paths:
       x-role: editor
       security:
         - token: []
-        - cookie: []
       parameters:
         - name: name
           in: path
@@ -3396,7 +3298,6 @@ paths:
       x-role: viewer
       security:
         - token: []
-        - cookie: []
       responses:
         "200":
           description: The repositories, without their secrets.
@@ -3415,7 +3316,6 @@ paths:
       x-role: viewer
       security:
         - token: []
-        - cookie: []
       parameters:
         - name: project
           in: path
@@ -3443,7 +3343,6 @@ paths:
       x-role: editor
       security:
         - token: []
-        - cookie: []
       parameters:
         - name: project
           in: path
@@ -3483,7 +3382,6 @@ paths:
       x-role: editor
       security:
         - token: []
-        - cookie: []
       parameters:
         - name: project
           in: path
@@ -3508,7 +3406,6 @@ paths:
       x-role: editor
       security:
         - token: []
-        - cookie: []
       parameters:
         - name: project
           in: path
@@ -3540,7 +3437,6 @@ paths:
       x-role: editor
       security:
         - token: []
-        - cookie: []
       parameters:
         - name: project
           in: path
@@ -3589,7 +3485,6 @@ paths:
       x-role: viewer
       security:
         - token: []
-        - cookie: []
       responses:
         "200":
           description: The images in the brain's registry, sorted by name.
@@ -3608,7 +3503,6 @@ paths:
       x-role: viewer
       security:
         - token: []
-        - cookie: []
       responses:
         "200":
           description: The allowed images.
@@ -3626,7 +3520,6 @@ paths:
       x-role: admin
       security:
         - token: []
-        - cookie: []
       requestBody:
         required: true
         content:
@@ -3651,7 +3544,6 @@ paths:
       x-role: admin
       security:
         - token: []
-        - cookie: []
       requestBody:
         required: true
         content:
@@ -3660,6 +3552,39 @@ paths:
       responses:
         "200":
           description: What was deleted.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/PruneResult'}
+        "400": {$ref: '#/components/responses/BadRequest'}
+        "401": {$ref: '#/components/responses/Unauthorized'}
+        "403": {$ref: '#/components/responses/Forbidden'}
+        "404": {$ref: '#/components/responses/NotFound'}
+        "409": {$ref: '#/components/responses/Conflict'}
+        "422": {$ref: '#/components/responses/UnprocessableEntity'}
+        default: {$ref: '#/components/responses/Error'}
+  /projects/{name}/prune-images:
+    post:
+      tags: [images]
+      operationId: pruneProjectImages
+      summary: Delete a project's unused images
+      description: For editors and admins.
+      x-role: editor
+      security:
+        - token: []
+      parameters:
+        - name: name
+          in: path
+          required: true
+          description: The project's name.
+          schema: {type: string}
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/PruneRequest'}
+      responses:
+        "200":
+          description: What no longer counts towards its quota.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/PruneResult'}
@@ -3679,7 +3604,6 @@ paths:
       x-role: viewer
       security:
         - token: []
-        - cookie: []
       parameters:
         - name: image
           in: query
@@ -3712,7 +3636,6 @@ paths:
       x-role: editor
       security:
         - token: []
-        - cookie: []
       parameters:
         - name: X-Registry-Authorization
           in: header
@@ -3742,7 +3665,6 @@ paths:
       x-role: editor
       security:
         - token: []
-        - cookie: []
       parameters:
         - name: X-Registry-Authorization
           in: header
@@ -3772,7 +3694,6 @@ paths:
       x-role: editor
       security:
         - token: []
-        - cookie: []
       parameters:
         - name: X-Registry-Authorization
           in: header
@@ -3805,7 +3726,6 @@ paths:
       x-role: editor
       security:
         - token: []
-        - cookie: []
       parameters:
         - name: X-Registry-Authorization
           in: header
@@ -3835,7 +3755,6 @@ paths:
       x-role: viewer
       security:
         - token: []
-        - cookie: []
       responses:
         "200":
           description: The projects that have apps or settings.
@@ -3854,7 +3773,6 @@ paths:
       x-role: admin
       security:
         - token: []
-        - cookie: []
       parameters:
         - name: name
           in: path
@@ -3888,7 +3806,6 @@ paths:
       x-role: editor
       security:
         - token: []
-        - cookie: []
       parameters:
         - name: name
           in: path
@@ -3922,7 +3839,6 @@ paths:
       x-role: editor
       security:
         - token: []
-        - cookie: []
       parameters:
         - name: name
           in: path
@@ -3956,7 +3872,6 @@ paths:
       x-role: editor
       security:
         - token: []
-        - cookie: []
       parameters:
         - name: name
           in: path
@@ -3990,7 +3905,6 @@ paths:
       x-role: viewer
       security:
         - token: []
-        - cookie: []
       responses:
         "200":
           description: The domains.
@@ -4009,7 +3923,6 @@ paths:
       x-role: admin
       security:
         - token: []
-        - cookie: []
       parameters:
         - name: name
           in: path
@@ -4033,7 +3946,6 @@ paths:
       x-role: admin
       security:
         - token: []
-        - cookie: []
       parameters:
         - name: name
           in: path
@@ -4058,7 +3970,6 @@ paths:
       x-role: viewer
       security:
         - token: []
-        - cookie: []
       responses:
         "200":
           description: The features, sorted by name.
@@ -4077,7 +3988,6 @@ paths:
       x-role: admin
       security:
         - token: []
-        - cookie: []
       parameters:
         - name: name
           in: path
@@ -4111,7 +4021,6 @@ paths:
       x-role: admin
       security:
         - token: []
-        - cookie: []
       responses:
         "200":
           description: The join tokens, oldest first.
@@ -4129,7 +4038,6 @@ paths:
       x-role: admin
       security:
         - token: []
-        - cookie: []
       requestBody:
         required: true
         content:
@@ -4157,7 +4065,6 @@ paths:
       x-role: admin
       security:
         - token: []
-        - cookie: []
       parameters:
         - name: id
           in: path
@@ -4182,7 +4089,6 @@ paths:
       x-role: admin
       security:
         - token: []
-        - cookie: []
       parameters:
         - name: id
           in: path
@@ -4213,7 +4119,6 @@ paths:
       x-role: admin
       security:
         - token: []
-        - cookie: []
       responses:
         "200":
           description: Which cells have the new key.
@@ -4235,7 +4140,6 @@ paths:
       x-role: viewer
       security:
         - token: []
-        - cookie: []
       responses:
         "200":
           description: The brains, sorted by name.
@@ -4280,7 +4184,6 @@ paths:
       x-role: admin
       security:
         - token: []
-        - cookie: []
       parameters:
         - name: name
           in: path
@@ -4305,7 +4208,6 @@ paths:
       x-role: admin
       security:
         - token: []
-        - cookie: []
       responses:
         "200":
           description: A bbolt database.
@@ -4832,14 +4734,7 @@ components:
     token:
       type: http
       scheme: bearer
-      description: A user's token from `ltc user add`, or the admin token.
-    cookie:
-      type: apiKey
-      in: cookie
-      name: __Host-lattice
-      description: |-
-        A browser's session from `POST /session`. With it, all requests except GET need the header `X-Lattice: 1`, which
-        protects against cross-site requests.
+      description: A user's token from `ltc user add`, the admin token, or a session's token from `POST /session`.
     joinToken:
       type: http
       scheme: bearer
@@ -5707,6 +5602,9 @@ components:
         keep_monthly:
           description: and for months.
           type: integer
+        project_owned:
+          description: '`project_owned` says that an editor has set the plan, so that all editors of its project can change it and delete its backups. Otherwise it''s the cluster''s, like all plans of version 0.2.0, and only admins can. Either way, it outlasts its user.'
+          type: boolean
         next_at:
           description: when the next backup is due.
           type: string
@@ -8489,6 +8387,9 @@ components:
           description: When it expires.
           type: string
           format: date-time
+        token:
+          description: the session's bearer token; only in the response to a login.
+          type: string
     MachineLoss:
       description: A MachineLoss says what would happen if a machine died now. An app with other instances is only listed, as APP/INDEX, if that instance wouldn't come back by itself.
       type: object
@@ -9219,6 +9120,9 @@ components:
         volume_mb:
           description: MiB; the sum of the size limits of `volumes`, which must all have one.
           type: integer
+        image_mb:
+          description: MiB; images and uploaded files in the cluster's registry.
+          type: integer
     QuotaChange:
       description: A QuotaChange changes the quota of a project. Omitted fields change nothing.
       type: object
@@ -9233,6 +9137,9 @@ components:
           description: a number, or -1.
           type: integer
         volume_mb:
+          description: MiB, or -1.
+          type: integer
+        image_mb:
           description: MiB, or -1.
           type: integer
         default_memory_mb:
@@ -9260,6 +9167,9 @@ components:
           type: integer
         unlimited_volumes:
           description: how many of the volumes have no size limit.
+          type: integer
+        image_mb:
+          description: images and uploaded files in the cluster's registry, in MiB.
           type: integer
     RebalanceMove:
       description: A RebalanceMove is an instance that rebalancing would move to another cell.
@@ -9331,6 +9241,18 @@ components:
         mirror:
           description: URL of a mirror to try first; `username` and `password` then apply to it.
           type: string
+    RemovedUser:
+      description: A RemovedUser says what the removal of a user does.
+      type: object
+      required: [name, work]
+      properties:
+        name:
+          description: The name.
+          type: string
+        work:
+          description: what the user has set up.
+          type: [array, "null"]
+          items: {$ref: '#/components/schemas/Work'}
     ReplacePolicy:
       description: |-
         A ReplacePolicy says what becomes of a finished task when another one of the same name is created.
@@ -10021,6 +9943,21 @@ components:
         routes:
           description: HTTP routes.
           type: integer
+        max_connections:
+          description: the limit for `connections`.
+          type: integer
+        dropped_at_client_limit:
+          description: connections refused because their client had too many.
+          type: integer
+          format: int64
+        dropped_at_total_limit:
+          description: connections refused or cut off because the router was full.
+          type: integer
+          format: int64
+        reclaimed:
+          description: idle connections and UDP flows closed to make room.
+          type: integer
+          format: int64
         apps:
           description: apps that have a route.
           type: object
@@ -10464,6 +10401,9 @@ components:
           type: integer
         volume_mb:
           description: MiB; the sum of the size limits of `volumes`, which must all have one.
+          type: integer
+        image_mb:
+          description: MiB; images and uploaded files in the cluster's registry.
           type: integer
     Silence:
       description: A Silence holds back the messages about some alerts for a while.
@@ -11190,6 +11130,9 @@ components:
         plan:
           description: 'volume, project or cluster: the plan that has made it, and deletes it; empty: a user.'
           type: string
+        project_owned:
+          description: '`project_owned` says that a plan of the project''s editors has made it, or for an archive, an editor.'
+          type: boolean
         archive_bytes:
           description: size of an archive.
           type: integer
@@ -11226,6 +11169,9 @@ components:
         keep_monthly:
           description: and for months.
           type: integer
+        project_owned:
+          description: '`project_owned` says that an editor has set the plan, so that all editors of its project can change it and delete its backups. Otherwise it''s the cluster''s, like all plans of version 0.2.0, and only admins can. Either way, it outlasts its user.'
+          type: boolean
         next_at:
           description: when the next backup is due.
           type: string
@@ -11313,6 +11259,9 @@ components:
         leased:
           description: '`leased` means that the primary has confirmed that, in this epoch, it stops without a lease from one of the witnesses or `former_witnesses`. Without it, no failover is automatic.'
           type: boolean
+        store:
+          description: '`store` is the ID of the store that knows all epochs of the volume. A restored store has another ID, and so believes the cells.'
+          type: string
         last_fence:
           description: the latest VolumeAssignment.Fence that was not 0.
           type: integer

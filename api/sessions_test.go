@@ -37,11 +37,11 @@ func (f *fakeUsers) ChangeUser(_ context.Context, name string, _ api.UserChange,
 	return api.NewUser{UserStatus: api.UserStatus{Name: name}}, nil
 }
 
-func (f *fakeUsers) RemoveUser(_ context.Context, name string, _ bool) (api.RemovedUser, error) {
+func (f *fakeUsers) RemoveUser(_ context.Context, name string) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	delete(f.all, name)
-	return api.RemovedUser{Name: name}, nil
+	return nil
 }
 
 func (f *fakeUsers) Login(name, password string) (app.Principal, error) {
@@ -262,4 +262,8 @@ func TestLiveSendsChanges(t *testing.T) {
 		s.Removed == nil || len(s.Removed.Instances) != 1 || s.Removed.Instances[0] != "a" {
 		t.Errorf("the change: %+v, gone %+v", s, s.Removed)
 	}
+}
+
+func (f *fakeUsers) DryRunRemoveUser(name string) (api.RemovedUser, error) {
+	return api.RemovedUser{Name: name}, nil
 }

@@ -101,7 +101,7 @@ var WorkRules = map[WorkKind]WorkRule{
 	WorkCallback:  {"the callback of the task %s", OutcomeEnds, "wait for the task %s to end"},
 	WorkSchedule:  {"the schedule %s", OutcomeStays, ""},
 
-	WorkScheduleCallback: {"the callback of the schedule %s", OutcomeEnds, "run 'ltc schedule %s --remove', and create it again"},
+	WorkScheduleCallback: {"the callback of the schedule %s", OutcomeEnds, "remove the schedule %s and create it again"},
 	WorkRepository:       {"deploys from the repository of %s", OutcomePauses, "take them over with 'ltc apply --git URL --project %s'"},
 	WorkAppUpdates:       {"automatic updates of %s", OutcomePauses, "take them over with 'ltc update %s --follow'"},
 	WorkProjectUpdates:   {"automatic updates of the project %s", OutcomePauses, "take them over with 'ltc update --project %s --follow'"},

@@ -118,6 +118,9 @@ func checkCommandLine(root *cobra.Command, line string) error {
 	if cmd.Name() == "update" && len(args) == 2 && (args[1] == "1" || args[1] == "…") {
 		args = args[:1]
 	}
+	if cmd.Name() == "update" && len(args) == 0 && slices.Contains(words, "--project") { // it changes the project's settings
+		return nil
+	}
 	if cmd == root && len(args) > 0 {
 		return fmt.Errorf("there is no command %s", args[0])
 	}

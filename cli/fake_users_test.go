@@ -70,14 +70,14 @@ func (u *fakeUsers) ChangeUser(_ context.Context, name string, r api.UserChange,
 	return api.NewUser{UserStatus: u.all[i], Token: u.token()}, nil
 }
 
-func (u *fakeUsers) RemoveUser(_ context.Context, name string, _ bool) (api.RemovedUser, error) {
+func (u *fakeUsers) RemoveUser(_ context.Context, name string) error {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	i, err := u.find(name)
 	if err == nil {
 		u.all = append(u.all[:i], u.all[i+1:]...)
 	}
-	return api.RemovedUser{Name: name}, err
+	return err
 }
 
 func (u *fakeUsers) Login(string, string) (app.Principal, error) {
@@ -96,3 +96,7 @@ func (u *fakeUsers) UserByToken(token string) (app.Principal, error) {
 }
 
 func (u *fakeUsers) UserByName(string) (app.Principal, bool) { return app.Principal{}, false }
+
+func (u *fakeUsers) DryRunRemoveUser(name string) (api.RemovedUser, error) {
+	return api.RemovedUser{Name: name}, nil
+}

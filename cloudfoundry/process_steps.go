@@ -250,7 +250,7 @@ func (s *Server) finishProcesses(ctx context.Context, guid string) (err error) {
 	if !rec.Unsettled { // the request that had the turn was refused, or has done it all
 		return nil
 	}
-	ctx = server.WithDeployCaller(ctx, func() (app.Principal, error) { return s.finisher(rec), nil })
+	ctx = server.WithInternalCaller(ctx, func() (app.Principal, error) { return s.finisher(rec), nil })
 	r := (&http.Request{URL: &url.URL{}, RemoteAddr: "127.0.0.1:0"}).WithContext(ctx)
 	c := s.newCall(&loopbackWriter{header: http.Header{}}, r)
 	c.background = true

@@ -2,9 +2,12 @@ package client
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"net/http"
 
 	"lattice/api"
+	"lattice/app"
 )
 
 // Users returns all users, except for the holder of the admin token.
@@ -25,6 +28,36 @@ func (c *Client) ChangeUser(ctx context.Context, name string, r api.UserChange) 
 // RemoveUser deletes a user and ends their sessions.
 func (c *Client) RemoveUser(ctx context.Context, name string) error {
 	return send(ctx, c, api.RemoveUser.At(name), nil)
+}
+
+// DryRunChangeUser returns what ChangeUser would do. The error is errors.ErrUnsupported if the brain is too old for that.
+func (c *Client) DryRunChangeUser(ctx context.Context, name string, r api.UserChange) (api.NewUser, error) {
+	if err := c.checkUserDryRuns(ctx); err != nil {
+		return api.NewUser{}, err
+	}
+	return call(ctx, c, api.DryRunChangeUser.At(name), r)
+}
+
+// DryRunRemoveUser returns what RemoveUser would do. The error is errors.ErrUnsupported if the brain is too old for that.
+func (c *Client) DryRunRemoveUser(ctx context.Context, name string) (api.RemovedUser, error) {
+	if err := c.checkUserDryRuns(ctx); err != nil {
+		return api.RemovedUser{}, err
+	}
+	return call(ctx, c, api.DryRunRemoveUser.At(name), nil)
+}
+
+// checkUserDryRuns recognizes a brain of version 0.2.0, which would ignore dry_run and make the change.
+func (c *Client) checkUserDryRuns(ctx context.Context) error {
+	users, err := c.Users(ctx)
+	switch {
+	case err != nil:
+		return err
+	case len(users) == 0:
+		return api.Errorf(app.ErrNotFound, "the cluster has no users")
+	case users[0].ID == "":
+		return fmt.Errorf("%w: upgrade the brain to use a dry run for users", errors.ErrUnsupported)
+	}
+	return nil
 }
 
 // Session returns the client's own user.

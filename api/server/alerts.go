@@ -50,11 +50,6 @@ func ownProject(who app.Principal, named string) string {
 
 func (s *server) listAlerts(c *gin.Context) ([]app.Alert, error) {
 	all := slices.DeleteFunc(s.cfg.Alerts.Alerts(), func(a app.Alert) bool { return callerOf(c).HasAllProjects() && a.PartOf != "" })
-	for i, a := range all {
-		if mustRedact(c) && a.Rule == app.AlertDeploy { // as in shownDeploy
-			all[i].Cause, all[i].Command, all[i].Advice = "Only editors can see why.", "", ""
-		}
-	}
 	return all, nil
 }
 

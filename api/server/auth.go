@@ -31,10 +31,10 @@ var undeclared = &api.Operation{}
 // without a role is always refused.
 func (s *server) authorize(c *gin.Context) {
 	op := cmp.Or(s.operations[c.Request.Method+" "+c.FullPath()], undeclared)
-	if who, isDeploy, err := DeployCallerOf(c.Request); err != nil {
+	if who, isInternal, err := InternalCallerOf(c.Request); err != nil {
 		s.respondError(c, err)
 		return
-	} else if isDeploy {
+	} else if isInternal {
 		s.authorizeUser(c, who, op)
 		return
 	}

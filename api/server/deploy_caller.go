@@ -9,21 +9,21 @@ import (
 	"lattice/app"
 )
 
-type deployCallerKey struct{}
+type internalCallerKey struct{}
 
-// WithDeployCaller returns the context for requests of a deploy, which need no token. identify is called for each of them, so that
-// they have the rights that the user has by then.
-func WithDeployCaller(ctx context.Context, identify func() (app.Principal, error)) context.Context {
-	return context.WithValue(ctx, deployCallerKey{}, identify)
+// WithInternalCaller returns the context for requests that the brain makes for somebody, such as a deploy. They need no token.
+// identify is called for each of them, so that they have the rights that the user has by then.
+func WithInternalCaller(ctx context.Context, identify func() (app.Principal, error)) context.Context {
+	return context.WithValue(ctx, internalCallerKey{}, identify)
 }
 
-// DeployCallerOf returns the caller of a request, if it comes from a deploy.
-func DeployCallerOf(r *http.Request) (who app.Principal, isDeploy bool, err error) {
-	identify, isDeploy := r.Context().Value(deployCallerKey{}).(func() (app.Principal, error))
-	if isDeploy {
+// InternalCallerOf returns the caller of a request, if the brain has made it.
+func InternalCallerOf(r *http.Request) (who app.Principal, isInternal bool, err error) {
+	identify, isInternal := r.Context().Value(internalCallerKey{}).(func() (app.Principal, error))
+	if isInternal {
 		who, err = identify()
 	}
-	return who, isDeploy, err
+	return who, isInternal, err
 }
 
 // CheckoutDir is the directory in a deploy's sandbox that has the files, in a directory with the deploy's name.

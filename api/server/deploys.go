@@ -3,7 +3,6 @@ package server
 import (
 	"cmp"
 	"context"
-	"slices"
 	"strconv"
 
 	"github.com/gin-gonic/gin"
@@ -28,24 +27,7 @@ type Deploys interface {
 }
 
 func (s *server) listDeploys(c *gin.Context) ([]app.Deploy, error) {
-	all := slices.Clone(s.cfg.Deploys.Deploys(c.Query("project")))
-	for i := range all {
-		all[i] = shownDeploy(c, all[i])
-	}
-	return all, nil
-}
-
-// shownDeploy hides from viewers why a deploy has failed, because that can quote a file or the value of a variable.
-func shownDeploy(c *gin.Context, d app.Deploy) app.Deploy {
-	if mustRedact(c) && d.State == app.DeployFailed {
-		d.Error = "only editors can see why it has failed"
-	}
-	return d
-}
-
-func (s *server) showDeploy(c *gin.Context) (app.Deploy, error) {
-	d, err := s.findDeploy(c)
-	return shownDeploy(c, d), err
+	return s.cfg.Deploys.Deploys(c.Query("project")), nil
 }
 
 func (s *server) showDeployOutput(c *gin.Context) (app.DeployOutput, error) {

@@ -67,6 +67,9 @@ func withInput[In, Out any](e api.Endpoint[In, Out], respond func(*server, *gin.
 	return route{e.Target, func(s *server, c *gin.Context) {
 		var in In
 		err := readInput(c, e.Operation, &in)
+		if err == nil { // a caller can hold the body back until they have lost their rights
+			err = context.Cause(callerContext(c))
+		}
 		if err == nil && e.Subjects != nil {
 			err = s.checkSubjects(c, e.Subjects(in))
 		}

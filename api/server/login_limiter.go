@@ -34,7 +34,9 @@ func newLoginLimiter() *loginLimiter {
 
 // try calls authenticate for a login from addr, unless there were too many. A login counts as failed
 // until it has succeeded, so that concurrent attempts don't get around the limits.
-func (l *loginLimiter) try(ctx context.Context, addr string, r api.LoginRequest, authenticate func() (app.Principal, error)) (app.Principal, error) {
+func (l *loginLimiter) try(
+	ctx context.Context, addr string, r api.LoginRequest, authenticate func() (app.Principal, error),
+) (app.Principal, error) {
 	client, name := ratelimit.Client(addr), strings.Clone(r.Name[:min(len(r.Name), maxLimitedName)])
 	release, err := l.turns.Acquire(ctx, client)
 	if err != nil {

@@ -28,25 +28,12 @@ type Repositories interface {
 	Notify(project string, h http.Header, body io.Reader) error // ErrUnauthorized unless the webhook has the secret
 }
 
-func (s *server) listRepositories(c *gin.Context) ([]app.RepositoryStatus, error) {
-	all := s.cfg.Repositories.Repositories()
-	for i := range all {
-		all[i] = shownRepository(c, all[i])
-	}
-	return all, nil
-}
-
-// shownRepository keeps the error of a commit from viewers, because it could quote a secret.
-func shownRepository(c *gin.Context, r app.RepositoryStatus) app.RepositoryStatus {
-	if mustRedact(c) && r.Error != "" {
-		r.Error = "only editors can see why"
-	}
-	return r
+func (s *server) listRepositories(*gin.Context) ([]app.RepositoryStatus, error) {
+	return s.cfg.Repositories.Repositories(), nil
 }
 
 func (s *server) showRepository(c *gin.Context) (app.RepositoryStatus, error) {
-	st, err := s.cfg.Repositories.Repository(c.Param("project"))
-	return shownRepository(c, st), err
+	return s.cfg.Repositories.Repository(c.Param("project"))
 }
 
 func (s *server) putRepository(c *gin.Context, r app.Repository) (app.RepositoryStatus, error) {

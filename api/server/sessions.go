@@ -87,10 +87,10 @@ func (s *server) serveSession(c *gin.Context, place app.Instance, err error) {
 		return
 	}
 	defer client.Abort()
-	o := app.SessionSpec{Actor: callerOf(c).Name, Target: place}
+	o := app.SessionSpec{Actor: callerOf(c).Actor(), Target: place}
 	if o.Request, err = s.readSessionRequest(client); err == nil {
 		var cell app.SessionConn
-		if cell, err = s.cfg.ExecSessions.Open(in, in, o); err == nil {
+		if cell, err = s.cfg.ExecSessions.Open(app.WithPrincipal(in, callerOf(c)), in, o); err == nil {
 			proxySession(client, cell)
 			return
 		}

@@ -20,7 +20,8 @@ type Users interface {
 	// ChangeUser changes the rights or the password, or replaces the token. The
 	// server then ends the user's sessions and streams.
 	ChangeUser(ctx context.Context, name string, r api.UserChange, dryRun bool) (api.NewUser, error)
-	RemoveUser(ctx context.Context, name string, dryRun bool) (api.RemovedUser, error)
+	RemoveUser(ctx context.Context, name string) error
+	DryRunRemoveUser(name string) (api.RemovedUser, error)
 
 	// Login returns ErrUnauthorized if name or password is wrong. It must
 	// take the same time for unknown names.
@@ -43,18 +44,30 @@ func (s *server) addUser(c *gin.Context, r api.UserRequest) (api.NewUser, error)
 }
 
 func (s *server) changeUser(c *gin.Context, r api.UserChange) (api.NewUser, error) {
-	u, err := s.cfg.Users.ChangeUser(c.Request.Context(), c.Param("name"), r, false)
-	if err == nil {
-		s.userContexts.cancel(u.Name, app.Unauthorized("the password, token or rights of %s were changed: log in again", u.Name))
-	}
-	return u, err
+	defer s.endAccessIfChanged(c.Param("name"))()
+	return s.cfg.Users.ChangeUser(c.Request.Context(), c.Param("name"), r, isDryRun(c))
 }
 
 func (s *server) removeUser(c *gin.Context) error {
-	name := c.Param("name")
-	if _, err := s.cfg.Users.RemoveUser(c.Request.Context(), name, false); err != nil {
-		return err
+	defer s.endAccessIfChanged(c.Param("name"))()
+	return s.cfg.Users.RemoveUser(c.Request.Context(), c.Param("name"))
+}
+
+func (s *server) dryRunRemoveUser(c *gin.Context) (api.RemovedUser, error) {
+	return s.cfg.Users.DryRunRemoveUser(c.Param("name"))
+}
+
+// endAccessIfChanged returns a function that ends a user's requests and streams if the account has changed since.
+// It compares the accounts, because a change can fail after it has stored one.
+func (s *server) endAccessIfChanged(name string) func() {
+	before, existed := s.cfg.Users.UserByName(name)
+	return func() {
+		after, exists := s.cfg.Users.UserByName(name)
+		switch {
+		case existed && !exists:
+			s.userContexts.cancel(name, app.Unauthorized("the user %s was deleted", name))
+		case !after.CredentialsSince.Equal(before.CredentialsSince):
+			s.userContexts.cancel(name, app.Unauthorized("the password, token or rights of %s were changed: log in again", name))
+		}
 	}
-	s.userContexts.cancel(name, app.Unauthorized("the user %s was deleted", name))
-	return nil
 }

@@ -17,7 +17,7 @@ import (
 // RegistryCaller returns who has sent a request to the registry. Cells authenticate with their
 // certificate, users and builds with their token as the password and any user name. task finds a build by its name.
 func (d Directory) RegistryCaller(r *http.Request, task func(name string) (app.Task, error)) (registry.Caller, error) {
-	if who, isDeploy, err := server.DeployCallerOf(r); isDeploy {
+	if who, isInternal, err := server.InternalCallerOf(r); isInternal {
 		return registry.Caller{Principal: who}, err
 	}
 	_, token, ok := r.BasicAuth()

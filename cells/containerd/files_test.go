@@ -31,7 +31,7 @@ func fileRegistry(t *testing.T) (containerd.Config, func(r *containerd.Runtime, 
 	cfg.Registry = func() (*url.URL, http.RoundTripper) { return at, http.DefaultTransport }
 	return cfg, func(r *containerd.Runtime, path string) cells.File {
 		t.Helper()
-		f, err := uploads.PackFiles(path, "", func(path, why string) { t.Errorf("%s skipped: %s", path, why) })
+		f, err := uploads.PackFiles(nil, path, "", func(path, why string) { t.Errorf("%s skipped: %s", path, why) })
 		if err == nil {
 			err = f.Push(t.Context(), uploads.Remote{Host: at.Host, Transport: http.DefaultTransport})
 		}

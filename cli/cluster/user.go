@@ -114,22 +114,29 @@ func newUserUpdate(st *cmdutil.Streams) *cobra.Command {
 		Use:   "update NAME",
 		Short: "Change a user's role and projects",
 		Long: `Change a user's role, or the projects they are limited to. Their token and password stay the same,
-			but their open sessions end immediately.`,
+			but their open sessions end immediately. So does what they have set up and no longer have the rights for,
+			as with 'user remove'.`,
 		Example: st.Program + " user update ann --role viewer\n" + st.Program +
 			" user update ann --project shop --project blog\n" + st.Program + " user update ann --project '*'",
 		Args: cmdutil.RangeArgs(1, 1, "NAME"),
 	}
 	f.register(cmd, "(default: unchanged)")
+	dryRun := cmd.Flags().Bool("dry-run", false, "only show what would end and what would stay")
 	cmd.RunE = cmdutil.WithClient(func(ctx context.Context, c *client.Client, args []string) error {
 		r := f.rights()
 		if r.Role == "" && r.Projects == nil {
 			return cmdutil.UsageError(cmd, "nothing to change: add --role or --project")
 		}
-		u, err := c.ChangeUser(ctx, args[0], api.UserChange{Rights: &r})
+		change, result := c.ChangeUser, "%s is now %s."
+		if *dryRun {
+			change, result = c.DryRunChangeUser, "%s would become %s."
+		}
+		u, err := change(ctx, args[0], api.UserChange{Rights: &r})
 		if err != nil {
 			return userError(st, err)
 		}
-		st.Success(u.Name, "%s is now %s.", u.Name, rightsText(u.UserStatus))
+		st.Success(u.Name, result, u.Name, rightsText(u.UserStatus))
+		printWork(st, u.Work)
 		return nil
 	})
 	return cmd
@@ -232,13 +239,71 @@ func newUserToken(st *cmdutil.Streams) *cobra.Command {
 }
 
 func newUserRemove(st *cmdutil.Streams) *cobra.Command {
-	return &cobra.Command{
+	cmd := &cobra.Command{
 		Use:     "remove NAME…",
 		Aliases: []string{"rm"},
-		Short:   "Remove users and end their sessions",
-		Example: st.Program + " user remove ann",
+		Short:   "Remove users and end their access",
+		Long: `Remove users, and list what ends and what stays.
+
+Their sessions, SSH keys, join tokens, log drains, alert receivers and callbacks end. Deploys from their
+repositories and their automatic updates pause until somebody takes them over. Apps, volumes, schedules and
+backup plans stay with their project or the cluster. A new user with the same name inherits nothing.`,
+		Example: st.Program + " user remove ann --dry-run\n" + st.Program + " user remove ann",
 		Args:    cmdutil.RangeArgs(1, -1, "the name of at least one user"),
-		RunE:    cmdutil.RemoveEach(st, "users", (*client.Client).RemoveUser, "User %s removed."),
+	}
+	dryRun := cmd.Flags().Bool("dry-run", false, "only show what would end and what would stay")
+	out := cmdutil.FormatFlag(cmd)
+	cmd.RunE = cmdutil.WithClient(func(ctx context.Context, c *client.Client, names []string) error {
+		result := "User %s removed."
+		if *dryRun {
+			result = "User %s would be removed."
+		}
+
+		var all []api.RemovedUser
+		for _, name := range names {
+			removed, err := removeUser(ctx, c, name, *dryRun)
+			if err != nil {
+				return userError(st, err)
+			}
+			all = append(all, removed)
+			if *out == cmdutil.AsTable {
+				st.Success(name, result, name)
+				printWork(st, removed.Work)
+				st.Info("Apps, volumes and backup plans stay with their project or the cluster.")
+			}
+		}
+		if *out == cmdutil.AsTable {
+			return nil
+		}
+		return out.Encode(st.Out, all)
+	})
+	return cmd
+}
+
+// removeUser returns what the removal does. An old brain can't say that, and no brain can for a damaged record.
+func removeUser(ctx context.Context, c *client.Client, name string, dryRun bool) (api.RemovedUser, error) {
+	removed, err := c.DryRunRemoveUser(ctx, name)
+	isUnknown := errors.Is(err, errors.ErrUnsupported) || errors.Is(err, app.ErrNotFound)
+	if dryRun || (err != nil && !isUnknown) {
+		return removed, err
+	}
+
+	removed.Name = name
+	return removed, c.RemoveUser(ctx, name)
+}
+
+// printWork lists what becomes of the work that a user has lost the rights for.
+func printWork(st *cmdutil.Streams, all []app.Work) {
+	for _, outcome := range []app.Outcome{app.OutcomeEnds, app.OutcomePauses, app.OutcomeStays} {
+		for _, w := range all {
+			switch {
+			case w.Outcome != outcome:
+			case outcome == app.OutcomePauses:
+				st.Info("  %-6s  %s: %s", outcome, w, w.Advice())
+			default:
+				st.Info("  %-6s  %s", outcome, w)
+			}
+		}
 	}
 }
 

@@ -97,6 +97,9 @@ func (c *clientConn) openSessionAt(ctx context.Context, target app.Instance, r a
 	if err := r.Validate(); err != nil {
 		return nil, err
 	}
+	if err := c.user.CheckAccess(); err != nil { // the name may be somebody else's by now
+		return nil, err
+	}
 	return c.server.cfg.Open(ctx, ctx, app.SessionSpec{Actor: c.user.Name, Target: target, Request: r})
 }
 

@@ -50,13 +50,13 @@ func (u usersAPI) ChangeUser(ctx context.Context, name string, r api.UserChange,
 	return changed, err
 }
 
-func (u usersAPI) RemoveUser(ctx context.Context, name string, dryRun bool) (api.RemovedUser, error) {
-	removed := api.RemovedUser{Name: name, Work: u.l.owners.Affected(name, app.Account{})}
-	if dryRun {
-		_, _, err := u.PlanChange(name, api.UserChange{})
-		return removed, err
-	}
-	return removed, u.l.owners.Change(ctx, name, func() error { return u.Directory.RemoveUser(name) })
+func (u usersAPI) RemoveUser(ctx context.Context, name string) error {
+	return u.l.owners.Change(ctx, name, func() error { return u.Directory.RemoveUser(name) })
+}
+
+func (u usersAPI) DryRunRemoveUser(name string) (api.RemovedUser, error) {
+	_, _, err := u.PlanChange(name, api.UserChange{})
+	return api.RemovedUser{Name: name, Work: u.l.owners.Affected(name, app.Account{})}, err
 }
 
 // newOwners returns the keeper of all stored work. It needs everything that has some.

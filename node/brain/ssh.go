@@ -39,13 +39,22 @@ func (e execAPI) Open(ctx, in context.Context, o app.SessionSpec) (app.SessionCo
 	if err := e.l.store.Confirm(ctx); err != nil { // an SSH connection may be older than the next leader's term
 		return nil, err
 	}
-	who, _ := e.l.directory.Caller(o.Actor)
+	who := app.PrincipalFromContext(ctx)
+	if err := who.CheckEdit(app.ProjectOf(o.Target.App)); err != nil {
+		return nil, err
+	}
+	if who.Deploy != nil { // the hooks of a commit run in this container
+		project := e.l.sched.Project(who.Deploy.Project)
+		if err := project.CheckRepository(who.Deploy.Repository, e.specOf(o.Target)); err != nil {
+			return nil, err
+		}
+	}
 	if cf := e.l.cloudFoundry.Load(); cf != nil && o.Target.Task == nil && !who.IsAdmin() {
 		if err := cf.CheckSession(o.Target.App); err != nil {
 			return nil, err
 		}
 	}
-	if err := e.l.checkEntry(app.WithPrincipal(ctx, who), o.Target.App, e.specOf(o.Target)); err != nil {
+	if err := e.l.checkEntry(ctx, o.Target.App, e.specOf(o.Target)); err != nil {
 		return nil, err
 	}
 	s, err := e.Broker.Open(ctx, in, o)
@@ -126,8 +135,14 @@ func (l *leader) serveSSH(ctx context.Context) error {
 	_, ln := l.peers.Lead()
 	return sshd.New(sshd.Config{
 		HostKey: *l.ssh.hostKey, Keys: l.ssh.keys, UserByToken: l.sshUserByToken, UserByKey: l.directory.SSHUserByKey,
-		FindTarget: l.sshTarget, Open: execAPI{l.broker, l}.Open, Git: l.pushes.Serve, Log: l.log.With("part", "ssh"),
+		FindTarget: l.sshTarget, Open: l.openSSHSession, Git: l.pushes.Serve, Log: l.log.With("part", "ssh"),
 	}).Serve(ctx, ln)
+}
+
+// openSSHSession is sshd.Config.Open.
+func (l *leader) openSSHSession(ctx, in context.Context, o app.SessionSpec) (app.SessionConn, error) {
+	who := l.directory.Account(o.Actor).Principal
+	return execAPI{l.broker, l}.Open(app.WithPrincipal(ctx, who), in, o)
 }
 
 // sshTarget is sshd.Config.FindTarget.

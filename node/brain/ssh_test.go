@@ -27,7 +27,8 @@ func TestSSHTargetsOfLimitedUsers(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, name := range []string{"web.shop", "web.zebra"} {
-		if _, err := l.sched.Create(app.WithPrincipal(t.Context(), app.AdminToken()), app.App{Name: name, Spec: app.Spec{Image: "x"}}.WithDefaults()); err != nil {
+		if _, err := l.sched.Create(app.WithPrincipal(t.Context(), app.AdminToken()),
+			app.App{Name: name, Spec: app.Spec{Image: "x"}}.WithDefaults()); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -453,6 +453,8 @@ func (a *apiTour) users() {
 	a.as(ann, 0, `DELETE /session`)
 	a.as(ann, 403, `POST /apps/db.shop/stop`)
 	a.as(ann, 404, `GET /apps/web`)
+	a.do(`PUT /users/ann?dry_run=true {}`)
+	a.do(`DELETE /users/ann?dry_run=true`)
 	a.do(`DELETE /users/ann`)
 	a.as(ann, 401, `GET /apps`)
 }

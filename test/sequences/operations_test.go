@@ -40,6 +40,7 @@ func operations() []operation {
 		{name: "backup", possible: (*run).canBackUp, do: (*run).backUp},
 		{name: "restore", possible: (*run).canRestore, do: (*run).restore},
 		{name: "sleep", variants: []string{"freeze", "stop"}, do: (*run).sleep},
+		{name: "colleague", variants: []string{"removed", "demoted"}, do: (*run).colleagueLeaves},
 		{name: "crash", do: (*run).crash},
 		{name: "drain", possible: (*run).canDrain, do: (*run).drain},
 		{name: "kill", variants: []string{"brain", "cell"}, do: (*run).kill},

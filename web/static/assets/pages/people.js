@@ -39,6 +39,25 @@ function Rights({ f, s }) {
     }`;
 }
 
+// AffectedWork lists what a user has set up, and would lose with other rights. Without rights, it is about their removal.
+function AffectedWork({ name, rights }) {
+  const [plan, setPlan] = useState({});
+  useEffect(() => {
+    let isCurrent = true;
+    const path = `/users/${name}?dry_run=true`;
+    const request = rights ? call('PUT', path, { rights }) : call('DELETE', path);
+    request.catch((e) => ({ error: e.message })).then((result) => isCurrent && setPlan(result));
+    return () => (isCurrent = false);
+  }, [name, JSON.stringify(rights)]);
+
+  if (plan.error) return html`<p class="muted">${plan.error}</p>`;
+  if (!plan.work?.length) return null;
+  const outcomes = { ends: 'ends', pauses: 'pauses until somebody takes it over', stays: 'passes to its project' };
+  return html`<ul>
+    ${plan.work.map((w) => html`<li><span class="tag">${w.kind}</span> <b>${w.name}</b> ${outcomes[w.outcome]}</li>`)}
+  </ul>`;
+}
+
 export function People() {
   const [list, set] = useState(null),
     [token, setToken] = useState(null),
@@ -85,7 +104,9 @@ export function People() {
       action: 'Remove',
       danger: true,
       command: `ltc user remove ${u.name}`,
-      body: html`<p>${u.name} is logged out everywhere at once, and the token and password stop working.</p>`,
+      body: html`<p>${u.name} is logged out everywhere at once, and the token and password stop working.</p>
+        <${AffectedWork} name=${u.name} />
+        <p>Apps, volumes and backup plans stay.</p>`,
       run: async () => {
         await call('DELETE', '/users/' + u.name);
         load();
@@ -102,7 +123,8 @@ export function People() {
         (f.role !== 'admin' && !split(f.projects).length ? " --project '*'" : ''),
       body: (f, s) =>
         html`<${Rights} f=${f} s=${s} />
-          <p>What ${u.name} has open ends at once.</p>`,
+          <p>What ${u.name} has open ends at once.</p>
+          <${AffectedWork} name=${u.name} rights=${rightsOf(f)} />`,
       run: async (f) => {
         await call('PUT', '/users/' + u.name, { rights: rightsOf(f) });
         load();
