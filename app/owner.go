@@ -136,6 +136,16 @@ func (w Work) Advice() string {
 	return fmt.Sprintf(WorkRules[w.Kind].Advice, w.Name)
 }
 
+// MayBeLeftBy reports whether w has no owner, but would end if it belonged to a user whose account changes from before to after.
+func (w Work) MayBeLeftBy(before, after Account) bool {
+	if w.Owner != (Owner{}) || WorkRules[w.Kind].Outcome != OutcomeEnds {
+		return false
+	}
+
+	w.Owner.Name = before.Name
+	return w.IsCoveredBy(before) && !w.IsCoveredBy(after)
+}
+
 // IsCoveredBy reports whether w may go on, given the account that has its owner's name.
 func (w Work) IsCoveredBy(user Account) bool {
 	who := w.Owner.Principal(user, w.Since)

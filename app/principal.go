@@ -86,6 +86,26 @@ func (who Principal) ForDeploy(d Deploy) (Principal, error) {
 	return who, nil
 }
 
+// LimitedTo returns who with only the role and the projects that other has, too, for work that who starts and other has chosen.
+// It returns the zero value unless there is a project that both can change.
+func (who Principal) LimitedTo(other Principal) Principal {
+	if !who.CanEdit() || !other.CanEdit() {
+		return Principal{}
+	}
+	if !other.IsAdmin() {
+		who.Role = RoleEditor
+	}
+	if other.HasAllProjects() {
+		return who
+	}
+
+	who.Projects = slices.DeleteFunc(slices.Clone(other.Projects), func(p string) bool { return !who.HasProject(p) })
+	if len(who.Projects) == 0 {
+		return Principal{}
+	}
+	return who
+}
+
 // DeployRights returns what who has as a deploy, or the zero value if it is none.
 func (who Principal) DeployRights() DeployRights {
 	if who.Deploy == nil {

@@ -107,3 +107,40 @@ func TestWorkNeedsItsOwnersRights(t *testing.T) {
 		}
 	}
 }
+
+func TestLimitedTo(t *testing.T) {
+	editor := func(projects ...string) app.Principal { return app.Principal{Role: app.RoleEditor, Projects: projects} }
+	all := []app.Principal{{}, {Role: app.RoleViewer}, app.AdminToken(), editor(), editor("shop"), editor("bank"), editor("bank", "shop")}
+	for name, may := range map[string]func(app.Principal) bool{
+		"be an admin": app.Principal.IsAdmin,
+		"change shop": func(who app.Principal) bool { return who.CheckEdit("shop") == nil },
+		"change blog": func(who app.Principal) bool { return who.CheckEdit("blog") == nil },
+	} {
+		for _, a := range all {
+			for _, b := range all {
+				if got := may(a.LimitedTo(b)); got != (may(a) && may(b)) {
+					t.Errorf("may %+v, limited to %+v, %s? Got %v", a, b, name, got)
+				}
+			}
+		}
+	}
+}
+
+func TestMayBeLeftBy(t *testing.T) {
+	ann := app.Account{Principal: app.Principal{ID: "1", Name: "ann", Role: app.RoleEditor, Projects: []string{"shop"}}, BeforeIDs: true}
+	newcomer := app.Account{Principal: ann.Principal}
+	for w, want := range map[app.Work]bool{
+		{Kind: app.WorkLogDrain, Project: "shop"}:                     true,
+		{Kind: app.WorkLogDrain, Project: "bank"}:                     false,
+		{Kind: app.WorkSchedule, Project: "shop"}:                     false,
+		{Kind: app.WorkLogDrain, Project: "shop", NeedsAdmin: true}:   false,
+		{Kind: app.WorkLogDrain, Project: "shop", Owner: ann.Owner()}: false,
+	} {
+		if got := w.MayBeLeftBy(ann, app.Account{}); got != want {
+			t.Errorf("%#v: got %v", w, got)
+		}
+		if w.MayBeLeftBy(ann, ann) || w.MayBeLeftBy(newcomer, app.Account{}) {
+			t.Errorf("%#v is listed for a user who stays, or came after it", w)
+		}
+	}
+}

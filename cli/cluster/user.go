@@ -298,6 +298,8 @@ func printWork(st *cmdutil.Streams, all []app.Work) {
 		for _, w := range all {
 			switch {
 			case w.Outcome != outcome:
+			case w.Owner == app.Owner{}:
+				st.Info("  %-6s  %s, which has no owner but may be theirs: %s", outcome, w, w.Advice())
 			case outcome == app.OutcomePauses:
 				st.Info("  %-6s  %s: %s", outcome, w, w.Advice())
 			default:

@@ -242,7 +242,8 @@ func (d *Set) PutLogDrain(ctx context.Context, want app.LogDrain, dryRun bool) (
 		}
 		have, err := d.decrypt(s)
 		gainsRights := have.Restricted && !want.Restricted
-		gainsOwner := have.Owner.Name == "" && want.Owner.Name != "" && have.Restricted == want.Restricted
+		takesOver := have.Owner.Name == "" || want.ApplySet == "" // an unchanged file changes nothing, whoever applies it
+		gainsOwner := takesOver && have.Owner != want.Owner && have.Restricted == want.Restricted
 		if err == nil && have.Equal(want) && !gainsRights && !gainsOwner {
 			return false, nil
 		}

@@ -53,11 +53,16 @@ func (k *Keeper) all(yield func(app.Work, Source) bool) {
 }
 
 // Affected returns the work that a user would lose if their account became after, which is zero for a removal.
+// It includes the work without an owner that may be theirs, which stays.
 func (k *Keeper) Affected(name string, after app.Account) []app.Work {
 	before := k.Account(name)
 	affected := []app.Work{}
 	for w := range k.all {
 		if w.Owner.Name == name && w.IsCoveredBy(before) && !w.IsCoveredBy(after) {
+			affected = append(affected, w)
+		}
+		if w.MayBeLeftBy(before, after) {
+			w.Outcome = app.OutcomeStays
 			affected = append(affected, w)
 		}
 	}

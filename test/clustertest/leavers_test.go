@@ -162,3 +162,13 @@ func TestCommitOnlyHasWhatWasGranted(t *testing.T) {
 		t.Errorf("the doctor doesn't name the grant: %s", found)
 	}
 }
+
+func TestAddingADrainAgainTakesItOver(t *testing.T) {
+	t.Parallel()
+	c, ctx := clustertest.NewWithCell(t), t.Context()
+	drain := app.LogDrain{Name: "out", LogReceiver: app.LogReceiver{URL: newInbox(t).URL}}
+	must(addAdmin(t, c, "ann").PutLogDrain(ctx, drain, false))(t)
+	must(c.PutLogDrain(ctx, drain, false))(t)
+
+	expectWork(t, "her removal", must(c.DryRunRemoveUser(ctx, "ann"))(t).Work)
+}
