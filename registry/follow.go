@@ -37,7 +37,7 @@ func (r *Registry) Newest(ctx context.Context, project, image, pattern string) (
 	ctx, cancel := context.WithTimeout(Polling(ctx), time.Minute)
 	defer cancel()
 	p := newPuller(ctx, app.JoinName("follow", project), app.PullCredentials{})
-	if x.host == "" && !p.HasRepo(x.repo) {
+	if x.host == "" && !p.MayPull(x.repo) {
 		return v, app.Forbidden("the image %s can't be followed: of the cluster's images, only those named %s%s/NAME belong to the project",
 			image, app.ClusterImagePrefix, project)
 	}

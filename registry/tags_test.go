@@ -297,3 +297,18 @@ func TestAdminDoesNotVouchForAnEditorsRegistry(t *testing.T) {
 		}
 	}
 }
+
+func TestDeployFollowsWhatItMayPull(t *testing.T) {
+	b := newBrain(t, t.TempDir())
+	commit, err := app.AdminToken().ForDeploy(app.Deploy{Project: "shop", Trigger: app.TriggerGit})
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	for repo, want := range map[string]bool{"shop/web": true, "base": true, "bank/web": false} {
+		(&testRegistry{host: b.host}).release(t, repo)
+		if _, err := b.Newest(app.WithPrincipal(t.Context(), commit), "shop", "cluster/"+repo, ""); (err == nil) != want {
+			t.Errorf("following %s: got %v", repo, err)
+		}
+	}
+}

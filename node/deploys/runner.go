@@ -286,6 +286,10 @@ func (r *Runner) deploy(ctx context.Context, rec record, req Request, l *live) {
 	ctx, cancel := context.WithTimeoutCause(ctx, deployTimeout, fmt.Errorf("the deploy took more than %s", app.AgeText(deployTimeout)))
 	defer cancel()
 	res, err := r.runChild(ctx, rec.Deploy, req, &l.output, func(apps []string) error {
+		// The engine reads untrusted files, and revert has all rights.
+		if i := slices.IndexFunc(apps, func(name string) bool { return app.ProjectOf(name) != rec.Project }); i >= 0 {
+			return app.Forbidden("a deploy of the project %s can't change %.200q: remove that app from its files", rec.Project, apps[i])
+		}
 		if rec.Before = r.remember(apps); len(apps) > 0 {
 			rec.Apps = apps
 		}

@@ -52,6 +52,7 @@ type project struct {
 type question struct {
 	image, pattern      string
 	restricted, limited bool // as in app.Principal
+	mayPull             bool // it is an image of the cluster to which the asker has access
 }
 
 type answer struct {
@@ -206,6 +207,9 @@ func (p *project) check(ctx context.Context, a app.App, f app.Follow, status *ap
 // ask returns the newest version for a, from its registry if the last answer is too old.
 func (p *project) ask(ctx context.Context, a *app.App, f app.Follow, rights app.Principal) *answer {
 	q := question{image: a.Image, restricted: !rights.IsAdmin(), limited: !rights.HasAllProjects()}
+	if repo, own := app.ClusterRepo(a.Image); own {
+		q.mayPull = rights.MayPull(repo)
+	}
 	if f.HasPattern() {
 		q.pattern = f.Tags
 	}
