@@ -75,10 +75,13 @@ func (c *call) checkBuildpacks(names []string, env map[string]*string) error {
 	return nil
 }
 
-// checkLifecycle is checkBuildpacks for a request, which may have no lifecycle.
+// checkLifecycle checks the stack and the buildpacks of a request, which may have no lifecycle.
 func (c *call) checkLifecycle(l *lifecycle) error {
 	if l == nil {
 		return nil
+	}
+	if err := c.checkImage(stackImage(l.Data.Stack, "")); err != nil {
+		return err
 	}
 	return c.checkBuildpacks(l.Data.Buildpacks, nil)
 }

@@ -197,6 +197,9 @@ func (c *call) planApp(s spaceRecord, m manifestApp) (func() error, error) {
 	if err := cmp.Or(trial.check(), err, err2, c.checkQuota(trial), c.checkProcesses(a, m)); err != nil {
 		return nil, err
 	}
+	if err := c.checkImage(stackImage(m.Stack, "")); err != nil {
+		return nil, err
+	}
 	return func() (err error) {
 		if missing != nil {
 			a, err = c.newApp(m.Name, s, func(rec *appRecord) { rec.Change.Routing = &routing })

@@ -117,6 +117,9 @@ func (c *call) createPackage() (any, error) {
 	case in.Type != "docker" && in.Type != "bits":
 		return nil, unprocessable("Type must be one of 'bits, docker'")
 	}
+	if err := c.checkImage(in.Data.Image); err != nil {
+		return nil, err
+	}
 	p := packageRecord{GUID: app.NewGUID(), App: a.GUID, Type: in.Type, Image: in.Data.Image,
 		Username: in.Data.Username, State: "READY", CreatedAt: time.Now(), Metadata: in.Metadata}
 	if p.Type == "bits" {
@@ -234,6 +237,7 @@ func (c *call) uploadPackage() (any, error) {
 	case p.State == "READY":
 		return nil, unprocessable("Bits may be uploaded only once. Create a new package to upload different bits.")
 	}
+	uploader := c.caller().Owner()
 	file := sourceFile(p.GUID)
 	sum, err := c.receiveBits(file, a.project())
 	if err != nil {
@@ -250,6 +254,7 @@ func (c *call) uploadPackage() (any, error) {
 		if deleted = p.GUID == ""; deleted {
 			return notFound("Package")
 		}
+		p.UploadedBy = uploader
 		p.State, p.Checksum = "READY", sum
 		return nil
 	})

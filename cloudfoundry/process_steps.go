@@ -71,7 +71,7 @@ func (c *call) changeAll(a *cfApp, change func() error) error {
 	}
 	defer unlock()
 	before := a.appRecord
-	if err := c.setUnsettled(a.GUID, true, c.cfg.Account(c.who.Name).Owner()); err != nil {
+	if err := c.setUnsettled(a.GUID, true, c.caller().Owner()); err != nil {
 		return err
 	}
 	defer c.unsettled.Notify()
@@ -250,7 +250,7 @@ func (s *Server) finishProcesses(ctx context.Context, guid string) (err error) {
 	if !rec.Unsettled { // the request that had the turn was refused, or has done it all
 		return nil
 	}
-	ctx = server.WithInternalCaller(ctx, func() (app.Principal, error) { return s.finisher(rec), nil })
+	ctx = server.WithInternalCaller(ctx, func() (app.Principal, error) { return s.rightsIn(app.ProjectOf(rec.App), rec.ChangedBy), nil })
 	r := (&http.Request{URL: &url.URL{}, RemoteAddr: "127.0.0.1:0"}).WithContext(ctx)
 	c := s.newCall(&loopbackWriter{header: http.Header{}}, r)
 	c.background = true
@@ -258,15 +258,4 @@ func (s *Server) finishProcesses(ctx context.Context, guid string) (err error) {
 		return err
 	}
 	return c.settle(guid)
-}
-
-// finisher returns with whose rights the processes of an app follow web: those of the user who has changed it, or the project's
-// if that user has left.
-func (s *Server) finisher(rec appRecord) app.Principal {
-	project := app.ProjectOf(rec.App)
-	who := rec.ChangedBy.Principal(s.cfg.Account(rec.ChangedBy.Name), time.Time{})
-	if who.CheckEdit(project) != nil {
-		return app.ProjectPrincipal(project)
-	}
-	return who
 }

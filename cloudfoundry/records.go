@@ -412,6 +412,8 @@ type packageRecord struct {
 	Checksum  string `json:",omitempty"` // SHA-256 of the ZIP file
 	CreatedAt time.Time
 	Metadata  metadata
+
+	UploadedBy app.Owner `json:",omitzero"` // zero without a ZIP file, and in records of version 0.2.0
 }
 
 // A buildRecord is a build, and the droplet it made.

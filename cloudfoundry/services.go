@@ -19,6 +19,9 @@ type serviceRecord struct {
 	Keys      []serviceKey
 	Metadata  metadata
 	CreatedAt time.Time
+
+	DrainOwner   app.Owner `json:",omitzero"`  // who has set Drain; zero in records of version 0.2.0
+	DrainOfAdmin bool      `json:",omitempty"` // that user was an admin
 }
 
 // A serviceKey is another name under which users can read the credentials of a service.
@@ -253,6 +256,8 @@ func (c *call) saveService(s cfService, in serviceRequest) (any, error) {
 			return nil, err
 		}
 		s.Drain = c.cfg.Key.Encrypt([]byte(*in.Drain), s.GUID())
+		s.DrainOwner = c.caller().Owner()
+		s.DrainOfAdmin = c.hasRole(admin)
 	}
 	change, err := c.lattice.SetService(c.r.Context(), s.Name, s.ServiceSpec)
 	if err == nil {
@@ -288,9 +293,20 @@ func (c *call) syncDrain(s cfService) error {
 	if s.Drain == nil || apps == nil { // a drain without apps would be for all
 		return ignoreNotFound(c.lattice.RemoveLogDrain(c.r.Context(), s.DrainName()))
 	}
+
+	who, err := c.drainRights(s)
+	if err != nil {
+		return err
+	}
+	if !who.CanEdit() {
+		c.warn("The service %s gets no logs, because %s has set its URL and no longer has the rights for that. "+
+			"Set it again with `cf update-user-provided-service %[1]q -l URL`.", s.InstanceName(), s.DrainOwner.Name)
+		return nil
+	}
+
 	url, err := c.cfg.Key.Decrypt(s.Drain, s.GUID())
 	if err == nil {
-		_, err = c.lattice.PutLogDrain(c.r.Context(), s.logDrain(string(url), apps), false)
+		_, err = c.lattice.PutLogDrain(c.contextAs(who), s.logDrain(string(url), apps), false)
 	}
 	return err
 }

@@ -74,7 +74,7 @@ func (c *call) startBuild(b *buildRecord, a cfApp, build app.Build, source io.Re
 	var t app.Task
 	if err == nil {
 		c.release()
-		t, err = c.lattice.CreateBuild(c.r.Context(), r)
+		t, err = c.lattice.CreateBuild(c.stagingContext(*b, a.project()), r)
 	}
 	if err != nil {
 		source.Close()

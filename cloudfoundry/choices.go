@@ -1,0 +1,68 @@
+package cloudfoundry
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"lattice/api/server"
+	"lattice/app"
+)
+
+// In Cloud Foundry, one user can choose what only takes effect when another starts, stages or binds an app. So that it doesn't get
+// the second user's rights, such a choice is either checked at once, or stored with its owner.
+
+// caller returns the rights of the user who makes the request.
+func (c *call) caller() app.Principal { return c.cfg.Account(c.who.Name).Principal }
+
+// contextAs returns a context in which c.lattice has the rights of who instead of the caller's.
+func (c *call) contextAs(who app.Principal) context.Context {
+	return server.WithInternalCaller(c.r.Context(), func() (app.Principal, error) { return who, nil })
+}
+
+// rightsIn returns the rights of an owner, or those of the project if the owner can no longer change it.
+func (s *Server) rightsIn(project string, owner app.Owner) app.Principal {
+	who := owner.Principal(s.cfg.Account(owner.Name), time.Time{})
+	if who.CheckEdit(project) != nil {
+		return app.ProjectPrincipal(project)
+	}
+	return who
+}
+
+// checkImage returns an app.ErrForbidden for an image of the cluster that the caller may not use. The image may be empty.
+func (c *call) checkImage(image string) error {
+	if repo, own := app.ClusterRepo(image); image != "" && own && !c.caller().MayPull(repo) {
+		return app.Forbidden("%s can't use the image %.200s: of the cluster's images, only those named %sPROJECT/NAME belong to a project.",
+			c.who.Name, image, app.ClusterImagePrefix)
+	}
+	return nil
+}
+
+// stagingContext returns the context for starting a build. A Dockerfile chooses what it pulls, so the build only gets the rights
+// that both the caller and the uploader of its package have.
+func (c *call) stagingContext(b buildRecord, project string) context.Context {
+	source, _ := c.packages.get(b.Package)
+	if source.UploadedBy.ID == "" || source.UploadedBy.ID == c.caller().ID {
+		return c.r.Context()
+	}
+	return c.contextAs(c.caller().LimitedTo(c.rightsIn(project, source.UploadedBy)))
+}
+
+// drainRights returns the rights of the user who has set the drain URL of a service, or the zero value if that user has lost them.
+func (c *call) drainRights(s cfService) (app.Principal, error) {
+	if s.DrainOwner.ID != "" {
+		user := c.cfg.Account(s.DrainOwner.Name)
+		work := app.Work{Project: s.project(), Owner: s.DrainOwner, NeedsAdmin: s.DrainOfAdmin}
+		if !work.IsCoveredBy(user) {
+			return app.Principal{}, nil
+		}
+		return user.Principal, nil
+	}
+
+	// Version 0.2.0 didn't record the user. Such a drain keeps an admin's rights if it has them, but never gains them.
+	drains, err := c.lattice.LogDrains(c.r.Context())
+	if slices.ContainsFunc(drains, func(d app.LogDrainStatus) bool { return d.Name == s.DrainName() && !d.Restricted }) {
+		return c.caller(), err
+	}
+	return c.caller().LimitedTo(app.ProjectPrincipal(s.project())), err
+}
