@@ -27,15 +27,16 @@ func (p VolumeBackupPlan) settings() VolumeBackupPlan {
 
 // IsProtected reports whether only admins can delete b, because a plan of the cluster's has made it. That is recorded in the backup,
 // so it holds after the plan and the volume are gone. An archive doesn't say whether a plan has made it, and counts as if one had.
+// So does a snapshot that can't be read, which may be a passing fault of the storage.
 func (b VolumeBackup) IsProtected() bool {
-	mayBePlanned := b.Plan != "" || b.Snapshot == ""
+	mayBePlanned := b.Plan != "" || b.Snapshot == "" || b.Problem != ""
 	return mayBePlanned && !b.ProjectOwned
 }
 
 // CheckRemove returns an ErrForbidden unless who may delete b.
 func (b VolumeBackup) CheckRemove(who Principal) error {
 	if b.IsProtected() && !who.IsAdmin() {
-		return Forbidden("only an admin can delete the backup %s, because it belongs to an admin's plan or is an archive: "+
+		return Forbidden("only an admin can delete the backup %s, because an admin's plan has made it, or may have: "+
 			"ask one to run 'ltc volumes backups remove %[1]s'", b.Name)
 	}
 	return who.CheckEdit(ProjectOf(b.Owner()))

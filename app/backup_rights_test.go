@@ -32,3 +32,10 @@ func TestReplaceBackupPlan(t *testing.T) {
 		}
 	}
 }
+
+func TestEditorsCannotDeleteUnreadableBackups(t *testing.T) {
+	b := VolumeBackup{Project: "shop", Snapshot: "0123", Problem: "a damaged snapshot"}
+	if editor, admin := b.CheckRemove(ProjectPrincipal("shop")), b.CheckRemove(AdminToken()); editor == nil || admin != nil {
+		t.Errorf("an editor: %v; an admin: %v", editor, admin)
+	}
+}
