@@ -85,14 +85,14 @@ func OpenProject(ctx context.Context, src Source) (ComposeProject, error) {
 func OpenFiles(ctx context.Context, src Source) (ComposeProject, error) { return src.openFiles(ctx) }
 
 func (src *Source) openFiles(ctx context.Context) (ComposeProject, error) {
-	src.reader = &safefs.Reader{}
+	src.reader = &safefs.Reader{Written: src.Written}
 	dir, files, err := src.readComposeFiles()
 	if err != nil {
 		return ComposeProject{}, err
 	}
 	p, err := compose.Describe(ctx, src.reader, dir, files, src.composeEnv(), src.Services...)
 	if err != nil {
-		return ComposeProject{}, composeError(files, err)
+		return ComposeProject{}, cmp.Or(src.checkLinks(), composeError(files, err))
 	}
 	name := cmp.Or(src.Project, p.Name)
 	renameApps(p.Specs, func(short string) string { return app.JoinName(short, name) })
@@ -104,11 +104,15 @@ func (src *Source) openFiles(ctx context.Context) (ComposeProject, error) {
 
 // LoadConfig reads the Compose project of src for 'compose config'.
 func LoadConfig(ctx context.Context, src Source, o compose.ConfigOptions) (*compose.Config, error) {
+	src.reader = &safefs.Reader{Written: src.Written}
 	dir, files, err := src.readComposeFiles()
 	if err != nil {
 		return nil, err
 	}
 	c, err := compose.LoadConfig(ctx, src.reader, dir, files, src.composeEnv(), o)
+	if refusal := src.checkLinks(); refusal != nil {
+		return nil, refusal
+	}
 	if err != nil {
 		return nil, composeError(files, err)
 	}

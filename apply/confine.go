@@ -49,15 +49,36 @@ func confine(reader *safefs.Reader, dirs []string) error {
 }
 
 // confineByCluster is confine with the cluster's writtenDirectories, for callers that have no State.
-func (e *Engine) confineByCluster(ctx context.Context, reader *safefs.Reader) (err error) {
+func (e *Engine) confineByCluster(ctx context.Context, reader *safefs.Reader) error {
+	dirs, err := e.WrittenDirectories(ctx)
+	if err != nil {
+		return err
+	}
+	return confine(reader, dirs)
+}
+
+// WrittenDirectories returns the local directories in which containers may have made links or pipes, as paths without links.
+func (e *Engine) WrittenDirectories(ctx context.Context) (dirs []string, err error) {
 	var state State
 	if state.Apps, err = e.Brain.Apps(ctx); err != nil {
-		return fmt.Errorf("list the apps: %w", err)
+		return nil, fmt.Errorf("list the apps: %w", err)
 	}
 	if state.Projects, err = e.Brain.Projects(ctx); err != nil {
-		return fmt.Errorf("list the projects: %w", err)
+		return nil, fmt.Errorf("list the projects: %w", err)
 	}
-	return confine(reader, writtenDirectories(state))
+
+	for _, dir := range writtenDirectories(state) {
+		dirs = append(dirs, withoutLinks(dir))
+	}
+	return dirs, nil
+}
+
+// checkLinks is confine for what is printed before an Engine has the files: errors and warnings can quote them.
+func (src *Source) checkLinks() error {
+	if src.Written == nil || !src.reader.HasFollowedLinks() {
+		return nil
+	}
+	return confine(src.reader, src.Written())
 }
 
 // remindOfGuests names the apps that aren't in the files, but will reach a directory that those mount. An editor may have put one

@@ -6,9 +6,11 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 
 	"lattice/app"
+	"lattice/apply/compose"
 	"lattice/internal/tarball"
 )
 
@@ -85,5 +87,39 @@ func TestLinksDoNotLeaveMountedDirectories(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+func TestPlantedFilesAreNeitherAwaitedNorPrinted(t *testing.T) {
+	const web = "services: {web: {image: a, "
+	for name, text := range map[string]string{
+		".env":     web + "}}",
+		"vars":     web + "env_file: vars}}",
+		"included": web + "}}\ninclude: [included]",
+		"its-vars": web + "}}\ninclude: [{path: ../db.yaml, env_file: its-vars}]",
+		"extended": web + "extends: {file: extended, service: db}}}",
+	} {
+		for want, plant := range map[string]func(path string) error{
+			"a named pipe":   func(path string) error { return syscall.Mkfifo(path, 0o600) },
+			"through a link": func(path string) error { return os.Symlink("../private", path) },
+		} {
+			top := writeFiles(t, map[string]string{"shop/compose.yaml": text, "db.yaml": "services: {db: {image: a}}", "private": "A: b"})
+			dir := filepath.Join(withoutLinks(top), "shop")
+			if err := plant(filepath.Join(dir, name)); err != nil {
+				t.Fatal(err)
+			}
+
+			src := Source{Dir: dir, Written: func() []string { return []string{dir} }}
+			_, loadErr := Load(t.Context(), src)
+			config, configErr := LoadConfig(t.Context(), src, compose.ConfigOptions{})
+			if configErr == nil {
+				_, configErr = config.Marshal("yaml")
+			}
+			for _, err := range []error{loadErr, configErr} {
+				if err == nil || !strings.Contains(err.Error(), want) {
+					t.Errorf("%s: got %v, want %q", name, err, want)
+				}
+			}
+		}
 	}
 }

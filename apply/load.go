@@ -58,6 +58,10 @@ type Source struct {
 	// only if a service is created or changed, and asks less about other directories.
 	AsCompose bool
 
+	// Written returns the result of Engine.WrittenDirectories, or nil if the cluster can't be asked. It's only called for files with
+	// links or named pipes, and may be nil: an Engine checks the links again before it uses the files.
+	Written func() []string
+
 	reader *safefs.Reader // opens all files; see confine
 }
 
@@ -86,7 +90,15 @@ type Files struct {
 
 // Load reads and validates the files of src. Even with an error, the result has the warnings and notes so far.
 func Load(ctx context.Context, src Source) (*Files, error) {
-	src.reader = &safefs.Reader{}
+	src.reader = &safefs.Reader{Written: src.Written}
+	files, err := loadFiles(ctx, src)
+	if refusal := src.checkLinks(); refusal != nil {
+		return &Files{}, refusal
+	}
+	return files, err
+}
+
+func loadFiles(ctx context.Context, src Source) (*Files, error) {
 	d := &Files{source: src, uploads: Uploads{reader: src.reader}, deferred: map[string]app.App{}}
 	if err := checkDirectoryMode(src.Directories); err != nil {
 		return d, err

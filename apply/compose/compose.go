@@ -249,10 +249,7 @@ func (l *projectLoader) load(ctx context.Context, details types.ConfigDetails, s
 	defer silenceLoader()()
 	start := time.Now()
 	p, err := loader.LoadWithContext(ctx, details, append(l.options(details), more...)...)
-	if err != nil {
-		return nil, loaderError(err)
-	}
-	if err := l.loaded.verify(l.reader, start); err != nil {
+	if err := cmp.Or(l.loaded.refusal, l.loaded.verify(l.reader, start), err); err != nil {
 		return nil, loaderError(err)
 	}
 	if err := resolveLabels(l.reader, p); err != nil {
@@ -299,7 +296,7 @@ func (l *projectLoader) options(details types.ConfigDetails) []func(*loader.Opti
 		o.SetProjectName(cmp.Or(named, loader.NormalizeProjectName(filepath.Base(details.WorkingDir))), named != "")
 		o.Interpolate = &interpolation.Options{
 			Substitute: l.substitute, LookupValue: details.LookupEnv,
-			TypeCastMapping: l.loaded.watch(l.withShortSyntax(o.Interpolate.TypeCastMapping)),
+			TypeCastMapping: l.loaded.watch(l.reader, l.withShortSyntax(o.Interpolate.TypeCastMapping)),
 		}
 		o.SkipResolveEnvironment = true // see resolveEnvironment
 		o.SkipResolveLabels = true      // see resolveLabels

@@ -1,6 +1,7 @@
 package compose
 
 import (
+	"cmp"
 	"os"
 	"path/filepath"
 	"slices"
@@ -23,10 +24,12 @@ type loadedFiles struct {
 
 	// variables are the files with variables that an include names, also through its project_directory. They need not exist.
 	variables []string
+
+	refusal error // why the loader was kept from opening one of files
 }
 
-// watch adds the hooks to casts.
-func (l *loadedFiles) watch(casts map[tree.Path]interpolation.Cast) map[tree.Path]interpolation.Cast {
+// watch adds the hooks to casts. They stop the loader before it opens a file that reader refuses.
+func (l *loadedFiles) watch(reader *safefs.Reader, casts map[tree.Path]interpolation.Cast) map[tree.Path]interpolation.Cast {
 	for path, record := range map[tree.Path]func(string){
 		"include.[]": l.include, "include.[].path": l.include, "include.[].path.[]": l.include,
 		"include.[].env_file": l.envFile, "include.[].env_file.[]": l.envFile,
@@ -34,8 +37,12 @@ func (l *loadedFiles) watch(casts map[tree.Path]interpolation.Cast) map[tree.Pat
 		"services.*.extends.file":      l.extends, "jobs.*.extends.file": l.extends,
 	} {
 		casts[path] = func(text string) (any, error) {
+			known := len(l.files)
 			record(text)
-			return text, nil
+			for _, f := range l.files[known:] {
+				l.refusal = cmp.Or(l.refusal, reader.Check(f.Path))
+			}
+			return text, l.refusal
 		}
 	}
 	return casts

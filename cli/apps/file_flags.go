@@ -5,6 +5,7 @@ import (
 	"context"
 	"os"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -51,7 +52,22 @@ func (f *fileFlags) source(st *cmdutil.Streams) apply.Source {
 		src.Env[name] = value
 	}
 	src.Directories = cmp.Or(src.Directories, apply.DirectoryMode(src.Env["LATTICE_DIRECTORIES"]), apply.AutoDirectories)
+	src.Written = writtenDirectories
 	return src
+}
+
+// writtenDirectories is apply.Source.Written. It gives up soon, because 'compose config' needs no cluster.
+func writtenDirectories() []string {
+	c, err := cmdutil.Client()
+	if err != nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Second)
+	defer cancel()
+
+	e := apply.Engine{Brain: c}
+	dirs, _ := e.WrittenDirectories(ctx) // commands that need the cluster report that themselves
+	return dirs
 }
 
 // load reads the files, and prints notes about what works differently here.

@@ -21,6 +21,10 @@ import (
 // The zero value is ready for use, also concurrently. A nil Reader follows all links. So does any Reader on other systems than Linux,
 // where no cell runs.
 type Reader struct {
+	// Written returns the directories that containers can write to, as for Confine. It's only called when a file turns out to be a
+	// named pipe, because opening one that a container has made would block forever. It may be nil.
+	Written func() []string
+
 	mu       sync.Mutex
 	confined []string
 	followed map[LinkError]bool
@@ -34,8 +38,8 @@ type LinkError struct {
 }
 
 func (e LinkError) Error() string {
-	return fmt.Sprintf("%q leads to %q through a link that a service may have made: remove the link, or if you made it, "+
-		"name its target instead or mount its directory read-only", e.Link, e.Target)
+	return fmt.Sprintf("%q leads to %q through a link that a service may have made: remove the link, and if you made it, "+
+		"name its target instead (for .env, with --env-file)", e.Link, e.Target)
 }
 
 // leaves reports whether the link is in dir, and its target isn't.
@@ -104,7 +108,64 @@ func (r *Reader) Resolve(name string) (string, error) {
 	return target, nil
 }
 
-// Open opens a file for reading. That can be a pipe, as in --env-file <(command). The caller must close it.
+var errPipe = errors.New("it's a named pipe that a service may have made: replace it with a file, or move it out of the mounted directory")
+
+// Check returns an error if Open would refuse name. It's for a file that a library is about to open by its path; see also Verify.
+func (r *Reader) Check(name string) error {
+	if r == nil {
+		return nil
+	}
+	_, _, err := r.admit(name)
+	return err
+}
+
+// admit is Resolve, but also refuses devices other than /dev/null, and named pipes that a container may have made or linked to.
+func (r *Reader) admit(name string) (resolved string, isPipe bool, err error) {
+	resolved, err = r.Resolve(name)
+	if err != nil {
+		return "", false, err
+	}
+
+	var mode fs.FileMode
+	if info, err := os.Lstat(resolved); err == nil { // opening it reports what is wrong
+		mode = info.Mode()
+	}
+	isPipe = mode&fs.ModeNamedPipe != 0
+	switch {
+	case mode&fs.ModeDevice != 0 && resolved != os.DevNull && name != os.DevNull:
+		return "", false, pathError("open", name, ErrNotRegular)
+	case isPipe && r.mayBePlanted(resolved):
+		return "", false, pathError("open", name, errPipe)
+	}
+	return resolved, isPipe, nil
+}
+
+// mayBePlanted reports whether containers can write to the place of a resolved file, or to that of a link which has led to it.
+func (r *Reader) mayBePlanted(resolved string) bool {
+	var dirs []string
+	if r.Written != nil {
+		dirs = r.Written()
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+
+	return slices.ContainsFunc(slices.Concat(dirs, r.confined), func(dir string) bool {
+		return slices.ContainsFunc(r.withLinksTo(resolved), func(path string) bool { return isWithin(path, dir) })
+	})
+}
+
+// withLinksTo returns a resolved path and the links that have led to it. The caller holds r.mu.
+func (r *Reader) withLinksTo(resolved string) []string {
+	paths := []string{resolved}
+	for link := range r.followed {
+		if link.Target == resolved {
+			paths = append(paths, link.Link)
+		}
+	}
+	return paths
+}
+
+// Open opens a file for reading. That can be a pipe of the user's, as in --env-file <(command). The caller must close it.
 func (r *Reader) Open(name string) (*os.File, error) {
 	dir := filepath.Dir(name)
 	isDescriptor := name == "/dev/stdin" || dir == "/dev/fd" || dir == "/proc/self/fd"
@@ -112,11 +173,11 @@ func (r *Reader) Open(name string) (*os.File, error) {
 		return os.Open(name)
 	}
 
-	resolved, err := r.Resolve(name)
+	resolved, isPipe, err := r.admit(name)
 	if err != nil {
 		return nil, err
 	}
-	f, err := openResolved(resolved)
+	f, err := openResolved(resolved, isPipe)
 	if err != nil {
 		return nil, pathError("open", name, err)
 	}
@@ -192,13 +253,7 @@ func (r *Reader) Verify(name string, since time.Time) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 
-	paths := []string{resolved}
-	for link := range r.followed {
-		if link.Target == resolved {
-			paths = append(paths, link.Link)
-		}
-	}
-	for _, path := range paths {
+	for _, path := range r.withLinksTo(resolved) {
 		for dir := filepath.Dir(path); dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
 			if changeTime(dir).After(since.Add(-clockTick)) {
 				r.changed = append(r.changed, dir)

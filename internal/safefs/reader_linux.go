@@ -30,12 +30,23 @@ func resolveLinks(name string) (resolved string, links []string, err error) {
 	return resolved, links, err
 }
 
-// openResolved opens a result of resolveLinks. It fails if the path has a link by now, or is a device other than /dev/null.
-func openResolved(path string) (*os.File, error) {
-	if info, err := os.Lstat(path); err == nil && info.Mode()&fs.ModeDevice != 0 && path != os.DevNull {
-		return nil, ErrNotRegular
+// openResolved opens a result of resolveLinks. It fails if the path has a link by now, or has become a named pipe.
+func openResolved(path string, isPipe bool) (*os.File, error) {
+	if isPipe {
+		return openWithoutLinks(path, unix.O_RDONLY)
 	}
 
+	f, err := openWithoutLinks(path, unix.O_RDONLY|unix.O_NONBLOCK)
+	if err != nil {
+		return nil, err
+	}
+	if info, err := f.Stat(); err == nil && info.Mode()&fs.ModeNamedPipe != 0 {
+		return nil, errors.Join(errPipe, f.Close())
+	}
+	return f, nil
+}
+
+func openWithoutLinks(path string, flags int) (*os.File, error) {
 	parent, _, err := handleWithoutLinks(filepath.Dir(path))
 	if err != nil {
 		return nil, err
@@ -43,7 +54,7 @@ func openResolved(path string) (*os.File, error) {
 	defer parent.Close()
 
 	for {
-		fd, err := unix.Openat(int(parent.Fd()), filepath.Base(path), unix.O_RDONLY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
+		fd, err := unix.Openat(int(parent.Fd()), filepath.Base(path), flags|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 		if err == nil {
 			return os.NewFile(uintptr(fd), path), nil
 		}

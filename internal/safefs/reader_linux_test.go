@@ -97,3 +97,24 @@ func TestReaderReadsPipes(t *testing.T) {
 		t.Errorf("got %q, %v", got, err)
 	}
 }
+
+func TestReaderOpensOnlyTheUsersNamedPipes(t *testing.T) {
+	data := enterProject(t)
+	if err := errors.Join(unix.Mkfifo("pipe", 0o600), unix.Mkfifo("data/pipe", 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	r := Reader{Written: func() []string { return []string{data} }}
+
+	go func() { _ = os.WriteFile("pipe", []byte("A=b"), 0o600) }()
+	if got, err := r.ReadFile("pipe", 10); string(got) != "A=b" {
+		t.Errorf("the user's pipe: %q, %v", got, err)
+	}
+	for _, name := range []string{"data/pipe", "alias/pipe", "data/up/pipe"} {
+		if _, err := r.ReadFile(name, 10); !errors.Is(err, errPipe) {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+	if _, err := openResolved(data+"/pipe", false); !errors.Is(err, errPipe) {
+		t.Errorf("a pipe that was swapped in: %v", err)
+	}
+}

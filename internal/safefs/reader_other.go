@@ -22,6 +22,6 @@ func resolveLinks(name string) (resolved string, links []string, err error) {
 	return resolved, nil, err
 }
 
-func openResolved(path string) (*os.File, error) { return os.Open(path) }
+func openResolved(path string, _ bool) (*os.File, error) { return os.Open(path) }
 
 func changeTime(string) time.Time { return time.Time{} }
