@@ -64,8 +64,9 @@ func (r *Registry) change(w http.ResponseWriter, req *http.Request, who Caller, 
 	resp := &bufferedResponse{ResponseWriter: w, status: http.StatusOK}
 	content := &roomReader{Reader: r.disk.Reader(req.Context(), req.Body, r.dir)}
 	project := r.payer(who, q.repo)
+	uploadDone := func() {}
 	if q.what == uploadResource && q.target != "" {
-		content.Reader = r.meterUpload(project, r.uploadDir(q.repo, q.target), content.Reader)
+		content.Reader, uploadDone = r.meterUpload(project, r.uploadDir(q.repo, q.target), content.Reader)
 	}
 	if q.method == http.MethodPut && q.what == manifestResource {
 		if err := r.checkRoomForName(who, q.repo); err != nil {
@@ -91,6 +92,7 @@ func (r *Registry) change(w http.ResponseWriter, req *http.Request, who Caller, 
 	}
 	var failed error
 	func() {
+		defer uploadDone()
 		unlock := func() {}
 		lock := sync.OnceFunc(func() { r.gcLock.RLock(); unlock = r.gcLock.RUnlock })
 		defer func() { unlock() }()
@@ -125,6 +127,9 @@ func (r *Registry) change(w http.ResponseWriter, req *http.Request, who Caller, 
 	if failed != nil {
 		refuseChange(w, failed)
 		return
+	}
+	if q.isDelete() && resp.status == http.StatusAccepted {
+		r.freeDeleted(req.Context(), project)
 	}
 	if who.Build != nil && q.isDelete() && resp.status == http.StatusNotFound {
 		// After a first build, the lifecycle deletes a previous cache that never existed, and would warn that it can't.

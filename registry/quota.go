@@ -6,6 +6,7 @@ import (
 	"io"
 	"math"
 	"os"
+	"path/filepath"
 	"strings"
 	"sync"
 
@@ -123,7 +124,7 @@ func (r *Registry) storedBlobs(project string, images map[string]bool) blobSizes
 	all := r.blobsOf(images)
 	for key, value := range r.unclaimed.Range {
 		dgst, part := key.(digest.Digest), value.(pushedPart)
-		if part.project == project && part.isRecent() {
+		if part.project == project { // however old it is, because only a sweep frees its space
 			size, _ := r.driver.sizeOf(dgst)
 			all.add(dgst, size)
 		}
@@ -168,6 +169,7 @@ type account struct {
 	mu       sync.Mutex          // guards the fields below; never held while gcLock is being locked
 	reserved map[*blobSizes]bool // admitted, and not recorded yet
 	uploads  map[string]int64    // bytes in unfinished uploads, by directory
+	open     map[string]bool     // uploads that a request is writing to, whose file outlasts their directory
 	used     int64               // bytes as of the last count, plus what was admitted since
 }
 
@@ -177,7 +179,8 @@ func (r *Registry) accountOf(project string) (app.Project, *account) {
 	if p.Quota.ImageMB == nil {
 		return p, nil
 	}
-	a, _ := r.accounts.LoadOrStore(project, &account{reserved: map[*blobSizes]bool{}, uploads: map[string]int64{}})
+	empty := &account{reserved: map[*blobSizes]bool{}, uploads: map[string]int64{}, open: map[string]bool{}}
+	a, _ := r.accounts.LoadOrStore(project, empty)
 	return p, a.(*account)
 }
 
@@ -190,7 +193,7 @@ func (r *Registry) count(project string, a *account) blobSizes {
 
 	a.used = all.total()
 	for dir, size := range a.uploads {
-		if _, err := os.Stat(dir); err != nil {
+		if _, err := os.Stat(dir); err != nil && !a.open[dir] {
 			delete(a.uploads, dir)
 		} else {
 			a.used += size
@@ -258,16 +261,27 @@ func (r *Registry) grantImage(ctx context.Context, x ref, dgst string, p puller,
 	return r.grants.add(key, p, public)
 }
 
-// meterUpload returns body, which fails with app.ErrQuota as soon as the upload in dir no longer fits.
-func (r *Registry) meterUpload(project, dir string, body io.Reader) io.Reader {
+// meterUpload returns body, which fails with app.ErrQuota as soon as the upload in dir no longer fits. The caller calls done
+// when it has recorded the result.
+func (r *Registry) meterUpload(project, dir string, body io.Reader) (metered io.Reader, done func()) {
 	p, a := r.accountOf(project)
 	if a == nil {
-		return body
+		return body, func() {}
+	}
+	done = func() {
+		a.mu.Lock()
+		defer a.mu.Unlock()
+		delete(a.open, dir)
 	}
 
 	a.mu.Lock()
 	defer a.mu.Unlock()
+	a.open[dir] = true
+	if info, err := os.Stat(filepath.Join(dir, "data")); err == nil { // it may have begun before the account existed
+		a.uploads[dir] = info.Size()
+	}
 	r.count(project, a)
+
 	return meter{body, func(n int64) error {
 		a.mu.Lock()
 		defer a.mu.Unlock()
@@ -282,7 +296,31 @@ func (r *Registry) meterUpload(project, dir string, body io.Reader) io.Reader {
 		a.uploads[dir] += n
 		a.used += n
 		return nil
-	}}
+	}}, done
+}
+
+// CountFiles makes files count for the project whose app is about to get them, whoever has uploaded them. It follows UseFiles. The
+// error is app.ErrQuota if they are new to the project and don't fit.
+func (r *Registry) CountFiles(ctx context.Context, project, dgst string) error {
+	key := app.FilesRepo + "@" + dgst
+	if _, a := r.accountOf(project); a == nil {
+		return nil
+	}
+
+	release, err := r.reserve(project, r.blobsOf(map[string]bool{key: true}))
+	defer release()
+	if err != nil {
+		return err
+	}
+	return r.grants.add(key, puller{Principal: app.PrincipalFromContext(ctx), project: project}, false)
+}
+
+// freeDeleted frees the space of what a project with a quota has just deleted. It no longer counts, so the project could otherwise
+// fill the disk by pushing and deleting in turn.
+func (r *Registry) freeDeleted(ctx context.Context, project string) {
+	if _, a := r.accountOf(project); a != nil {
+		r.collectGarbage(context.WithoutCancel(ctx), PruneOptions{only: func(*imageInfo) bool { return false }})
+	}
 }
 
 // meterDownload returns body, which fails if a layer turns out to be larger than the size with which it counts.

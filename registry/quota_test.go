@@ -4,7 +4,10 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -171,4 +174,61 @@ func TestLayerCantBeLargerThanDeclared(t *testing.T) {
 	if !strings.Contains(fmt.Sprint(err), "larger than its manifest says") {
 		t.Errorf("got %v", err)
 	}
+}
+
+func TestDeletedImagesLeaveTheDisk(t *testing.T) {
+	b := newBrain(t, t.TempDir())
+	b.quotas.Store("shop", 2)
+	img, dgst := randomImage(t, 1, 1)
+	m, err := img.Manifest()
+	must(t, err, b.pushAs(t, editorOf("shop"), "shop/web@"+dgst, img))
+
+	b.send(t, http.MethodDelete, "/v2/shop/web/manifests/"+dgst, nil)
+	if got := b.send(t, http.MethodGet, "/v2/shop/web/blobs/"+m.Layers[0].Digest.String(), nil).Code; got != http.StatusNotFound {
+		t.Errorf("the layer of a deleted image: %d", got)
+	}
+}
+
+// A sweep deletes the directory of an idle upload, but its request can go on writing to the file.
+func TestOpenUploadCountsWithoutItsDirectory(t *testing.T) {
+	dir := t.TempDir()
+	b := newBrain(t, dir)
+	b.quotas.Store("shop", 1)
+	url := b.startUpload(t)
+
+	body, sender := io.Pipe()
+	defer body.Close()
+	go func() {
+		defer sender.Close()
+		io.WriteString(sender, "x")
+		filepath.WalkDir(dir, func(path string, _ os.DirEntry, _ error) error {
+			if filepath.Base(path) == "_uploads" {
+				return os.RemoveAll(path)
+			}
+			return nil
+		})
+		io.WriteString(sender, strings.Repeat("x", 3<<20))
+	}()
+	if got := b.send(t, http.MethodPatch, url, body).Code; got != http.StatusForbidden {
+		t.Errorf("beyond the quota: %d", got)
+	}
+}
+
+func TestFilesCountForTheProjectThatUsesThem(t *testing.T) {
+	b := newBrain(t, t.TempDir())
+	b.quotas.Store("shop", 2)
+	admin := registry.Caller{Principal: app.AdminToken()}
+	first, firstDigest := randomImage(t, 1, 1)
+	second, secondDigest := randomImage(t, 1, 1)
+	must(t, b.pushAs(t, admin, app.FilesRepo+"@"+firstDigest, first), b.pushAs(t, admin, app.FilesRepo+"@"+secondDigest, second))
+
+	must(t, b.CountFiles(asAdmin(t), "shop", firstDigest))
+	if err := b.CountFiles(asAdmin(t), "shop", secondDigest); !errors.Is(err, app.ErrQuota) {
+		t.Errorf("beyond the quota: %v", err)
+	}
+
+	b.quotas.Store("shop", 0) // what it has keeps working
+	must(t, b.CountFiles(asAdmin(t), "shop", firstDigest))
+	b.pruneProject(t, "shop", registry.PruneOptions{})
+	b.wantUsage(t, "shop", 0)
 }

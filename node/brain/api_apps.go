@@ -93,7 +93,7 @@ func (s appsAPI) Update(ctx context.Context, a app.App, o app.RolloutOptions, pu
 			a, err = s.l.images.WithConfig(ctx, a)
 		}
 	} else {
-		err = s.l.images.UseFiles(ctx, a)
+		err = s.l.images.UseFiles(ctx, app.ProjectOf(a.Name), a)
 	}
 	if err == nil {
 		a, err = s.Scheduler.Update(ctx, a, o)

@@ -94,10 +94,13 @@ const (
 	OwnerSchedule = "schedule "
 )
 
-// UseFiles returns an error if files that an app needs were not uploaded.
-func (im *Images) UseFiles(ctx context.Context, a app.App) error {
+// UseFiles returns an error if files that an app needs were not uploaded, or don't fit its project's quota.
+func (im *Images) UseFiles(ctx context.Context, project string, a app.App) error {
 	for _, digest := range a.FileDigests() {
 		if err := im.Registry.UseFiles(ctx, digest); err != nil {
+			return err
+		}
+		if err := im.Registry.CountFiles(ctx, project, digest); err != nil {
 			return err
 		}
 	}
@@ -119,7 +122,7 @@ func (im *Images) Pin(ctx context.Context, owner string, a app.App) (_ app.App, 
 // PinTrusted is Pin for an image that Lattice or an admin has chosen, which needs no feature.
 func (im *Images) PinTrusted(ctx context.Context, owner string, a app.App) (_ app.App, undo func(), err error) {
 	undo = func() {}
-	if err := im.UseFiles(ctx, a); err != nil {
+	if err := im.UseFiles(ctx, app.ProjectOf(owner), a); err != nil {
 		return a, undo, err
 	}
 	as := app.PullCredentialsFromContext(ctx)
