@@ -117,8 +117,6 @@ func (c Caller) authorize(q request) error {
 		return app.Unauthorized("this token has no access to the registry")
 	case !c.CanEdit() && !q.isRead():
 		return app.Unauthorized("%s has read-only access and can't push images", c.Name)
-	case q.what == blobResource && !isCache(q.repo) && !c.ReadsSecrets():
-		return app.Unauthorized("%s can't download the cluster's images, which may contain build arguments: use an editor's token", c.Name)
 	case c.Build != nil:
 		return c.authorizeBuild(q)
 	case app.IsFilesRepo(q.repo):

@@ -28,7 +28,7 @@ func TestAuthorize(t *testing.T) {
 		"GET /v2/":                                        "admin cell viewer ann build ann's",
 		"GET /v2/_catalog":                                "admin viewer",
 		"GET /v2/shop/base/manifests/1":                   "admin cell viewer ann build ann's",
-		"GET /v2/shop/base/blobs/" + d:                    "admin cell ann build ann's",
+		"GET /v2/shop/base/blobs/" + d:                    "admin cell viewer ann build ann's",
 		"GET /v2/shop/base/tags/list":                     "admin cell viewer ann",
 		"GET /v2/shop/web/tags/list":                      "admin cell viewer ann build ann's",
 		"PUT /v2/shop/web/manifests/1":                    "admin ann build ann's",

@@ -1,12 +1,13 @@
 package registry
 
 import (
+	"strings"
 	"time"
 
 	"lattice/app"
 )
 
-// recordBuildInfo records how a manifest that a build has pushed was built. That is only shown to people, so a failure is
+// recordBuildInfo records how a manifest that a build has pushed was built. The image is stored by then, so a failure is
 // logged and nothing else.
 func (r *Registry) recordBuildInfo(repo, dgst string, by Caller) {
 	b := by.Build
@@ -22,4 +23,15 @@ func (r *Registry) buildInfoOf(key string) *app.BuildInfo {
 		return &how
 	}
 	return nil
+}
+
+// hasBuilds reports whether a build has pushed to a repository, whose blobs can therefore contain build arguments.
+func (r *Registry) hasBuilds(repo string) bool {
+	for key := range r.buildInfo.Each {
+		if strings.HasPrefix(key, repo+"@") {
+			return true
+		}
+	}
+	_, built := r.builtRepos.Load(repo)
+	return built
 }

@@ -61,6 +61,10 @@ func (r *Registry) continueUpload(w http.ResponseWriter, req *http.Request, who 
 // change is forward for requests that store or delete something. It keeps the garbage collection away while the library
 // does that, but not while it waits for the client.
 func (r *Registry) change(w http.ResponseWriter, req *http.Request, who Caller, q request, params url.Values) {
+	if who.Build != nil {
+		r.builtRepos.Store(q.repo, true)
+	}
+
 	resp := &bufferedResponse{ResponseWriter: w, status: http.StatusOK}
 	content := &roomReader{Reader: r.disk.Reader(req.Context(), req.Body, r.dir)}
 	project := r.payer(who, q.repo)

@@ -89,6 +89,8 @@ type Registry struct {
 	held     sync.Map // its keys are *[]blob: see hold
 	accounts sync.Map // *account by project
 
+	builtRepos sync.Map // its keys are the repositories that builds have pushed to in this term, even before buildInfo says so
+
 	lastReceived atomic.Int64   // when the last download completed, in Unix nanoseconds
 	committing   sync.Mutex     // held while a blob is committed: one at a time, to leave disk and CPU to the brain
 	background   sync.WaitGroup // downloads; baseCtx cancels them

@@ -71,10 +71,19 @@ func (r *Registry) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	}
 }
 
-// authorize is Caller.authorize, and also keeps builds to the images that may run.
+// authorize is Caller.authorize, and also keeps builds to the images that may run, and viewers from what builds have made.
 func (r *Registry) authorize(who Caller, q request) error {
-	if err := who.authorize(q); err != nil || who.Build == nil || q.repo == "" || who.builds(q.repo) {
+	if err := who.authorize(q); err != nil {
 		return err
+	}
+
+	isViewer := who.Cell == "" && !who.ReadsSecrets()
+	if isViewer && q.what == blobResource && r.hasBuilds(q.repo) {
+		return app.Unauthorized("%s can't download images that the cluster has built, which may contain build arguments: "+
+			"use an editor's token", who.Name)
+	}
+	if who.Build == nil || q.repo == "" || who.builds(q.repo) {
+		return nil
 	}
 	return r.cfg.Upstreams.checkAllowed(refOfLocalRepo(q.repo))
 }
@@ -122,7 +131,7 @@ func (r *Registry) serveBlob(w http.ResponseWriter, req *http.Request, who Calle
 		return
 	}
 	r.restore(req.Context(), q.repo, blob{Digest: digest.Digest(q.target)})
-	if q.method == http.MethodHead && who.Cell == "" && !isCache(q.repo) {
+	if q.method == http.MethodHead && who.Cell == "" && who.CanEdit() && !isCache(q.repo) {
 		r.keepForPush(req.Context(), r.payer(who, q.repo), q.repo, q.target)
 	}
 	if q.method == http.MethodGet {
