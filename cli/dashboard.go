@@ -132,7 +132,7 @@ type sessionAliases struct {
 
 // hide replaces the token in the response to a login with a new alias. It leaves other responses alone.
 func (a *sessionAliases) hide(resp *http.Response) error {
-	isLogin := resp.Request.Method == http.MethodPost && resp.Request.URL.Path == "/api/v1/session"
+	isLogin := resp.Request.Method == http.MethodPost && resp.Request.URL.Path == api.LogIn.Pattern
 	if !isLogin || resp.StatusCode != http.StatusOK {
 		return nil
 	}

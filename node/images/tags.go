@@ -61,7 +61,9 @@ func (im *Images) HasMovedTo(ctx context.Context, a app.App, digest string) bool
 // WithNewerImage sets app.Schedule.NewerImage.
 func (im *Images) WithNewerImage(s app.Schedule) app.Schedule {
 	if _, own := app.ClusterRepo(s.Task.App.Image); own {
-		tags, _ := im.Registry.Tags(context.Background(), app.ProjectOf(s.Name), s.Task.App.Image) // the name is valid
+		// Whoever sees the schedule may know this about the image that it already runs.
+		ctx := app.WithPrincipal(context.Background(), app.Principal{Role: app.RoleViewer})
+		tags, _ := im.Registry.Tags(ctx, app.ProjectOf(s.Name), s.Task.App.Image) // the name is valid
 		s.NewerImage = len(tags) == 1 && tags[0].Digest != s.Task.App.Digest
 	}
 	return s

@@ -181,6 +181,7 @@ func TestFailedRenameGuardsTheData(t *testing.T) {
 	}
 
 	first := repo.Commit("compose.yaml", fmt.Sprintf(file, "old", port, ""))
+	must(c.ChangeProject(t.Context(), "shop", api.ProjectChange{Allow: []app.Permission{app.PermissionPorts}}))(t)
 	must(c.PutRepository(t.Context(), repositoryOf(repo, "shop")))(t)
 	if st := waitForCommit(t, c, first); st.Error != "" {
 		t.Fatal(st.Error)
@@ -218,6 +219,7 @@ func TestCommitRenamesAService(t *testing.T) {
 			"services: {%s: {image: cluster/shop/web, command: [%s], ports: ['%d:8080'], stop_grace_period: 5m}}", name, command, port))
 	}
 	first := commit("old", "linger")
+	must(c.ChangeProject(ctx, "shop", api.ProjectChange{Allow: []app.Permission{app.PermissionPorts}}))(t)
 	must(c.PutRepository(ctx, repositoryOf(repo, "shop")))(t)
 	if st := waitForCommit(t, c, first); st.Error != "" {
 		t.Fatal(st.Error)
