@@ -119,16 +119,29 @@ func (s *server) checkVolumes(who app.Principal, ids ...string) error {
 		return nil
 	}
 
-	seen := map[string]bool{}
-	for _, v := range s.cfg.Volumes.Volumes() {
-		seen[v.ID] = seen[v.ID] || who.Sees(v.Owner())
-	}
+	seen := seenVolumes(who, s.cfg.Volumes.Volumes())
 	for _, id := range ids {
 		if !seen[id] {
 			return fmt.Errorf("volume %.200q %w", id, app.ErrNotFound)
 		}
 	}
 	return nil
+}
+
+// seenVolumes returns whether who sees each volume, by its ID. A spare volume has whatever name and ID its cell reports, so it
+// gives no access to another volume with that ID.
+func seenVolumes(who app.Principal, all []app.VolumeStatus) map[string]bool {
+	seen := map[string]bool{}
+	for _, v := range all {
+		seesOthers, hasOthers := seen[v.ID]
+		seen[v.ID] = who.Sees(v.Owner()) && (seesOthers || !hasOthers)
+	}
+	for _, v := range all {
+		if v.State != app.VolumeSpare {
+			seen[v.ID] = who.Sees(v.Owner())
+		}
+	}
+	return seen
 }
 
 // checkVolumeGroup returns an ErrForbidden if a volume is used together with one that who doesn't see.
