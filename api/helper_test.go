@@ -121,10 +121,13 @@ func (b *fakeBackend) Report(r app.CellReport) error {
 	r.Instances = slices.Clone(r.Instances)
 	return b.report(r)
 }
-func (b *fakeBackend) Append(lines []app.LogLine) error         { b.appendLogs(lines); return nil }
-func (b *fakeBackend) Cursors(guids []string) map[string]uint64 { return b.cursors(guids) }
-func (b *fakeBackend) Has(string) bool                          { return false }
-func (b *fakeBackend) Last() uint64                             { return 1 }
+func (b *fakeBackend) AppendFrom(_ string, lines []app.LogLine) error {
+	b.appendLogs(lines)
+	return nil
+}
+func (b *fakeBackend) CursorsOf(_ string, guids []string) map[string]uint64 { return b.cursors(guids) }
+func (b *fakeBackend) Has(string) bool                                      { return false }
+func (b *fakeBackend) Last() uint64                                         { return 1 }
 func (b *fakeBackend) Search(context.Context, app.LogQuery, int, func([]app.LogLine) error) error {
 	return nil
 }
@@ -136,7 +139,7 @@ func (b *fakeBackend) Follow(ctx context.Context, _ app.LogQuery, fn func([]app.
 func withLogs(t *testing.T, lines ...app.LogLine) func(*server.Config) {
 	return func(cfg *server.Config) {
 		cfg.Logs = logstest.Open(t)
-		if err := cfg.Logs.Append(lines); err != nil {
+		if err := cfg.Logs.AppendFrom("c", lines); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -33,6 +33,9 @@ const (
 	SourceHealth = "HEALTH" // health check results
 	SourceRouter = "RTR"    // access log of the router
 	SourceLog    = "LOG"    // notice of dropped lines; it has the last dropped line's Seq
+
+	// SourceUnverified replaces the source of log lines whose cell isn't known to have run their app.
+	SourceUnverified = "UNVERIFIED"
 )
 
 // DebugLogApp is the App of log lines written by lattice itself; their

@@ -24,6 +24,7 @@ type cursor struct {
 	seq       uint64 // of the last line or piece; 0 if there is none
 	recovered bool   // it was read from disk, and the sender may not know it
 	used      time.Time
+	sender    string // the cell that it belongs to, see senders.go; empty: none yet
 
 	unfinished [3]unfinishedLine // by streamIndex
 }
@@ -35,17 +36,7 @@ type unfinishedLine struct {
 
 // Cursors returns the Seq of the last line received for each of guids. Unknown
 // GUIDs are left out.
-func (s *Store) Cursors(guids []string) map[string]uint64 {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	m, now := make(map[string]uint64, len(guids)), time.Now()
-	for _, g := range guids {
-		if c := s.cursors[g]; c != nil {
-			m[g], c.used, c.recovered = c.seq, now, false
-		}
-	}
-	return m
-}
+func (s *Store) Cursors(guids []string) map[string]uint64 { return s.CursorsOf("", guids) }
 
 func (s *Store) copyCursor(a *appLog, guid string) *cursor {
 	if c := a.cursors[guid]; c != nil {

@@ -110,7 +110,7 @@ func (s *Store) unexported(f *follower, sc *scan, ends map[string]uint64, overla
 
 // Import adds what Export on another Store has sent, except for the lines that s has already.
 func (s *Store) Import(d Delta) error {
-	if err := s.appendAll(d.Lines, (*cursor).copy); err != nil {
+	if err := s.appendAll("", d.Lines, (*cursor).copy); err != nil {
 		return err
 	}
 	s.mu.Lock()

@@ -101,27 +101,30 @@ func Open(dir string, keep Retention, log *slog.Logger) (*Store, error) {
 // Lines after a gap are ignored if their GUID is unknown, or if nobody has asked
 // for its cursor since Open: the cell assumes that this brain has the earlier
 // lines. It sees from Cursors that they are missing, and sends all in order.
-func (s *Store) Append(lines []app.LogLine) error {
+func (s *Store) Append(lines []app.LogLine) error { return s.appendNew("", lines) }
+
+// appendNew is Append for the lines of a cell, or with "" for those of the brain itself.
+func (s *Store) appendNew(cell string, lines []app.LogLine) error {
 	s.mu.Lock()
 	paused := s.resumed != nil
 	s.mu.Unlock()
 	if paused {
 		return errPaused
 	}
-	return s.appendAll(lines, (*cursor).accept)
+	return s.appendAll(cell, lines, (*cursor).accept)
 }
 
 // An acceptFunc adds a line to b if its cursor doesn't have it yet. now is in nanoseconds since 1970.
 type acceptFunc func(c *cursor, l *app.LogLine, b *builder, now int64)
 
-func (s *Store) appendAll(lines []app.LogLine, accept acceptFunc) error {
+func (s *Store) appendAll(cell string, lines []app.LogLine, accept acceptFunc) error {
 	for _, rest := range groupByApp(lines) {
 		if name := rest[0].App; len(url.PathEscape(name)) > maxNameBytes {
 			return app.Invalid("log lines of %.40q…: no app has so long a name", name)
 		}
 		for len(rest) > 0 {
 			n := blockLines(rest)
-			if err := s.appendBlock(rest[:n], accept); err != nil {
+			if err := s.appendBlock(cell, rest[:n], accept); err != nil {
 				return fmt.Errorf("write the log of %s: %w", rest[0].App, err)
 			}
 			rest = rest[n:]
@@ -190,7 +193,7 @@ func groupByApp(lines []app.LogLine) (groups [][]app.LogLine) {
 }
 
 // appendBlock writes lines of one app, all or none.
-func (s *Store) appendBlock(lines []app.LogLine, accept acceptFunc) error {
+func (s *Store) appendBlock(cell string, lines []app.LogLine, accept acceptFunc) error {
 	b := s.newBuilder()
 	defer s.builders.Put(b)
 	s.mu.Lock()
@@ -202,6 +205,9 @@ func (s *Store) appendBlock(lines []app.LogLine, accept acceptFunc) error {
 	for i := range lines {
 		l := &lines[i]
 		if c == nil || c.GUID != l.GUID {
+			if stored := s.storedGUID(cell, l.GUID); stored != l.GUID {
+				l.GUID = stored
+			}
 			if c = moved[l.GUID]; c == nil {
 				c = s.copyCursor(a, l.GUID)
 				moved[l.GUID] = c
@@ -227,7 +233,7 @@ func (s *Store) appendBlock(lines []app.LogLine, accept acceptFunc) error {
 		}
 	}
 	for _, c := range moved {
-		c.used = now
+		c.used, c.sender = now, cell
 		s.putCursor(c)
 	}
 	s.enforceSizes(a)

@@ -3,6 +3,7 @@ package scheduler
 import (
 	"maps"
 	"reflect"
+	"time"
 
 	"lattice/app"
 	"lattice/internal/changes"
@@ -141,6 +142,7 @@ func (s *Scheduler) applyCommitted(c app.StoreChange) {
 func (s *Scheduler) applyPlacements(c app.StoreChange) {
 	for _, p := range c.PutPlacements {
 		s.putPlacement(p)
+		s.checksOf(p.Cell).ran[p.App] = time.Now()
 		delete(s.unplaceable, instanceKey{p.App, p.Index})
 		s.notifyCell(p.Cell)
 	}

@@ -27,6 +27,10 @@ type reportChecks struct {
 	heard   bool                       // it has sent a whole report in this term
 	removed map[string]removedInstance // by ID
 
+	ran        map[string]time.Time // the apps and tasks that it has had in this term, with the time of the last change
+	prunedAt   time.Time            // when removed apps and tasks were last deleted from ran
+	firstLogAt time.Time            // when it first sent log lines in this term
+
 	objections cellreport.Objections // to its last report
 	claimed    []app.Instance        // the instances of that report, if there were objections
 	since      time.Time             // when the objections began
@@ -42,14 +46,16 @@ type removedInstance struct {
 // checksOf returns the state for a cell. The caller holds s.mu.
 func (s *Scheduler) checksOf(cell string) *reportChecks {
 	if s.checks[cell] == nil {
-		s.checks[cell] = &reportChecks{removed: map[string]removedInstance{}}
+		s.checks[cell] = &reportChecks{removed: map[string]removedInstance{}, ran: map[string]time.Time{}}
 	}
 	return s.checks[cell]
 }
 
 // expectLateReport lets a cell report an instance whose record is about to go. The caller holds s.mu.
 func (s *Scheduler) expectLateReport(id string, in cellreport.Instance) {
-	s.checksOf(in.Cell).removed[id] = removedInstance{in, time.Now()}
+	c := s.checksOf(in.Cell)
+	c.removed[id] = removedInstance{in, time.Now()}
+	c.ran[in.App] = time.Now()
 }
 
 // checkReport returns what the scheduler may use of a report, and announces what it may not. The caller holds s.mu.

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/scheduler/cellreport"
 	"lattice/scheduler/placement"
 )
 
@@ -174,8 +175,9 @@ func (s *Scheduler) updateVolumes() error {
 	pending := s.index.volumeReportsPending
 	if pending {
 		s.index.volumeReportsPending = false
+		counts := cellreport.CountVolumes(s.volumes)
 		for _, cell := range slices.Sorted(maps.Keys(s.reports)) { // all cells, since a volume may have been moved between them
-			events = append(events, s.applyVolumeReport(s.reports[cell], &c)...)
+			events = append(events, s.applyVolumeReport(s.reports[cell], counts, &c)...)
 		}
 		for id, v := range s.volumes {
 			if v.Removing && s.isDeleted(v) {
@@ -237,7 +239,7 @@ func (s *Scheduler) isDeleted(v app.StoredVolume) bool {
 
 // applyVolumeReport adds to c what a report changes: volumes that now exist, were
 // moved from another cell, or were unknown to the store. The caller holds s.mu.
-func (s *Scheduler) applyVolumeReport(r app.CellReport, c *app.StoreChange) (events []app.Event) {
+func (s *Scheduler) applyVolumeReport(r app.CellReport, counts cellreport.VolumeCounts, c *app.StoreChange) (events []app.Event) {
 	if r.Volumes == nil {
 		return nil
 	}
@@ -249,9 +251,12 @@ func (s *Scheduler) applyVolumeReport(r app.CellReport, c *app.StoreChange) (eve
 		known, ok := s.volumes[v.ID]
 		switch {
 		case v.Disputed:
+		case !ok && at[v.VolumeKey] == "" && !counts.HasRoom(r.Cell, v):
+			s.warnOfObjections(r.Cell, cellreport.Objections{"it has too many volumes that the brain doesn't know, so the rest count as spare"})
 		case v.Image != nil && !v.Image.Live: // a copy
 			if !ok && at[v.VolumeKey] == "" && len(v.Image.Snapshots) > 0 { // so that no app starts with an empty volume instead
 				at[v.VolumeKey] = app.UnknownCell
+				counts[app.UnknownCell]++
 				c.PutVolumes = append(c.PutVolumes, app.StoredVolume{
 					ID: v.ID, VolumeKey: v.VolumeKey, Cell: app.UnknownCell, CreatedAt: time.Now().UTC(), Provisioned: true,
 				})
@@ -260,6 +265,7 @@ func (s *Scheduler) applyVolumeReport(r app.CellReport, c *app.StoreChange) (eve
 			}
 		case !ok && at[v.VolumeKey] == "":
 			at[v.VolumeKey] = r.Cell
+			counts[r.Cell]++
 			c.PutVolumes = append(c.PutVolumes, app.StoredVolume{
 				ID: v.ID, VolumeKey: v.VolumeKey, Cell: r.Cell, CreatedAt: time.Now().UTC(), Provisioned: true,
 			})

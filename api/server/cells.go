@@ -129,8 +129,8 @@ func (s *server) acceptReport(c *gin.Context) {
 	s.respond(c, http.StatusNoContent, nil, err)
 }
 
-func (s *server) logCursors(_ *gin.Context, guids []string) (map[string]uint64, error) {
-	cursors := s.cfg.Logs.Cursors(guids)
+func (s *server) logCursors(c *gin.Context, guids []string) (map[string]uint64, error) {
+	cursors := s.cfg.Logs.CursorsOf(c.Param("id"), guids)
 	if cursors == nil {
 		cursors = map[string]uint64{}
 	}

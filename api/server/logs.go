@@ -18,12 +18,11 @@ import (
 // Logs stores the log lines of every app. All methods can be called
 // concurrently.
 type Logs interface {
-	// Append stores lines, and doesn't keep the slice. It ignores lines it
-	// already has.
-	Append(lines []app.LogLine) error
+	// AppendFrom stores the lines of a cell, except those it already has. It may modify the slice, but doesn't keep it.
+	AppendFrom(cell string, lines []app.LogLine) error
 
-	// Cursors returns the last Seq stored for each known GUID.
-	Cursors(guids []string) map[string]uint64
+	// CursorsOf returns the last Seq stored for each known GUID of a cell.
+	CursorsOf(cell string, guids []string) map[string]uint64
 
 	Has(app string) bool // whether there are lines of it
 	Last() uint64        // the position after all lines
@@ -140,7 +139,7 @@ func (s *server) appendLogs(c *gin.Context) error {
 		})
 	})
 	if err == nil {
-		if err = s.cfg.Logs.Append(*lines); err != nil && !errors.Is(err, app.ErrInvalid) {
+		if err = s.cfg.Logs.AppendFrom(c.Param("id"), *lines); err != nil && !errors.Is(err, app.ErrInvalid) {
 			err = api.Errorf(app.ErrUnavailable, "the brain can't store logs: %v", err)
 		}
 	}

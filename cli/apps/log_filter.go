@@ -14,6 +14,8 @@ import (
 	"lattice/cli/cmdutil"
 )
 
+var logSources = []string{app.SourceApp, app.SourceRouter, app.SourceCell, app.SourceHealth, app.SourceLog, app.SourceUnverified}
+
 // logFilterFlags adds the flags that select log lines, and returns a function that parses them.
 func logFilterFlags(cmd *cobra.Command) func(now time.Time) (app.LogFilter, error) {
 	f := cmd.Flags()
@@ -21,13 +23,13 @@ func logFilterFlags(cmd *cobra.Command) func(now time.Time) (app.LogFilter, erro
 	until := f.String("until", "", "only lines before this `TIME`; implies --no-follow")
 	grep := f.String("grep", "", "only lines that match this `REGEXP`; begin it with (?i) to ignore case")
 	indexes := f.StringSliceP("index", "i", nil, "only the instance with this `INDEX`; may be repeated")
-	sources := f.StringSlice("source", nil, "only this `SOURCE`: APP, RTR, CELL, HEALTH or LOG; may be repeated")
+	sources := f.StringSlice("source", nil, "only this `SOURCE`: APP, RTR, CELL, HEALTH, LOG or UNVERIFIED; may be repeated")
 	streams := f.StringSlice("stream", nil, "only this `STREAM`: stdout, stderr or event; may be repeated")
 	where := f.StringArray("where", nil, "only JSON lines that meet a `CONDITION` like level=error or 'http.status>=500'; may be repeated")
 	return func(now time.Time) (app.LogFilter, error) {
 		for _, s := range *sources {
-			if !slices.Contains([]string{app.SourceApp, app.SourceRouter, app.SourceCell, app.SourceHealth, app.SourceLog}, strings.ToUpper(s)) {
-				return app.LogFilter{}, fmt.Errorf("--source %s: use APP, RTR, CELL, HEALTH or LOG", s)
+			if !slices.Contains(logSources, strings.ToUpper(s)) {
+				return app.LogFilter{}, fmt.Errorf("--source %s: use APP, RTR, CELL, HEALTH, LOG or UNVERIFIED", s)
 			}
 		}
 		v := url.Values{"grep": {*grep}, "index": *indexes, "source": *sources, "stream": *streams, "where": *where}

@@ -297,7 +297,7 @@ func (l *leader) serveAPI(ctx context.Context) error {
 		Apps: appsAPI{l.sched, l}, Cells: cellsAPI{l.sched, l}, Tasks: tasksAPI{l.sched, l}, Volumes: l.sched, VolumeTransfers: l.volumes,
 		Projects: projectsAPI{l.sched, l.images.Registry},
 		Secrets:  secretsAPI{l.sched, l.store.SecretsKey(), l}, Images: l.images, Tags: l.images,
-		Builds: buildsAPI{l}, Registry: l.images.Registry, Logs: l.logs, LogDrains: l.drains,
+		Builds: buildsAPI{l}, Registry: l.images.Registry, Logs: logsAPI{l.logs, l.sched}, LogDrains: l.drains,
 		Enrollment: trustAPI{l}, Auth: l.directory, Store: l.store, CLIDownloads: downloads.New(filepath.Join(l.cfg.DataDir, "clients")),
 		Info: api.Info{
 			Version: l.version, Domain: l.cfg.Domain, RouterURL: l.ingress.HTTPURL(l.cfg.Domain), HTTPSURL: l.ingress.HTTPSURL(l.cfg.Domain),

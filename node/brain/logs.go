@@ -9,10 +9,23 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/logs"
+	"lattice/scheduler"
 )
 
 // supportLogLines is how many lines of the debug log a support bundle has.
 const supportLogLines = 10_000
+
+// logsAPI is the store of logs, with the lines of cells checked against what they were given.
+type logsAPI struct {
+	*logs.Store
+	sched *scheduler.Scheduler
+}
+
+func (a logsAPI) AppendFrom(cell string, lines []app.LogLine) error {
+	a.sched.CheckLogs(cell, lines)
+	return a.Store.AppendFrom(cell, lines)
+}
 
 // logSink takes the lines that this process writes itself, and gives them to the leader.
 type logSink struct{ b *brain }

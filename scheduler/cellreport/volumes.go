@@ -58,3 +58,27 @@ func (v Volume) isClaimedBy(r app.ReportedVolume) bool {
 func (v Volume) trusts(cell string) bool {
 	return v.InDoubt || cell == v.Cell || slices.Contains(v.Copies, cell) || slices.Contains(v.Witnesses, cell)
 }
+
+// MaxFoundVolumes is the number of a cell's stored volumes at which the brain stops recording those that it only knows from the cell.
+const MaxFoundVolumes = 5000
+
+// VolumeCounts are the numbers of stored volumes by their cell, which can be app.UnknownCell.
+type VolumeCounts map[string]int
+
+// CountVolumes counts the volumes of each cell.
+func CountVolumes(all map[string]app.StoredVolume) VolumeCounts {
+	counts := VolumeCounts{}
+	for _, v := range all {
+		counts[v.Cell]++
+	}
+	return counts
+}
+
+// HasRoom reports whether the brain may record an unknown volume that a cell reports. The record of a copy names no cell, so
+// those of all cells count for another copy.
+func (c VolumeCounts) HasRoom(cell string, v app.ReportedVolume) bool {
+	if v.Image != nil && !v.Image.Live {
+		return c[cell]+c[app.UnknownCell] < MaxFoundVolumes
+	}
+	return c[cell] < MaxFoundVolumes
+}

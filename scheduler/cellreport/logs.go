@@ -1,0 +1,40 @@
+package cellreport
+
+import "lattice/app"
+
+// CheckLogs corrects the log lines of a cell in place. mayHaveRun reports whether the cell may have run an app or task, and is called
+// at most once for each.
+//
+// Doubtful lines are marked rather than left out, because the brain forgets ended instances when it restarts, and an honest cell may
+// have the only copy of their last lines.
+func CheckLogs(cell string, lines []app.LogLine, mayHaveRun func(name string) bool) Objections {
+	var o Objections
+	verdicts := map[string]bool{}
+	for i := range lines {
+		l := &lines[i]
+		if l.Index < 0 || l.Index >= app.MaxInstances {
+			l.Index = 0
+		}
+
+		isAccessLine := l.Stream == app.Platform && l.Source == app.SourceRouter
+		switch {
+		case l.IsDropNotice(): // routers send these, too
+		case l.App == app.DebugLogApp:
+			l.Source = cell
+		case isAccessLine: // every router serves all apps
+		default:
+			believed, known := verdicts[l.App]
+			if !known {
+				believed = mayHaveRun(l.App)
+				verdicts[l.App] = believed
+			}
+			if !known && !believed {
+				o.add("it isn't known to have run %.80q, so its log lines for that have the source %s", l.App, app.SourceUnverified)
+			}
+			if !believed {
+				l.Source = app.SourceUnverified
+			}
+		}
+	}
+	return o
+}
