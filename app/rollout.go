@@ -119,6 +119,9 @@ type CellDrain struct {
 	Draining    bool      `json:"draining"`
 	MaxInFlight int       `json:"max_in_flight,omitempty"` // instances moved at the same time; 0: DefaultDrainInFlight
 	At          time.Time `json:"at"`
+
+	// ByAdmin means that the cell can't change or end the drain itself. Version 0.2.0 didn't record it.
+	ByAdmin bool `json:"by_admin,omitempty"`
 }
 
 // DefaultDrainInFlight is how many instances move off a draining cell at the

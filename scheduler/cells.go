@@ -141,8 +141,9 @@ func (s *Scheduler) Drain(ctx context.Context, cell string, maxInFlight int) err
 	}
 	e := app.Event{Kind: app.EventCellDraining, Cell: cell, Actor: app.ActorFromContext(ctx),
 		Message: "its instances move to other cells and it gets no new ones"}
-	return s.commitDrain(
-		app.StoreChange{PutDrains: []app.CellDrain{{Cell: cell, Draining: true, MaxInFlight: maxInFlight, At: time.Now().UTC()}}}, e)
+	drain := app.CellDrain{Cell: cell, Draining: true, MaxInFlight: maxInFlight, At: time.Now().UTC()}
+	drain.ByAdmin = app.PrincipalFromContext(ctx).IsAdmin()
+	return s.commitDrain(ctx, app.StoreChange{PutDrains: []app.CellDrain{drain}}, e)
 }
 
 // Undrain makes a cell available for scheduling again.
@@ -153,7 +154,7 @@ func (s *Scheduler) Undrain(ctx context.Context, cell string) error {
 	if !ordered {
 		return s.checkCellExists(cell) // nothing to do if it isn't draining
 	}
-	return s.commitDrain(app.StoreChange{DeleteDrains: []string{cell}},
+	return s.commitDrain(ctx, app.StoreChange{DeleteDrains: []string{cell}},
 		app.Event{Kind: app.EventCellUndrained, Cell: cell, Actor: app.ActorFromContext(ctx), Message: "it gets new instances again"})
 }
 
@@ -173,9 +174,19 @@ func (s *Scheduler) checkCellExists(cell string) error {
 	return fmt.Errorf("cell %q %w", cell, app.ErrNotFound)
 }
 
-func (s *Scheduler) commitDrain(c app.StoreChange, e app.Event) error {
+// commitDrain changes the drain of e.Cell. An admin's drain stays as it is for anybody else. That is no error, because a cell that
+// evacuates asks for a drain whenever it stops, and for its end whenever it starts.
+func (s *Scheduler) commitDrain(ctx context.Context, c app.StoreChange, e app.Event) error {
 	s.writeMu.Lock()
 	defer s.writeMu.Unlock()
+
+	s.mu.Lock()
+	byAdmin := s.drains[e.Cell].ByAdmin
+	s.mu.Unlock()
+	if byAdmin && !app.PrincipalFromContext(ctx).IsAdmin() {
+		return nil
+	}
+
 	if err := s.commit(c); err != nil {
 		return err
 	}

@@ -295,3 +295,25 @@ func TestNewAddressIsUsedOnceGossipAgrees(t *testing.T) {
 		t.Errorf("after: %q", got)
 	}
 }
+
+func TestCellCannotEndAdminsDrain(t *testing.T) {
+	r := newReportRig(t)
+	cell := app.WithPrincipal(t.Context(), app.Principal{Name: "b", Role: app.RoleCell})
+	admin := app.WithPrincipal(t.Context(), app.Principal{ID: app.AdminName, Name: app.AdminName, Role: app.RoleAdmin})
+	staysDrained := func() bool {
+		r.must(r.Drain(cell, "b", 0))
+		r.must(r.Undrain(cell, "b"))
+		return r.drains["b"].Draining
+	}
+
+	r.must(r.Drain(admin, "b", 0))
+	r.restart()
+	if !staysDrained() {
+		t.Error("the cell has ended an admin's drain")
+	}
+
+	r.must(r.Undrain(admin, "b"))
+	if staysDrained() {
+		t.Error("the cell can't end its own drain")
+	}
+}
