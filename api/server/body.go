@@ -67,7 +67,7 @@ func withBody(c *gin.Context, read func(io.Reader) error) error {
 func readInput(c *gin.Context, op *api.Operation, v any) error {
 	switch v := v.(type) {
 	case *api.None:
-		return nil
+		return refuseBody(c, op)
 	case *app.App:
 		*v = newApp()
 	case *api.UpdateRequest:
@@ -83,6 +83,27 @@ func readInput(c *gin.Context, op *api.Operation, v any) error {
 		return readLenient(c, v)
 	}
 	return readStrict(c, v)
+}
+
+// refuseBody returns an ErrInvalid if a change that takes no body has one, other than an empty JSON object. Its sender may rely on
+// a field such as dry_run, which other endpoints have.
+func refuseBody(c *gin.Context, op *api.Operation) error {
+	handlerReads := op.Consumes != "" || op == api.SendWebhook.Operation
+	if handlerReads || op.Method == http.MethodGet || c.Request.ContentLength == 0 {
+		return nil
+	}
+
+	return withBody(c, func(r io.Reader) error {
+		dec := json.NewDecoder(r)
+		dec.DisallowUnknownFields()
+		switch err := dec.Decode(&struct{}{}); {
+		case err == nil || err == io.EOF:
+			return nil
+		case isTransportError(err):
+			return err
+		}
+		return app.Invalid("%s takes no body, so nothing was changed: send the request without one", op.Route())
+	})
 }
 
 // readStrict decodes one JSON value into v. It rejects unknown fields, so

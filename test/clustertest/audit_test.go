@@ -91,7 +91,11 @@ func TestAuditOfDryRunsAndTheRegistry(t *testing.T) {
 		{"DELETE", tag, 202, "audit.request DELETE " + tag},
 		{"DELETE", tag, 404, "audit.failed DELETE " + tag + " failed: not found"},
 	} {
-		if status, text := ann.send(t, c, tt.method, tt.path, `{"content": "aHVzaA=="}`); status != tt.status {
+		body := ""
+		if tt.method == http.MethodPut {
+			body = `{"content": "aHVzaA=="}`
+		}
+		if status, text := ann.send(t, c, tt.method, tt.path, body); status != tt.status {
 			t.Fatalf("%s %s: got %d %s", tt.method, tt.path, status, text)
 		}
 		if tt.event != "" {
@@ -107,5 +111,24 @@ func TestAuditOfDryRunsAndTheRegistry(t *testing.T) {
 	}
 	if !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestChangesRefuseUnknownBodies(t *testing.T) {
+	t.Parallel()
+	c := clustertest.New(t)
+	ann := addUser(t, c, "editor", "shop")
+	for _, tt := range []struct {
+		method, body string
+		status       int
+	}{
+		{"PUT", `{"content": "aHVzaA=="}`, 200},
+		{"DELETE", `{"dry_run": true}`, 422},
+		{"DELETE", "dry_run=true", 422},
+		{"DELETE", "{}", 204},
+	} {
+		if status, text := ann.send(t, c, tt.method, "/api/v1/secrets/key.shop", tt.body); status != tt.status {
+			t.Fatalf("%s with %s: got %d %s", tt.method, tt.body, status, text)
+		}
 	}
 }
