@@ -212,6 +212,7 @@ func TestTCPAccessEntries(t *testing.T) {
 	if a = <-told; a.Index != -1 || !strings.Contains(a.Error, "no healthy instance") {
 		t.Errorf("told %+v", *a)
 	}
+	waitUntil(t, "all connections have ended", func() bool { return p.Counts()[0].Open == 0 }) // dialRoute may have made several
 	if c := p.Counts()[0]; c.Open != 0 || c.Failed < 1 || c.Total != c.Failed+1 || c.Received != 5 || c.Sent != 5 {
 		t.Errorf("counted %+v", c)
 	}
