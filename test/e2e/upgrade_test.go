@@ -59,7 +59,7 @@ func TestUpgradeFromAnOlderBuild(t *testing.T) {
 	state := func() []string {
 		out := brain.sh(`ltc export hello notes --show-env
 			for list in "revisions hello" schedules "user list" "target list"; do ltc $list -o json; done |
-				sed -e '/"effect"/d' -e 's/,$//' | # a field that 0.1.0 doesn't have
+				sed -e '/"effect"/d' -e '/^    "id":/d' -e 's/,$//' | # fields that 0.1.0 doesn't have
 				sed 's,https://10.99.0.1:7443,https://127.0.0.1:7443,' # the local target no longer depends on the machine's address
 			ltc status notes -o json | grep guid
 			ltc volumes -o json | grep -E '"(app|name|index|id|cell|state|folder)"' | tr -d ,
