@@ -20,7 +20,7 @@ func (c *call) contextAs(who app.Principal) context.Context {
 	return server.WithInternalCaller(c.r.Context(), func() (app.Principal, error) { return who, nil })
 }
 
-// rightsIn returns the rights of an owner, or those of the project if the owner can no longer change it.
+// rightsIn returns an owner's rights, or the project's if the owner can no longer change it.
 func (s *Server) rightsIn(project string, owner app.Owner) app.Principal {
 	who := owner.Principal(s.cfg.Account(owner.Name), time.Time{})
 	if who.CheckEdit(project) != nil {

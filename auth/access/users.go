@@ -28,10 +28,8 @@ func New(secrets *auth.Secrets, users *auth.Users, ca *auth.CA) Directory {
 
 // Caller returns the user with a name, which may be app.AdminName.
 func (d Directory) Caller(name string) (app.Principal, bool) {
-	if name == app.AdminName {
-		return app.AdminToken(), true
-	}
-	return d.UserByName(name)
+	who := d.Account(name).Principal
+	return who, who.Name != ""
 }
 
 // Account returns the user with a name, which may be app.AdminName, or the zero value.

@@ -133,7 +133,7 @@ and sooner when the disk is fuller than --image-disk (85 %).`,
 	return cmd
 }
 
-// prune deletes the images of one project, or with "" those of the whole cluster.
+// prune deletes a project's images, or the whole cluster's if the project is "".
 func prune(ctx context.Context, c *client.Client, project string, r api.PruneRequest) (app.PruneResult, error) {
 	if project == "" {
 		return c.PruneImages(ctx, r)
