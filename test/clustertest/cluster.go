@@ -36,12 +36,12 @@ import (
 	"lattice/api"
 	"lattice/api/client"
 	"lattice/app"
-	"lattice/cells"
 	"lattice/cells/volumes"
 	"lattice/node/backup"
 	"lattice/node/brain"
 	"lattice/node/cell"
 	"lattice/node/config"
+	"lattice/test/fakehost"
 	"lattice/test/porttest"
 )
 
@@ -70,7 +70,7 @@ type Cluster struct {
 	network   *network
 	imagePort int // that Image exposes
 	nodes     []*Node
-	programs  sync.Map    // Program by name
+	programs  fakehost.Programs
 	failWrite atomic.Bool // see FailAfterWrite
 }
 
@@ -121,19 +121,9 @@ func newCluster(t testing.TB) (*Cluster, *pflag.FlagSet) {
 	c := &Cluster{t: t, output: newTestOutput(t), network: newNetwork(t), imagePort: porttest.Reserve(t)}
 	t.TempDir() // removed after the nodes have stopped
 	t.Cleanup(c.stop)
-	c.Program("serve", serve)
-	c.Program("exit", exit)
-	c.Program("sleep", sleep)
 	c.Brain = &Node{t: t, machine: c.network.add(t)}
 	c.nodes = []*Node{c.Brain}
 	return c, pflag.NewFlagSet("", pflag.ContinueOnError)
-}
-
-func (c *Cluster) newHost(m *machine) *host {
-	return &host{
-		t: c.t, machine: m, programs: &c.programs, buildPort: porttest.Reserve(c.t),
-		images: map[string]cells.Image{}, containers: map[string]*container{},
-	}
 }
 
 func (c *Cluster) startBrain(run func(ctx context.Context, ready func(brain.Ready)) error) {
@@ -172,7 +162,7 @@ func (c *Cluster) stop() {
 				n.stop()
 			}
 			if n.host != nil {
-				n.host.powerOff()
+				n.host.PowerOff()
 				if err := volumes.UnmountImages(filepath.Join(n.DataDir, "cell", "volumes")); err != nil {
 					c.t.Error(err)
 				}
@@ -298,7 +288,7 @@ func (c *Cluster) PushImage(image, token string) error {
 }
 
 // Program makes a program available in all containers.
-func (c *Cluster) Program(name string, p Program) { c.programs.Store(name, p) }
+func (c *Cluster) Program(name string, p Program) { c.programs.Add(name, p) }
 
 // AddCell starts a cell that joins the cluster. flags are added to the default flags of
 // `lattice cell`, such as --router.
@@ -328,7 +318,7 @@ func (c *Cluster) AddCellOn(platform, id string, flags ...string) *Node {
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	cfg.ProbeInterval, cfg.Platform, n.host.platform = probeInterval, platform, platform
+	cfg.ProbeInterval, cfg.Platform, n.host.Platform = probeInterval, platform, platform
 	n.shortenIntervals(&cfg.Common)
 	n.run = func(ctx context.Context, ready func()) error {
 		return cell.Run(ctx, cfg, n.host.open, nil, "test", c.output.logger(id), func(cell.Ready) { ready() })
@@ -349,9 +339,8 @@ func (c *Cluster) SetTunnels(work bool) {
 
 // Containers returns the number of containers on a cell's machine.
 func (n *Node) Containers() int {
-	n.host.mu.Lock()
-	defer n.host.mu.Unlock()
-	return len(n.host.containers)
+	all, _ := n.host.List(context.Background()) // never fails
+	return len(all)
 }
 
 // Wait waits until the condition is true.

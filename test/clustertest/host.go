@@ -1,412 +1,54 @@
 package clustertest
 
 import (
-	"cmp"
 	"context"
-	"encoding/binary"
-	"errors"
-	"fmt"
-	"io"
 	"log/slog"
 	"net"
 	"net/http"
-	"net/netip"
 	"net/url"
 	"path/filepath"
-	"strconv"
 	"strings"
-	"sync"
-	"testing"
-	"time"
 
-	"github.com/google/go-containerregistry/pkg/name"
-	v1 "github.com/google/go-containerregistry/pkg/v1"
-	"github.com/google/go-containerregistry/pkg/v1/remote"
-
-	"lattice/app"
-	"lattice/cells"
-	"lattice/cells/logship"
 	"lattice/internal/diskspace"
-	"lattice/internal/sockets"
 	"lattice/node/cell"
 	"lattice/node/config"
-	"lattice/test/exectest"
+	"lattice/test/fakehost"
 	"lattice/test/porttest"
 )
 
-// A host runs the containers of a cell as goroutines, each with its own loopback
-// address. They outlive the cell's process. Commands of sessions run
-// on this machine.
-type host struct {
-	exectest.Local
-	t         testing.TB
-	machine   *machine
-	platform  string    // whose variant of an image it pulls; defaults to linux/amd64
-	buildPort int       // stands for app.BuildPort, which only root can open
-	programs  *sync.Map // Program by name
+// A Program is what a container runs.
+type Program = fakehost.Program
 
-	mu         sync.Mutex // guards what follows
-	logs       string     // directory
-	registry   func() (*url.URL, http.RoundTripper)
-	images     map[string]cells.Image   // by ref
-	containers map[string]*container    // by GUID
-	gates      map[netip.Addr]time.Time // see SetGates
-	leases     int                      // number of leases so far
-	subnet     netip.Prefix             // of the containers in the private network; zero: none yet
+// A Process is a running Program.
+type Process = fakehost.Process
+
+// A host runs the containers of a machine.
+type host struct {
+	*fakehost.Host
+	machine *machine
 }
 
-type container struct {
-	spec    cells.Spec
-	process *Process
-	started time.Time
-	stop    context.CancelFunc // sends the stop signal
-	kill    context.CancelFunc
-	done    chan struct{}
-	exit    cells.Exit // valid once done is closed
+func (c *Cluster) newHost(m *machine) *host {
+	cfg := fakehost.Config{
+		IP:       m.ip,
+		Programs: &c.programs,
+		Dial:     new(net.Dialer).DialContext,
+		FreePort: func() int { return porttest.Reserve(c.t) },
+		Listen: func(addr string) (net.Listener, error) {
+			ln, err := net.Listen("tcp", addr)
+			if err == nil && strings.HasPrefix(addr, m.ip+":") {
+				ln = m.cuttable(ln)
+			}
+			return ln, err
+		},
+	}
+	return &host{Host: fakehost.New(cfg), machine: m}
 }
 
 // open is the cell's OpenHost.
 func (h *host) open(
 	_ context.Context, cfg config.CellConfig, registry func() (*url.URL, http.RoundTripper), _ *diskspace.Keeper, _ *slog.Logger,
 ) (cell.Host, error) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.logs, h.registry = filepath.Join(cfg.DataDir, "cell", "logs"), registry
+	h.Open(filepath.Join(cfg.DataDir, "cell", "logs"), registry)
 	return cell.Host{Runtime: h, Network: h, Netd: &netd{machine: h.machine}}, nil
 }
-
-// powerOff kills all containers. Nothing remains of them.
-func (h *host) powerOff() {
-	h.mu.Lock()
-	all := h.containers
-	h.containers, h.gates = map[string]*container{}, nil
-	h.mu.Unlock()
-	for _, c := range all {
-		c.kill()
-		<-c.done
-	}
-}
-
-// Pull gets the image's configuration from the brain's registry.
-func (h *host) Pull(ctx context.Context, ref string, _ func(app.PullProgress)) (cells.Image, error) {
-	h.mu.Lock()
-	img, ok := h.images[ref]
-	registry := h.registry
-	h.mu.Unlock()
-	if ok {
-		return img, nil
-	}
-	if strings.HasPrefix(ref, app.BuildImage) { // real cells have it bundled
-		return cells.Image{Name: ref, Unpacked: true}, nil
-	}
-	base, via := registry()
-	repo, own := strings.CutPrefix(ref, app.ClusterImagePrefix)
-	if host, path, _ := strings.Cut(ref, "/"); !own { // where the brain keeps the images of another registry
-		if !strings.ContainsAny(host, ".:") && host != "localhost" {
-			host, path = "docker.io", ref
-		}
-		repo = strings.Replace(host, ":", "_", 1) + "/" + path
-	}
-	from, err := name.ParseReference(base.Host + "/" + repo)
-	if err != nil {
-		return img, fmt.Errorf("%w: %w", cells.ErrImage, err)
-	}
-	_, arch, _ := strings.Cut(cmp.Or(h.platform, "linux/amd64"), "/")
-	found, err := remote.Image(from, remote.WithContext(ctx), remote.WithTransport(via),
-		remote.WithPlatform(v1.Platform{OS: "linux", Architecture: arch}))
-	if err != nil {
-		return img, fmt.Errorf("%w: %w", cells.ErrImage, err)
-	}
-	file, err := found.ConfigFile()
-	if err != nil {
-		return img, fmt.Errorf("%w: %w", cells.ErrImage, err)
-	}
-	img = cells.Image{Name: ref, Cmd: file.Config.Cmd, Env: file.Config.Env, Unpacked: true}
-	for port := range file.Config.ExposedPorts {
-		n, err := strconv.Atoi(strings.TrimSuffix(port, "/tcp"))
-		if err != nil {
-			return img, fmt.Errorf("%w: %w", cells.ErrImage, err)
-		}
-		img.Ports = append(img.Ports, n)
-	}
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.images[ref] = img
-	return img, nil
-}
-
-// Start runs the Program that the first argument names.
-func (h *host) Start(_ context.Context, s cells.Spec) error {
-	program, ok := h.programs.Load(s.Args[0])
-	if !ok {
-		return fmt.Errorf("%w: %q is not in the image", cells.ErrCommand, s.Args[0])
-	}
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	log, err := logship.Open(filepath.Join(h.logs, s.GUID), logship.ID{GUID: s.GUID, App: s.App, Index: s.Index}, 0)
-	if err != nil {
-		return err
-	}
-	if s.LogRateLimit != nil {
-		log.LimitRate(*s.LogRateLimit)
-	}
-	alive, kill := context.WithCancel(context.Background())
-	running, stop := context.WithCancel(alive)
-	p := &Process{Spec: s, Platform: h.platform, Killed: alive.Done(), Stopped: running.Done(), machine: h.machine, log: log}
-	p.buildPort, p.host = h.buildPort, h
-	c := &container{spec: s, process: p, started: time.Now(), stop: stop, kill: kill, done: make(chan struct{})}
-	h.containers[s.GUID] = c
-	go func() {
-		code := program.(Program)(p)
-		if alive.Err() != nil {
-			code = 137
-		}
-		p.close()
-		c.exit = cells.Exit{Code: code, At: time.Now()}
-		kill()
-		log.Close()
-		close(c.done)
-	}()
-	return nil
-}
-
-// find returns a container, or nil.
-func (h *host) find(guid string) *container {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	return h.containers[guid]
-}
-
-// Wait implements cells.Runtime.
-func (h *host) Wait(ctx context.Context, guid string) (cells.Exit, error) {
-	c := h.find(guid)
-	if c == nil {
-		return cells.Exit{}, app.ErrNotFound
-	}
-	select {
-	case <-c.done:
-		return c.exit, nil
-	case <-ctx.Done():
-		return cells.Exit{}, ctx.Err()
-	}
-}
-
-// Stop implements cells.Runtime.
-func (h *host) Stop(ctx context.Context, guid, _ string, grace time.Duration) (killed bool, err error) {
-	c := h.find(guid)
-	if c == nil {
-		return false, nil
-	}
-	c.stop()
-	select {
-	case <-c.done:
-		return false, nil
-	case <-time.After(grace):
-	case <-ctx.Done():
-	}
-	c.kill()
-	<-c.done
-	return true, nil
-}
-
-// Signal kills the container with SIGKILL, and takes any other signal for its stop signal.
-func (h *host) Signal(_ context.Context, guid, signal string) error {
-	if c := h.find(guid); c != nil && signal == "SIGKILL" {
-		c.kill()
-	} else if c != nil {
-		c.stop()
-	}
-	return nil
-}
-
-// Containers have no files to keep.
-func (*host) ListKept(context.Context) ([]string, error) { return nil, nil }
-func (*host) RemoveKept(context.Context, string) error   { return nil }
-
-// Remove implements cells.Runtime.
-func (h *host) Remove(_ context.Context, guid string) error {
-	if c := h.find(guid); c != nil {
-		c.kill()
-		<-c.done
-	}
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	delete(h.containers, guid)
-	return nil
-}
-
-// List implements cells.Runtime.
-func (h *host) List(context.Context) ([]cells.Container, error) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	var all []cells.Container
-	for guid, c := range h.containers {
-		running := true
-		select {
-		case <-c.done:
-			running = false
-		default:
-		}
-		all = append(all, cells.Container{
-			GUID: guid, App: c.spec.App, Index: c.spec.Index, Lease: c.spec.Lease, Running: running, Started: c.started,
-		})
-	}
-	return all, nil
-}
-
-// ExecSync runs the command on this machine.
-func (h *host) ExecSync(ctx context.Context, guid string, args []string) (int, string, error) {
-	p, err := h.Exec(ctx, guid, cells.Command{Args: args})
-	if err != nil {
-		return 0, "", err
-	}
-	defer p.Close()
-	out, err := io.ReadAll(p.Stdout())
-	if err != nil {
-		return 0, "", err
-	}
-	code, err := p.Wait()
-	return code, string(out), err
-}
-
-// Usage implements cells.Runtime.
-func (*host) Usage(context.Context, string) (cells.Usage, error) {
-	return cells.Usage{MemoryBytes: 1 << 20}, nil
-}
-
-// Listeners returns where the container's Process serves HTTP.
-func (h *host) Listeners(_ context.Context, guid string) ([]app.Listener, error) {
-	c := h.find(guid)
-	if c == nil {
-		return nil, app.ErrNotFound
-	}
-	return c.process.listeners(), nil
-}
-
-// DiskUsage implements cells.Runtime.
-func (*host) DiskUsage(context.Context, string) (int64, error) { return 0, nil }
-
-func (*host) Pause(context.Context, string) error  { return nil }
-func (*host) Resume(context.Context, string) error { return nil }
-
-func (*host) DiskIO(string) int64 { return 0 }
-
-func (*host) KeepVolume(context.Context, string, string, string) error { return nil }
-
-// ReadFile returns what Process.WriteFile has written.
-func (h *host) ReadFile(_ context.Context, guid, path string, _ int64) ([]byte, error) {
-	if c := h.find(guid); c != nil {
-		if data, ok := c.process.files.Load(path); ok {
-			return data.([]byte), nil
-		}
-	}
-	return nil, app.ErrNotFound
-}
-
-// EmptyBuildCache implements cells.Images.
-func (*host) EmptyBuildCache() error { return nil }
-
-// DeleteUnusedImages implements cells.Images.
-func (*host) DeleteUnusedImages(context.Context, cells.ImageGCPolicy) (int, error) { return 0, nil }
-
-// HasImage implements cells.Images.
-func (h *host) HasImage(_ context.Context, ref string) bool {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	_, ok := h.images[ref]
-	return ok
-}
-
-// OpenLayer implements layerpeer.Store: the images have no layers.
-func (*host) OpenLayer(context.Context, string) (io.ReadCloser, int64, error) {
-	return nil, 0, app.ErrNotFound
-}
-
-// Reserve implements cells.Network.
-func (h *host) Reserve(guid, _ string, ports []int) (cells.Lease, error) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	first := h.subnet.Addr()
-	if !h.subnet.IsValid() {
-		first = netip.MustParseAddr(h.machine.ip)
-	}
-	bytes := first.As4()
-	bytes[3] = byte(10 + h.leases%240)
-	ip := netip.AddrFrom4(bytes)
-	h.leases++
-	l := cells.Lease{GUID: guid, IP: ip}
-	for _, port := range ports {
-		l.Ports = append(l.Ports, app.PortMapping{Container: port, Host: porttest.Reserve(h.t)})
-	}
-	return l, nil
-}
-
-// Attach implements cells.Network.
-func (*host) Attach(context.Context, cells.Lease, int) error { return nil }
-
-// Release implements cells.Network.
-func (*host) Release(context.Context, string) error { return nil }
-
-// Restore implements cells.Network.
-func (*host) Restore(context.Context, []cells.Lease) error { return nil }
-
-// NetNS returns the container's address as the PID.
-func (h *host) NetNS(_ context.Context, guid string) (cells.NetNS, error) {
-	c := h.find(guid)
-	if c == nil {
-		return cells.NetNS{}, app.ErrNotFound
-	}
-	ip := c.spec.Lease.IP.As4()
-	return cells.NetNS{PID: int(binary.BigEndian.Uint32(ip[:]))}, nil
-}
-
-// Dial connects to a port of the container.
-func (h *host) Dial(ctx context.Context, in cells.NetNS, host string, port int) (net.Conn, error) {
-	if port == app.BuildPort {
-		port = h.buildPort
-	} else if host != "localhost" {
-		return nil, errors.New("a container reaches only itself")
-	}
-	var ip [4]byte
-	binary.BigEndian.PutUint32(ip[:], uint32(in.PID))
-	return new(net.Dialer).DialContext(ctx, "tcp", netip.AddrPortFrom(netip.AddrFrom4(ip), uint16(port)).String())
-}
-
-// Accepted implements cell.Network. Containers have no network of their own to look at.
-func (*host) Accepted(cells.NetNS) ([]sockets.Connection, error) { return nil, nil }
-
-// Repair implements cell.Network.
-func (*host) Repair(context.Context) error { return nil }
-
-// KeepTable implements cell.Network. There is no table.
-func (*host) KeepTable(ctx context.Context) error {
-	<-ctx.Done()
-	return nil
-}
-
-// Close implements cell.Runtime and cell.Network.
-func (*host) Close() error { return nil }
-
-// LimitConnections implements cell.Network.
-func (h *host) LimitConnections() ([]string, int, error) { return nil, 0, nil }
-
-// RefusedConnections implements cell.Network.
-func (h *host) RefusedConnections() ([]cells.RefusedConnection, error) { return nil, nil }
-
-// SetPrivateNetwork only changes where new containers get their addresses from:
-// all reach each other on loopback.
-func (h *host) SetPrivateNetwork(_ context.Context, p cells.PrivateNetwork) error {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.subnet = p.Subnet
-	return nil
-}
-
-// SetMTU does nothing.
-func (h *host) SetMTU(int) {}
-
-// ForwardBlocked is false: there is no firewall.
-func (h *host) ForwardBlocked() bool { return false }
-
-// SetForwardBlocked does nothing, likewise.
-func (h *host) SetForwardBlocked(bool) error { return nil }

@@ -93,7 +93,7 @@ func (n *Node) PowerOff() {
 	n.Disconnect()
 	n.stop() // first, or it would restart the containers
 	if n.host != nil {
-		n.host.powerOff()
+		n.host.PowerOff()
 	}
 }
 

@@ -1,4 +1,4 @@
-package clustertest
+package fakehost
 
 import (
 	"net/netip"
@@ -6,7 +6,7 @@ import (
 )
 
 // SetGates implements cells.Gates.
-func (h *host) SetGates(until map[netip.Addr]time.Time) error {
+func (h *Host) SetGates(until map[netip.Addr]time.Time) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.gates = until
@@ -14,7 +14,7 @@ func (h *host) SetGates(until map[netip.Addr]time.Time) error {
 }
 
 // Gates implements cells.Gates.
-func (h *host) Gates(of []netip.Addr) (map[netip.Addr]time.Duration, error) {
+func (h *Host) Gates(of []netip.Addr) (map[netip.Addr]time.Duration, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	left := map[netip.Addr]time.Duration{}

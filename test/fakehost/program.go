@@ -1,4 +1,4 @@
-package clustertest
+package fakehost
 
 import (
 	"bytes"
@@ -24,6 +24,22 @@ import (
 // soon after Killed is closed.
 type Program func(*Process) int
 
+// Programs is a set of programs that hosts can share. The zero value has serve, exit and sleep.
+type Programs struct {
+	added sync.Map // Program by name
+}
+
+// Add makes a program available in all containers, in place of any other with that name.
+func (ps *Programs) Add(name string, p Program) { ps.added.Store(name, p) }
+
+func (ps *Programs) find(name string) (Program, bool) {
+	if p, ok := ps.added.Load(name); ok {
+		return p.(Program), true
+	}
+	p, ok := map[string]Program{"serve": serve, "exit": exit, "sleep": sleep}[name]
+	return p, ok
+}
+
 // A Process is a running Program.
 type Process struct {
 	cells.Spec
@@ -32,8 +48,7 @@ type Process struct {
 	Killed   <-chan struct{} // closed by SIGKILL
 	Source   []byte          // of a build, after ReceiveBuild
 
-	machine   *machine
-	host      *host
+	host      *Host
 	log       *logship.Writer
 	buildPort int
 	files     sync.Map // []byte by path
@@ -64,7 +79,7 @@ func (p *Process) WriteFile(path string, data []byte) { p.files.Store(path, data
 
 // ReceiveBuild does what a builder does first: it waits for its configuration and the source.
 func (p *Process) ReceiveBuild() (config app.BuilderConfig, err error) {
-	ln, err := net.Listen("tcp", net.JoinHostPort(p.Lease.IP.String(), strconv.Itoa(p.buildPort)))
+	ln, err := p.host.Config.Listen(net.JoinHostPort(p.Lease.IP.String(), strconv.Itoa(p.buildPort)))
 	if err != nil {
 		return config, err
 	}
@@ -98,18 +113,18 @@ func (p *Process) Serve(srv *http.Server, only ...int) error {
 		if len(only) > 0 && !slices.Contains(only, port.Container) {
 			continue
 		}
-		local, err := net.Listen("tcp", net.JoinHostPort(p.Lease.IP.String(), strconv.Itoa(port.Container)))
+		local, err := p.host.Config.Listen(net.JoinHostPort(p.Lease.IP.String(), strconv.Itoa(port.Container)))
 		if err != nil {
 			return err
 		}
-		remote, err := net.Listen("tcp", p.machine.addr(port.Host))
+		remote, err := p.host.Config.Listen(net.JoinHostPort(p.host.IP, strconv.Itoa(port.Host)))
 		if err != nil {
 			local.Close()
 			return err
 		}
 		p.open = append(p.open, app.Listener{Address: netip.AddrPortFrom(netip.IPv4Unspecified(), uint16(port.Container)), Process: p.Args[0]})
 		go srv.Serve(local)
-		go srv.Serve(p.machine.cuttable(remote))
+		go srv.Serve(remote)
 	}
 	return nil
 }
