@@ -38,7 +38,7 @@ var layers = []string{
 // The same goes for the packages inside a component, which may only import their parents, their children and sharedInComponent.
 const (
 	components        = "api cells cluster events exec logs registry router scheduler store web"
-	sharedInComponent = "api/server api/wsconn cells/buildcontext cells/logship router/connlimit router/httpproxy scheduler/placement"
+	sharedInComponent = "api/server api/wsconn cells/buildcontext cells/logship router/connlimit router/httpproxy scheduler/cron scheduler/placement"
 )
 
 func TestDirectoriesImportOnlyThoseBelow(t *testing.T) {
@@ -99,7 +99,7 @@ var importers = map[string]string{
 	"github.com/compose-spec":               "apply/compose",
 	"github.com/spf13/cobra":                "cli cli/cmdutil cli/apps cli/tasks cli/images cli/cluster cli/serve",
 	"github.com/caddyserver/certmagic":      "router/certs",
-	"github.com/netresearch/go-cron":        "scheduler",
+	"github.com/netresearch/go-cron":        "scheduler/cron",
 	"charm.land/":                           "cli/tui",
 	"github.com/chromedp/":                  "test/e2e",
 	"filippo.io/age":                        "node/backup",

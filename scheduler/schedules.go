@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/scheduler/cron"
 )
 
 const (
@@ -20,7 +21,7 @@ const (
 // CreateSchedule adds a schedule and returns it as stored. The error is app.ErrExists if the
 // name is taken. sch must be valid, except for Cron and TimeZone, which are checked here.
 func (s *Scheduler) CreateSchedule(ctx context.Context, sch app.Schedule) (app.Schedule, error) {
-	c, err := parseCron(sch.Cron, sch.TimeZone)
+	c, err := cron.Parse(sch.Cron, sch.TimeZone)
 	if err == nil {
 		err = s.checkTaskNames(ctx, sch.Name, sch.Task.App)
 	}
@@ -28,7 +29,7 @@ func (s *Scheduler) CreateSchedule(ctx context.Context, sch app.Schedule) (app.S
 		return app.Schedule{}, err
 	}
 	sch.CreatedAt = time.Now().UTC()
-	if sch.NextAt = c.next(sch.CreatedAt); sch.NextAt.IsZero() {
+	if sch.NextAt = c.Next(sch.CreatedAt); sch.NextAt.IsZero() {
 		return app.Schedule{}, app.Invalid("schedule %q never runs: there is no such day", sch.Cron)
 	}
 	s.writeMu.Lock()
@@ -97,7 +98,7 @@ func (s *Scheduler) scheduleStatus(sch app.Schedule) app.Schedule {
 // runDueSchedules creates the tasks of all schedules that are due.
 func (tx *taskTx) runDueSchedules() {
 	for _, name := range slices.Sorted(maps.Keys(tx.s.tasks.schedules)) {
-		if sch, _ := tx.schedule(name); !sch.NextAt.IsZero() && !sch.NextAt.After(tx.now) && !tx.isFull() {
+		if sch, _ := tx.schedule(name); cron.IsDue(sch.NextAt, tx.now) && !tx.isFull() {
 			tx.runSchedule(sch)
 		}
 	}
@@ -107,14 +108,14 @@ func (tx *taskTx) runDueSchedules() {
 // schedule's concurrency policy or a limit forbids it. Missed runs are caught up with a
 // single task.
 func (tx *taskTx) runSchedule(sch app.Schedule) {
-	c, err := parseCron(sch.Cron, sch.TimeZone)
+	c, err := cron.Parse(sch.Cron, sch.TimeZone)
 	if err != nil { // valid when it was created, but not for this version of Lattice
 		sch.NextAt = time.Time{}
 		tx.skipRun(sch, app.ScheduleRun{At: tx.now}, err.Error())
 		return
 	}
 	var r app.ScheduleRun
-	r.At, r.Missed, sch.NextAt = c.catchUp(sch.NextAt, tx.now)
+	r.At, r.Missed, sch.NextAt = c.CatchUp(sch.NextAt, tx.now)
 	sch.LastAt = r.At
 	if late := tx.now.Sub(r.At); late > lateThreshold {
 		r.Note = fmt.Sprintf("%s late, because the brain was down", late.Round(time.Second))

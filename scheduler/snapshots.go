@@ -88,12 +88,3 @@ func (s *Scheduler) AppsToRestore() (names []string) {
 	}
 	return names
 }
-
-// NextSnapshot returns when a schedule, in UTC, is next due after a time. It's zero if it never is, or is invalid.
-func NextSnapshot(schedule string, after time.Time) time.Time {
-	c, err := parseCron(schedule, "")
-	if err != nil {
-		return time.Time{}
-	}
-	return c.next(after)
-}

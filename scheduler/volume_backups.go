@@ -6,15 +6,16 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/scheduler/cron"
 )
 
 // NewBackupPlan returns a user's plan as it's stored. Errors are app.ErrInvalid.
 func NewBackupPlan(p app.VolumeBackupPlan, now time.Time) (app.VolumeBackupPlan, error) {
-	c, err := parseCron(p.Cron, "")
+	c, err := cron.Parse(p.Cron, "")
 	if err != nil {
 		return p, err
 	}
-	if p.NextAt = c.next(now); p.NextAt.IsZero() || min(p.Keep, p.KeepDaily, p.KeepWeekly, p.KeepMonthly) < 0 {
+	if p.NextAt = c.Next(now); p.NextAt.IsZero() || min(p.Keep, p.KeepDaily, p.KeepWeekly, p.KeepMonthly) < 0 {
 		return p, app.Invalid("schedule %q never runs, or the number of backups to keep is negative", p.Cron)
 	}
 	return p.WithResult(nil, now), p.Validate()
@@ -108,13 +109,13 @@ func (s *Scheduler) DueVolumeBackups(now time.Time) (sets [][]app.StoredVolume) 
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, v := range s.volumes {
-		if p := v.Backups; !v.Removing && p != nil && !p.NextAt.After(now.Add(dueTogether)) {
+		if p := v.Backups; !v.Removing && p != nil && cron.IsDue(p.NextAt, now.Add(dueTogether)) {
 			k := kind{app.ProjectOf(v.Owner()), p.Cron, p.BackupOptions}
 			soon[k] = append(soon[k], v)
 		}
 	}
 	for _, set := range soon {
-		if slices.ContainsFunc(set, func(v app.StoredVolume) bool { return !v.Backups.NextAt.After(now) }) {
+		if slices.ContainsFunc(set, func(v app.StoredVolume) bool { return cron.IsDue(v.Backups.NextAt, now) }) {
 			sets = append(sets, set)
 		}
 	}

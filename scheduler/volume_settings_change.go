@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/scheduler/cron"
 )
 
 // ClusterVolumeSettings returns the settings for all volumes.
@@ -240,8 +241,8 @@ func checkSnapshotSchedule(schedule *string) error {
 	if schedule == nil || *schedule == "" {
 		return nil
 	}
-	c, err := parseCron(*schedule, "")
-	if err == nil && c.next(time.Now()).IsZero() {
+	c, err := cron.Parse(*schedule, "")
+	if err == nil && c.Next(time.Now()).IsZero() {
 		return app.Invalid("the schedule %q never comes due: choose a day that exists", *schedule)
 	}
 	return err

@@ -11,6 +11,7 @@ import (
 	"lattice/app"
 	"lattice/internal/backoff"
 	"lattice/scheduler"
+	"lattice/scheduler/cron"
 )
 
 const (
@@ -63,7 +64,6 @@ func (k *Keeper) Run(ctx context.Context) error {
 }
 
 // isDue reports whether the schedule of a volume has been due since it was last checked, or else since its last scheduled snapshot.
-// So one that was missed while no brain ran is made up for.
 func isDue(v scheduler.SnapshotVolume, checked, now time.Time) bool {
 	if v.Policy.SnapshotSchedule == "" || v.Busy {
 		return false
@@ -76,8 +76,7 @@ func isDue(v scheduler.SnapshotVolume, checked, now time.Time) bool {
 	} else if checked.IsZero() {
 		checked = v.CreatedAt
 	}
-	next := scheduler.NextSnapshot(v.Policy.SnapshotSchedule, checked)
-	return !next.IsZero() && !next.After(now) || checked.After(now.Add(time.Hour)) // a clock was set back
+	return cron.IsDueSince(v.Policy.SnapshotSchedule, checked, now)
 }
 
 // takeScheduled takes a snapshot of a volume, of the others of its app that have the same schedule, and of their groups, unless

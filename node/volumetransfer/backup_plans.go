@@ -13,6 +13,7 @@ import (
 	"lattice/app"
 	"lattice/internal/backoff"
 	"lattice/scheduler"
+	"lattice/scheduler/cron"
 )
 
 const (
@@ -158,7 +159,7 @@ func (b *Backups) Run(ctx context.Context) error {
 			start("volumes of "+app.ProjectOf(set[0].Owner()), func() error { return b.backUpVolumes(ctx, app.ProjectOf(set[0].Owner())) })
 		}
 		for _, p := range b.scopePlans() {
-			if p.NextAt.After(now) {
+			if !cron.IsDue(p.NextAt, now) {
 				continue
 			}
 			name := p.BackupScope.String()
@@ -182,7 +183,7 @@ func (b *Backups) Run(ctx context.Context) error {
 // overtakes reports whether the cluster's plan begins another round beside one that hasn't ended. Otherwise one project with a huge
 // sparse file, which takes restic a day, would keep all others from being backed up.
 func overtakes(p app.VolumeBackupPlan, began, now time.Time) bool {
-	return now.Sub(began) > patience && !scheduler.AfterPlannedBackup(p, nil, began).NextAt.After(now)
+	return now.Sub(began) > patience && cron.IsDue(scheduler.AfterPlannedBackup(p, nil, began).NextAt, now)
 }
 
 // awaitsCells reports whether a backup that was due when this brain began to lead should wait, because a cell has yet to report. After
@@ -253,7 +254,7 @@ func (b *Backups) backUpVolumes(ctx context.Context, project string) (err error)
 // backUpScope makes the backups that the plan of a project or the cluster asks for.
 func (b *Backups) backUpScope(ctx context.Context, scope app.BackupScope) error {
 	p, ok := b.plans.Get(scope.Flag())
-	if !ok || p.NextAt.After(time.Now()) {
+	if !ok || !cron.IsDue(p.NextAt, time.Now()) {
 		return nil
 	}
 	sources, kind := b.sources(api.BackupRequest{BackupScope: scope}), "project"

@@ -1,4 +1,4 @@
-package scheduler
+package cron
 
 import (
 	"errors"
@@ -37,12 +37,12 @@ func TestCronNext(t *testing.T) {
 		{"@daily", "America/Santiago", "2026-09-05T12:00:00Z", "2026-09-06T04:00:00Z"}, // midnight is skipped
 		{"0 0 30 2 *", "", "2026-01-01T00:00:00Z", ""},
 	} {
-		c, err := parseCron(tt.expr, tt.zone)
+		c, err := Parse(tt.expr, tt.zone)
 		if err != nil {
 			t.Errorf("%s: %v", tt.expr, err)
 			continue
 		}
-		got := c.next(parseTime(tt.after))
+		got := c.Next(parseTime(tt.after))
 		if tt.want == "" && !got.IsZero() || tt.want != "" && !got.Equal(parseTime(tt.want)) {
 			t.Errorf("%s in %q after %s: got %s, want %s", tt.expr, tt.zone, tt.after, got, tt.want)
 		}
@@ -58,15 +58,15 @@ func TestCronClockChanges(t *testing.T) {
 		"Australia/Lord_Howe", "Australia/Sydney", "Europe/Berlin", "Europe/Chisinau", "Europe/Dublin", "Europe/London", "Pacific/Apia",
 		"Pacific/Auckland", "Pacific/Chatham", "Pacific/Easter",
 	} {
-		hourly, err := parseCron("@hourly", zone)
+		hourly, err := Parse("@hourly", zone)
 		if err != nil {
 			t.Fatal(err)
 		}
 		_, change := parseTime("2012-01-01T00:00:00Z").In(hourly.zone).ZoneBounds()
 		for ; !change.IsZero() && change.Year() < 2038; _, change = change.ZoneBounds() {
 			from, to := change.Add(-50*time.Hour), change.Add(50*time.Hour)
-			for run := hourly.next(from); run.Before(to); {
-				next := hourly.next(run)
+			for run := hourly.Next(from); run.Before(to); {
+				next := hourly.Next(run)
 				if gap := next.Sub(run); gap != time.Hour && zone != "Australia/Lord_Howe" || gap > 90*time.Minute {
 					t.Fatalf("%s: what runs every hour runs %s after %s", zone, gap, run.In(hourly.zone))
 				}
@@ -81,13 +81,13 @@ func TestCronClockChanges(t *testing.T) {
 
 // checkDaily checks that what is due at a time of the day runs once a day.
 func checkDaily(t *testing.T, zone string, at time.Duration, from, to time.Time) {
-	c, err := parseCron(fmt.Sprintf("%d %d * * *", int(at.Minutes())%60, int(at.Hours())), zone)
+	c, err := Parse(fmt.Sprintf("%d %d * * *", int(at.Minutes())%60, int(at.Hours())), zone)
 	if err != nil {
 		t.Fatal(err)
 	}
 	shown := func(at time.Time) time.Time { return clockTime(at.In(c.zone)) }
-	due := shown(c.next(from)).Truncate(24 * time.Hour).Add(at)
-	for run := c.next(from); run.Before(to); run, due = c.next(run), due.AddDate(0, 0, 1) {
+	due := shown(c.Next(from)).Truncate(24 * time.Hour).Add(at)
+	for run := c.Next(from); run.Before(to); run, due = c.Next(run), due.AddDate(0, 0, 1) {
 		reached := !shown(run).Before(due)
 		for _, earlier := range []time.Duration{time.Second, 30 * time.Minute, time.Hour, 2 * time.Hour} {
 			reached = reached && shown(run.Add(-earlier)).Before(due)
@@ -111,14 +111,35 @@ func TestParseCronInvalid(t *testing.T) {
 		{"* * * * *", "Local", "time zone"},
 		{strings.Repeat("*", 300), "", "256 characters"},
 	} {
-		if _, err := parseCron(tt.expr, tt.zone); !errors.Is(err, app.ErrInvalid) || !strings.Contains(err.Error(), tt.says) {
+		if _, err := Parse(tt.expr, tt.zone); !errors.Is(err, app.ErrInvalid) || !strings.Contains(err.Error(), tt.says) {
 			t.Errorf("%q %q: got %v, want %q", tt.expr, tt.zone, err, tt.says)
 		}
 	}
 }
 
+func TestIsDueSince(t *testing.T) {
+	now := parseTime("2026-01-01T04:00:00Z")
+	for _, tt := range []struct {
+		name, expr string
+		ago        time.Duration
+		want       bool
+	}{
+		{"just made", "@hourly", 0, false},
+		{"on time", "@hourly", time.Hour, true},
+		{"missed for days", "@daily", 100 * time.Hour, true},
+		{"clocks differ a little", "@hourly", -time.Minute, false},
+		{"a clock was set back", "@hourly", -48 * time.Hour, true},
+		{"no such day", "0 0 31 2 *", 10000 * time.Hour, false},
+		{"invalid", "often", time.Hour, false},
+	} {
+		if got := IsDueSince(tt.expr, now.Add(-tt.ago), now); got != tt.want {
+			t.Errorf("%s: got %t, want %t", tt.name, got, tt.want)
+		}
+	}
+}
+
 func TestCatchUp(t *testing.T) {
-	c, err := parseCron("@hourly", "")
+	c, err := Parse("@hourly", "")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -133,7 +154,7 @@ func TestCatchUp(t *testing.T) {
 		{"2026-01-01T04:30:00Z", "2026-01-01T04:00:00Z", 3, "2026-01-01T05:00:00Z"},
 		{"2027-01-01T00:30:00Z", "2027-01-01T00:30:00Z", maxMissed, "2027-01-01T01:00:00Z"},
 	} {
-		last, missed, next := c.catchUp(due, parseTime(tt.now))
+		last, missed, next := c.CatchUp(due, parseTime(tt.now))
 		if !last.Equal(parseTime(tt.last)) || missed != tt.missed || !next.Equal(parseTime(tt.next)) {
 			t.Errorf("at %s: got %s, %d, %s, want %+v", tt.now, last, missed, next, tt)
 		}
@@ -148,7 +169,7 @@ func FuzzParseCron(f *testing.F) {
 		f.Add(s, "")
 	}
 	f.Fuzz(func(t *testing.T, expr, zone string) {
-		c, err := parseCron(expr, zone)
+		c, err := Parse(expr, zone)
 		if err != nil {
 			if !errors.Is(err, app.ErrInvalid) {
 				t.Fatalf("%q: %v", expr, err)
@@ -156,11 +177,11 @@ func FuzzParseCron(f *testing.F) {
 			return
 		}
 		now := parseTime("2026-03-29T00:59:59Z")
-		next := c.next(now)
+		next := c.Next(now)
 		if !next.IsZero() && !next.After(now) {
 			t.Fatalf("%q: %s is not after %s", expr, next, now)
 		}
-		if last, _, after := c.catchUp(now, now.Add(time.Hour)); last.Before(now) || !after.IsZero() && !after.After(now.Add(time.Hour)) {
+		if last, _, after := c.CatchUp(now, now.Add(time.Hour)); last.Before(now) || !after.IsZero() && !after.After(now.Add(time.Hour)) {
 			t.Fatalf("%q: caught up to %s, next %s", expr, last, after)
 		}
 	})
