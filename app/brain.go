@@ -21,6 +21,8 @@ type Brain struct {
 	Problem string    `json:"problem,omitempty"` // why it isn't healthy
 	Lag     uint64    `json:"lag"`               // how many of the leader's changes it hasn't stored yet
 	Version string    `json:"version,omitempty"` // of Lattice; empty if unknown
+
+	Protocol PeerProtocol `json:"protocol,omitempty"` // what that version understands; 0: unknown
 }
 
 // SpareBrains returns how many more brains can fail before changes stop. It is negative if they have stopped.

@@ -37,8 +37,7 @@ type CellDesiredState struct {
 	Tasks         []Assignment `json:"tasks,omitempty"`   // task attempts
 	DiscardStrays []string     `json:"discard,omitempty"` // IDs of strays that a user wants to stop
 
-	// Stopped are the containers of Compose services that are kept, but don't run. Cells of earlier versions ignore them,
-	// and so remove them.
+	// Stopped are the containers of Compose services that are kept, but don't run.
 	Stopped []Assignment `json:"stopped,omitempty"`
 
 	DeleteVolumes []string `json:"drop_volumes,omitempty"` // IDs of volumes to delete
@@ -99,11 +98,11 @@ type CellReport struct {
 	Lapses []VolumeLapse `json:"lapses,omitempty"` // as a witness
 
 	Snapshots   bool   `json:"snapshots,omitempty"`    // it follows CellDesiredState.Volumes
-	NoSnapshots string `json:"no_snapshots,omitempty"` // why it can't, and what to do; empty if its version is too old
+	NoSnapshots string `json:"no_snapshots,omitempty"` // why it can't, and what to do
 
 	HostResources HostResources `json:"host,omitzero"`
 
-	KeepsContainers bool `json:"keeps_containers,omitempty"` // it takes Orders; false: its version doesn't
+	KeepsContainers bool `json:"keeps_containers,omitempty"` // always true; only brains of Protocol2 read it
 
 	Tunnel Tunnel `json:"tunnel,omitzero"`
 	Node   Node   `json:"node,omitzero"`

@@ -221,7 +221,8 @@ type Cell struct {
 	Draining         bool          `json:"draining,omitempty"`
 	AllowsPrivileged bool          `json:"allows_privileged,omitempty"` // runs apps with App.Privileged
 	Version          string        `json:"version"`
-	Platform         string        `json:"platform,omitempty"` // such as linux/arm64; empty if the cell's version doesn't report it
+	Protocol         PeerProtocol  `json:"protocol,omitempty"` // what that version understands; 0: unknown
+	Platform         string        `json:"platform,omitempty"` // such as linux/arm64; empty if the cell's labels leave no room for it
 	RunsRouter       bool          `json:"router,omitempty"`   // it also runs a router
 	Capacity         Resources     `json:"capacity"`
 	Used             Resources     `json:"used"`                   // by placements; set by the brain

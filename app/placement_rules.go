@@ -77,21 +77,10 @@ func (a *App) UnmetConstraint(c Cell) string {
 	if a.NeedsPrivilegedCell() && !c.AllowsPrivileged {
 		return UnmetPrivileged
 	}
-	if c.IsOld() && a.HasSubpaths() { // it would mount the whole volume
-		return "a version of Lattice that has subpaths"
-	}
 	if lack := a.UnmetHostResource(c.HostResources); lack != "" {
 		return lack
 	}
 	return a.PlacementRules.UnmetConstraint(c)
-}
-
-// IsOld reports whether the cell runs version 0.1.0, which reports no platform.
-func (c Cell) IsOld() bool { return c.Platform == "" }
-
-// HasSubpaths reports whether a mounts only a part of a volume.
-func (a *App) HasSubpaths() bool {
-	return slices.ContainsFunc(a.Volumes, func(v Volume) bool { return v.Subpath != "" })
 }
 
 // OnlyOnePerCell reports whether a cell can run only one instance of a, except while it is
@@ -100,7 +89,7 @@ func (a *App) OnlyOnePerCell() bool { return a.PlacementRules.OnePerCell || a.Ho
 
 // HasConstraints reports whether not every cell with enough room can run a.
 func (a *App) HasConstraints() bool {
-	return a.PlacementRules.HasAny() || a.NeedsPrivilegedCell() || a.UsesHost() || a.HasSubpaths() || a.Global
+	return a.PlacementRules.HasAny() || a.NeedsPrivilegedCell() || a.UsesHost() || a.Global
 }
 
 // UnmetPreferences returns how many preferred labels c lacks.

@@ -41,7 +41,7 @@ func NormalizePlatform(s string) string {
 const UnmetPlatform = "platform "
 
 // RunsOn reports whether the image and the rules of a allow the platform of a cell. What isn't known is allowed:
-// cells of version 0.1.0 report no platform.
+// a cell reports no platform if its labels leave no room in gossip.
 func (a *App) RunsOn(platform string) bool {
 	wanted := a.PlacementRules.Platform
 	return platform == "" || (wanted == "" || wanted == platform) && a.imageRunsOn(platform)

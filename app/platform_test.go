@@ -49,7 +49,7 @@ func TestRunsOn(t *testing.T) {
 		{amd + " " + arm, amd, arm, false},
 		{"", amd, arm, false},
 		{amd, arm, arm, false},
-		{arm, arm, "", true}, // a cell of version 0.1.0
+		{arm, arm, "", true}, // a cell of an unknown platform
 		{"linux/386", "", amd, true},
 		{"linux/arm/v7", "", arm, false},
 		{"linux/amd64/v2", "", amd, false},

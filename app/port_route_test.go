@@ -97,12 +97,12 @@ func TestPortRoutesInvalid(t *testing.T) {
 	}
 }
 
-// TestPortRouteJSON reads routes as version 0.1.0 saves them on a cell and in the store.
+// TestPortRouteJSON checks the names under which routers get routes, and the store keeps them.
 func TestPortRouteJSON(t *testing.T) {
 	const plain = `"tcp_routes":[{"external":5433,"port":5432}]`
 	want := []app.PortRoute{{ExternalPort: 5433, Port: 5432}, {ExternalPort: 53, Port: 53, Protocol: app.UDP}}
 	var r app.RouteConfig
-	err := json.Unmarshal([]byte(`{`+plain+`,"port_routes":[{"external":53,"port":53,"protocol":"udp"}]}`), &r)
+	err := json.Unmarshal([]byte(`{"port_routes":[{"external":5433,"port":5432},{"external":53,"port":53,"protocol":"udp"}]}`), &r)
 	if got := r.Status(nil).RouteConfig().Status(nil).App.PortRoutes; err != nil || !slices.Equal(got, want) {
 		t.Errorf("a router gets %v, %v, want %v", got, err, want)
 	}

@@ -45,7 +45,6 @@ type RouteConfig struct {
 	NoAddress bool         `json:"no_address,omitempty"` // it uses the network of its cell or of another app, or none
 
 	PortRoutes []PortRoute `json:"port_routes,omitempty"`
-	TCPRoutes  []PortRoute `json:"tcp_routes,omitempty"` // only read: 0.1.0 sends and saves plain TCP routes here
 
 	PortsClosed bool `json:"ports_closed,omitempty"` // Status.PortsClosed
 
@@ -145,7 +144,7 @@ func (r RouteConfig) Status(buffer []Instance) Status {
 		App: App{
 			Name: r.Name, Spec: Spec{Ports: r.Ports, Access: r.Access, Compose: r.Compose},
 			Routing: Routing{
-				Routes: r.Routes, NoRoutes: r.NoRoutes, PortRoutes: slices.Concat(r.TCPRoutes, r.PortRoutes), Aliases: r.Aliases,
+				Routes: r.Routes, NoRoutes: r.NoRoutes, PortRoutes: r.PortRoutes, Aliases: r.Aliases,
 				Addresses: r.Addresses, Clients: r.Clients, Networks: r.Networks, Isolated: r.Isolated, NoEgress: r.NoEgress,
 				ProcessOf: r.ProcessOf, SleepPaths: r.SleepPaths,
 			},

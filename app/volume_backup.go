@@ -21,7 +21,7 @@ type VolumeTransfer struct {
 }
 
 // A VolumeBackup is a copy of a volume, of a mounted directory or of the cluster's state, outside of the cells. It's a snapshot
-// in a restic repository, or if version 0.1.0 has made it, a tar archive with this description as JSON beside it.
+// in a restic repository, or if it was made without restic, a tar archive with this description as JSON beside it.
 type VolumeBackup struct {
 	Name      string    `json:"name"`                // unique; also an archive's name, without .tar.zst
 	Volume    VolumeKey `json:"volume"`              // zero for a directory and for the cluster's state

@@ -19,12 +19,13 @@ type Meta struct {
 	Zone             string            // of the cell
 	Labels           map[string]string // of the cell; must not be modified
 	Version          string
-	Platform         string        // of the cell, such as linux/arm64; empty in version 0.1.0
-	Capacity         app.Resources // of the cell
-	AllowsPrivileged bool          // the cell accepts privileged apps
-	Router           bool          // the cell also runs a router
-	PeerPort         int           // at which the cell answers other cells; 0: the default one, or none
-	Term             uint64        // app.Term.Number of the last term in which the node led several brains; left out if there is no room
+	Protocol         app.PeerProtocol // as received; a node always announces app.CurrentProtocol
+	Platform         string           // of the cell, such as linux/arm64; left out if there is no room
+	Capacity         app.Resources    // of the cell
+	AllowsPrivileged bool             // the cell accepts privileged apps
+	Router           bool             // the cell also runs a router
+	PeerPort         int              // at which the cell answers other cells; 0: the default one, or none
+	Term             uint64           // app.Term.Number of the last term in which the node led several brains; left out if there is no room
 
 	Floating map[netip.Addr]app.FloatingState // see SetFloating; must not be modified
 
@@ -39,6 +40,7 @@ type wireMeta struct {
 	Zone             string            `json:"z,omitempty"`
 	Labels           map[string]string `json:"l,omitempty"`
 	Version          string            `json:"v,omitempty"`
+	Protocol         app.PeerProtocol  `json:"q,omitempty"`
 	Platform         string            `json:"o,omitempty"`
 	MemoryMB         int               `json:"m,omitempty"`
 	DiskMB           int               `json:"d,omitempty"`
@@ -57,6 +59,7 @@ func (m Meta) encode() ([]byte, error) {
 	w := wireMeta{
 		API: m.API, Cell: m.Cell, Zone: m.Zone, Labels: m.Labels, Version: m.Version, Platform: m.Platform,
 		MemoryMB: m.Capacity.MemoryMB, DiskMB: m.Capacity.DiskMB, Containers: m.Capacity.Containers, CPUMilli: m.Capacity.CPUMilli,
+		Protocol:         app.CurrentProtocol,
 		Router:           m.Router,
 		Floating:         m.Floating,
 		AllowsPrivileged: m.AllowsPrivileged,
@@ -73,7 +76,11 @@ func (m Meta) encode() ([]byte, error) {
 			m.Term = 0
 			return m.encode()
 		}
-		if m.Platform != "" { // labels that fitted in version 0.1.0 must not keep the cell from starting
+		if m.Version != "" { // labels that fitted before an upgrade must not keep the cell from starting
+			m.Version = ""
+			return m.encode()
+		}
+		if m.Platform != "" { // for the same reason
 			m.Platform = ""
 			return m.encode()
 		}
@@ -101,13 +108,28 @@ func (m Meta) tooLong(over int) error {
 		}
 	}
 	if worst == "" {
-		return app.Invalid("the cell's ID, zone and version are %d bytes too long for gossip; shorten them", over)
+		return app.Invalid("the cell's ID and zone are %d bytes too long for gossip; shorten them", over)
 	}
 	return app.Invalid("the cell's labels are %d bytes too long for gossip; shorten or remove the longest one, %q", over, worst)
 }
 
 // capacity bounds what a node says that it has, so that sums over all cells can't overflow.
 func capacity(n int) int { return min(max(0, n), math.MaxInt32) }
+
+// protocol returns the protocol of a node whose encoded meta has size bytes. Nodes before app.Protocol3 announce no number,
+// but cells of app.Protocol2 announce their platform if there is room for it.
+func (w wireMeta) protocol(size int) app.PeerProtocol {
+	const optional = `,"o":"linux/riscv64","e":65535,"x":true`
+
+	hadRoom := size+len(optional) <= memberlist.MetaMaxSize
+	switch {
+	case w.Protocol > 0:
+		return w.Protocol
+	case w.Cell != "" && w.Platform == "" && hadRoom:
+		return app.Protocol1
+	}
+	return app.Protocol2
+}
 
 func decodeMeta(b []byte) (Meta, error) {
 	if len(b) == 0 {
@@ -122,6 +144,7 @@ func decodeMeta(b []byte) (Meta, error) {
 		Capacity: app.Resources{
 			MemoryMB: capacity(w.MemoryMB), DiskMB: capacity(w.DiskMB), Containers: capacity(w.Containers), CPUMilli: capacity(w.CPUMilli),
 		},
+		Protocol:         w.protocol(len(b)),
 		Router:           w.Router,
 		Floating:         w.Floating,
 		AllowsPrivileged: w.AllowsPrivileged,

@@ -25,9 +25,10 @@ func TestMetaLength(t *testing.T) {
 			Capacity: app.Resources{MemoryMB: 1 << 20, DiskMB: 1 << 24, Containers: 1000},
 		}, ""},
 		{"a long label", cluster.Meta{Cell: "c", Labels: labels}, `shorten or remove the longest one, "note"`},
-		{"a long zone", cluster.Meta{Cell: "c", Zone: strings.Repeat("z", 600)}, "zone and version are"},
+		{"a long zone", cluster.Meta{Cell: "c", Zone: strings.Repeat("z", 600)}, "ID and zone are"},
 	} {
 		b, err := cluster.EncodeMeta(c.meta)
+		c.meta.Protocol = app.CurrentProtocol
 		if c.want == "" {
 			if err != nil {
 				t.Errorf("%s: %v", c.name, err)
@@ -44,17 +45,32 @@ func TestMetaLength(t *testing.T) {
 	}
 }
 
-// A cell whose labels only just fitted in version 0.1.0 still starts.
+// A cell whose labels only just fitted before an upgrade still starts.
 func TestMetaGivesUpThePlatformForLabels(t *testing.T) {
 	for n := 400; ; n++ {
 		m := cluster.Meta{Cell: "c", Labels: map[string]string{"note": strings.Repeat("x", n)}}
 		_, without := cluster.EncodeMeta(m)
-		m.Platform = "linux/arm64"
+		m.Platform, m.Version = "linux/arm64", "1.0.0"
 		if _, with := cluster.EncodeMeta(m); (with == nil) != (without == nil) {
 			t.Fatalf("a label of %d bytes: got %v with a platform, and %v without", n, with, without)
 		}
 		if without != nil {
 			return
+		}
+	}
+}
+
+func TestProtocolOfPeers(t *testing.T) {
+	crowded := `{"i":"c","l":{"note":"` + strings.Repeat("x", 470) + `"}}`
+	for meta, want := range map[string]app.PeerProtocol{
+		`{"i":"c"}`:                   app.Protocol1,
+		`{"i":"c","o":"linux/amd64"}`: app.Protocol2,
+		`{"a":"10.0.0.1:7443"}`:       app.Protocol2,
+		crowded:                       app.Protocol2,
+		`{"i":"c","q":9}`:             9,
+	} {
+		if got, err := cluster.DecodeMeta([]byte(meta)); err != nil || got.Protocol != want {
+			t.Errorf("%.40s: got protocol %d, %v, want %d", meta, got.Protocol, err, want)
 		}
 	}
 }

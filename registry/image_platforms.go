@@ -29,16 +29,6 @@ func (r *Registry) ImagePlatforms(ctx context.Context, image, dgst, owner string
 	return all, nil
 }
 
-// StoredImagePlatforms is ImagePlatforms without asking other registries. It returns nil if that would be necessary.
-func (r *Registry) StoredImagePlatforms(ctx context.Context, image, dgst string) []string {
-	x, err := parseRef(image)
-	if err != nil {
-		return nil
-	}
-	all, _ := r.platforms(ctx, ref{repo: x.localRepo()}, dgst, puller{})
-	return all
-}
-
 // platforms takes an index's word for the platform of a manifest, as cells do when they choose one.
 func (r *Registry) platforms(ctx context.Context, x ref, dgst string, as puller) ([]string, error) {
 	var all []string

@@ -1,7 +1,6 @@
 package registry_test
 
 import (
-	"net/http"
 	"strings"
 	"testing"
 
@@ -57,9 +56,8 @@ func TestImagePlatforms(t *testing.T) {
 				t.Fatal(err)
 			}
 			got, err := b.ImagePlatforms(asAdmin(t), prefix+tt.name, dgst, "", app.PullCredentials{})
-			stored := b.StoredImagePlatforms(asAdmin(t), prefix+tt.name, dgst)
-			if err != nil || strings.Join(got, " ") != tt.want || strings.Join(stored, " ") != tt.want {
-				t.Errorf("%s: got %q, %v, and %q from the disk; want %q", prefix+tt.name, got, err, stored, tt.want)
+			if err != nil || strings.Join(got, " ") != tt.want {
+				t.Errorf("%s: got %q, %v, want %q", prefix+tt.name, got, err, tt.want)
 			}
 		}
 	}
@@ -74,13 +72,9 @@ func TestImagePlatforms(t *testing.T) {
 		t.Fatal(err)
 	}
 	dgst, _ := both.Digest()
-	if got := b.StoredImagePlatforms(asAdmin(t), "cluster/partial", dgst.String()); strings.Join(got, " ") != "linux/amd64" {
-		t.Errorf("a partial push: got %q", got)
-	}
-
-	up.setHandler(func(_ http.ResponseWriter, r *http.Request, _ http.Handler) { t.Errorf("asked for %s", r.URL) })
-	if got := b.StoredImagePlatforms(asAdmin(t), up.host+"/never", dgst.String()); got != nil {
-		t.Errorf("an image that isn't stored: got %q", got)
+	got, err := b.ImagePlatforms(asAdmin(t), "cluster/partial", dgst.String(), "", app.PullCredentials{})
+	if err != nil || strings.Join(got, " ") != "linux/amd64" {
+		t.Errorf("a partial push: got %q, %v", got, err)
 	}
 }
 

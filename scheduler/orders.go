@@ -42,7 +42,7 @@ func (s *Scheduler) Order(ctx context.Context, name string, o app.Order) (app.Ap
 }
 
 // withoutOldContainers returns what an order that starts nothing takes for containers that an earlier version has made. They
-// can only be stopped, by removing them: a cell of that version does so by itself.
+// can only be stopped, by removing them.
 func (s *Scheduler) withoutOldContainers(name string, o app.Order) (c app.StoreChange, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -51,8 +51,8 @@ func (s *Scheduler) withoutOldContainers(name string, o app.Order) (c app.StoreC
 		case !s.isOldContainer(p):
 		case !o.Stops():
 			return c, conflictError{fmt.Sprintf("can't %s %s: an earlier version of Lattice has made its container: "+
-				"upgrade cell %s, and run 'ltc compose restart'", o.Action, name, p.Cell)}
-		case !s.isOldCell(p.Cell):
+				"run 'ltc compose restart' first", o.Action, name)}
+		default:
 			p.Replace = true
 			c.PutPlacements = append(c.PutPlacements, p)
 		}
@@ -64,12 +64,6 @@ func (s *Scheduler) withoutOldContainers(name string, o app.Order) (c app.StoreC
 func (s *Scheduler) isOldContainer(p app.Placement) bool {
 	in, reported := s.reportedInstance(p)
 	return reported && !in.IsKept() && p.Ended == nil
-}
-
-// isOldCell reports whether a cell is known to remove containers when their process ends. The caller holds s.mu.
-func (s *Scheduler) isOldCell(cell string) bool {
-	r, heard := s.reports[cell]
-	return heard && !r.KeepsContainers
 }
 
 // wake returns the change that lets the ended containers of a start again. Those that can't start where they are, such as on a
@@ -158,7 +152,7 @@ func awaitsStart(a *app.App, in app.Instance) bool {
 // The caller holds s.mu.
 func (s *Scheduler) withOrders(a *app.App, in app.Instance, reported bool) app.Instance {
 	switch {
-	case !reported && a.Stopped && (s.cellUnavailable(in.Cell) || s.isOldCell(in.Cell)):
+	case !reported && a.Stopped && s.cellUnavailable(in.Cell):
 		in.State, in.Cause, in.Reason = app.Completed, app.CauseStopped, "its cell isn't running it"
 	case !reported && s.isOverWithCell(app.Placement{App: in.App, Cell: in.Cell}):
 		in.State, in.Reason, in.Exits = app.Completed, "its cell is lost", 1

@@ -254,7 +254,7 @@ func (s *Scheduler) cellsUnchanged(cells []app.Cell) bool {
 
 // sameCell reports whether a and b are the same for plans and users.
 func sameCell(a, b app.Cell) bool {
-	return a.State == b.State && a.SlowUntil.Equal(b.SlowUntil) && a.Capacity == b.Capacity &&
+	return a.State == b.State && a.SlowUntil.Equal(b.SlowUntil) && a.Capacity == b.Capacity && a.Protocol == b.Protocol &&
 		a.Address == b.Address && a.Zone == b.Zone && a.Platform == b.Platform && slices.Equal(a.FloatingAddresses, b.FloatingAddresses) &&
 		a.Version == b.Version && a.AllowsPrivileged == b.AllowsPrivileged && a.RunsRouter == b.RunsRouter && a.SameLabels(&b)
 }

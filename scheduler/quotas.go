@@ -18,7 +18,7 @@ import (
 func (s *Scheduler) admit(c app.StoreChange) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return cmp.Or(s.records.check(c), s.checkVolumeSettings(c), s.checkQuotas(c), s.checkInstanceLimit(c))
+	return cmp.Or(s.checkProtocol(c), s.records.check(c), s.checkVolumeSettings(c), s.checkQuotas(c), s.checkInstanceLimit(c))
 }
 
 // checkQuotas returns an app.ErrQuota if c needs more than a quota allows. The caller holds s.mu.

@@ -49,6 +49,9 @@ type Config struct {
 	// Members must announce changes. It must be quick. Nil: none is.
 	SeenDead func(cell string) bool
 
+	// Brains returns the brains with their protocols. It must be quick, and must not call the Scheduler.
+	Brains func() []app.Brain
+
 	// Joined are the cells that were already there in the previous term. Their first appearance is no event.
 	// The scheduler owns the slice.
 	Joined []string

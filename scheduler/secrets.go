@@ -135,7 +135,7 @@ func (s *Scheduler) SetSecret(ctx context.Context, v app.StoredSecret, dryRun bo
 	}
 	kind, shown, _, _ := describeSecret(v.Name)
 	c := app.StoreChange{PutSecrets: []app.StoredSecret{v}}
-	if len(versions) == 0 { // 0.1.0 left it behind
+	if len(versions) == 0 { // an upgraded store may still have the drain of a deleted service with this name
 		c.DeleteLogDrains = s.serviceDrain(v.Name)
 	}
 	for _, now := range before {

@@ -314,10 +314,14 @@ func forCells(a app.App) app.App {
 }
 
 // DesiredState returns everything that a cell should run, ordered by app and index. It is
-// empty for an unknown cell.
+// empty for an unknown cell. The error is app.ErrConflict if the cell is too old to understand it.
 func (s *Scheduler) DesiredState(cell string) (app.CellDesiredState, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if !s.knownCells[cell].Protocol.IsSupported() {
+		return app.CellDesiredState{}, app.TooOld("cell " + cell)
+	}
+
 	w := app.CellDesiredState{StoreID: s.cfg.Store.ID(), Domain: s.cfg.Domain, Assignments: []app.Assignment{},
 		Tasks: s.taskAssignments(cell), ReportInterval: app.Duration(app.ReportInterval(len(s.knownCells))),
 		DiscardStrays: slices.Sorted(maps.Keys(s.discardStrays[cell])),

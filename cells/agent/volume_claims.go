@@ -276,7 +276,7 @@ func (in *instance) openVolume(v app.Volume) (dir string, err error) {
 }
 
 // keepImageVolumes saves what a container wrote to volumes of its image, if it
-// started before they were assigned. Version 0.1.0 assigned them late if the registry was down.
+// started before they were assigned. Such a container may have run through several upgrades, and has the only copy of its data.
 func (in *instance) keepImageVolumes(ctx context.Context) error {
 	as := in.assignment()
 	for _, v := range as.App.NamedVolumes() {

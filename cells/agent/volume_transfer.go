@@ -21,7 +21,7 @@ func (a *Agent) SendVolume(ctx context.Context, t app.VolumeTransfer, w io.Write
 		return err
 	}
 	defer done()
-	if t.Pause { // only brains of 0.1.0 ask for this
+	if t.Pause { // for a backup without restic
 		return a.WhilePaused(ctx, []string{t.ID}, "a backup", 24*time.Hour, func(context.Context) error {
 			return a.cfg.Volumes.Pack(t.ID, w, progress)
 		})

@@ -5,16 +5,35 @@ import (
 	"encoding/json"
 	"errors"
 	"net/netip"
+	"slices"
 
 	"lattice/api"
 	"lattice/app"
+	"lattice/cluster"
 	"lattice/node/firewall"
 )
 
 // brainsAPI implements server.Brains.
 type brainsAPI struct{ l *leader }
 
-func (a brainsAPI) Brains() []app.Brain { return a.l.roster.Brains() }
+func (a brainsAPI) Brains() []app.Brain { return a.l.withProtocols(a.l.roster.Brains()) }
+
+// withProtocols sets the protocols that the brains have last announced in gossip, and returns all.
+func (b *brain) withProtocols(all []app.Brain) []app.Brain {
+	members := slices.Concat(b.members.Members(), b.members.Gone())
+	for i := range all {
+		if k := slices.IndexFunc(members, func(m cluster.Member) bool { return m.Name == all[i].Name }); k >= 0 {
+			all[i].Protocol = members[k].Meta.Protocol
+		}
+	}
+	return all
+}
+
+// brainsForPlans implements scheduler.Config.Brains.
+func (b *brain) brainsForPlans() []app.Brain {
+	all, _ := b.quorum.Brains()
+	return b.withProtocols(all)
+}
 
 func (a brainsAPI) JoinBrain(ctx context.Context, r api.BrainJoinRequest) (api.BrainJoinResponse, error) {
 	l := a.l

@@ -129,6 +129,7 @@ func (b *brain) openLeader(s *store.Store) (_ *leader, err error) {
 		Store: l.store, Members: l.cellsForPlans, Domain: cfg.Domain, ReservedHost: l.receptorHost(),
 		RestartGrace: restartGrace, MachineRuns: l.machineRuns, SeenDead: l.seenDead, Log: log.With("part", "scheduler"),
 		RebalanceNewCells: cfg.Rebalance,
+		Brains:            l.brainsForPlans,
 		Joined:            l.joinedCells(),
 		EditedProjects:    l.editedProjects,
 		DefaultEgress:     l.defaultEgress,

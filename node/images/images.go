@@ -41,11 +41,6 @@ func Open(cfg registry.Config, sched *scheduler.Scheduler, bundled map[string]fu
 	if err := im.adoptTags(); err != nil {
 		im.log.Warn("can't record the image tags of older Compose services, retrying at the next start", "err", err)
 	}
-	if err := sched.AddImagePlatforms(func(image, digest string) []string {
-		return im.Registry.StoredImagePlatforms(context.Background(), image, digest)
-	}); err != nil {
-		im.log.Warn("can't record the platforms of older apps' images, retrying at the next start", "err", err)
-	}
 	return im, nil
 }
 

@@ -122,7 +122,9 @@ func (cc *clusterCapacity) startLimitReached() bool {
 }
 
 // schedulable reports whether the cell takes new instances.
-func (c *cellCapacity) schedulable() bool { return c.State == app.CellAlive && !c.Draining }
+func (c *cellCapacity) schedulable() bool {
+	return c.State == app.CellAlive && !c.Draining && c.Protocol.IsSupported()
+}
 
 // load returns the load of a cell, in which starting instances count 1+startingWeight
 // times. With Options.Pack it is the cell's position, so that the first cell with room is

@@ -74,6 +74,8 @@ func (cc *clusterCapacity) diagnose(spec *app.App, cells []*cellCapacity) *diagn
 			why = "does not answer|do not answer"
 		case cell.State == app.CellDead:
 			why = "is dead|are dead"
+		case !cell.Protocol.IsSupported():
+			why = "must be upgraded|must be upgraded"
 		case cell.Draining:
 			why = "is draining|are draining"
 		case cc.unfitFor[cell.index] != "":

@@ -28,7 +28,7 @@ func TestPlanPlatforms(t *testing.T) {
 	}{
 		{"each on its own", apps(builtFor("a", "", arm), builtFor("b", "", amd), builtFor("c", "", arm)), cells(pc, pi), "pi;pc;pi;"},
 		{"a rule", apps(builtFor("a", arm, amd, arm), builtFor("b", amd, amd, arm)), cells(pc, pi), "pi;pc;"},
-		{"a cell of 0.1.0", apps(builtFor("a", arm, arm)), cells(pc, on("", "old", 1024)), "old;"},
+		{"a cell of an unknown platform", apps(builtFor("a", arm, arm)), cells(pc, on("", "old", 1024)), "old;"},
 		{"no such cell", apps(builtFor("a", "", arm), builtFor("b", "", "linux/arm/v7", "linux/s390x")), cells(pc, on(amd, "pc2", 1024)),
 			"platform: its image only runs on linux/arm64; 2 cells are linux/amd64;" +
 				"platform: its image only runs on linux/arm/v7 or linux/s390x; 2 cells are linux/amd64;"},

@@ -30,9 +30,6 @@ func TestPlanPlacementRules(t *testing.T) {
 	db := app.App{Name: "db", Scale: app.Scale{Instances: 1}, Spec: app.Spec{MemoryMB: 64}, AppStatus: app.AppStatus{Revision: 1}}
 	half := web(1)
 	half.CPUMilli = 500
-	upgraded, service, part := b, web(1), web(1)
-	upgraded.Platform, service.Compose = "linux/amd64", true
-	part.Volumes = []app.Volume{{Source: "data", Path: "/data", Subpath: "web"}}
 	for _, c := range []struct {
 		name  string
 		apps  []app.App
@@ -52,9 +49,6 @@ func TestPlanPlacementRules(t *testing.T) {
 			cells(a, labelled(b, "disk", "ssd")), placement.Options{}, "start web/0@b, start web/1@a"},
 		{"preferred label is optional", apps(withRules(1, app.PlacementRules{Prefer: ssd})), nil,
 			cells(a, labelled(cell("b", 99), "disk", "ssd")), placement.Options{}, "start web/0@a"},
-		{"a Compose service prefers an upgraded cell", apps(service), nil, cells(a, upgraded), placement.Options{}, "start web/0@b"},
-		{"a subpath needs one", apps(part), nil, cells(a), placement.Options{},
-			"unplaceable web/0: needs 256 MiB memory; 1 cell lacks a version of Lattice that has subpaths"},
 		{"stays in its zones", apps(withRules(2, app.PlacementRules{Zones: []string{"z2"}})),
 			nil, cells(a, in(b, "z2")), placement.Options{}, "start web/0@b, start web/1@b"},
 		{"no such zone", apps(withRules(1, app.PlacementRules{Zones: []string{"z3", "z4"}})), nil, cells(a, b),

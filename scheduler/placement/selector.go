@@ -160,10 +160,7 @@ func (c *cellSelector) candidatesFor(spec *app.App, tasks bool) *candidateCells 
 	if spec.NeedsPrivilegedCell() {
 		key += "p"
 	}
-	if spec.Compose {
-		key += "c"
-	}
-	if spec.UsesHost() || spec.HasSubpaths() {
+	if spec.UsesHost() {
 		key += fmt.Sprintf("%p", spec)
 	}
 	v := c.byConstraints[key]
@@ -195,9 +192,6 @@ func (c *cellSelector) newCandidates(spec *app.App, tasks bool) *candidateCells 
 		v.cells[z] = append(v.cells[z], cell)
 		v.treeOf[cell.index] = int32(z)
 		v.unmetPreferences[cell.index] = uint8(min(spec.PlacementRules.UnmetPreferences(cell.Cell), maxMiss))
-		if spec.Compose && cell.IsOld() { // it would neither keep the container, nor run hooks or attach to it
-			v.unmetPreferences[cell.index] = maxMiss
-		}
 	}
 	for z, cells := range v.cells {
 		if len(cells) == 0 {

@@ -19,7 +19,6 @@ import (
 
 	"lattice/app"
 	"lattice/apply"
-	"lattice/store"
 	"lattice/test/clustertest"
 )
 
@@ -157,37 +156,6 @@ func TestAppsAndTasksGoWhereTheirImageRuns(t *testing.T) {
 	c.ok(c.CreateApp(ctx, appOf("both", "cluster/both", 2)))
 	c.wantOn("both", "pc", "pi")
 	c.wantGreetings("both", amd64, arm64)
-}
-
-// Version 0.1.0 stored no platforms with its apps, and its cells report none.
-func TestPlatformsAfterAnUpgrade(t *testing.T) {
-	t.Parallel()
-	c, ctx := newMixedCluster(t), t.Context()
-	c.ok(c.CreateApp(ctx, appOf("web", "cluster/amd64", 1)))
-	c.ok(c.CreateSchedule(ctx, app.Schedule{Name: "yearly", Cron: "0 0 1 1 *", Task: app.Task{App: appOf("", "cluster/amd64", 1)}}))
-	c.wantOn("web", "pc")
-	before := c.Status("web").Instances[0].GUID
-
-	c.Brain.Stop()
-	db, err := store.Open(filepath.Join(c.Brain.DataDir, "brain", "brain.db"))
-	c.ok(db, err)
-	old, err := db.Load()
-	c.ok(old, err)
-	old.Apps[0].ImagePlatforms, old.Revisions[0].App.ImagePlatforms, old.Schedules[0].Task.App.ImagePlatforms = nil, nil, nil
-	c.ok(nil, errors.Join(db.Commit(app.StoreChange{PutApps: old.Apps, PutRevisions: old.Revisions, PutSchedules: old.Schedules}), db.Close()))
-	c.Brain.Start()
-	c.WaitAlive("pc")
-
-	c.AddCellOn(arm64, "pi")
-	c.AddCellOn("", "old")
-	c.ok(c.Scale(ctx, "web", 4))
-	c.wantOn("web", "old", "old", "pc", "pc")
-	if s := c.Status("web"); s.App.Revision != 1 || s.Instances[0].GUID != before {
-		t.Errorf("web was restarted: %+v", s)
-	}
-	if all, err := c.Schedules(ctx); err != nil || !slices.Equal(all[0].Task.App.ImagePlatforms, []string{amd64}) {
-		t.Errorf("got the schedules %+v, %v", all, err)
-	}
 }
 
 // A noteLog records notes and warnings.
