@@ -246,7 +246,7 @@ func newProjectLoader(reader *safefs.Reader, dir string) *projectLoader {
 // load returns the project with the profiles of services turned on.
 func (l *projectLoader) load(ctx context.Context, details types.ConfigDetails, services []string, more ...func(*loader.Options),
 ) (*types.Project, error) {
-	defer silenceLoader()()
+	silenceLoader()
 	start := time.Now()
 	p, err := loader.LoadWithContext(ctx, details, append(l.options(details), more...)...)
 	if err := cmp.Or(l.loaded.refusal, l.loaded.verify(l.reader, start), err); err != nil {
@@ -278,13 +278,9 @@ type NoServiceError struct{ Service string }
 func (e *NoServiceError) Error() string { return "no such service: " + e.Service }
 func (e *NoServiceError) Unwrap() error { return app.ErrInvalid }
 
-// silenceLoader keeps the loader from logging the errors that it also returns, until restore is called.
-func silenceLoader() (restore func()) {
-	log := logrus.StandardLogger()
-	before := log.Out
-	log.SetOutput(io.Discard)
-	return func() { log.SetOutput(before) }
-}
+// silenceLoader keeps the loader from logging the errors that it also returns. The logger is global, so it stays silent:
+// the other libraries that use it are silenced, too, or report through a hook.
+func silenceLoader() { logrus.SetOutput(io.Discard) }
 
 func loaderError(err error) error {
 	return app.Invalid("%s", loaderMessages.Replace(strings.TrimSpace(err.Error())))

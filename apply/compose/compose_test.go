@@ -8,6 +8,7 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -488,4 +489,19 @@ func FuzzLoad(f *testing.F) {
 			}
 		}
 	})
+}
+
+// The loader's log is global, so the race detector finds it if loads take turns at changing it.
+func TestConcurrentLoads(t *testing.T) {
+	var loading sync.WaitGroup
+	for range 16 {
+		loading.Go(func() {
+			for range 5 {
+				if _, err := load(t, "name: shop\nservices: {db: {image: postgres}}", nil); err != nil {
+					t.Error(err)
+				}
+			}
+		})
+	}
+	loading.Wait()
 }

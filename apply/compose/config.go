@@ -52,7 +52,7 @@ func LoadConfig(
 		lo.ResolvePaths, lo.SkipConsistencyCheck = !o.NoPathResolution, o.NoConsistency
 	}
 	if o.NoInterpolate {
-		defer silenceLoader()()
+		silenceLoader()
 		if c.raw, err = loader.LoadModelWithContext(ctx, details, append(l.options(details), options)...); err != nil {
 			return nil, loaderError(err)
 		}
