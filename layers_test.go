@@ -29,7 +29,7 @@ var layers = []string{
 	"diagnose",
 	"auth",
 	components,
-	"app",      // imports only the standard library
+	"app",      // imports only itself and the standard library
 	"internal", // knows nothing of Lattice
 	"examples",
 }
@@ -55,8 +55,8 @@ func TestDirectoriesImportOnlyThoseBelow(t *testing.T) {
 				if listed("cli node/brain node/cell", ours) && layer(f.pkg) > layer(ours) {
 					t.Errorf("%s: a test of %s must not import %s", f.name, f.pkg, ours)
 				}
-			case top(f.pkg) == "app" && !standard:
-				t.Errorf("%s: app must import only the standard library, not %s", f.name, imp)
+			case top(f.pkg) == "app" && !standard && top(ours) != "app":
+				t.Errorf("%s: app must import only itself and the standard library, not %s", f.name, imp)
 			case isOurs && !mayImport(f.pkg, ours):
 				t.Errorf("%s: %s must not import %s", f.name, f.pkg, ours)
 			}
@@ -92,9 +92,9 @@ var importers = map[string]string{
 	"github.com/moby/patternmatcher":        "apply",
 	"github.com/opencontainers/runc":        "cells/containerd",
 	"tags.cncf.io/":                         "cells/containerd",
-	"github.com/vishvananda/netlink":        "cells/network cells/netd node/firewall node/floating",
-	"github.com/google/nftables":            "cells/network node/firewall",
-	"github.com/godbus/dbus":                "node/firewall",
+	"github.com/vishvananda/netlink":        "cells/network cells/netd node/host/firewall node/host/floating",
+	"github.com/google/nftables":            "cells/network node/host/firewall",
+	"github.com/godbus/dbus":                "node/host/firewall",
 	"github.com/spf13/viper":                "node/config",
 	"github.com/compose-spec":               "apply/compose",
 	"github.com/spf13/cobra":                "cli cli/cmdutil cli/apps cli/tasks cli/images cli/cluster cli/serve",
@@ -102,7 +102,7 @@ var importers = map[string]string{
 	"github.com/netresearch/go-cron":        "scheduler/cron",
 	"charm.land/":                           "cli/tui",
 	"github.com/chromedp/":                  "test/e2e",
-	"filippo.io/age":                        "node/backup",
+	"filippo.io/age":                        "node/replica/backup",
 	"github.com/coder/websocket":            "api/client api/wsconn",
 	"github.com/tg123/go-htpasswd":          "router",
 	"github.com/miekg/dns":                  "cells/netd router/certs/dns01",

@@ -184,10 +184,10 @@ func kindIn(node ast.Node) (prefix, expr string) {
 
 // allRights lists the files that may act with all rights without a user, and why.
 var allRights = map[string]string{
-	"auth/access/users.go":   "it identifies the admin token",
-	"node/brain/metrics.go":  "the port for metrics shows all projects",
-	"node/deploys/revert.go": "it only brings back what was there before a deploy",
-	"scheduler/hosts.go":     "it judges the names in projects that have no limited editors",
+	"auth/access/users.go":          "it identifies the admin token",
+	"node/brain/metrics.go":         "the port for metrics shows all projects",
+	"node/leader/deploys/revert.go": "it only brings back what was there before a deploy",
+	"scheduler/hosts.go":            "it judges the names in projects that have no limited editors",
 }
 
 func TestFewPlacesActWithAllRights(t *testing.T) {

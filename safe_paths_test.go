@@ -57,11 +57,12 @@ func trustedPaths() map[string]string {
 			apply/build_builder.go:languagesIn apply/file_events.go:add apply/watch_rules.go:files`,
 
 		"runs inside of a container, with its rights": `
-			node/deploys/child.go
+			node/leader/deploys/child.go
 			cells/helper internal/tarball/changes.go cells/builder cells/buildcontext/oom.go cells/buildcontext/source.go:WriteResult`,
 
 		"uses the host's configuration, /proc and /sys": `
-			node/address node/config diagnose/doctor node/firewall node/install node/run node/systemd internal/sockets cells/network cells/netd/...
+			node/host/address node/config diagnose/doctor node/host/firewall node/host/install node/run node/host/systemd
+			internal/sockets cells/network cells/netd/...
 			router/certs/... router/error_pages.go internal/restic/process_linux.go:killFirstOnOOM
 			cells/containerd/cgroup.go cells/containerd/user_namespace.go cells/containerd/container_files.go:readHostFile
 			cells/containerd/disk_io.go cells/containerd/sleep.go
@@ -73,10 +74,12 @@ func trustedPaths() map[string]string {
 
 		"keeps files under names of its own, in directories that no container has": `
 			internal/atomicfile internal/boltcheck internal/keyfile internal/salvage auth store/volumebackup node/brain node/cell
-			node/backup node/routesync api/downloads logs/drain/set.go node/standby node/history internal/diskspace/remove.go
+			node/replica/backup node/routing/routesync api/downloads logs/drain/set.go node/replica/standby node/leader/history
+			internal/diskspace/remove.go
 			store store/etcd/... cluster events logs registry exec/sshd/old_files.go cloudfoundry/packages.go:receiveBits
 			cells/logship cells/shim cells/volume_files.go cells/agent/record_store.go cells/agent/secrets.go
-			apply/build_services.go:buildFromSource node/deploys/sandbox.go node/state internal/table/import.go node/quorum cells/lease
+			apply/build_services.go:buildFromSource node/leader/deploys/sandbox.go node/replica/state internal/table/import.go
+			node/replica/quorum cells/lease
 			cells/containerd/blobs.go cells/containerd/bundled.go cells/containerd/unbundled.go cells/containerd/containerd.go
 			cells/containerd/server.go cells/containerd/shim_pool.go cells/containerd/orphan_shims.go cells/containerd/snapshotter.go
 			cells/containerd/attach.go cells/containerd/exec_fifo.go cells/containerd/exec_process.go cells/containerd/exec_sync.go

@@ -10,6 +10,7 @@ import (
 
 	"lattice/api/server"
 	"lattice/app"
+	"lattice/app/wire"
 )
 
 // oneUpdate sends one update of the routes, and then calls a function.
@@ -18,8 +19,8 @@ type oneUpdate struct {
 	then func(context.Context)
 }
 
-func (u oneUpdate) FollowRoutes(ctx context.Context, _ string, fn func(app.RouteUpdate) error) error {
-	err := fn(app.RouteUpdate{Full: true})
+func (u oneUpdate) FollowRoutes(ctx context.Context, _ string, fn func(wire.RouteUpdate) error) error {
+	err := fn(wire.RouteUpdate{Full: true})
 	u.then(ctx)
 	return err
 }
@@ -34,7 +35,7 @@ func TestCellStreamEnds(t *testing.T) {
 	t.Run("the cell disconnects", func(t *testing.T) {
 		ended := make(chan struct{})
 		b, ctx := serve(t, func(ctx context.Context) { <-ctx.Done(); close(ended) })
-		if err := b.cell.WatchRoutes(ctx, "c", func(app.RouteUpdate) error { return io.EOF }); err != io.EOF {
+		if err := b.cell.WatchRoutes(ctx, "c", func(wire.RouteUpdate) error { return io.EOF }); err != io.EOF {
 			t.Fatal(err)
 		}
 		select {
@@ -45,14 +46,14 @@ func TestCellStreamEnds(t *testing.T) {
 	})
 	t.Run("the brain stops", func(t *testing.T) {
 		b, ctx := serve(t, func(ctx context.Context) { <-ctx.Done() })
-		err := b.cell.WatchRoutes(ctx, "c", func(app.RouteUpdate) error { b.stop(); return nil })
+		err := b.cell.WatchRoutes(ctx, "c", func(wire.RouteUpdate) error { b.stop(); return nil })
 		if !errors.Is(err, app.ErrUnavailable) || err.Error() != "the brain is stopping" {
 			t.Errorf("got %v", err)
 		}
 	})
 	t.Run("the handler panics", func(t *testing.T) {
 		b, ctx := serve(t, func(context.Context) { panic("a bug") })
-		err := b.cell.WatchRoutes(ctx, "c", func(app.RouteUpdate) error { return nil })
+		err := b.cell.WatchRoutes(ctx, "c", func(wire.RouteUpdate) error { return nil })
 		if !errors.Is(err, app.ErrUnavailable) || !strings.Contains(b.log.String(), "a bug") {
 			t.Errorf("got %v, and the log has %s", err, b.log)
 		}

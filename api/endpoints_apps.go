@@ -5,6 +5,7 @@ import (
 	"net/http"
 
 	"lattice/app"
+	"lattice/app/appdiff"
 )
 
 // The endpoints for apps.
@@ -54,11 +55,11 @@ var (
 		Role: Editors, Scope: ByName, Audit: OwnEvent,
 		Summary: "Stop an app in another project from connecting", Returns: "The app after the change.",
 	})
-	GetAppSettings = declare[None, []app.Setting]("apps.getAppSettings", "GET /apps/:name/settings", Operation{
+	GetAppSettings = declare[None, []appdiff.Setting]("apps.getAppSettings", "GET /apps/:name/settings", Operation{
 		Role: Viewers, Scope: ByName,
 		Summary: "Get an app's settings as text", Returns: "The main settings, and all others that don't have their default value.",
 	})
-	ListRevisions = declare[None, []app.ComparedRevision]("apps.listRevisions", "GET /apps/:name/revisions", Operation{
+	ListRevisions = declare[None, []appdiff.ComparedRevision]("apps.listRevisions", "GET /apps/:name/revisions", Operation{
 		Role: Viewers, Scope: ByName,
 		Summary: "List an app's revisions", Returns: "The revisions with their changes, newest first.",
 	})

@@ -4,6 +4,8 @@ import (
 	"net/http"
 
 	"lattice/app"
+	"lattice/app/sessions"
+	"lattice/app/wire"
 )
 
 // The endpoints for cells and brains.
@@ -103,29 +105,29 @@ var (
 		Role: OwnCell, Scope: WholeCluster, Audit: Unaudited,
 		Summary: "Confirm a gossip keyring", Returns: "The brain has recorded it.",
 	})
-	WatchDesiredState = declare[None, app.CellDesiredState]("cell-protocol.watchDesiredState", "GET /cells/:id/work", Operation{
+	WatchDesiredState = declare[None, wire.CellDesiredState]("cell-protocol.watchDesiredState", "GET /cells/:id/work", Operation{
 		Role: OwnCell, Scope: WholeCluster, Produces: JSONLines,
 		Summary: "Watch a cell's desired state", Returns: "A stream with the whole desired state, at once and after every change.",
 	})
-	SendReport = declare[app.CellReport, None]("cell-protocol.sendReport", "POST /cells/:id/report", Operation{
+	SendReport = declare[wire.CellReport, None]("cell-protocol.sendReport", "POST /cells/:id/report", Operation{
 		Role: OwnCell, Scope: WholeCluster, Audit: Unaudited,
 		Summary: "Report a cell's instances", Returns: "The report was accepted.",
 	})
-	SendUsageReport = declare[app.CellReport, None]("cell-protocol.sendUsageReport", "PATCH /cells/:id/report", Operation{
+	SendUsageReport = declare[wire.CellReport, None]("cell-protocol.sendUsageReport", "PATCH /cells/:id/report", Operation{
 		Role: OwnCell, Scope: WholeCluster, Audit: Unaudited,
 		Summary: "Report only the usage of a cell's instances. The report has `usage` instead of `instances`. The error is `conflict` if the " +
 			"brain needs a full report.",
 		Returns: "The report was accepted.",
 	})
-	WatchRoutes = declare[None, app.RouteUpdate]("cell-protocol.watchRoutes", "GET /cells/:id/routing", Operation{
+	WatchRoutes = declare[None, wire.RouteUpdate]("cell-protocol.watchRoutes", "GET /cells/:id/routing", Operation{
 		Role: OwnCell, Scope: WholeCluster, Produces: JSONLines,
 		Summary: "Watch the route table", Returns: "A stream with the whole table and then its changes. None are skipped.",
 	})
-	SendRouterReport = declare[app.RouterReport, None]("cell-protocol.sendRouterReport", "POST /cells/:id/router", Operation{
+	SendRouterReport = declare[wire.RouterReport, None]("cell-protocol.sendRouterReport", "POST /cells/:id/router", Operation{
 		Role: OwnCell, Scope: WholeCluster, Audit: Unaudited,
 		Summary: "Report the state of a cell's router", Returns: "The report was accepted.",
 	})
-	ShareACME = declare[app.ACMERequest, app.ACMEResponse]("cell-protocol.shareACME", "POST /cells/:id/acme", Operation{
+	ShareACME = declare[wire.ACMERequest, wire.ACMEResponse]("cell-protocol.shareACME", "POST /cells/:id/acme", Operation{
 		Role: OwnCell, Scope: WholeCluster, Audit: Unaudited,
 		Summary: "Read, write or lock the ACME certificates that routers share", Returns: "The result of the operation.",
 	})
@@ -139,7 +141,7 @@ var (
 		Summary: "Get a secret that an instance on the cell uses", Returns: "The secret's content.",
 		Params: []Param{param[string](InQuery, "version", "The version of the secret that the instance uses.")},
 	})
-	WatchPendingSessions = declare[None, []app.PendingSession]("cell-protocol.watchPendingSessions", "GET /cells/:id/sessions", Operation{
+	WatchPendingSessions = declare[None, []sessions.Pending]("cell-protocol.watchPendingSessions", "GET /cells/:id/sessions", Operation{
 		Role: OwnCell, Scope: WholeCluster, Produces: JSONLines,
 		Summary: "Watch the sessions that wait for a cell", Returns: "A stream with all waiting sessions, at once and after every change.",
 	})

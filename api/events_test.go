@@ -14,6 +14,7 @@ import (
 	"lattice/api"
 	"lattice/api/server"
 	"lattice/app"
+	"lattice/app/wire"
 )
 
 // fakeEvents is api.Events with what it is asked for.
@@ -104,7 +105,7 @@ func (a actorRecorder) Undrain(ctx context.Context, _ string) error {
 func TestAudit(t *testing.T) {
 	j, seen := fakeEvents{emitted: make(chan app.Event, 1)}, ""
 	bk := &fakeBackend{
-		statuses: func() []app.Status { return nil }, report: func(app.CellReport) error { return nil }, enrollment: &fakeEnrollment{},
+		statuses: func() []app.Status { return nil }, report: func(wire.CellReport) error { return nil }, enrollment: &fakeEnrollment{},
 	}
 	b := start(t, bk, func(c *server.Config) { c.Events, c.Cells = j, actorRecorder{bk, &seen} })
 	for _, tt := range []struct{ method, path, token, want, actor string }{

@@ -28,6 +28,7 @@ import (
 	"lattice/api/server"
 	"lattice/api/servertest"
 	"lattice/app"
+	"lattice/app/wire"
 	"lattice/logs/logstest"
 )
 
@@ -47,8 +48,8 @@ type fakeBackend struct {
 
 	cells  func() []app.Cell
 	strays func() []app.Instance
-	work   func(cell string) (app.CellDesiredState, error)
-	report func(app.CellReport) error
+	work   func(cell string) (wire.CellDesiredState, error)
+	report func(wire.CellReport) error
 
 	enrollment // nil: all panic
 
@@ -114,10 +115,10 @@ func (b *fakeBackend) Remove(_ context.Context, name string, volumes bool) error
 func (b *fakeBackend) InstanceCounts() map[string]app.InstanceCount {
 	return servertest.CountInstances(b.Statuses())
 }
-func (b *fakeBackend) Cells() []app.Cell                                      { return b.cells() }
-func (b *fakeBackend) Strays() []app.Instance                                 { return b.strays() }
-func (b *fakeBackend) DesiredState(cell string) (app.CellDesiredState, error) { return b.work(cell) }
-func (b *fakeBackend) Report(r app.CellReport) error {
+func (b *fakeBackend) Cells() []app.Cell                                       { return b.cells() }
+func (b *fakeBackend) Strays() []app.Instance                                  { return b.strays() }
+func (b *fakeBackend) DesiredState(cell string) (wire.CellDesiredState, error) { return b.work(cell) }
+func (b *fakeBackend) Report(r wire.CellReport) error {
 	r.Instances = slices.Clone(r.Instances)
 	return b.report(r)
 }

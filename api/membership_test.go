@@ -15,6 +15,7 @@ import (
 	"lattice/api/server"
 	"lattice/api/servertest"
 	"lattice/app"
+	"lattice/app/wire"
 )
 
 // fakeEnrollment notes what it is asked, and has an answer to everything.
@@ -133,26 +134,26 @@ func (a revocableAuth) Cell(cert *x509.Certificate) (string, context.Context, er
 
 func TestStreamsEndWhenCellRevoked(t *testing.T) {
 	in, putOut := context.WithCancelCause(t.Context())
-	b := start(t, &fakeBackend{work: func(string) (app.CellDesiredState, error) { return app.CellDesiredState{}, nil }},
+	b := start(t, &fakeBackend{work: func(string) (wire.CellDesiredState, error) { return wire.CellDesiredState{}, nil }},
 		func(cfg *server.Config) {
 			cfg.Auth = revocableAuth{Tokens: servertest.Tokens{userToken: app.RoleAdmin}, in: in}
 		})
 	ctx := contextWithin(t, 20*time.Second)
-	err := b.cell.WatchDesiredState(ctx, "c", func(app.CellDesiredState) error {
+	err := b.cell.WatchDesiredState(ctx, "c", func(wire.CellDesiredState) error {
 		putOut(app.Unauthorized("the cell c was put out"))
 		return nil
 	})
 	if !errors.Is(err, app.ErrUnauthorized) || !strings.Contains(err.Error(), "put out") {
 		t.Errorf("the stream ended with %v", err)
 	}
-	if err := b.cell.SendReport(ctx, app.CellReport{Cell: "c"}); !errors.Is(err, app.ErrUnauthorized) ||
+	if err := b.cell.SendReport(ctx, wire.CellReport{Cell: "c"}); !errors.Is(err, app.ErrUnauthorized) ||
 		!strings.Contains(err.Error(), "put out") {
 		t.Errorf("a report afterwards: got %v", err)
 	}
 }
 
 func TestForeignClientCertificateRefused(t *testing.T) {
-	b := start(t, &fakeBackend{report: func(app.CellReport) error { t.Error("a report got through"); return nil }})
+	b := start(t, &fakeBackend{report: func(wire.CellReport) error { t.Error("a report got through"); return nil }})
 	ctx := contextWithin(t, 20*time.Second)
 	ours, foreign := b.sign, newTestCA(t)
 	for name, cert := range map[string]tls.Certificate{
@@ -162,7 +163,7 @@ func TestForeignClientCertificateRefused(t *testing.T) {
 		"of another cell": ours.client(t, "d"),
 	} {
 		c := b.client(t, "", func(cfg *client.Config) { cfg.Certificate = func() *tls.Certificate { return &cert } })
-		if err := c.SendReport(ctx, app.CellReport{Cell: "c"}); err == nil {
+		if err := c.SendReport(ctx, wire.CellReport{Cell: "c"}); err == nil {
 			t.Errorf("a certificate %s was let in", name)
 		} else {
 			t.Logf("%s: %v", name, err)

@@ -6,13 +6,14 @@ import (
 	"testing"
 
 	"lattice/app"
+	"lattice/app/wire"
 )
 
 // A cell sends only the usage of its instances while nothing else changes, unless the brain
 // refuses that.
 func TestUsageReports(t *testing.T) {
 	got := make(chan string, 2)
-	b := start(t, &fakeBackend{report: func(r app.CellReport) error {
+	b := start(t, &fakeBackend{report: func(r wire.CellReport) error {
 		got <- fmt.Sprint(len(r.Instances), r.Usage)
 		if len(r.Usage) > 0 && r.Usage[0].MemoryBytes == 4 {
 			return app.ErrConflict
@@ -28,7 +29,7 @@ func TestUsageReports(t *testing.T) {
 		{app.Instance{Cell: "c", MemoryBytes: 3, Unready: true}, "1 []"},
 		{app.Instance{Cell: "c", MemoryBytes: 4, Unready: true}, "0 [{4 0 0}], 1 []"},
 	} {
-		err := b.cell.SendReport(t.Context(), app.CellReport{Cell: "c", Instances: []app.Instance{step.in}})
+		err := b.cell.SendReport(t.Context(), wire.CellReport{Cell: "c", Instances: []app.Instance{step.in}})
 		var sent []string
 		for len(got) > 0 {
 			sent = append(sent, <-got)

@@ -17,6 +17,7 @@ import (
 	"lattice/api/server"
 	"lattice/api/servertest"
 	"lattice/app"
+	"lattice/app/wire"
 )
 
 func TestCallsReachBackend(t *testing.T) {
@@ -24,7 +25,7 @@ func TestCallsReachBackend(t *testing.T) {
 	status := app.Status{App: app.App{Name: "web", Spec: app.Spec{Env: map[string]string{"A": "<&>"}}},
 		Instances: []app.Instance{}, URLs: []string{"http://web.example.com"}}
 	lines := []app.LogLine{{App: "web", GUID: "g", Seq: 1, At: at, Stream: app.Stdout, Source: app.SourceApp, Text: "a\tb\\n"}}
-	work := app.CellDesiredState{StoreID: "s", Assignments: []app.Assignment{{ID: "p", App: status.App}}}
+	work := wire.CellDesiredState{StoreID: "s", Assignments: []wire.Assignment{{ID: "p", App: status.App}}}
 	var got []any
 	b := start(t, &fakeBackend{
 		create:   func(a app.App) (app.App, error) { got = append(got, a); a.Revision = 9; return a, nil },
@@ -34,8 +35,8 @@ func TestCallsReachBackend(t *testing.T) {
 		remove:   func(n string, volumes bool) error { got = append(got, n, volumes); return nil },
 		cells:    func() []app.Cell { return []app.Cell{{ID: "c"}} },
 		strays:   func() []app.Instance { return nil },
-		work:     func(c string) (app.CellDesiredState, error) { got = append(got, c); return work, nil },
-		report:   func(r app.CellReport) error { got = append(got, r.Cell, len(r.Instances)); return nil },
+		work:     func(c string) (wire.CellDesiredState, error) { got = append(got, c); return work, nil },
+		report:   func(r wire.CellReport) error { got = append(got, r.Cell, len(r.Instances)); return nil },
 		cursors:  func(g []string) map[string]uint64 { got = append(got, g); return map[string]uint64{"g": 3} },
 		appendLogs: func(l []app.LogLine) {
 			got = append(got, l)
@@ -64,7 +65,7 @@ func TestCallsReachBackend(t *testing.T) {
 		{"cells", func() (any, error) { return b.user.Cells(ctx) }, []api.CellStatus{{Cell: app.Cell{ID: "c"}}}, nil},
 		{"strays", func() (any, error) { return b.user.Strays(ctx) }, []app.Instance{}, nil},
 		{"report", func() (any, error) {
-			return nil, b.cell.SendReport(ctx, app.CellReport{Cell: "c", Instances: []app.Instance{{Cell: "c"}, {Cell: "c"}}})
+			return nil, b.cell.SendReport(ctx, wire.CellReport{Cell: "c", Instances: []app.Instance{{Cell: "c"}, {Cell: "c"}}})
 		}, nil, []any{"c", 2}},
 		{"cursors", func() (any, error) { return b.cell.LogCursors(ctx, "c", []string{"g", "h"}) },
 			map[string]uint64{"g": 3}, []any{[]string{"g", "h"}}},
@@ -76,7 +77,7 @@ func TestCallsReachBackend(t *testing.T) {
 			return stopped(enough, b.user.WatchCells(ctx, func(s []api.CellStatus) error { got = append(got, s); return enough }))
 		}, nil, []any{[]api.CellStatus{{Cell: app.Cell{ID: "c"}}}}},
 		{"work", func() (any, error) {
-			return stopped(enough, b.cell.WatchDesiredState(ctx, "c", func(w app.CellDesiredState) error { got = append(got, w); return enough }))
+			return stopped(enough, b.cell.WatchDesiredState(ctx, "c", func(w wire.CellDesiredState) error { got = append(got, w); return enough }))
 		}, nil, []any{"c", work}},
 	} {
 		got = nil
@@ -188,7 +189,7 @@ func TestInvalidInput(t *testing.T) {
 }
 
 func TestCellReportAllowsUnknownFields(t *testing.T) {
-	b := start(t, &fakeBackend{report: func(app.CellReport) error { return nil }})
+	b := start(t, &fakeBackend{report: func(wire.CellReport) error { return nil }})
 	resp, text := b.request(t, "POST", "/api/v1/cells/c/report", "cell:c", strings.NewReader(`{"cell":"c","of_a_later_version":1}`))
 	if resp.StatusCode != http.StatusNoContent {
 		t.Errorf("got %s: %s", resp.Status, text)

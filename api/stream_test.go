@@ -14,6 +14,7 @@ import (
 
 	"lattice/api"
 	"lattice/app"
+	"lattice/app/wire"
 )
 
 // counter is an app whose revision a test moves on.
@@ -116,17 +117,17 @@ func TestSlowWatcherGetsNewest(t *testing.T) {
 func TestWatchDesiredState(t *testing.T) {
 	var assigned atomic.Uint64
 	var looks atomic.Int64
-	bk := &fakeBackend{work: func(cell string) (app.CellDesiredState, error) {
+	bk := &fakeBackend{work: func(cell string) (wire.CellDesiredState, error) {
 		if cell != "c" {
-			return app.CellDesiredState{}, fmt.Errorf("the cell %q: %w", cell, app.ErrNotFound)
+			return wire.CellDesiredState{}, fmt.Errorf("the cell %q: %w", cell, app.ErrNotFound)
 		}
 		defer looks.Add(1)
-		return app.CellDesiredState{StoreID: "s", Assignments: make([]app.Assignment, assigned.Load())}, nil
+		return wire.CellDesiredState{StoreID: "s", Assignments: make([]wire.Assignment, assigned.Load())}, nil
 	}}
 	b := start(t, bk)
 	ctx := contextWithin(t, 20*time.Second)
 	var got []string
-	err := b.cell.WatchDesiredState(ctx, "c", func(w app.CellDesiredState) error {
+	err := b.cell.WatchDesiredState(ctx, "c", func(w wire.CellDesiredState) error {
 		got = append(got, fmt.Sprint(len(w.Assignments)))
 		if len(got) == 3 {
 			return io.EOF

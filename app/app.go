@@ -2,6 +2,7 @@ package app
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"net/netip"
 	"strings"
@@ -155,7 +156,7 @@ type Spec struct {
 func (s Spec) Equal(o Spec) bool {
 	s.ImageVolumes, o.ImageVolumes = nil, nil // they follow from Digest
 	s.ImagePlatforms, o.ImagePlatforms = nil, nil
-	s.Volumes, o.Volumes = withoutCopyOf(s.Volumes), withoutCopyOf(o.Volumes)
+	s.Volumes, o.Volumes = WithoutCopyOf(s.Volumes), WithoutCopyOf(o.Volumes)
 	a, errA := json.Marshal(s)
 	b, errB := json.Marshal(o)
 	return errA == nil && errB == nil && bytes.Equal(a, b)
@@ -319,3 +320,20 @@ func (d *Duration) UnmarshalText(b []byte) error {
 }
 
 func (d Duration) String() string { return time.Duration(d).String() }
+
+// Inherit returns a with the values that the brain sets itself, as they will be if a replaces now without pulling its
+// image again. Another Digest in a stays: it asks for the image to which the tag has moved.
+func (a App) Inherit(now App) App {
+	a.SecretVersions = now.SecretVersions
+	if a.Image == now.Image && cmp.Or(a.Digest, now.Digest) == now.Digest {
+		a.Digest, a.ImageVolumes, a.ImageCheck = now.Digest, now.ImageVolumes, now.ImageCheck
+		a.ImagePlatforms = now.ImagePlatforms
+	}
+	if a.Follow.Settings() == now.Follow.Settings() {
+		a.Follow = a.Follow.OwnedLike(now.Follow)
+	}
+	if a.Global && now.Global {
+		a.Instances = now.Instances
+	}
+	return a
+}

@@ -1,6 +1,8 @@
 package app
 
-import "fmt"
+import (
+	"fmt"
+)
 
 // A BrainRole is the part that a brain has in the cluster's decisions.
 type BrainRole string
@@ -55,4 +57,14 @@ func BrainsAtRisk(all []Brain) string {
 	}
 	healthy := SpareBrains(all) + len(voters)/2 + 1
 	return fmt.Sprintf("%d of the %d brains that vote are healthy, so one more failure would stop changes", healthy, len(voters))
+}
+
+// A Term is the time in which one brain leads the cluster without interruption.
+type Term struct {
+	Store  string `json:"store"`  // ID of the store
+	Number uint64 `json:"number"` // higher than in the store's earlier terms; 0: no term
+
+	// Supersedes has the IDs of the stores that were given up in forced recoveries. Their brains may return, and even
+	// form a majority, but cells don't follow them.
+	Supersedes []string `json:"supersedes,omitempty"`
 }

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"lattice/app/human"
 )
 
 // CheckType is the kind of a health check.
@@ -71,7 +73,7 @@ func (s Spec) ReadinessCheck() *Check {
 // CommandLine returns the command of a CheckCommand as it can be typed into a shell.
 func (c Check) CommandLine() string {
 	if len(c.Exec) > 0 {
-		return CommandText(c.Exec)
+		return human.Command(c.Exec)
 	}
 	return c.Command
 }
@@ -167,7 +169,7 @@ func (c Check) String() string {
 	case CheckCommand:
 		text = fmt.Sprintf("command %q", c.Command)
 		if len(c.Exec) > 0 {
-			text = fmt.Sprintf("program %q", CommandText(c.Exec))
+			text = fmt.Sprintf("program %q", human.Command(c.Exec))
 		}
 	case CheckImage:
 		text = "the image's"

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/human"
 )
 
 // TestHealthcheck checks what the HEALTHCHECK of an image, or a Compose file's healthcheck, becomes.
@@ -67,7 +68,7 @@ func TestReadinessCheck(t *testing.T) {
 }
 
 func TestCommandText(t *testing.T) {
-	if got, want := app.CommandText([]string{"sh", "-c", "echo 'x'", ""}), `sh -c 'echo '\''x'\''' ''`; got != want {
+	if got, want := human.Command([]string{"sh", "-c", "echo 'x'", ""}), `sh -c 'echo '\''x'\''' ''`; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }

@@ -57,17 +57,6 @@ func (n ClusterNetwork) WithDomain(domain string, added bool) (ClusterNetwork, e
 	return n, nil
 }
 
-// RoutedHosts returns the hosts of r's routes that are in one of the domains.
-func (r RouteConfig) RoutedHosts(domains []string) []string {
-	var hosts []string
-	for _, route := range r.Routes {
-		if slices.ContainsFunc(domains, func(d string) bool { return route.Host == d || strings.HasSuffix(route.Host, "."+d) }) {
-			hosts = append(hosts, route.Host)
-		}
-	}
-	return hosts
-}
-
 // A NetworkCell is a cell in the private network.
 type NetworkCell struct {
 	Subnet netip.Prefix `json:"subnet"` // for its containers

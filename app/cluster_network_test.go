@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"lattice/app"
+	"lattice/app/wire"
 )
 
 func TestClusterNetwork(t *testing.T) {
@@ -69,7 +70,7 @@ func TestDefaultHost(t *testing.T) {
 		}
 	}
 	a := app.App{Name: "web.shop", AppStatus: app.AppStatus{HostLabel: "web-shop-1"}}
-	if got := (app.Status{App: a}).RouteConfig().Status(nil).App.DefaultHost(80); got != "web-shop-1-80" {
+	if got := wire.NewRouteConfig((app.Status{App: a})).Status(nil).App.DefaultHost(80); got != "web-shop-1-80" {
 		t.Errorf("routers use the host %s", got)
 	}
 }
@@ -82,7 +83,7 @@ func TestRoutedHosts(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	r := app.RouteConfig{Routes: []app.Route{
+	r := wire.RouteConfig{Routes: []app.Route{
 		{Host: "web"}, {Host: "example.com"}, {Host: "*.a.example.com"}, {Host: "myexample.com"}, {Host: "www.shop.test"}, {Host: "github.com"},
 	}}
 	if got, want := r.RoutedHosts(n.Domains), []string{"example.com", "*.a.example.com", "www.shop.test"}; !slices.Equal(got, want) {

@@ -25,7 +25,7 @@ type ComposeOrigin struct {
 	// OneOff marks a container of 'compose run'. It runs once, beside the service's own.
 	OneOff     bool `json:"one_off,omitempty"`
 	AutoRemove bool `json:"auto_remove,omitempty"` // the brain removes the one-off container when it has ended
-	Attached   bool `json:"attached,omitempty"`    // its cell keeps its first output for a SessionAttach, whose end closes its input
+	Attached   bool `json:"attached,omitempty"`    // its cell keeps its first output for a sessions.KindAttach, whose end closes its input
 }
 
 // A ComposeDependency is an entry in the depends_on of a service.

@@ -1,6 +1,7 @@
 package app
 
 import (
+	"maps"
 	"net/netip"
 	"slices"
 	"strings"
@@ -123,6 +124,28 @@ func (p *problems) connections(r Routing) {
 			p.add("invalid network %s: use letters, digits, dots, - and _, such as proxy", quote(network))
 		case slices.Contains([]string{"host", "none", "bridge"}, network):
 			p.add("can't join network %s: the name has a special meaning in Docker; use another name", quote(network))
+		}
+	}
+}
+
+// links checks the names that only count in some networks, or only for the app itself.
+func (p *problems) links(r Routing) {
+	count := len(r.Links)
+	for _, networks := range r.AliasNetworks {
+		count += max(len(networks), 1)
+	}
+	if count > MaxConnections {
+		p.add("too many links and aliases in single networks: %d (maximum %d)", count, MaxConnections)
+		return
+	}
+	for _, alias := range slices.Sorted(maps.Keys(r.Links)) {
+		if !IsHostname(alias) || !IsHostname(r.Links[alias]) {
+			p.add("invalid link from %s to %s: use host names in lower case, such as database and db", quote(alias), quote(r.Links[alias]))
+		}
+	}
+	for _, alias := range slices.Sorted(maps.Keys(r.AliasNetworks)) {
+		if !IsHostname(alias) || slices.ContainsFunc(r.AliasNetworks[alias], func(n string) bool { return !networkName().MatchString(n) }) {
+			p.add("invalid alias_networks for %s: list networks of the app under one of its aliases", quote(alias))
 		}
 	}
 }

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"lattice/app/human"
 )
 
 // A HostPath records that a project has data at a path of one cell's machine. It is stored with the first placement that can
@@ -39,7 +41,7 @@ func (h HostPath) IsOn(c Cell) bool {
 
 // ForgetCommand returns the command that deletes the record, without the program's name, for a POSIX shell.
 func (h HostPath) ForgetCommand() string {
-	return CommandText([]string{"volumes", "forget", h.Path, "--cell", h.Cell, "--project", h.Project})
+	return human.Command([]string{"volumes", "forget", h.Path, "--cell", h.Cell, "--project", h.Project})
 }
 
 // BoundPaths returns the host paths that tie the instances of a to the cell where they first ran. The directories of a Compose

@@ -117,8 +117,8 @@ func (u DirectoryUse) replaces(old DirectoryUse) bool {
 	return !u.IsMounted() && u.Name == old.Name && u.Volume != old.Volume
 }
 
-// withoutCopyOf returns volumes without Volume.CopyOf, which makes no difference to containers.
-func withoutCopyOf(volumes []Volume) []Volume {
+// WithoutCopyOf returns volumes without Volume.CopyOf, which makes no difference to containers.
+func WithoutCopyOf(volumes []Volume) []Volume {
 	volumes = slices.Clone(volumes)
 	for i := range volumes {
 		volumes[i].CopyOf = ""

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"lattice/app"
+	"lattice/app/appdiff"
 )
 
 func serviceWithVolumes(volumes ...app.Volume) app.App {
@@ -49,7 +50,7 @@ func TestRecordDirectories(t *testing.T) {
 func TestCopyOfIsNoChange(t *testing.T) {
 	before := serviceWithVolumes(app.Volume{Source: "data", Path: "/d"})
 	after := serviceWithVolumes(app.Volume{Source: "data", Path: "/d", CopyOf: "./data"})
-	if changes := app.Diff(before, after); len(changes) > 0 || !before.Spec.Equal(after.Spec) {
+	if changes := appdiff.Diff(before, after); len(changes) > 0 || !before.Spec.Equal(after.Spec) {
 		t.Errorf("the specs differ: %v", changes)
 	}
 }

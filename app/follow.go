@@ -7,6 +7,9 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"lattice/app/human"
+	"lattice/app/imagetag"
 )
 
 // Values of Follow.Tags besides patterns.
@@ -68,7 +71,7 @@ type ImageVersion struct {
 	At     time.Time `json:"at,omitzero"` // when it was found, or rolled back
 }
 
-func (v ImageVersion) String() string { return v.Image + " (" + ShortDigest(v.Digest) + ")" }
+func (v ImageVersion) String() string { return v.Image + " (" + human.ShortDigest(v.Digest) + ")" }
 
 // IsOn reports whether f follows anything.
 func (f Follow) IsOn() bool { return f.Tags != "" && f.Tags != FollowOff }
@@ -137,7 +140,7 @@ func (f Follow) Validate() error {
 }
 
 func (p *problems) follow(f Follow) {
-	if f.HasPattern() && !IsTagPattern(f.Tags) {
+	if f.HasPattern() && !imagetag.IsPattern(f.Tags) {
 		p.add("can't follow %s: use a pattern such as 1.x, 1.27.x or 17.x-alpine, %q for the app's own tag, or %q",
 			quote(f.Tags), FollowTag, FollowOff)
 	}
@@ -240,34 +243,4 @@ func (a *App) FollowFailure(now time.Time) (p Problem, failing bool) {
 		What: "can't keep " + a.Name + " up to date", Error: s.Error, Since: s.FailingAt, Apps: []string{a.Name}, Project: ProjectOf(a.Name),
 		Command: "status " + a.Name, Advice: "shows what it follows, and the result of the last check",
 	}, s.Error != "" && now.Sub(s.FailingAt) >= followGrace
-}
-
-// liveFollow says what an app follows, and what has come of it.
-func liveFollow(s Status) []string {
-	a, f, state := &s.App, s.App.Follows(), s.App.Following
-	if !f.IsOn() {
-		return slices.DeleteFunc([]string{f.Tags}, func(line string) bool { return line == "" })
-	}
-	lines := []string{f.String()}
-	if !a.Follow.IsOn() {
-		lines[0] += ", like its project"
-	}
-	if f.By != "" {
-		lines[0] += "; set up by " + f.By
-	}
-	switch obstacle := a.FollowObstacle(f); {
-	case !a.HasTag():
-		lines = append(lines, "its image has no tag that could move")
-	case state.Available.Digest != "":
-		lines = append(lines, strings.TrimSuffix(fmt.Sprintf("%s is available: %s", state.Available, state.Held), ": "))
-	case obstacle != "":
-		lines = append(lines, "new versions are only reported, because "+obstacle)
-	}
-	if n := len(state.Rejected); n > 0 {
-		lines = append(lines, fmt.Sprintf("%s was rolled back, and isn't tried again", state.Rejected[n-1]))
-	}
-	if state.Error != "" {
-		lines = append(lines, "failing: "+state.Error)
-	}
-	return lines
 }

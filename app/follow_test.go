@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/imagetag"
 )
 
 func TestNewestTag(t *testing.T) {
@@ -33,7 +34,7 @@ func TestNewestTag(t *testing.T) {
 	} {
 		tags := strings.Fields(tt.tags)
 		for range 2 {
-			if got := app.NewestTag(tt.pattern, tt.current, tags); got != tt.want {
+			if got := imagetag.Newest(tt.pattern, tt.current, tags); got != tt.want {
 				t.Errorf("%s from %s: got %q, want %q", tt.pattern, tt.current, got, tt.want)
 			}
 			slices.Reverse(tags)
@@ -48,10 +49,10 @@ func FuzzFollow(f *testing.F) {
 		if w, err := app.ParseWindow(window); err == nil {
 			w.IsOpen(time.Unix(0, 0))
 		}
-		if !app.IsTagPattern(pattern) {
+		if !imagetag.IsPattern(pattern) {
 			return
 		}
-		if got := app.NewestTag(pattern, current, []string{tag}); got != "" && app.NewestTag(pattern, got, []string{got}) != got {
+		if got := imagetag.Newest(pattern, current, []string{tag}); got != "" && imagetag.Newest(pattern, got, []string{got}) != got {
 			t.Errorf("%s leads to %s, but doesn't stay there", pattern, got)
 		}
 	})

@@ -4,6 +4,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"lattice/app/human"
 )
 
 // MaxHooks is how many hooks of each kind an app can have.
@@ -19,15 +21,15 @@ type Hook struct {
 	Env     map[string]string `json:"env,omitempty" secret:"value"` // in addition to the app's
 }
 
-func (h Hook) String() string { return CommandText(h.Command) }
+func (h Hook) String() string { return human.Command(h.Command) }
 
-// Request returns the session that would run the hook.
-func (h Hook) Request() SessionRequest {
-	r := SessionRequest{Kind: SessionExec, Command: h.Command, User: h.User, Dir: h.Dir}
+// Environ returns the hook's variables as NAME=value, sorted by name.
+func (h Hook) Environ() []string {
+	var env []string
 	for _, name := range slices.Sorted(maps.Keys(h.Env)) {
-		r.Env = append(r.Env, name+"="+h.Env[name])
+		env = append(env, name+"="+h.Env[name])
 	}
-	return r
+	return env
 }
 
 func cloneHooks(hooks []Hook) []Hook {
@@ -48,14 +50,49 @@ func (p *problems) hooks(kind string, hooks []Hook, compose bool) {
 		p.add("only Compose services can have %s hooks: make them part of the command", kind)
 	}
 	for i, h := range hooks {
-		r := h.Request()
-		if kind == "pre_start" && len(r.Command) == 0 { // the image has one
-			r.Kind = SessionShell
-		}
-		if err := r.Validate(); err != nil {
+		size := len(strings.Join(slices.Concat(h.Command, h.Environ()), " "))
+		if err := h.validate(kind); err != nil {
 			p.add("%s hook %d: %s", kind, i+1, err)
-		} else if size := len(strings.Join(slices.Concat(r.Command, r.Env), " ")); size > MaxSessionRequestBytes {
-			p.add("%s hook %d is too long: %d bytes (maximum %d)", kind, i+1, size, MaxSessionRequestBytes)
+		} else if size > MaxExecBytes {
+			p.add("%s hook %d is too long: %d bytes (maximum %d)", kind, i+1, size, MaxExecBytes)
 		}
 	}
+}
+
+func (h Hook) validate(kind string) error {
+	env := h.Environ()
+	usesImageCommand := kind == "pre_start" && len(h.Command) == 0
+
+	switch {
+	case len(h.Command) > MaxExecArgs || len(env) > MaxExecArgs:
+		return Invalid("too many arguments or variables: the limit is %d of each", MaxExecArgs)
+	case slices.ContainsFunc(slices.Concat(h.Command, env, []string{h.Dir}), hasNUL):
+		return Invalid("a hook can't contain NUL bytes")
+	case !usesImageCommand && (len(h.Command) == 0 || h.Command[0] == ""):
+		return Invalid("no command: name a program to run")
+	}
+	return ValidateCommandOptions(env, h.User, h.Dir)
+}
+
+// Limits of a command that a hook or a session runs in a container.
+const (
+	MaxExecArgs  = 512 // also the limit for variables
+	MaxExecBytes = 64 << 10
+)
+
+// ValidateCommandOptions checks the variables (NAME=value), the user and the working directory of a hook or a session.
+// Empty values are valid. The error is an ErrInvalid.
+func ValidateCommandOptions(env []string, user, dir string) error {
+	for _, e := range env {
+		if name, _, ok := strings.Cut(e, "="); !ok || !isEnvName(name) {
+			return Invalid("invalid variable %.40q: use NAME=value", e)
+		}
+	}
+	if user != "" && !isUserSpec(user) {
+		return Invalid("user %s must be NAME, NAME:GROUP, UID or UID:GID", quote(user))
+	}
+	if dir != "" && (!strings.HasPrefix(dir, "/") || len(dir) > MaxPathBytes) {
+		return Invalid("working directory %s must be an absolute path such as /app", quote(dir))
+	}
+	return nil
 }

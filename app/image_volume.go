@@ -5,6 +5,8 @@ import (
 	"hash/fnv"
 	"slices"
 	"strings"
+
+	"lattice/app/imagetag"
 )
 
 // NoVolume is the Source of a Volume that isn't one: what the app writes at that
@@ -79,8 +81,8 @@ func PathVolume(at string) string {
 
 // HasSameRepository reports whether the images of two apps differ at most in their tags and digests.
 func (a *App) HasSameRepository(other *App) bool {
-	own, _ := SplitImage(a.Image)
-	theirs, _ := SplitImage(other.Image)
+	own, _ := imagetag.Split(a.Image)
+	theirs, _ := imagetag.Split(other.Image)
 	return own == theirs
 }
 

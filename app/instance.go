@@ -1,10 +1,13 @@
 package app
 
 import (
+	"cmp"
 	"maps"
 	"net/netip"
 	"reflect"
+	"slices"
 	"strconv"
+	"strings"
 	"time"
 )
 
@@ -289,4 +292,41 @@ func (s Status) KnownPorts() []int {
 // SameLabels reports whether two cells have the same labels. It is quick if they share the map, as they do in one plan after another.
 func (c *Cell) SameLabels(other *Cell) bool {
 	return reflect.ValueOf(c.Labels).UnsafePointer() == reflect.ValueOf(other.Labels).UnsafePointer() || maps.Equal(c.Labels, other.Labels)
+}
+
+// SortInstances puts an app's instances in the order of Status.Instances: by index, and within an index, the one that users mean by it
+// first. That is the newest running instance that isn't on its way out, if there is one. revision is the app's current revision.
+func SortInstances(all []Instance, revision uint64) {
+	rank := func(in *Instance) int {
+		switch {
+		case in.Stopping || in.Draining:
+			return 3
+		case in.IsRolledBack(revision):
+			return 2
+		case in.State != Running:
+			return 1
+		}
+		return 0
+	}
+
+	slices.SortFunc(all, func(a, b Instance) int {
+		if a.Index != b.Index {
+			return cmp.Compare(a.Index, b.Index)
+		}
+		return cmp.Or(cmp.Compare(rank(&a), rank(&b)), cmp.Compare(b.Revision, a.Revision), strings.Compare(a.ID, b.ID))
+	})
+}
+
+// IsRolledBack reports whether the app has returned from the instance's revision to an earlier one, which is now current.
+// Such an instance stays until its predecessor counts as healthy.
+func (in Instance) IsRolledBack(current uint64) bool { return in.Revision > current }
+
+// SameRoutes reports whether two instances are equal in the fields that RouteConfig keeps.
+func (in *Instance) SameRoutes(other *Instance) bool {
+	return in.ID == other.ID && in.App == other.App && in.Index == other.Index &&
+		in.Revision == other.Revision && in.GUID == other.GUID && in.Cell == other.Cell &&
+		in.State == other.State && in.Since.Equal(other.Since) && in.Unready == other.Unready &&
+		in.Draining == other.Draining && in.Stopping == other.Stopping && in.Stray == other.Stray &&
+		in.Health == other.Health && in.NotListening == other.NotListening && in.StopsWhenIdle() == other.StopsWhenIdle() &&
+		in.IP == other.IP && in.Host == other.Host && slices.Equal(in.Ports, other.Ports)
 }

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"lattice/app/human"
 )
 
 // StateText returns the state as lists show it, which may also be STRAY, STOPPING, DRAINING, SLEEPING, UNREADY or FAILED, and
@@ -40,13 +42,13 @@ func (in Instance) ReasonText(now time.Time) string {
 	case in.Pull != nil:
 		return in.Pull.String()
 	case in.WaitsForRequests():
-		return fmt.Sprintf("waiting for %s, up to %s", in.OpenRequests, AgeText(in.DrainUntil.Sub(now)))
+		return fmt.Sprintf("waiting for %s, up to %s", in.OpenRequests, human.Age(in.DrainUntil.Sub(now)))
 	case in.HookFailure != "":
 		return in.HookFailure
 	case in.Reason == "":
 		return ""
 	case in.State == Crashed && in.RetryAt.After(now):
-		return in.Reason + ", restart in " + AgeText(in.RetryAt.Sub(now))
+		return in.Reason + ", restart in " + human.Age(in.RetryAt.Sub(now))
 	case in.WaitsForRoom(), in.Unready, in.Cause == CauseClosedPort, in.Cause == CauseTurn, in.Cause == CausePeer, in.Cause == CauseAtWork:
 		return in.Reason
 	case in.State == Running && in.KeepsCrashing(now):
@@ -60,9 +62,9 @@ func (in Instance) ReasonText(now time.Time) string {
 // String describes the progress of an image pull.
 func (p PullProgress) String() string {
 	if p.Total <= 0 {
-		return "pulling the image: " + SizeText(p.Done) + " so far"
+		return "pulling the image: " + human.Size(p.Done) + " so far"
 	}
-	return fmt.Sprintf("pulling the image: %s of %s (%d%%)", SizeText(p.Done), SizeText(p.Total), min(100, p.Done*100/p.Total))
+	return fmt.Sprintf("pulling the image: %s of %s (%d%%)", human.Size(p.Done), human.Size(p.Total), min(100, p.Done*100/p.Total))
 }
 
 // WaitsForRequests reports whether in is stopped when its open requests have ended.

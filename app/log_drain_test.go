@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"lattice/app"
+	"lattice/app/redact"
 )
 
 func TestLogDrain(t *testing.T) {
@@ -34,7 +35,7 @@ func TestLogDrain(t *testing.T) {
 			(!errors.Is(err, app.ErrInvalid) || !strings.Contains(err.Error(), tt.problem) || strings.Contains(err.Error(), "secret")) {
 			t.Errorf("%q: got %v, want %q", tt.url, err, tt.problem)
 		}
-		if shown := app.HideSecrets(d); string(d.Format) != tt.format ||
+		if shown := redact.HideSecrets(d); string(d.Format) != tt.format ||
 			shown.URL != tt.shown || shown.Headers["A"] == "secret" || d.URL != tt.url {
 			t.Errorf("%q: got %+v", tt.url, shown)
 		}

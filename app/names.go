@@ -1,12 +1,17 @@
 package app
 
-import "strings"
+import (
+	"regexp"
+	"strconv"
+	"strings"
+	"sync"
+)
 
-const maxHostBytes = 253 // maximum length of a DNS name
+const MaxHostBytes = 253 // maximum length of a DNS name
 
 // IsHostname reports whether s is a host name in lower case, such as web or www.example.com.
 func IsHostname(s string) bool {
-	if len(s) > maxHostBytes {
+	if len(s) > MaxHostBytes {
 		return false
 	}
 	for label := range strings.SplitSeq(s, ".") {
@@ -59,3 +64,17 @@ func isUserSpec(s string) bool {
 }
 
 func hasNUL(s string) bool { return strings.ContainsRune(s, 0) }
+
+// lazyRegexp compiles a regular expression on first use. The shim of each app imports this
+// package, and would spend half a megabyte on expressions that it never uses.
+func lazyRegexp(expr string) func() *regexp.Regexp {
+	return sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(expr) })
+}
+
+// DefaultHostname returns the host name of an instance whose app sets none and is no Compose service: APP-INDEX, without the
+// project. App names that are too long for a host name are truncated.
+func DefaultHostname(appName string, index int) string {
+	name, _ := SplitName(appName)
+	suffix := "-" + strconv.Itoa(index)
+	return name[:min(len(name), MaxNameBytes-len(suffix))] + suffix
+}

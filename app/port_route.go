@@ -1,6 +1,8 @@
 package app
 
 import (
+	"cmp"
+	"fmt"
 	"net"
 	"net/netip"
 	"slices"
@@ -265,7 +267,7 @@ func (p *problems) portRoutes(a App) {
 		if r.Address.Zone() != "" {
 			p.add("%s has an address with a zone: use another address", what)
 		}
-		if r.SNI != "" && (!IsHostname(strings.TrimPrefix(r.SNI, "*.")) || len(r.SNI) > maxHostBytes) {
+		if r.SNI != "" && (!IsHostname(strings.TrimPrefix(r.SNI, "*.")) || len(r.SNI) > MaxHostBytes) {
 			p.add("%s has an invalid sni name: use a lower-case host name such as db.example.com or *.example.com", what)
 		}
 		conflicts := func(o PortRoute) bool { return !o.PerInstance && r.ConflictsWith(o) }
@@ -302,4 +304,40 @@ func (p *problems) udpRoute(what string, r PortRoute) {
 		p.add("%s has sni or proxy-protocol, which only work with TCP: remove them", what)
 	}
 	p.targetPort(what, r.Port, nil)
+}
+
+// ErrPortInUse is returned when a PortRoute can't have its port.
+var ErrPortInUse = fmt.Errorf("port in use: %w", ErrInvalid)
+
+// A PortInUse is a port of a router's machine that another program has.
+type PortInUse struct {
+	Port     int       `json:"port"`
+	Protocol Transport `json:"protocol,omitempty"`
+
+	// Address is where the program has it. 0.0.0.0 means all addresses. The zero value concerns
+	// routes to all addresses, which have too few left.
+	Address netip.Addr `json:"address,omitzero"`
+
+	By string `json:"by,omitempty"` // the program; empty: not known
+}
+
+// Compare orders ports by number.
+func (u PortInUse) Compare(o PortInUse) int {
+	return cmp.Or(cmp.Compare(u.Port, o.Port), cmp.Compare(u.Protocol, o.Protocol), u.Address.Compare(o.Address))
+}
+
+// Blocks reports whether r can't be added because of u.
+func (u PortInUse) Blocks(r PortRoute) bool {
+	everywhere := u.Address.IsUnspecified() || r.Size() > 1 && !r.Address.IsValid() // a range isn't opened address by address
+	return r.Covers(u.Port) && u.Protocol == r.Protocol && (u.Address == r.Address || everywhere)
+}
+
+// PortRoutesOf returns a copy of the PortRoutes with that protocol, or nil.
+func (r Routing) PortRoutesOf(protocol Transport) (all []PortRoute) {
+	for _, route := range r.PortRoutes {
+		if route.Protocol == protocol {
+			all = append(all, route)
+		}
+	}
+	return all
 }

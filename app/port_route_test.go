@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/wire"
 )
 
 func TestParsePortRoute(t *testing.T) {
@@ -101,9 +102,9 @@ func TestPortRoutesInvalid(t *testing.T) {
 func TestPortRouteJSON(t *testing.T) {
 	const plain = `"tcp_routes":[{"external":5433,"port":5432}]`
 	want := []app.PortRoute{{ExternalPort: 5433, Port: 5432}, {ExternalPort: 53, Port: 53, Protocol: app.UDP}}
-	var r app.RouteConfig
+	var r wire.RouteConfig
 	err := json.Unmarshal([]byte(`{"port_routes":[{"external":5433,"port":5432},{"external":53,"port":53,"protocol":"udp"}]}`), &r)
-	if got := r.Status(nil).RouteConfig().Status(nil).App.PortRoutes; err != nil || !slices.Equal(got, want) {
+	if got := wire.NewRouteConfig(r.Status(nil)).Status(nil).App.PortRoutes; err != nil || !slices.Equal(got, want) {
 		t.Errorf("a router gets %v, %v, want %v", got, err, want)
 	}
 	if data, err := json.Marshal(app.App{Routing: app.Routing{PortRoutes: want[:1]}}); err != nil || !strings.Contains(string(data), plain) {

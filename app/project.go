@@ -20,7 +20,10 @@ const AppsDomain = "apps.internal"
 
 // IsClusterAlias reports whether an alias is NAME.apps.internal. Only one project can have such a name, and
 // apps of other projects resolve it if they may connect to its app.
-func IsClusterAlias(alias string) bool { return parentDomain(alias) == AppsDomain }
+func IsClusterAlias(alias string) bool {
+	_, parent, _ := strings.Cut(alias, ".")
+	return parent == AppsDomain
+}
 
 // SplitName splits the unique name of an app or task, such as db.shop, into
 // its name inside its project and the project.

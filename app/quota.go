@@ -6,6 +6,8 @@ import (
 	"math"
 	"slices"
 	"strings"
+
+	"lattice/app/human"
 )
 
 // ErrQuota is returned when a change needs more than a quota allows.
@@ -143,7 +145,7 @@ func (p Project) CheckImageQuota(used, more int64) error {
 
 	return quotaError(fmt.Sprintf("the project %s uses %s of its image quota of %s, and this needs at least %s more: "+
 		"delete unused images with 'ltc images prune --project %[1]s --unused 0s' (add --pushed to include tagged ones), "+
-		"or ask an admin to raise the quota", p.Name, SizeText(used), SizeText(limit), SizeText(more)))
+		"or ask an admin to raise the quota", p.Name, human.Size(used), human.Size(limit), human.Size(more)))
 }
 
 // A Headroom is how much more some projects may have on the cells. It can be negative.

@@ -49,3 +49,17 @@ func roundedMB(bytes int64) int {
 	step := 1 << max(0, bits.Len(uint(mb))-5)
 	return (mb + step - 1) / step * step
 }
+
+// InstanceUsage has the fields of an Instance that differ in almost every report.
+type InstanceUsage struct {
+	MemoryBytes int64
+	CPUPercent  float64
+	DiskBytes   int64
+}
+
+// SwapUsage sets the usage of an instance, and returns what it was.
+func (in *Instance) SwapUsage(u InstanceUsage) InstanceUsage {
+	old := InstanceUsage{in.MemoryBytes, in.CPUPercent, in.DiskBytes}
+	in.MemoryBytes, in.CPUPercent, in.DiskBytes = u.MemoryBytes, u.CPUPercent, u.DiskBytes
+	return old
+}

@@ -68,3 +68,50 @@ func (r *RouteStatus) AddPortStats(cell string, c PortRouteStats) {
 		sum.Sent += c.Sent
 	}
 }
+
+// RouterStats are counters since the router started, and current values.
+type RouterStats struct {
+	Requests        uint64 `json:"requests"`    // received
+	Unrouted        uint64 `json:"unrouted"`    // matched no route or were malformed
+	Retries         uint64 `json:"retries"`     // attempts after a request's first
+	ConnectFailures uint64 `json:"unreachable"` // attempts that failed to connect
+	Ejections       uint64 `json:"ejections"`   // outlier ejections of instances
+	Aborted         uint64 `json:"aborted"`     // responses that ended prematurely
+	Connections     int64  `json:"connections"` // open client connections
+	Routes          int    `json:"routes"`      // HTTP routes
+
+	MaxConnections       int    `json:"max_connections,omitempty"`         // the limit for Connections
+	DroppedAtClientLimit uint64 `json:"dropped_at_client_limit,omitempty"` // connections refused because their client had too many
+	DroppedAtTotalLimit  uint64 `json:"dropped_at_total_limit,omitempty"`  // connections refused or cut off because the router was full
+	Reclaimed            uint64 `json:"reclaimed,omitempty"`               // idle connections and UDP flows closed to make room
+
+	Apps       map[string]RequestStats `json:"apps,omitempty"`         // apps that have a route
+	Backends   []BackendStatus         `json:"backends,omitempty"`     // those with open requests or connections, or ejected
+	PortRoutes []PortRouteStats        `json:"tcp,omitempty"`          // by port
+	PortsInUse []PortInUse             `json:"ports_in_use,omitempty"` // ports that other programs have
+
+	Floating map[string]bool `json:"floating,omitempty"` // whether it holds each of its floating addresses
+}
+
+// RequestStats are the request counters of an app.
+type RequestStats struct {
+	StatusClasses [6]uint64 `json:"codes"`   // requests by response status class (2: 2xx); 0: the client disconnected
+	Buckets       []uint64  `json:"buckets"` // histogram of durations
+	TotalSeconds  float64   `json:"took"`    // sum of all durations, in seconds
+}
+
+// PortRouteStats are the connection counters of a PortRoute. The connections of a
+// UDP route are its sessions: the packets from and to the same port of a client.
+type PortRouteStats struct {
+	ExternalPort int        `json:"external"` // port of the router
+	Protocol     Transport  `json:"protocol,omitempty"`
+	Address      netip.Addr `json:"address,omitzero"` // zero: all addresses
+	SNI          string     `json:"sni,omitempty"`    // TLS server name; empty: any
+	App          string     `json:"app"`
+	Problem      string     `json:"problem,omitempty"` // why the port could not be opened
+	Open         int        `json:"open"`              // connections
+	Total        uint64     `json:"total"`             // connections since the router started
+	Failed       uint64     `json:"failed"`            // no instance accepted them, or the connection limit was reached
+	Received     uint64     `json:"received"`          // bytes from clients
+	Sent         uint64     `json:"sent"`              // bytes to clients
+}

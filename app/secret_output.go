@@ -26,36 +26,37 @@ func (who Principal) ReadsLog(name string, isOrdinary func(name string) bool) bo
 	return who.ReadsSecrets() || !strings.HasPrefix(name, buildPrefix) || isOrdinary(name)
 }
 
-// An outputHolder has such output in fields that can't have the tag secret, because editors need to see them without asking.
-// Redact calls withholdOutput on a shallow copy.
-type outputHolder interface{ withholdOutput() }
-
-func (d *Deploy) withholdOutput() {
+// WithholdOutput removes from the Deploy the text that only editors may read. Package redact calls it on a shallow copy.
+func (d *Deploy) WithholdOutput() {
 	if d.State == DeployFailed {
 		d.Error = WithheldReason
 	}
 }
 
-func (r *RepositoryStatus) withholdOutput() {
+// WithholdOutput removes from the RepositoryStatus the text that only editors may read. Package redact calls it on a shallow copy.
+func (r *RepositoryStatus) WithholdOutput() {
 	if r.Error != "" {
 		r.Error = WithheldReason
 	}
 }
 
-func (a *Alert) withholdOutput() {
+// WithholdOutput removes from the Alert the text that only editors may read. Package redact calls it on a shallow copy.
+func (a *Alert) WithholdOutput() {
 	if a.Rule == AlertDeploy {
 		a.Cause = WithheldReason
 		a.Command, a.Advice = "", ""
 	}
 }
 
-func (b *Build) withholdOutput() {
+// WithholdOutput removes from the Build the text that only editors may read. Package redact calls it on a shallow copy.
+func (b *Build) WithholdOutput() {
 	if b.Inline != "" { // Compose has put the values of variables into it
 		b.Inline = RedactedValue
 	}
 }
 
-func (t *Task) withholdOutput() {
+// WithholdOutput removes from the Task the text that only editors may read. Package redact calls it on a shallow copy.
+func (t *Task) WithholdOutput() {
 	if t.Build == nil {
 		return
 	}
@@ -81,3 +82,9 @@ func withoutBuildError(text string) string {
 	data, _ := json.Marshal(result) // it only has strings
 	return string(data)
 }
+
+// Placeholders for secrets.
+const (
+	RedactedValue = "****"     // the user may not see it
+	HiddenValue   = "(hidden)" // the output leaves it out for all users
+)

@@ -2,7 +2,10 @@ package app
 
 import (
 	"cmp"
+	"fmt"
 	"time"
+
+	"lattice/app/human"
 )
 
 // Limits of Scale.SleepAfter, unless it is 0.
@@ -132,4 +135,50 @@ func (p *problems) sleepPaths(paths []string) {
 	for _, path := range paths {
 		p.path("a sleep path", path, " #?")
 	}
+}
+
+// String returns a phrase such as "after 10m (freeze)", or "never".
+func (p SleepPolicy) String() string {
+	switch {
+	case p.After == 0:
+		return string(SleepNever)
+	case p.Stop:
+		return fmt.Sprintf("after %s (%s)", p.After, SleepStop)
+	}
+	return fmt.Sprintf("after %s (%s)", p.After, SleepFreeze)
+}
+
+// Depth says how an instance sleeps: "frozen", "in swap" or "stopped". It is empty if s is nil, or the instance is awake.
+func (s *SleepStatus) Depth() string {
+	switch {
+	case s == nil || s.State != SleepAsleep:
+		return ""
+	case s.Stop:
+		return "stopped"
+	case s.Swapped:
+		return "in swap"
+	}
+	return "frozen"
+}
+
+// SleepText says how the instance sleeps and since when, or what has woken it. It is empty if it has never slept.
+func (in Instance) SleepText(now time.Time) string {
+	switch s := in.Sleep; {
+	case in.Asleep():
+		return fmt.Sprintf("asleep for %s, %s", human.Age(now.Sub(s.Since)), s.Depth())
+	case s != nil && s.WokenBy != "":
+		return fmt.Sprintf("woken %s ago by %s", human.Age(now.Sub(s.Since)), s.WokenBy)
+	}
+	return ""
+}
+
+// SleepingCount returns how many of the desired instances sleep. RunningCount includes them.
+func (s Status) SleepingCount() int {
+	asleep := map[int]bool{}
+	for _, in := range s.Instances {
+		if in.Asleep() && in.IsDesired(s.App) {
+			asleep[in.Index] = true
+		}
+	}
+	return len(asleep)
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/redact"
 )
 
 func TestTaskValidate(t *testing.T) {
@@ -58,7 +59,7 @@ func TestTaskRedacted(t *testing.T) {
 	x := app.Task{App: app.App{Spec: app.Spec{Env: map[string]string{"KEY": "sesame"}}}, TaskOptions: app.TaskOptions{
 		CallbackURL: "https://user:sesame@example.com/sesame?sesame",
 	}}
-	got := app.HideSecrets(x)
+	got := redact.HideSecrets(x)
 	if got.App.Env["KEY"] != app.HiddenValue || got.CallbackURL != "https://example.com/"+app.HiddenValue {
 		t.Errorf("%+v", got)
 	}

@@ -313,9 +313,9 @@ func (p *problems) host(host string) {
 		p.add("route host %s has a misplaced *: only the whole first part can be *, as in *.example.com", quote(host))
 	case host != strings.ToLower(host) && IsHostname(strings.ToLower(bare)):
 		p.add("route host %s has upper-case letters: use %q", quote(host), strings.ToLower(host))
-	case !IsHostname(bare) || len(host) > maxHostBytes:
+	case !IsHostname(bare) || len(host) > MaxHostBytes:
 		p.add("invalid route host %s: use parts of a-z, 0-9, - and _ separated by dots, at most %d characters per part and %d in total",
-			quote(host), MaxNameBytes, maxHostBytes)
+			quote(host), MaxNameBytes, MaxHostBytes)
 	}
 }
 

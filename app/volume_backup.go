@@ -17,7 +17,7 @@ type VolumeTransfer struct {
 	// waits until none uses it.
 	Pause bool `json:"pause,omitempty"`
 
-	Bytes int64 `json:"bytes,omitempty"` // for SessionMakeRoom: the size of the volume
+	Bytes int64 `json:"bytes,omitempty"` // for sessions.KindMakeRoom: the size of the volume
 }
 
 // A VolumeBackup is a copy of a volume, of a mounted directory or of the cluster's state, outside of the cells. It's a snapshot

@@ -128,3 +128,17 @@ type CopyStatus struct {
 	CurrentAt time.Time `json:"current_at,omitzero"` // VolumeImage.CurrentAt; zero: it's incomplete
 	Problem   string    `json:"problem,omitempty"`   // why it isn't updated
 }
+
+// MaxSnapshots is how many snapshots of each kind a volume can have.
+const MaxSnapshots = 100
+
+// KeptSnapshotName returns the name of snapshots that users see. Each kind has different names.
+func KeptSnapshotName(at time.Time, kind SnapshotKind) string {
+	return SnapshotName(at) + "-" + string(kind)
+}
+
+// A SnapshotSet is the snapshots of several volumes that have one name.
+type SnapshotSet struct {
+	Name    string   `json:"name"`    // of the snapshots
+	Volumes []string `json:"volumes"` // their names, in order
+}

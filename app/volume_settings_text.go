@@ -3,11 +3,12 @@ package app
 import (
 	"errors"
 	"fmt"
-	"maps"
 	"math"
 	"slices"
 	"strconv"
 	"strings"
+
+	"lattice/app/human"
 )
 
 // A VolumeSetting is a field of VolumeSettings as people write it, in flags and in Compose files.
@@ -41,7 +42,7 @@ func VolumeSettingsTable() []VolumeSetting {
 			func(s *VolumeSettings) **bool { return &s.AutoFailover }, eitherWord("auto", "manual"), wordFor("auto", "manual")),
 		volumeSetting("size", "limit each volume to `SIZE`, such as 512M or 10G, or none",
 			func(s *VolumeSettings) **int { return &s.SizeMB }, parseVolumeSize, func(mb int) string {
-				return map[bool]string{true: "none", false: exactSizeText(int64(mb))}[mb == 0]
+				return map[bool]string{true: "none", false: human.ExactSize(int64(mb))}[mb == 0]
 			}),
 	}
 }
@@ -133,21 +134,13 @@ func (p VolumePolicy) String() string {
 		text += " (" + p.SnapshotSchedule + ")"
 	}
 	if p.Copies > 0 {
-		text += fmt.Sprint(", copies on ", CountText(p.Copies, "other cell"))
+		text += fmt.Sprint(", copies on ", human.Count(p.Copies, "other cell"))
 	}
 	if p.AutoFailover {
 		text += ", automatic failover"
 	}
 	if p.SizeMB > 0 {
-		text += ", a limit of " + exactSizeText(int64(p.SizeMB))
+		text += ", a limit of " + human.ExactSize(int64(p.SizeMB))
 	}
 	return text
-}
-
-func volumeSettingsText(a App) string {
-	var all []string
-	for _, name := range slices.Sorted(maps.Keys(a.VolumeSettings)) {
-		all = append(all, strings.Replace(name, AllVolumes, "all", 1)+": "+a.VolumeSettings[name].String())
-	}
-	return strings.Join(all, "; ")
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/pelletier/go-toml/v2"
 
 	"lattice/app"
+	"lattice/app/buildpacks"
 	"lattice/apply/manifest"
 	"lattice/internal/safefs"
 )
@@ -31,16 +32,16 @@ func NeedsBuildpacks(dir string) bool {
 }
 
 // languagesIn returns the languages of the source in a directory.
-func languagesIn(dir string) []app.Language {
+func languagesIn(dir string) []buildpacks.Language {
 	top, _ := fs.Glob(os.DirFS(dir), "*") // the upload reports what can't be read
 	below, _ := fs.Glob(os.DirFS(dir), "*/*")
-	return app.DetectLanguages(slices.Values(append(top, below...)))
+	return buildpacks.DetectLanguages(slices.Values(append(top, below...)))
 }
 
 // withDescriptor adds the builder, buildpacks and variables of the project.toml in dir, if r leaves the builder open. The buildpacks
 // and variables that r has take precedence.
 func (e *Engine) withDescriptor(reader *safefs.Reader, r app.BuildRequest, dir string) (app.BuildRequest, error) {
-	if r.Builder != app.AutoBuilder {
+	if r.Builder != buildpacks.AutoBuilder {
 		return r, nil
 	}
 	var file struct {
@@ -81,16 +82,16 @@ func (e *Engine) withDescriptor(reader *safefs.Reader, r app.BuildRequest, dir s
 	return r, nil
 }
 
-// withBuilder replaces app.AutoBuilder in r. If r names no platform, the builder is for one of the cells.
+// withBuilder replaces buildpacks.AutoBuilder in r. If r names no platform, the builder is for one of the cells.
 func (e *Engine) withBuilder(r app.BuildRequest, dir string, cells []app.Cell) (app.BuildRequest, error) {
-	if r.Builder != app.AutoBuilder {
+	if r.Builder != buildpacks.AutoBuilder {
 		return r, nil
 	}
 	platforms := strings.Fields(r.Platform)
 	if r.Platform == "" {
-		platforms = app.BuildPlatforms(app.App{}, cells)
+		platforms = buildpacks.BuildPlatforms(app.App{}, cells)
 	}
-	b, ids, err := app.ChooseBuilder(r.Buildpacks, languagesIn(dir), platforms)
+	b, ids, err := buildpacks.ChooseBuilder(r.Buildpacks, languagesIn(dir), platforms)
 	if err != nil {
 		return r, &Failure{Kind: BadImage, Err: err,
 			Hint: "name a builder in " + descriptorName + " or with --builder IMAGE, or write a Dockerfile"}

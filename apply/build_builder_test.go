@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"lattice/app"
+	"lattice/app/buildpacks"
 )
 
 func TestProjectDescriptor(t *testing.T) {
@@ -20,14 +21,14 @@ group = [{id = "me/a", version = "1.2"}, {id = "me/b", version = "latest"}, {id 
 name = "BP_A"
 value = "file"
 `
-	auto := app.Build{Builder: app.AutoBuilder}
+	auto := app.Build{Builder: buildpacks.AutoBuilder}
 	for _, tt := range []struct {
 		name, file string
 		build      app.Build
 		want       string
 	}{
 		{"everything", full, auto, "me/builder [me/a@1.2 me/b me/c] map[BP_A:file] <nil>"},
-		{"flags win", full, app.Build{Builder: app.AutoBuilder, Buildpacks: []string{"x"}, Args: map[string]string{"BP_A": "flag"}},
+		{"flags win", full, app.Build{Builder: buildpacks.AutoBuilder, Buildpacks: []string{"x"}, Args: map[string]string{"BP_A": "flag"}},
 			"me/builder [x] map[BP_A:flag] <nil>"},
 		{"a named builder", full, app.Build{Builder: "other"}, "other [] map[] <nil>"},
 		{"a buildpack to download", `io.buildpacks.group = [{id = "me/a"}, {uri = "https://example.com"}]`, auto, "auto [] map[] <nil>"},

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/appdiff"
 	"lattice/apply/manifest"
 )
 
@@ -279,7 +280,7 @@ func (e *Engine) changeScale(ctx context.Context, name string, change func(*app.
 		return ignoreNotFound(err)
 	}
 	want := now.App
-	if change(&want.Scale); len(app.Diff(now.App, want)) > 0 {
+	if change(&want.Scale); len(appdiff.Diff(now.App, want)) > 0 {
 		_, err = e.Brain.UpdateApp(ctx, want, app.RolloutOptions{}, false)
 	}
 	return ignoreNotFound(err)

@@ -6,13 +6,14 @@ import (
 	"slices"
 
 	"lattice/app"
+	"lattice/app/imagetag"
 )
 
 // keepFollowed changes an app of the files so that it doesn't undo what following has done to have, the app so far. It returns a
 // note for the user, or "". tag is what the image in the file stands for.
 func keepFollowed(a *app.App, have app.App, project app.Project, tag app.ImageTag) (note string) {
-	repository, named := app.SplitImage(a.Image)
-	hadRepository, running := app.SplitImage(have.Image)
+	repository, named := imagetag.Split(a.Image)
+	hadRepository, running := imagetag.Split(have.Image)
 	switch inFile := a.Follow.Tags != ""; {
 	case !inFile && !have.Follow.InFile: // 'ltc update --follow' is not undone
 		a.Follow = have.Follow
@@ -34,7 +35,7 @@ func keepFollowed(a *app.App, have app.App, project app.Project, tag app.ImageTa
 		return fmt.Sprintf("%s keeps its version of %s, because the newest one was rolled back: 'ltc update %[1]s --pull' tries that again",
 			a.Name, a.Image)
 	}
-	if f.HasPattern() && a.Image != have.Image && app.NewestTag(f.Tags, named, []string{named, running}) == running {
+	if f.HasPattern() && a.Image != have.Image && imagetag.Newest(f.Tags, named, []string{named, running}) == running {
 		note = fmt.Sprintf("%s follows %s, so it keeps %s rather than going back to %s", a.Name, f.Tags, have.Image, a.Image)
 		a.Image, a.Digest = have.Image, ""
 	}
@@ -44,11 +45,11 @@ func keepFollowed(a *app.App, have app.App, project app.Project, tag app.ImageTa
 // checkDowngrade returns a note if a has an older tag than the one to which a pattern has led have, the app so far. If the app has
 // data, it's an error, because the older version may not understand that.
 func checkDowngrade(a, have app.App) (note string, err error) {
-	repository, named := app.SplitImage(a.Image)
-	hadRepository, running := app.SplitImage(have.Image)
-	f, isVersion := have.Follows(), app.NewestTag("x", named, []string{named}) != ""
+	repository, named := imagetag.Split(a.Image)
+	hadRepository, running := imagetag.Split(have.Image)
+	f, isVersion := have.Follows(), imagetag.Newest("x", named, []string{named}) != ""
 	if !f.HasPattern() || f.Notify || repository != hadRepository || named == running || !isVersion ||
-		app.NewestTag(f.Tags, named, []string{named, running}) != running {
+		imagetag.Newest(f.Tags, named, []string{named, running}) != running {
 		return "", nil
 	}
 	writable := func(v app.Volume) bool { return !v.ReadOnly && v.Source != app.NoVolume }

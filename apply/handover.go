@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/appdiff"
 )
 
 // A handover passes data from one app to another, as when a service is renamed. The brain doesn't start the successor until the
@@ -182,7 +183,7 @@ func (s *Step) setDataPeers(peers []string, apps []app.Status) {
 	if s.Action != Create && endsConflict {
 		s.Action = Update
 		s.secretOnly = false
-		s.Changes = append(s.Changes, app.Diff(before, s.Want)...)
+		s.Changes = append(s.Changes, appdiff.Diff(before, s.Want)...)
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"lattice/app"
+	"lattice/app/human"
 	"lattice/apply/compose"
 	"lattice/apply/manifest"
 	"lattice/internal/safefs"
@@ -380,7 +381,7 @@ func readFile(reader *safefs.Reader, path string) (compose.File, error) {
 		content, err = io.ReadAll(io.LimitReader(f, manifest.MaxBytes+1))
 	}
 	if err == nil && len(content) > manifest.MaxBytes {
-		err = fmt.Errorf("is larger than %s", app.SizeText(manifest.MaxBytes))
+		err = fmt.Errorf("is larger than %s", human.Size(manifest.MaxBytes))
 	}
 	if err != nil {
 		return compose.File{}, fail(BadFile, fmt.Errorf("read %s: %w", path, err))

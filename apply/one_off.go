@@ -11,6 +11,7 @@ import (
 
 	"lattice/api"
 	"lattice/app"
+	"lattice/app/sessions"
 	"lattice/apply/manifest"
 )
 
@@ -162,7 +163,7 @@ func (e *Engine) runHook(ctx context.Context, a app.App) error {
 	if _, err := e.startOneOff(ctx, a); err != nil {
 		return err
 	}
-	output, code, err := e.sessionOutput(ctx, a.Name, 0, app.SessionRequest{Kind: app.SessionAttach})
+	output, code, err := e.sessionOutput(ctx, a.Name, 0, sessions.Request{Kind: sessions.KindAttach})
 	if err != nil {
 		return errors.Join(err, e.removeOneOff(ctx, a))
 	}

@@ -10,6 +10,7 @@ import (
 
 	"lattice/api"
 	"lattice/app"
+	"lattice/app/appdiff"
 	"lattice/apply/manifest"
 )
 
@@ -189,7 +190,7 @@ func (d *Files) formerProject(live map[string]app.App) (former string) {
 	return former
 }
 
-// planApp decides whether an app is created, updated or kept. An update recreates its containers if app.Diff finds a change
+// planApp decides whether an app is created, updated or kept. An update recreates its containers if appdiff.Diff finds a change
 // in a field of app.Spec.
 func planApp(spec manifest.Spec, live map[string]app.App, set string, env map[string]string) (Step, error) {
 	want := spec.App
@@ -218,7 +219,7 @@ func planApp(spec manifest.Spec, live map[string]app.App, set string, env map[st
 		if len(have.FileProtections) == 0 {                           // likewise, so an exported file is no change
 			have.FileProtections = want.FileProtections
 		}
-		if s.Changes = app.Diff(have, want.Inherit(have)); len(s.Changes) > 0 {
+		if s.Changes = appdiff.Diff(have, want.Inherit(have)); len(s.Changes) > 0 {
 			s.Action = Update
 		}
 	}
@@ -290,7 +291,7 @@ func (s *Step) addSecretChanges(changed map[string][]string) {
 		if s.isApp() && slices.Contains(changed[secret], s.App) {
 			name, _ := app.SplitName(secret)
 			s.secretOnly = s.secretOnly || s.Action == Keep
-			s.Action, s.newSecret, s.Changes = Update, true, append(s.Changes, app.SecretChange(name))
+			s.Action, s.newSecret, s.Changes = Update, true, append(s.Changes, appdiff.SecretChange(name))
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/appdiff"
 	"lattice/apply/compose"
 	"lattice/apply/manifest"
 )
@@ -169,13 +170,13 @@ func (s *Step) isRedefined() bool {
 		}
 		return part
 	}
-	return s.Action == Update && len(app.Diff(definition(s.have.App.WithDefaults()), definition(s.Want))) > 0
+	return s.Action == Update && len(appdiff.Diff(definition(s.have.App.WithDefaults()), definition(s.Want))) > 0
 }
 
 // setScale replaces s.Want.Scale, and brings the action and the changes up to date.
 func (s *Step) setScale(to app.Scale) {
 	changes := func() []app.Change {
-		return app.Diff(app.App{Scale: s.have.App.WithDefaults().Scale}, app.App{Scale: s.Want.Scale})
+		return appdiff.Diff(app.App{Scale: s.have.App.WithDefaults().Scale}, app.App{Scale: s.Want.Scale})
 	}
 	before := changes()
 	if s.Want.Scale = to; s.Action == Create {
@@ -190,7 +191,7 @@ func (s *Step) setScale(to app.Scale) {
 
 // recreates reports whether an existing app gets new containers.
 func (s *Step) recreates() bool {
-	return s.forced || slices.ContainsFunc(s.Changes, func(c app.Change) bool { return c.Effect == app.NewContainers })
+	return s.forced || slices.ContainsFunc(s.Changes, func(c app.Change) bool { return c.Effect == appdiff.NewContainers })
 }
 
 // changes reports whether the step has anything to send to the brain.

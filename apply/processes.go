@@ -12,6 +12,7 @@ import (
 	"sync"
 
 	"lattice/app"
+	"lattice/app/sessions"
 )
 
 // maxSessionOutput is how much of its end sessionOutput keeps, in bytes.
@@ -111,7 +112,7 @@ func (e *Engine) Top(ctx context.Context, p ComposeProject, services []string) (
 }
 
 func (e *Engine) listProcesses(ctx context.Context, c ServiceContainer) (string, error) {
-	list, code, err := e.sessionOutput(ctx, c.App.Name, c.Instance.Index, app.SessionRequest{Kind: app.SessionTop})
+	list, code, err := e.sessionOutput(ctx, c.App.Name, c.Instance.Index, sessions.Request{Kind: sessions.KindTop})
 	if err == nil && code != 0 {
 		err = errors.New(cmp.Or(strings.TrimSpace(list), "exit code "+strconv.Itoa(code)))
 	}
@@ -122,7 +123,7 @@ func (e *Engine) listProcesses(ctx context.Context, c ServiceContainer) (string,
 }
 
 // sessionOutput runs a session without input, and returns both streams of its output together, and its exit code.
-func (e *Engine) sessionOutput(ctx context.Context, name string, index int, r app.SessionRequest) (output string, code int, err error) {
+func (e *Engine) sessionOutput(ctx context.Context, name string, index int, r sessions.Request) (output string, code int, err error) {
 	link, err := e.Brain.Exec(ctx, name, index, r)
 	if err != nil {
 		return "", 0, err
@@ -135,10 +136,10 @@ func (e *Engine) sessionOutput(ctx context.Context, name string, index int, r ap
 		switch {
 		case err != nil:
 			return "", 0, cmp.Or(ctx.Err(), err)
-		case ch == app.ChanStdout, ch == app.ChanStderr:
+		case ch == sessions.ChanStdout, ch == sessions.ChanStderr:
 			all = append(all[max(0, len(all)-maxSessionOutput):], data...)
-		case ch == app.ChanEnd:
-			var end app.SessionEnd
+		case ch == sessions.ChanEnd:
+			var end sessions.End
 			if err = json.Unmarshal(data, &end); err == nil && end.Reason != "" {
 				err = errors.New(end.Reason)
 			}

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"lattice/app"
+	"lattice/app/imagetag"
 	"lattice/apply/manifest"
 )
 
@@ -23,7 +24,7 @@ func (d *Deployment) keepProtections(a, have app.App, apps []app.Status) app.App
 // renamed, so this is any app that has left them and has the same image, or else the same primary port or one of the same hosts.
 // A wrong guess only protects too much.
 func (d *Deployment) protectedPredecessor(a app.App, apps []app.Status) (found app.App) {
-	repository, _ := app.SplitImage(a.Image)
+	repository, _ := imagetag.Split(a.Image)
 	hasHost := func(r app.Route) bool {
 		return slices.ContainsFunc(a.Routes, func(own app.Route) bool { return own.Host == r.Host })
 	}
@@ -36,7 +37,7 @@ func (d *Deployment) protectedPredecessor(a app.App, apps []app.Status) (found a
 			continue
 		}
 
-		if its, _ := app.SplitImage(old.Image); its == repository {
+		if its, _ := imagetag.Split(old.Image); its == repository {
 			return old
 		}
 		if cmp.Or(old.Ports...) == cmp.Or(a.Ports...) || slices.ContainsFunc(old.Routes, hasHost) {

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"lattice/app"
+	"lattice/app/appdiff"
 	"lattice/apply/manifest"
 )
 
@@ -91,7 +92,7 @@ func TestPlanOnlyRemovesProtectionsThatAFileHasSet(t *testing.T) {
 			step, notes := planOver(t, have, file)
 			want := step.Want
 			want.Routes = routedApp(t, tt.want).Routes
-			if changes := app.Diff(step.Want, want); len(changes) > 0 {
+			if changes := appdiff.Diff(step.Want, want); len(changes) > 0 {
 				t.Errorf("the routes lack these changes: %v", changes)
 			}
 			if !strings.Contains(notes, tt.note) || (tt.note == "" && notes != "") {
@@ -102,7 +103,7 @@ func TestPlanOnlyRemovesProtectionsThatAFileHasSet(t *testing.T) {
 			}
 
 			sent, _ := step.Want.KeepProtections(have)
-			if changes := app.Diff(step.Want, sent); len(changes) > 0 {
+			if changes := appdiff.Diff(step.Want, sent); len(changes) > 0 {
 				t.Errorf("the check before sending changes %v", changes)
 			}
 			if again, _ := planOver(t, step.Want, file); again.Action != Keep {

@@ -7,6 +7,7 @@ import (
 
 	"lattice/api/client"
 	"lattice/app"
+	"lattice/app/human"
 )
 
 // RemoveOptions configure Engine.Remove.
@@ -55,7 +56,7 @@ func (e *Engine) awaitGone(ctx context.Context, name string) error {
 		return nil
 	case errors.Is(err, context.DeadlineExceeded):
 		return fail(Failed, fmt.Errorf("remove %s: %s still stopping after %v; Lattice keeps stopping them",
-			name, app.InstancesText(left), e.timeout()))
+			name, human.Instances(left), e.timeout()))
 	}
 	return fmt.Errorf("remove %s: %w", name, err)
 }

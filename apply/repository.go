@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"lattice/app"
+	"lattice/app/buildpacks"
 	"lattice/apply/manifest"
 	"lattice/internal/safefs"
 )
@@ -89,7 +90,7 @@ func (e *Engine) PrepareSource(ctx context.Context, name, dir string, env map[st
 	if !preview {
 		r := app.BuildRequest{Build: app.Build{Image: image, Source: filepath.Base(dir)}, Project: BuildProject(name)}
 		if _, err := safefs.InspectLink(filepath.Join(dir, "Dockerfile")); errors.Is(err, fs.ErrNotExist) {
-			r.Builder = app.AutoBuilder
+			r.Builder = buildpacks.AutoBuilder
 		}
 		made, err := e.Build(ctx, r, dir, BuildTarget{Apps: []app.App{a}})
 		if err != nil {

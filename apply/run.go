@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"lattice/app"
+	"lattice/app/human"
+	"lattice/app/redact"
 )
 
 // Run carries out the steps of d, sets their results, and waits until the apps run. A step that fails doesn't stop the others,
@@ -113,7 +115,7 @@ func (e *Engine) DryRun(ctx context.Context, s Step) (r *app.DryRun, err error) 
 	if err != nil {
 		return nil, fmt.Errorf("%s %s: %w", s.Action, s.App, err)
 	}
-	found.App = app.HideSecrets(found.App)
+	found.App = redact.HideSecrets(found.App)
 	return &found, nil
 }
 
@@ -230,7 +232,7 @@ func (d *Deployment) pruned() []string {
 // confirmPrune returns an error if the user doesn't want the apps removed.
 func (e *Engine) confirmPrune(names []string) error {
 	mustAsk := len(names) > 0 && e.Ask != nil && !e.Force
-	if mustAsk && !e.Ask(fmt.Sprintf("Remove %s: %s?", app.CountText(len(names), "app"), strings.Join(names, ", "))) {
+	if mustAsk && !e.Ask(fmt.Sprintf("Remove %s: %s?", human.Count(len(names), "app"), strings.Join(names, ", "))) {
 		return fail(Failed, errors.New("no apps were removed"))
 	}
 	return nil

@@ -11,6 +11,7 @@ import (
 
 	"lattice/api/client"
 	"lattice/app"
+	"lattice/app/human"
 	"lattice/internal/safefs"
 	"lattice/registry/archive"
 )
@@ -172,9 +173,9 @@ func (e *Engine) confirmUpload(missing []upload, total int64) error {
 	}
 	var names []string
 	for _, f := range missing {
-		names = append(names, fmt.Sprintf("%s (%s)", f.name, app.SizeText(f.Bytes)))
+		names = append(names, fmt.Sprintf("%s (%s)", f.name, human.Size(f.Bytes)))
 	}
-	what := fmt.Sprintf("%s of files for %s", app.SizeText(total), strings.Join(names, ", "))
+	what := fmt.Sprintf("%s of files for %s", human.Size(total), strings.Join(names, ", "))
 	if e.Ask == nil {
 		return &Failure{Kind: BadInput, Err: fmt.Errorf("%s would be uploaded", what), Hint: "allow that with --force"}
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/human"
 )
 
 const (
@@ -248,7 +249,7 @@ func pendingInstances(s app.Status, now time.Time) []string {
 			line += " on " + in.Cell
 		}
 		if !in.Since.IsZero() {
-			line += " for " + app.AgeText(now.Sub(in.Since))
+			line += " for " + human.Age(now.Sub(in.Since))
 		}
 		if r := in.ReasonText(now); r != "" {
 			line += ": " + r

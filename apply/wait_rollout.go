@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/human"
 )
 
 // rolloutStallLimit is how long a rollout may stand still for lack of room. It is
@@ -91,9 +92,9 @@ func (c *rolledOutCondition) recordContainers(s app.Status) {
 func (c *rolledOutCondition) rolloutError(s app.Status) *Failure {
 	r := s.App.Rollout
 	up, want := s.RunningRevision(s.App.Revision), s.App.DesiredInstances()
-	c.rollbackState = fmt.Sprintf("revision %d is running again with %s", s.App.Revision, app.InstancesText(want))
+	c.rollbackState = fmt.Sprintf("revision %d is running again with %s", s.App.Revision, human.Instances(want))
 	if up < want {
-		c.rollbackState = fmt.Sprintf("revision %d is not fully back yet: %d of %s running", s.App.Revision, up, app.InstancesText(want))
+		c.rollbackState = fmt.Sprintf("revision %d is not fully back yet: %d of %s running", s.App.Revision, up, human.Instances(want))
 	}
 	f := &Failure{Kind: Failed, Err: fmt.Errorf("revision %d of %s failed to start: %s", r.To, s.App.Name, r.Reason)}
 	if r.FailedWhileDown() && !r.IgnoreDown && s.RunningRevision(r.To) == 0 {
@@ -131,7 +132,7 @@ func (c *rolledOutCondition) stalled(s app.Status, now time.Time) error {
 	return &Failure{
 		Kind: NoRoom,
 		Err: fmt.Errorf("no %s for revision %d of %s: %d of %s updated",
-			whatIsMissing(reasons), c.revision, s.App.Name, moved, app.InstancesText(s.App.DesiredInstances())),
+			whatIsMissing(reasons), c.revision, s.App.Name, moved, human.Instances(s.App.DesiredInstances())),
 		Details: append(reasons, rolloutContinues),
 	}
 }
@@ -146,7 +147,7 @@ func (c *rolledOutCondition) timeoutError(s app.Status, timeout time.Duration, n
 	return &Failure{
 		Kind: Failed,
 		Err: fmt.Errorf("%s did not change to revision %d within %v: %d of %s updated",
-			s.App.Name, c.revision, timeout, s.RunningRevision(c.revision), app.InstancesText(s.App.DesiredInstances())),
+			s.App.Name, c.revision, timeout, s.RunningRevision(c.revision), human.Instances(s.App.DesiredInstances())),
 		Details: append(pendingInstances(s, now), rolloutContinues),
 	}
 }
@@ -207,7 +208,7 @@ func (c *stoppedCondition) check(s app.Status, now time.Time) (done bool, err er
 func (c *stoppedCondition) timeoutError(s app.Status, timeout time.Duration, now time.Time) *Failure {
 	return &Failure{
 		Kind:    Failed,
-		Err:     fmt.Errorf("%s did not stop within %v: %s left", s.App.Name, timeout, app.InstancesText(len(s.Instances))),
+		Err:     fmt.Errorf("%s did not stop within %v: %s left", s.App.Name, timeout, human.Instances(len(s.Instances))),
 		Details: pendingInstances(s, now),
 	}
 }

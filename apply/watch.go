@@ -12,7 +12,7 @@ import (
 	"slices"
 	"strings"
 
-	"lattice/app"
+	"lattice/app/sessions"
 	"lattice/internal/tarball"
 )
 
@@ -184,7 +184,7 @@ func (w *watchSession) sync(ctx context.Context, r *watchRule, paths []string) e
 
 // sendChanges applies changes in a container as a user, and returns the paths that were kept, one on each line.
 func (w *watchSession) sendChanges(ctx context.Context, c ServiceContainer, user string, changes []tarball.Change) (string, error) {
-	r := app.SessionRequest{Kind: app.SessionWrite, Path: "/", Changes: true, User: user}
+	r := sessions.Request{Kind: sessions.KindWrite, Path: "/", Changes: true, User: user}
 	link, err := w.Brain.Exec(ctx, c.App.Name, c.Instance.Index, r)
 	if err != nil {
 		return "", err
@@ -195,11 +195,11 @@ func (w *watchSession) sendChanges(ctx context.Context, c ServiceContainer, user
 	defer in.Close()
 	unread := make(chan error, 1)
 	go func() {
-		buffered := bufio.NewWriterSize(out, app.MaxFrame)
+		buffered := bufio.NewWriterSize(out, sessions.MaxFrame)
 		out.CloseWithError(errors.Join(tarball.WriteChanges(buffered, w.files.source.reader, changes), buffered.Flush()))
 	}()
 	go func() {
-		if err := app.SendStream(link, app.ChanStdin, in); err != nil {
+		if err := sessions.SendStream(link, sessions.ChanStdin, in); err != nil {
 			unread <- err
 			link.Abort()
 		}
@@ -212,10 +212,10 @@ func (w *watchSession) sendChanges(ctx context.Context, c ServiceContainer, user
 			return "", <-unread
 		case err != nil:
 			return "", err
-		case ch == app.ChanStderr && len(said) < maxSessionOutput:
+		case ch == sessions.ChanStderr && len(said) < maxSessionOutput:
 			said = append(said, data...)
-		case ch == app.ChanEnd:
-			var end app.SessionEnd
+		case ch == sessions.ChanEnd:
+			var end sessions.End
 			text := strings.TrimSpace(string(said))
 			if err = json.Unmarshal(data, &end); err == nil && end.Code != 0 {
 				err = errors.New(cmp.Or(end.Reason, text))
@@ -228,7 +228,7 @@ func (w *watchSession) sendChanges(ctx context.Context, c ServiceContainer, user
 // exec runs the command of a rule in the running containers of its service.
 func (w *watchSession) exec(ctx context.Context, r *watchRule) error {
 	containers, err := w.containers(ctx, r.service)
-	request := app.SessionRequest{Kind: app.SessionExec, Command: r.Exec.Command, User: r.Exec.User, Dir: r.Exec.Dir}
+	request := sessions.Request{Kind: sessions.KindExec, Command: r.Exec.Command, User: r.Exec.User, Dir: r.Exec.Dir}
 	for name, value := range r.Exec.Env {
 		request.Env = append(request.Env, name+"="+value)
 	}

@@ -14,19 +14,19 @@ type Network interface {
 	// Reserve allocates an IP address for a container of the app, and a host
 	// port for each of the container ports. It also keeps other programs from
 	// using these host ports. It connects nothing yet.
-	Reserve(guid, app string, ports []int) (Lease, error)
+	Reserve(guid, app string, ports []int) (Attachment, error)
 
 	// Attach connects the network namespace of the process with the given PID.
-	Attach(ctx context.Context, l Lease, pid int) error
+	Attach(ctx context.Context, l Attachment, pid int) error
 
 	// Release undoes Reserve and Attach. It is no error if there is nothing to
 	// release.
 	Release(ctx context.Context, guid string) error
 
 	// Restore must be called once, before all other methods. It restores the
-	// leases of containers that survived a restart, repairs their connections,
+	// attachments of containers that survived a restart, repairs their connections,
 	// and deletes everything else that this cell created earlier.
-	Restore(ctx context.Context, leases []Lease) error
+	Restore(ctx context.Context, attachments []Attachment) error
 }
 
 // Gates limit for how long containers can send and receive packets. The kernel enforces that, also without this process.
@@ -43,11 +43,11 @@ type Gates interface {
 // HostAddress is where containers reach their host.
 var HostAddress = netip.AddrFrom4([4]byte{169, 254, 1, 1})
 
-// A Lease is the IP address and the host ports of an instance. It stays the
+// An Attachment is the IP address and the host ports of an instance. It stays the
 // same for the life of the container.
-type Lease struct {
+type Attachment struct {
 	GUID  string            `json:"guid"`
-	App   string            `json:"app,omitzero"` // its project decides what the container can connect to; empty in old leases
+	App   string            `json:"app,omitzero"` // its project decides what the container can connect to; empty in old attachments
 	IP    netip.Addr        `json:"ip"`
 	Ports []app.PortMapping `json:"ports"`
 
@@ -56,7 +56,7 @@ type Lease struct {
 }
 
 // HasNetwork reports whether the container has its own network.
-func (l Lease) HasNetwork() bool { return !l.HostNetwork && l.NetworkOf == "" }
+func (l Attachment) HasNetwork() bool { return !l.HostNetwork && l.NetworkOf == "" }
 
 // NetNS describes the network namespace of a container.
 type NetNS struct {

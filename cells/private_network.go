@@ -96,7 +96,7 @@ type ComposeNames struct {
 
 	Replicas  int  // how many should run
 	Down      bool // no container is going to start
-	NoAddress bool // see app.RouteConfig
+	NoAddress bool // see wire.RouteConfig
 }
 
 // FixedAddress returns the address by which its project knows a Compose service, if the file gives it exactly one, or else zero.

@@ -3,7 +3,7 @@ package cells
 import (
 	"io"
 
-	"lattice/app"
+	"lattice/app/sessions"
 )
 
 // A Command runs inside a container next to its main process, with the same
@@ -15,7 +15,7 @@ type Command struct {
 	User   string   // in the format of Spec.User; defaults to the main process's user
 	Dir    string   // working directory; defaults to the main process's
 	TTY    bool     // run it in a terminal; Process.Stderr is then empty
-	Size   app.TerminalSize
+	Size   sessions.TerminalSize
 }
 
 // A Process is a running Command. Its methods may be called concurrently.
@@ -30,7 +30,7 @@ type Process interface {
 	Stdout() io.Reader
 	Stderr() io.Reader
 
-	Resize(app.TerminalSize) error
+	Resize(sessions.TerminalSize) error
 
 	// Signal sends a signal such as INT or TERM to the process and its
 	// children. It is no error if the process has ended.

@@ -140,7 +140,7 @@ type Spec struct {
 	Files      []File
 	HostMounts []HostMount
 	Privileged bool // without a user namespace and with all privileges of the host's root
-	Lease      Lease
+	Attachment Attachment
 	Nameserver netip.Addr // defaults to the host's name servers
 	Build      BuildKind
 	BuildCache string // of a BuildDockerfile, see app.Build.CacheName
@@ -225,10 +225,10 @@ type Usage struct {
 
 // A Container is an entry of Runtime.List.
 type Container struct {
-	GUID    string
-	App     string
-	Index   int
-	Lease   Lease
-	Running bool
-	Started time.Time
+	GUID       string
+	App        string
+	Index      int
+	Attachment Attachment
+	Running    bool
+	Started    time.Time
 }

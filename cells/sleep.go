@@ -32,15 +32,15 @@ type Freezer interface {
 // Traffic is the part of a Network that tells whether containers are in use, and keeps connections waiting for them.
 type Traffic interface {
 	// Tap watches the packets to a connected container. ports are those on which it's known to listen.
-	Tap(l Lease, ports []int) (Tap, error)
+	Tap(l Attachment, ports []int) (Tap, error)
 
 	// Accepted returns the incoming TCP connections of a container.
 	Accepted(in NetNS) ([]sockets.Connection, error)
 
-	// Hold leaves new TCP connections to a lease's address unanswered until EndHold, so that clients keep trying. pid is a
-	// process of the container; 0: it has none, and the lease may be an earlier process's. Meanwhile Release keeps the
-	// lease and its Tap, and Attach connects a new container to them.
-	Hold(l Lease, pid int) error
+	// Hold leaves new TCP connections to an attachment's address unanswered until EndHold, so that clients keep trying. pid is a
+	// process of the container; 0: it has none, and the attachment may be an earlier process's. Meanwhile Release keeps the
+	// attachment and its Tap, and Attach connects a new container to them.
+	Hold(l Attachment, pid int) error
 	EndHold(guid string) error // no error if there is none
 }
 

@@ -13,7 +13,7 @@ import (
 	"lattice/internal/egress"
 	"lattice/internal/keyfile"
 	"lattice/internal/table"
-	"lattice/node/alerts"
+	"lattice/node/leader/alerts"
 )
 
 // newAlerts returns the alerts of a cluster in which a task has failed. Nothing sends them.

@@ -28,6 +28,7 @@ import (
 	"lattice/api/server"
 	"lattice/api/servertest"
 	"lattice/app"
+	"lattice/app/wire"
 	"lattice/cli/cmdutil"
 	"lattice/events"
 	"lattice/logs"
@@ -465,9 +466,9 @@ func (b *fakeBrain) Changed() <-chan struct{} {
 	return b.changed
 }
 
-func (b *fakeBrain) DesiredState(string) (app.CellDesiredState, error) {
-	return app.CellDesiredState{}, app.ErrNotFound
+func (b *fakeBrain) DesiredState(string) (wire.CellDesiredState, error) {
+	return wire.CellDesiredState{}, app.ErrNotFound
 }
-func (b *fakeBrain) Report(app.CellReport) error { return nil }
+func (b *fakeBrain) Report(wire.CellReport) error { return nil }
 
 func (b *fakeBrain) Problems() []app.Problem { return nil }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/redact"
 )
 
 // fakeLogDrains are the log drains of a fake brain. Those to a host called down don't work.
@@ -21,7 +22,7 @@ func (f *fakeLogDrains) LogDrains() (all []app.LogDrainStatus) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, d := range f.known {
-		s := app.LogDrainStatus{LogDrain: app.HideSecrets(d), Sent: 1234}
+		s := app.LogDrainStatus{LogDrain: redact.HideSecrets(d), Sent: 1234}
 		if strings.Contains(d.URL, "//down") {
 			s.Dropped, s.Problem, s.WaitsFrom = 5, "connection refused", time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 		}

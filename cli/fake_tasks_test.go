@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/wire"
 	"lattice/internal/changes"
 	"lattice/scheduler"
 	"lattice/store"
@@ -88,9 +89,9 @@ func (c *fakeCell) run(ctx context.Context) {
 }
 
 // reconcile plays what is new, and stops what is no longer wanted.
-func (c *fakeCell) reconcile(w app.CellDesiredState) {
+func (c *fakeCell) reconcile(w wire.CellDesiredState) {
 	for id := range c.runs {
-		if !slices.ContainsFunc(w.Tasks, func(as app.Assignment) bool { return as.ID == id }) {
+		if !slices.ContainsFunc(w.Tasks, func(as wire.Assignment) bool { return as.ID == id }) {
 			delete(c.runs, id)
 		}
 	}
@@ -106,14 +107,14 @@ func (c *fakeCell) reconcile(w app.CellDesiredState) {
 }
 
 func (c *fakeCell) report() {
-	r := app.CellReport{Cell: "cell-1"}
+	r := wire.CellReport{Cell: "cell-1"}
 	for _, in := range c.runs {
 		r.Instances = append(r.Instances, *in)
 	}
 	_ = c.tasks.Report(r)
 }
 
-func (c *fakeCell) play(as app.Assignment) {
+func (c *fakeCell) play(as wire.Assignment) {
 	in := *c.runs[as.ID]
 	run := *in.Task
 	in.Task = &run

@@ -11,6 +11,7 @@ import (
 
 	"lattice/api"
 	"lattice/app"
+	"lattice/app/sessions"
 	"lattice/exec"
 	"lattice/exec/sshd"
 	"lattice/internal/table"
@@ -49,18 +50,18 @@ func (fakeExecs) FindTask(string) (app.Instance, error) {
 	return app.Instance{}, app.ErrNotFound
 }
 
-func (fakeExecs) Pending(string) []app.PendingSession   { return nil }
+func (fakeExecs) Pending(string) []sessions.Pending     { return nil }
 func (fakeExecs) PendingChanged(string) <-chan struct{} { return nil }
 func (fakeExecs) CheckPending(string, string) error     { return app.ErrNotFound }
-func (fakeExecs) Connect(context.Context, string, string, app.SessionConn) error {
+func (fakeExecs) Connect(context.Context, string, string, sessions.Conn) error {
 	return app.ErrNotFound
 }
 
-func (f fakeExecs) Open(_, _ context.Context, o app.SessionSpec) (app.SessionConn, error) {
+func (f fakeExecs) Open(_, _ context.Context, o sessions.Spec) (sessions.Conn, error) {
 	brain, cell := exectest.Pair()
 	go func() {
 		if end, ok := f.play(o, cell); ok {
-			_ = app.SendEnd(cell, end)
+			_ = sessions.SendEnd(cell, end)
 		} else {
 			cell.Abort()
 		}
@@ -68,57 +69,57 @@ func (f fakeExecs) Open(_, _ context.Context, o app.SessionSpec) (app.SessionCon
 	return brain, nil
 }
 
-func (f fakeExecs) play(o app.SessionSpec, cell app.SessionConn) (end app.SessionEnd, ok bool) {
+func (f fakeExecs) play(o sessions.Spec, cell sessions.Conn) (end sessions.End, ok bool) {
 	switch r := o.Request; r.Kind {
-	case app.SessionExec:
+	case sessions.KindExec:
 		return command(o, cell, r.Command)
-	case app.SessionShell:
+	case sessions.KindShell:
 		return command(o, cell, []string{"args", "shell", r.ShellLine})
-	case app.SessionRead:
+	case sessions.KindRead:
 		w := cellOutput{cell}
 		if err := tarball.Write(w, filepath.Join(f.dir, r.Path), func(string, string) {}); err != nil {
-			_ = cell.Send(app.ChanStderr, []byte("no such file"))
-			return app.SessionEnd{Code: 1}, true
+			_ = cell.Send(sessions.ChanStderr, []byte("no such file"))
+			return sessions.End{Code: 1}, true
 		}
-		return app.SessionEnd{}, true
-	case app.SessionWrite:
+		return sessions.End{}, true
+	case sessions.KindWrite:
 		in := input(cell)
 		if err := tarball.Extract(bytes.NewReader(in), filepath.Join(f.dir, r.Path), tarball.Options{}); err != nil {
-			_ = cell.Send(app.ChanStderr, []byte("permission denied"))
-			return app.SessionEnd{Code: 1}, true
+			_ = cell.Send(sessions.ChanStderr, []byte("permission denied"))
+			return sessions.End{Code: 1}, true
 		}
-		return app.SessionEnd{}, true
+		return sessions.End{}, true
 	}
-	return app.SessionEnd{Code: app.SessionFailedCode, Reason: "not here"}, true
+	return sessions.End{Code: sessions.FailedCode, Reason: "not here"}, true
 }
 
-func command(o app.SessionSpec, cell app.SessionConn, args []string) (app.SessionEnd, bool) {
+func command(o sessions.Spec, cell sessions.Conn, args []string) (sessions.End, bool) {
 	switch args[0] {
 	case "cat":
-		_ = cell.Send(app.ChanStdout, input(cell))
+		_ = cell.Send(sessions.ChanStdout, input(cell))
 	case "exit":
 		n, _ := strconv.Atoi(args[1])
-		return app.SessionEnd{Code: n}, true
+		return sessions.End{Code: n}, true
 	case "args":
-		_ = cell.Send(app.ChanStdout, fmt.Appendf(nil, "%s %q %q\n", o.Target.Name(), args[1:], o.Request.Env))
+		_ = cell.Send(sessions.ChanStdout, fmt.Appendf(nil, "%s %q %q\n", o.Target.Name(), args[1:], o.Request.Env))
 	case "break":
 		input(cell) // closing a connection with unread data would reset it, and the client could lose the output
-		_ = cell.Send(app.ChanStderr, []byte("so far\n"))
-		return app.SessionEnd{}, false
+		_ = cell.Send(sessions.ChanStderr, []byte("so far\n"))
+		return sessions.End{}, false
 	default:
-		return app.SessionEnd{Code: 127, Reason: args[0] + " is not in the image's PATH"}, true
+		return sessions.End{Code: 127, Reason: args[0] + " is not in the image's PATH"}, true
 	}
-	return app.SessionEnd{}, true
+	return sessions.End{}, true
 }
 
 // input returns all of it.
-func input(cell app.SessionConn) (all []byte) {
+func input(cell sessions.Conn) (all []byte) {
 	for {
 		ch, data, err := cell.Receive()
-		if err != nil || ch == app.ChanStdin && len(data) == 0 {
+		if err != nil || ch == sessions.ChanStdin && len(data) == 0 {
 			return all
 		}
-		if ch == app.ChanStdin {
+		if ch == sessions.ChanStdin {
 			all = append(all, data...)
 		}
 	}
@@ -142,12 +143,12 @@ func (f fakeExecs) AddSSHKey(r api.SSHKeyRequest) (api.SSHKey, error) {
 func (f fakeExecs) RemoveSSHKey(name, user string) error { return f.keys.Remove(name, user) }
 
 // cellOutput sends what is written to it as standard output of a session.
-type cellOutput struct{ link app.SessionConn }
+type cellOutput struct{ link sessions.Conn }
 
 func (o cellOutput) Write(p []byte) (int, error) {
 	for rest := p; len(rest) > 0; {
-		n := min(len(rest), app.MaxFrame)
-		if err := o.link.Send(app.ChanStdout, rest[:n]); err != nil {
+		n := min(len(rest), sessions.MaxFrame)
+		if err := o.link.Send(sessions.ChanStdout, rest[:n]); err != nil {
 			return 0, err
 		}
 		rest = rest[n:]

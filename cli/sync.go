@@ -16,6 +16,7 @@ import (
 
 	"lattice/api/client"
 	"lattice/app"
+	"lattice/app/human"
 	"lattice/cli/cmdutil"
 	"lattice/internal/atomicfile"
 )
@@ -54,7 +55,7 @@ lattice-windows-amd64.exe.`,
 			st.Success(to, "%s is up to date.", to)
 			return nil
 		}
-		st.Success(to, "Installed the version of the brain as %s (%s).", to, app.SizeText(d.size))
+		st.Success(to, "Installed the version of the brain as %s (%s).", to, human.Size(d.size))
 		return nil
 	}
 	return cmd

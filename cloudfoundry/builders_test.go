@@ -25,6 +25,7 @@ import (
 
 	"lattice/api"
 	"lattice/app"
+	"lattice/app/buildpacks"
 	"lattice/test/clustertest"
 )
 
@@ -44,7 +45,7 @@ func newBuilderLab(t *testing.T, flags ...string) builderLab {
 	c := clustertest.New(t, flags...)
 	hub := httptest.NewServer(registry.New(registry.Logger(log.New(io.Discard, "", 0))))
 	t.Cleanup(hub.Close)
-	for _, b := range append(app.Builders(), app.Builder{Image: "me/builder", Platforms: []string{"linux/amd64"}}) {
+	for _, b := range append(buildpacks.Builders(), buildpacks.Builder{Image: "me/builder", Platforms: []string{"linux/amd64"}}) {
 		var index v1.ImageIndex = empty.Index
 		for _, platform := range b.Platforms {
 			on := try(v1.ParsePlatform(platform)).or(t)

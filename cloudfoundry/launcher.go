@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"lattice/app"
+	"lattice/app/human"
+	"lattice/app/vcap"
 )
 
 // A launcher says how commands run in an image, so that they find what its buildpacks have installed.
@@ -26,9 +28,9 @@ const cnbLauncher = "/cnb/lifecycle/launcher"
 func (l launcher) prefix() []string {
 	switch l {
 	case launchCNB:
-		return append([]string{cnbLauncher, "--"}, app.ProfileShell()...)
+		return append([]string{cnbLauncher, "--"}, vcap.ProfileShell()...)
 	case launchProfile:
-		return app.ProfileShell()
+		return vcap.ProfileShell()
 	case launchBash:
 		return []string{app.HelperProgram, "shell"}
 	}
@@ -80,7 +82,7 @@ func commandText(all []string) string {
 	if text := strings.Join(all, " "); len(strings.Fields(text)) == len(all) && plainCommand.MatchString(text) {
 		return text
 	}
-	return app.CommandText(all)
+	return human.Command(all)
 }
 
 // renewed returns a command with the current prefix, if it has a former one.
@@ -104,5 +106,5 @@ WORKDIR %s
 ENV %s DEPS_DIR=/home/vcap/deps SHELL=/bin/bash
 ENTRYPOINT []
 CMD %s
-`, base, dir, app.VCAPTmpDir, app.VCAPAppDir, strings.Join(app.VCAPEnv(), " "), command)
+`, base, dir, vcap.VCAPTmpDir, vcap.VCAPAppDir, strings.Join(vcap.Env(), " "), command)
 }

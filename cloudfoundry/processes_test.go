@@ -11,6 +11,7 @@ import (
 	"github.com/cloudfoundry/go-cfclient/v3/resource"
 
 	"lattice/app"
+	"lattice/app/sessions"
 	"lattice/test/clustertest"
 )
 
@@ -272,7 +273,7 @@ func testRemovalOfProcesses(t *testing.T, p platform) {
 		"processes: [{"+workerFields+"command: /work, instances: 1}]")
 	name := a.waitProcess("worker", 1, "one").App.Name
 	a.ask("PATCH APP/features/ssh", `{"enabled":false}`, 200)
-	conn, err := a.ClientWithToken(a.token).Exec(t.Context(), name, 0, app.SessionRequest{Kind: app.SessionExec, Command: []string{"true"}})
+	conn, err := a.ClientWithToken(a.token).Exec(t.Context(), name, 0, sessions.Request{Kind: sessions.KindExec, Command: []string{"true"}})
 	var said []byte
 	if err == nil {
 		_, said, err = conn.Receive()

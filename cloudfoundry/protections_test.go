@@ -11,6 +11,7 @@ import (
 
 	"lattice/api"
 	"lattice/app"
+	"lattice/app/sessions"
 )
 
 // expect makes a request as the admin, and returns the answer.
@@ -80,7 +81,7 @@ func TestDisabledSSHStopsAllSessions(t *testing.T) {
 	web := p.push(p.space, "web", "")
 	ann := p.ClientWithToken(try(p.AddUser(ctx, api.UserRequest{Name: "ann", Role: "editor"})).or(t).Token)
 	isRefused := func() bool {
-		conn, err := ann.Exec(ctx, "web", 0, app.SessionRequest{Kind: app.SessionExec, Command: []string{"true"}})
+		conn, err := ann.Exec(ctx, "web", 0, sessions.Request{Kind: sessions.KindExec, Command: []string{"true"}})
 		if err != nil {
 			return strings.Contains(err.Error(), "ssh is disabled")
 		}

@@ -48,7 +48,7 @@ type Config struct {
 	Sources Sources
 
 	Domain   string // of the cluster
-	Builder  string // image with the buildpacks, or app.AutoBuilder
+	Builder  string // image with the buildpacks, or buildpacks.AutoBuilder
 	RunImage string // image below files that run as they are
 
 	SSH       *api.SSH          // nil: there is no SSH port

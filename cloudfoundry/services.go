@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/redact"
 )
 
 // A service instance is a service of Lattice, and always user-provided.
@@ -125,7 +126,7 @@ func (c *call) serviceResource(s cfService) serviceResource {
 		"service_route_bindings":      "service_route_bindings?service_instance_guids=" + guid,
 	}, relationships{"space": to(space)})
 	if url, err := c.cfg.Key.Decrypt(s.Drain, guid); s.Drain != nil && err == nil {
-		r.Drain = new(app.HideSecrets(app.LogReceiver{URL: string(url)}).URL)
+		r.Drain = new(redact.HideSecrets(app.LogReceiver{URL: string(url)}).URL)
 	}
 	return r
 }

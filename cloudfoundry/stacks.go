@@ -8,6 +8,7 @@ import (
 	"unicode"
 
 	"lattice/app"
+	"lattice/app/buildpacks"
 )
 
 // checkBase returns an error unless a build may start from the images that its user has chosen. While diego_docker is off,
@@ -17,7 +18,7 @@ func (c *call) checkBase(stack string, build app.Build) error {
 		return unprocessable("The stack %.100q is neither in `cf stacks` nor the name of an image.", stack)
 	}
 	var what string
-	_, usual := app.FindBuilder(build.Builder)
+	_, usual := buildpacks.FindBuilder(build.Builder)
 	switch image := stackImage(stack, ""); {
 	case build.Builder == "" && build.Inline == "":
 		what = "a Dockerfile can't be built. Name a buildpack with -b"
@@ -61,10 +62,10 @@ type buildpackResource struct {
 // builder is Config.Builder.
 func buildpackFile(id, builder string, platforms []string) (string, bool) {
 	ids, has := []string{id}, true // what is in an admin's own builder isn't known
-	if builder == app.AutoBuilder {
-		b, translated, err := app.ChooseBuilder(ids, nil, platforms)
+	if builder == buildpacks.AutoBuilder {
+		b, translated, err := buildpacks.ChooseBuilder(ids, nil, platforms)
 		builder, ids, has = b.Image, translated, err == nil
-	} else if b, known := app.FindBuilder(builder); known {
+	} else if b, known := buildpacks.FindBuilder(builder); known {
 		translated, ok := b.Translate(ids)
 		has = ok && translated[0] == id
 	}
@@ -125,11 +126,11 @@ func (c *call) stack() (stackResource, error) {
 		common:      c.newCommon("stacks", c.derive("stack"), defaultStack, apiStart, apiStart, metadata{}, nil, nil),
 		Description: c.cfg.Builder, State: "ACTIVE", BuildImage: c.cfg.Builder, RunImage: c.cfg.RunImage, Default: true,
 	}
-	if c.cfg.Builder != app.AutoBuilder {
+	if c.cfg.Builder != buildpacks.AutoBuilder {
 		return r, nil
 	}
 	platforms, err := c.buildPlatforms(app.App{})
-	b, _, _ := app.ChooseBuilder(nil, nil, platforms) // there may be none
+	b, _, _ := buildpacks.ChooseBuilder(nil, nil, platforms) // there may be none
 	r.Description, r.BuildImage = "the builder that `cf buildpacks` shows for the app's language", b.Image
 	return r, err
 }

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/buildpacks"
 )
 
 // maxInfoBytes is how much is read of a file with a start command.
@@ -68,8 +69,10 @@ func (c *call) stage(b *buildRecord, a cfApp, from lifecycle) error {
 		if build, err = c.cnbBuild(a, stack, plan.order, plan.env, source); err != nil {
 			return err
 		}
-		if _, usual := app.FindBuilder(build.Builder); usual && slices.Contains(plan.order, app.AptBuildpack) { // the build finds out
-			c.warn("The builder %s is not known to have a buildpack for apt.yml, so staging will probably fail. %s.", build.Builder, app.AptAdvice)
+		_, usual := buildpacks.FindBuilder(build.Builder)
+		if usual && slices.Contains(plan.order, buildpacks.AptBuildpack) { // the build finds out
+			c.warn("The builder %s is not known to have a buildpack for apt.yml, so staging will probably fail. %s.",
+				build.Builder, buildpacks.AptAdvice)
 		}
 	}
 	if build.Builder != "" || build.Inline != "" {

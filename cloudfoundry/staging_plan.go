@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"lattice/app"
+	"lattice/app/buildpacks"
 	"lattice/apply/yaml"
 )
 
@@ -124,7 +124,7 @@ func (p *stagingPlan) chooseBuildpacks(source *archive, packs []buildpack) error
 		return err
 	}
 	if apt {
-		p.order = []string{app.AptBuildpack}
+		p.order = []string{buildpacks.AptBuildpack}
 	}
 	packs = with(packs, buildpack{name: aptBuildpack}, false)
 	binary := slices.Contains(packs, buildpack{name: binaryBuildpack})
@@ -134,7 +134,7 @@ func (p *stagingPlan) chooseBuildpacks(source *archive, packs []buildpack) error
 		}
 		entry := pack.id
 		if files := projectFiles()[pack.name]; i < len(packs)-1 && files != nil && !hasAny(source, files) {
-			entry += app.OptionalBuildpack
+			entry += buildpacks.OptionalBuildpack
 			p.warnings.add("%s may install nothing, because the app has no %s. Add one if the app needs that language.", pack.name, files[0])
 		}
 		p.ids, p.order = append(p.ids, pack.id), append(p.order, entry)
@@ -143,9 +143,9 @@ func (p *stagingPlan) chooseBuildpacks(source *archive, packs []buildpack) error
 	case binary && len(p.order) == 0:
 		p.kind = asItIs
 	case binary && hasFile(source, "Procfile"):
-		p.order = append(p.order, "paketo-buildpacks/procfile"+app.OptionalBuildpack)
+		p.order = append(p.order, "paketo-buildpacks/procfile"+buildpacks.OptionalBuildpack)
 	case apt && len(packs) == 0:
-		p.order = append(p.order, app.DetectedBuildpacks)
+		p.order = append(p.order, buildpacks.DetectedBuildpacks)
 	}
 	return nil
 }

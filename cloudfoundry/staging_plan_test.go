@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"lattice/app"
+	"lattice/app/buildpacks"
 )
 
 func FuzzBuildpackNames(f *testing.F) {
@@ -44,8 +44,8 @@ func FuzzBuildpackNames(f *testing.F) {
 		{github + "multi-buildpack", "", "not supported"},
 		{"https://ann:marker@git hub/", "", "not valid"},
 		{"hwc_buildpack", "", "no counterpart"},
-		{app.AptBuildpack, "", "no counterpart"},
-		{app.DetectedBuildpacks, "", "no counterpart"},
+		{buildpacks.AptBuildpack, "", "no counterpart"},
+		{buildpacks.DetectedBuildpacks, "", "no counterpart"},
 	} {
 		var w warnings
 		p, err := resolveBuildpack(c.name, &w)

@@ -14,28 +14,29 @@ import (
 
 	"lattice/api/client"
 	"lattice/app"
+	"lattice/app/buildpacks"
 )
 
 // cnbBuild returns a build with Cloud Native Buildpacks. ids are the named buildpacks' IDs, and env has their variables.
 func (c *call) cnbBuild(a cfApp, stack string, ids []string, env map[string]string, source *archive) (app.Build, error) {
 	build := app.Build{Builder: stackImage(stack, c.cfg.Builder), Buildpacks: ids, Args: env}
-	if build.Builder != app.AutoBuilder {
+	if build.Builder != buildpacks.AutoBuilder {
 		return build, nil
 	}
 	platforms, err := c.buildPlatforms(a.next())
 	if err != nil {
 		return build, err
 	}
-	languages := app.DetectLanguages(func(yield func(string) bool) {
+	languages := buildpacks.DetectLanguages(func(yield func(string) bool) {
 		for i := 0; i < len(source.files) && yield(path.Clean("/" + source.files[i].Name)[1:]); i++ {
 		}
 	})
-	b, ids, err := app.ChooseBuilder(ids, languages, platforms)
+	b, ids, err := buildpacks.ChooseBuilder(ids, languages, platforms)
 	if err != nil {
 		return build, unprocessable("%s can't be built: %v. Use names from `cf buildpacks`, or name a builder with `cf push -s IMAGE`.",
 			a.Name, err)
 	}
-	if b.Vendor != app.VendorPaketo {
+	if b.Vendor != buildpacks.VendorPaketo {
 		c.warn("%s is built with %s, which ignores the settings of Cloud Foundry's and Paketo's buildpacks.", a.Name, b.Image)
 	}
 	build.Builder, build.Buildpacks = b.Image, ids
@@ -53,12 +54,12 @@ func (c *call) buildPlatforms(a app.App) ([]string, error) {
 			c.cells = append(c.cells, cell.Cell)
 		}
 	}
-	return app.BuildPlatforms(a, c.cells), nil
+	return buildpacks.BuildPlatforms(a, c.cells), nil
 }
 
 // buildPlatform returns the platform that a builder must run on, or "" if any cell that can run it will do.
 func buildPlatform(builder string, platforms []string) string {
-	if b, known := app.FindBuilder(builder); known {
+	if b, known := buildpacks.FindBuilder(builder); known {
 		platforms = slices.DeleteFunc(slices.Clone(platforms), func(p string) bool { return !b.RunsOn(p) })
 		return strings.Join(platforms[:min(1, len(platforms))], "")
 	}

@@ -30,6 +30,7 @@ import (
 	"lattice/api/server"
 	"lattice/api/servertest"
 	"lattice/app"
+	"lattice/app/sessions"
 	cellexec "lattice/cells/exec"
 	"lattice/exec"
 	"lattice/test/exectest"
@@ -51,7 +52,7 @@ func (execs) FindTask(string) (app.Instance, error) {
 	return app.Instance{}, app.ErrNotFound
 }
 
-func (e execs) Open(ctx, in context.Context, o app.SessionSpec) (app.SessionConn, error) {
+func (e execs) Open(ctx, in context.Context, o sessions.Spec) (sessions.Conn, error) {
 	s, err := e.Broker.Open(ctx, in, o)
 	if err != nil {
 		return nil, err
@@ -143,11 +144,11 @@ func newCertificate(t *testing.T) (tls.Certificate, string, *x509.CertPool) {
 // A result is the output of a session.
 type result struct {
 	out, err string
-	end      app.SessionEnd
+	end      sessions.End
 }
 
 // exec runs a request to its end with in as input.
-func (c *cluster) exec(t *testing.T, r app.SessionRequest, in []byte) result {
+func (c *cluster) exec(t *testing.T, r sessions.Request, in []byte) result {
 	t.Helper()
 	l, err := c.client.Exec(t.Context(), "web", 0, r)
 	if err != nil {
@@ -156,18 +157,18 @@ func (c *cluster) exec(t *testing.T, r app.SessionRequest, in []byte) result {
 	defer l.Abort()
 	go func() {
 		for len(in) > 0 {
-			n := min(len(in), app.MaxFrame)
-			if l.Send(app.ChanStdin, in[:n]) != nil {
+			n := min(len(in), sessions.MaxFrame)
+			if l.Send(sessions.ChanStdin, in[:n]) != nil {
 				return
 			}
 			in = in[n:]
 		}
-		_ = l.Send(app.ChanStdin, nil)
+		_ = l.Send(sessions.ChanStdin, nil)
 	}()
 	return readAll(t, l)
 }
 
-func readAll(t *testing.T, l app.SessionConn) result {
+func readAll(t *testing.T, l sessions.Conn) result {
 	t.Helper()
 	var out, errs bytes.Buffer
 	for {
@@ -176,11 +177,11 @@ func readAll(t *testing.T, l app.SessionConn) result {
 			t.Fatalf("broke after %q %q: %v", out.String(), errs.String(), err)
 		}
 		switch ch {
-		case app.ChanStdout:
+		case sessions.ChanStdout:
 			out.Write(data)
-		case app.ChanStderr:
+		case sessions.ChanStderr:
 			errs.Write(data)
-		case app.ChanEnd:
+		case sessions.ChanEnd:
 			r := result{out: out.String(), err: errs.String()}
 			if err := json.Unmarshal(data, &r.end); err != nil {
 				t.Fatal(err)
@@ -193,26 +194,26 @@ func readAll(t *testing.T, l app.SessionConn) result {
 	}
 }
 
-func shell(line string) app.SessionRequest {
-	return app.SessionRequest{Kind: app.SessionShell, ShellLine: line}
+func shell(line string) sessions.Request {
+	return sessions.Request{Kind: sessions.KindShell, ShellLine: line}
 }
 
 func TestProgramsThroughTheAPI(t *testing.T) {
 	c := newCluster(t)
 	if r := c.exec(t, shell("cat; echo err >&2; exit 7"), []byte("in")); r.out != "in" ||
-		r.err != "err\n" || r.end != (app.SessionEnd{Code: 7}) {
+		r.err != "err\n" || r.end != (sessions.End{Code: 7}) {
 		t.Errorf("got %+v", r)
 	}
 	big := make([]byte, 8<<20)
 	_, _ = rand.Read(big)
-	if r := c.exec(t, app.SessionRequest{Kind: app.SessionExec, Command: []string{"cat"}}, big); r.out != string(big) || r.end.Code != 0 {
+	if r := c.exec(t, sessions.Request{Kind: sessions.KindExec, Command: []string{"cat"}}, big); r.out != string(big) || r.end.Code != 0 {
 		t.Errorf("%d of %d bytes came back, %+v", len(r.out), len(big), r.end)
 	}
-	if r := c.exec(t, app.SessionRequest{Kind: app.SessionExec, Command: []string{"no-such"}}, nil); r.end.Code != 127 ||
+	if r := c.exec(t, sessions.Request{Kind: sessions.KindExec, Command: []string{"no-such"}}, nil); r.end.Code != 127 ||
 		!strings.Contains(r.end.Reason, "not in the image") {
 		t.Errorf("got %+v", r)
 	}
-	if r := c.exec(t, app.SessionRequest{Kind: app.SessionExec, Command: []string{"env"}, Env: []string{"A=b"}},
+	if r := c.exec(t, sessions.Request{Kind: sessions.KindExec, Command: []string{"env"}, Env: []string{"A=b"}},
 		nil); !strings.Contains(r.out, "A=b\n") {
 		t.Errorf("got %+v", r)
 	}
@@ -238,11 +239,11 @@ func TestSignals(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if ch == app.ChanStdout && string(data) == "ready\n" {
+		if ch == sessions.ChanStdout && string(data) == "ready\n" {
 			break
 		}
 	}
-	if err := app.SendControl(l, app.SessionControl{Signal: "INT"}); err != nil {
+	if err := sessions.SendControl(l, sessions.Control{Signal: "INT"}); err != nil {
 		t.Fatal(err)
 	}
 	if r := readAll(t, l); r.out != "got\n" || r.end.Code != 5 {
@@ -258,7 +259,7 @@ func TestProgramEndsWithItsClient(t *testing.T) {
 			c := newCluster(t)
 			l, err := c.client.Exec(t.Context(), "web", 0, shell(line))
 			if err == nil {
-				_, err = app.WaitSessionOpened(l)
+				_, err = sessions.WaitOpened(l)
 			}
 			if err != nil {
 				t.Fatal(err)
@@ -291,27 +292,27 @@ func TestConnectionsThroughTheAPI(t *testing.T) {
 	_, _ = rand.Read(data)
 	var all sync.WaitGroup
 	for range 10 {
-		all.Go(func() { c.carried(t, app.SessionRequest{Kind: app.SessionDial, Host: "127.0.0.1", Port: port}, data) })
+		all.Go(func() { c.carried(t, sessions.Request{Kind: sessions.KindDial, Host: "127.0.0.1", Port: port}, data) })
 	}
 	all.Wait()
 
-	l, err := c.client.Exec(t.Context(), "web", 0, app.SessionRequest{Kind: app.SessionListen})
+	l, err := c.client.Exec(t.Context(), "web", 0, sessions.Request{Kind: sessions.KindListen})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer l.Abort()
-	o, err := app.WaitSessionOpened(l)
+	o, err := sessions.WaitOpened(l)
 	if err != nil {
 		t.Fatal(err)
 	}
 	all.Go(func() {
 		for range 5 {
 			_, b, err := l.Receive()
-			var m app.SessionControl
+			var m sessions.Control
 			if err != nil || json.Unmarshal(b, &m) != nil || m.Accepted == nil {
 				return
 			}
-			all.Go(func() { c.carried(t, app.SessionRequest{Kind: app.SessionAccept, ConnID: m.Accepted.ConnID}, data) })
+			all.Go(func() { c.carried(t, sessions.Request{Kind: sessions.KindAccept, ConnID: m.Accepted.ConnID}, data) })
 		}
 	})
 	for range 5 {
@@ -326,15 +327,15 @@ func TestConnectionsThroughTheAPI(t *testing.T) {
 	}
 	all.Wait()
 
-	for what, r := range map[string]app.SessionRequest{
-		"refused": {Kind: app.SessionDial, Host: "127.0.0.1", Port: 1}, "connection is closed": {Kind: app.SessionAccept, ConnID: "x"},
+	for what, r := range map[string]sessions.Request{
+		"refused": {Kind: sessions.KindDial, Host: "127.0.0.1", Port: 1}, "connection is closed": {Kind: sessions.KindAccept, ConnID: "x"},
 	} {
 		l, err := c.client.Exec(t.Context(), "web", 0, r)
 		if err != nil {
 			t.Fatal(err)
 		}
-		var refused *app.SessionRefusedError
-		if _, err := app.WaitSessionOpened(l); !errors.As(err, &refused) || !strings.Contains(err.Error(), what) {
+		var refused *sessions.RefusedError
+		if _, err := sessions.WaitOpened(l); !errors.As(err, &refused) || !strings.Contains(err.Error(), what) {
 			t.Errorf("got %v, want %q", err, what)
 		}
 		l.Abort()
@@ -355,10 +356,10 @@ func echo(ln net.Listener) {
 }
 
 // carried sends data through a connection and expects it back.
-func (c *cluster) carried(t *testing.T, r app.SessionRequest, data []byte) {
+func (c *cluster) carried(t *testing.T, r sessions.Request, data []byte) {
 	l, err := c.client.Exec(context.Background(), "web", 0, r)
 	if err == nil {
-		_, err = app.WaitSessionOpened(l)
+		_, err = sessions.WaitOpened(l)
 	}
 	if err != nil {
 		t.Error(err)
@@ -370,7 +371,7 @@ func (c *cluster) carried(t *testing.T, r app.SessionRequest, data []byte) {
 		return
 	}
 	spliced := make(chan error, 1)
-	go func() { spliced <- app.ProxySession(l, far) }()
+	go func() { spliced <- sessions.Proxy(l, far) }()
 	go func() {
 		_, _ = near.Write(data)
 		_ = near.CloseWrite()
@@ -410,7 +411,7 @@ func TestInvalidRequests(t *testing.T) {
 	if _, err := stranger.Exec(t.Context(), "web", 0, shell("")); !errors.Is(err, app.ErrUnauthorized) {
 		t.Errorf("wrong token: %v", err)
 	}
-	if _, err := c.client.Exec(t.Context(), "web", 0, app.SessionRequest{Kind: "dance"}); !errors.Is(err, app.ErrInvalid) {
+	if _, err := c.client.Exec(t.Context(), "web", 0, sessions.Request{Kind: "dance"}); !errors.Is(err, app.ErrInvalid) {
 		t.Errorf("unknown kind: %v", err)
 	}
 	pool := x509.NewCertPool()
@@ -431,10 +432,10 @@ func TestInvalidRequests(t *testing.T) {
 		"no request first": {websocket.MessageBinary, "\x00ls\n", "first frame"},
 		"no JSON":          {websocket.MessageBinary, "\x03{", "JSON"},
 		"unknown kind":     {websocket.MessageBinary, "\x03" + `{"kind":"dance"}`, "dance"},
-		"too long":         {websocket.MessageBinary, "\x03" + strings.Repeat(" ", app.MaxSessionRequestBytes+1), "too large"},
+		"too long":         {websocket.MessageBinary, "\x03" + strings.Repeat(" ", sessions.MaxRequestBytes+1), "too large"},
 		"text":             {websocket.MessageText, "hello", "binary"},
 		"nothing":          {websocket.MessageBinary, "", "empty message"},
-		"much too long":    {websocket.MessageBinary, strings.Repeat("x", app.MaxReceivedFrame+2), ""},
+		"much too long":    {websocket.MessageBinary, strings.Repeat("x", sessions.MaxReceivedFrame+2), ""},
 	} {
 		conn, _, err := dial(http.Header{})
 		if err != nil {

@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/sessions"
 	"lattice/internal/notify"
 )
 
@@ -106,8 +107,8 @@ func (b *Broker) endOnDeadCells() {
 // Open starts a session and returns once its cell has connected. ctx bounds the start,
 // in the whole session: when in is done, the session ends with its cause as the error.
 // The caller must Close it.
-func (b *Broker) Open(ctx, in context.Context, o app.SessionSpec) (*Session, error) {
-	if kind := o.Request.Kind; isAtRest(o.Target) && kind != app.SessionRead && kind != app.SessionWrite {
+func (b *Broker) Open(ctx, in context.Context, o sessions.Spec) (*Session, error) {
+	if kind := o.Request.Kind; isAtRest(o.Target) && kind != sessions.KindRead && kind != sessions.KindWrite {
 		return nil, notRunningError(o.Target)
 	}
 	s, err := b.register(in, o)
@@ -136,8 +137,8 @@ func (b *Broker) Open(ctx, in context.Context, o app.SessionSpec) (*Session, err
 
 // connectedRecently reports whether an event was emitted for a similar connection in the
 // last minute. A browser opens many, which would flood the journal.
-func (b *Broker) connectedRecently(o app.SessionSpec, now time.Time) bool {
-	if o.Request.Kind != app.SessionDial && o.Request.Kind != app.SessionAccept {
+func (b *Broker) connectedRecently(o sessions.Spec, now time.Time) bool {
+	if o.Request.Kind != sessions.KindDial && o.Request.Kind != sessions.KindAccept {
 		return false
 	}
 	key := strings.Join([]string{o.Actor, o.Target.GUID, o.Request.Summary()}, " ")
@@ -151,7 +152,7 @@ func (b *Broker) connectedRecently(o app.SessionSpec, now time.Time) bool {
 	return ok
 }
 
-func (b *Broker) register(in context.Context, o app.SessionSpec) (*Session, error) {
+func (b *Broker) register(in context.Context, o sessions.Spec) (*Session, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.stopErr != nil {
@@ -199,13 +200,13 @@ func (b *Broker) abandon(s *Session, err error) bool {
 }
 
 // Pending returns the sessions that the cell should connect to, sorted by ID.
-func (b *Broker) Pending(cell string) []app.PendingSession {
+func (b *Broker) Pending(cell string) []sessions.Pending {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	wanted := []app.PendingSession{}
+	wanted := []sessions.Pending{}
 	for _, id := range slices.Sorted(maps.Keys(b.open)) {
 		if s := b.open[id]; s.link == nil && s.order.Target.Cell == cell && s.ctx.Err() == nil {
-			w := app.PendingSession{ID: id, App: s.order.Target.App, GUID: s.order.Target.GUID, Request: s.order.Request}
+			w := sessions.Pending{ID: id, App: s.order.Target.App, GUID: s.order.Target.GUID, Request: s.order.Request}
 			if isAtRest(s.order.Target) {
 				w.Stopped = s.order.Target.ID
 			}
@@ -230,7 +231,7 @@ func (b *Broker) CheckPending(cell, id string) error {
 
 // Connect hands the cell's connection to the session and returns when the session is
 // over. It ends when in is done, with its cause as the error.
-func (b *Broker) Connect(in context.Context, cell, id string, link app.SessionConn) error {
+func (b *Broker) Connect(in context.Context, cell, id string, link sessions.Conn) error {
 	b.mu.Lock()
 	s, ok := b.open[id]
 	if !ok || s.link != nil || s.order.Target.Cell != cell || s.ctx.Err() != nil {

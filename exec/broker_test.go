@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/sessions"
 	"lattice/exec"
 	"lattice/test/exectest"
 )
@@ -75,20 +76,20 @@ func newBroker(t *testing.T) (*exec.Broker, *fakeCells, context.CancelFunc) {
 	return b, w, func() { stop(); <-over }
 }
 
-func sessionSpec(r app.SessionRequest) app.SessionSpec {
-	return app.SessionSpec{Actor: "ann", Target: app.Instance{App: "web", Index: 2, Cell: "c", ID: "p", GUID: "g"}, Request: r}
+func sessionSpec(r sessions.Request) sessions.Spec {
+	return sessions.Spec{Actor: "ann", Target: app.Instance{App: "web", Index: 2, Cell: "c", ID: "p", GUID: "g"}, Request: r}
 }
 
-var execRequest = app.SessionRequest{Kind: app.SessionExec, Command: []string{"ls", "secret"}}
+var execRequest = sessions.Request{Kind: sessions.KindExec, Command: []string{"ls", "secret"}}
 
 // connectCell connects the cell to the next session and returns the cell's end.
-func connectCell(t *testing.T, b *exec.Broker) app.SessionConn {
+func connectCell(t *testing.T, b *exec.Broker) sessions.Conn {
 	t.Helper()
 	return connectCellWhile(t, context.Background(), b)
 }
 
 // connectCellWhile is connectCell for a cell that loses access when in is done.
-func connectCellWhile(t *testing.T, in context.Context, b *exec.Broker) app.SessionConn {
+func connectCellWhile(t *testing.T, in context.Context, b *exec.Broker) sessions.Conn {
 	t.Helper()
 	for {
 		changed := b.PendingChanged("c")
@@ -108,13 +109,13 @@ func TestSessionEvents(t *testing.T) {
 		go func() {
 			cell := connectCell(t, b)
 			time.Sleep(3 * time.Second)
-			_ = app.SendEnd(cell, app.SessionEnd{Code: 7})
+			_ = sessions.SendEnd(cell, sessions.End{Code: 7})
 		}()
 		s, err := b.Open(t.Context(), t.Context(), sessionSpec(execRequest))
 		if err != nil {
 			t.Fatal(err)
 		}
-		if ch, data, err := s.Receive(); ch != app.ChanEnd || string(data) != `{"code":7}` || err != nil {
+		if ch, data, err := s.Receive(); ch != sessions.ChanEnd || string(data) != `{"code":7}` || err != nil {
 			t.Errorf("got %v %s %v", ch, data, err)
 		}
 		s.Close()
@@ -141,7 +142,7 @@ func TestTaskSessionEvents(t *testing.T) {
 			t.Fatal(err)
 		}
 		go connectCell(t, b)
-		s, err := b.Open(t.Context(), t.Context(), app.SessionSpec{Actor: "ann", Target: target, Request: execRequest})
+		s, err := b.Open(t.Context(), t.Context(), sessions.Spec{Actor: "ann", Target: target, Request: execRequest})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -154,22 +155,22 @@ func TestTaskSessionEvents(t *testing.T) {
 
 func TestSessionEnds(t *testing.T) {
 	for name, tt := range map[string]struct {
-		end  func(w *fakeCells, stop, leave func(), cell app.SessionConn)
+		end  func(w *fakeCells, stop, leave func(), cell sessions.Conn)
 		says string
 	}{
 		"the cell breaks off": {
-			func(_ *fakeCells, _, _ func(), cell app.SessionConn) { cell.Abort() }, "lost the connection to the cell c",
+			func(_ *fakeCells, _, _ func(), cell sessions.Conn) { cell.Abort() }, "lost the connection to the cell c",
 		},
-		"the cell dies":             {func(w *fakeCells, _, _ func(), _ app.SessionConn) { w.kill() }, "cell c is gone"},
-		"who opened it must go":     {func(_ *fakeCells, _, leave func(), _ app.SessionConn) { leave() }, "ann was removed"},
-		"the brain stops":           {func(_ *fakeCells, stop, _ func(), _ app.SessionConn) { go stop() }, "the brain is stopping"},
-		"it lasts longer than long": {func(*fakeCells, func(), func(), app.SessionConn) {}, "24h0m0s"},
+		"the cell dies":             {func(w *fakeCells, _, _ func(), _ sessions.Conn) { w.kill() }, "cell c is gone"},
+		"who opened it must go":     {func(_ *fakeCells, _, leave func(), _ sessions.Conn) { leave() }, "ann was removed"},
+		"the brain stops":           {func(_ *fakeCells, stop, _ func(), _ sessions.Conn) { go stop() }, "the brain is stopping"},
+		"it lasts longer than long": {func(*fakeCells, func(), func(), sessions.Conn) {}, "24h0m0s"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				b, w, stop := newBroker(t)
 				defer stop()
-				links := make(chan app.SessionConn, 1)
+				links := make(chan sessions.Conn, 1)
 				go func() { links <- connectCell(t, b) }()
 				in, leave := context.WithCancelCause(context.Background())
 				s, err := b.Open(t.Context(), in, sessionSpec(execRequest))
@@ -279,8 +280,8 @@ func TestConnectionEventsAreRateLimited(t *testing.T) {
 		b, w, stop := newBroker(t)
 		defer stop()
 		for range 5 {
-			go func() { _ = app.SendEnd(connectCell(t, b), app.SessionEnd{}) }()
-			s, err := b.Open(t.Context(), t.Context(), sessionSpec(app.SessionRequest{Kind: app.SessionDial, Host: "db", Port: 5432}))
+			go func() { _ = sessions.SendEnd(connectCell(t, b), sessions.End{}) }()
+			s, err := b.Open(t.Context(), t.Context(), sessionSpec(sessions.Request{Kind: sessions.KindDial, Host: "db", Port: 5432}))
 			if err != nil {
 				t.Fatal(err)
 			}

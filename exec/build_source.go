@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/sessions"
 	"lattice/internal/backoff"
 )
 
@@ -34,17 +35,17 @@ const (
 )
 
 // dialBuilder connects to the builder in the container.
-func (b *Broker) dialBuilder(ctx context.Context, target app.Instance) (app.SessionConn, error) {
-	order := app.SessionSpec{
+func (b *Broker) dialBuilder(ctx context.Context, target app.Instance) (sessions.Conn, error) {
+	order := sessions.Spec{
 		Actor: app.ActorFromContext(ctx), Target: target, NoEvents: true,
-		Request: app.SessionRequest{Kind: app.SessionDial, Host: "127.0.0.1", Port: app.BuildPort},
+		Request: sessions.Request{Kind: sessions.KindDial, Host: "127.0.0.1", Port: app.BuildPort},
 	}
 	for late := time.Now().Add(builderDialTimeout); ; {
 		link, err := b.Open(ctx, ctx, order)
 		if err != nil {
 			return nil, err
 		}
-		if _, err = app.WaitSessionOpened(link); err == nil {
+		if _, err = sessions.WaitOpened(link); err == nil {
 			return link, nil
 		}
 		link.Abort()
@@ -59,10 +60,10 @@ func (b *Broker) dialBuilder(ctx context.Context, target app.Instance) (app.Sess
 
 // upload sends all of r. It returns an error if the other side doesn't confirm
 // it.
-func upload(link app.SessionConn, r io.Reader) error {
+func upload(link sessions.Conn, r io.Reader) error {
 	sent := make(chan error, 1)
 	go func() {
-		err := app.SendStream(link, app.ChanStdin, r)
+		err := sessions.SendStream(link, sessions.ChanStdin, r)
 		if err != nil {
 			link.Abort()
 		}
@@ -87,16 +88,16 @@ func upload(link app.SessionConn, r io.Reader) error {
 }
 
 // readReply returns the one line that the other side sends.
-func readReply(link app.SessionConn) (string, error) {
+func readReply(link sessions.Conn) (string, error) {
 	var said []byte
-	for len(said) < app.MaxFrame {
+	for len(said) < sessions.MaxFrame {
 		ch, data, err := link.Receive()
 		switch {
 		case err != nil:
 			return "", err
-		case ch == app.ChanEnd:
+		case ch == sessions.ChanEnd:
 			return strings.TrimSpace(string(said)), nil
-		case ch == app.ChanStdout:
+		case ch == sessions.ChanStdout:
 			said = append(said, data...)
 			if text, ok := strings.CutSuffix(string(said), "\n"); ok && !strings.Contains(text, "\n") {
 				return text, nil

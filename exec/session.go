@@ -9,13 +9,14 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/sessions"
 )
 
 // A Session is one end of a connection to a program or port in a container. It
-// implements app.SessionConn.
+// implements sessions.Conn.
 type Session struct {
 	broker    *Broker
-	order     app.SessionSpec
+	order     sessions.Spec
 	id        string
 	startedAt time.Time
 	quiet     bool // emits no events
@@ -25,13 +26,13 @@ type Session struct {
 	stopWatching func() bool
 	timer        *time.Timer
 
-	connected chan struct{}   // closed when link is set
-	link      app.SessionConn // set once, under broker.mu
-	closed    chan struct{}   // closed by Close
+	connected chan struct{} // closed when link is set
+	link      sessions.Conn // set once, under broker.mu
+	closed    chan struct{} // closed by Close
 	once      sync.Once
 
 	mu     sync.Mutex // guards the fields below
-	result *app.SessionEnd
+	result *sessions.End
 }
 
 // end ends the session; why is the error that both sides get.
@@ -46,15 +47,15 @@ func (s *Session) end(why error) {
 
 // Receive returns the next frame from the instance. If the session was ended, the error
 // is the reason.
-func (s *Session) Receive() (app.Channel, []byte, error) {
+func (s *Session) Receive() (sessions.Channel, []byte, error) {
 	ch, data, err := s.link.Receive()
 	switch {
 	case s.ctx.Err() != nil:
 		return 0, nil, context.Cause(s.ctx)
 	case err != nil:
 		return 0, nil, fmt.Errorf("lost the connection to the cell %s: %w", s.order.Target.Cell, app.ErrUnavailable)
-	case ch == app.ChanEnd:
-		var e app.SessionEnd
+	case ch == sessions.ChanEnd:
+		var e sessions.End
 		if err := json.Unmarshal(data, &e); err != nil {
 			return 0, nil, fmt.Errorf("read the end of the session: %w", err)
 		}
@@ -63,7 +64,7 @@ func (s *Session) Receive() (app.Channel, []byte, error) {
 	return ch, data, nil
 }
 
-func (s *Session) recordEnd(e app.SessionEnd) {
+func (s *Session) recordEnd(e sessions.End) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.result == nil {
@@ -72,7 +73,7 @@ func (s *Session) recordEnd(e app.SessionEnd) {
 }
 
 // Send sends a frame to the instance.
-func (s *Session) Send(ch app.Channel, data []byte) error {
+func (s *Session) Send(ch sessions.Channel, data []byte) error {
 	if err := s.link.Send(ch, data); err != nil {
 		return errors.Join(err, context.Cause(s.ctx))
 	}
@@ -114,7 +115,7 @@ func (s *Session) finish() {
 }
 
 // summary describes the session and how it ended, for the event.
-func (s *Session) summary(last *app.SessionEnd) string {
+func (s *Session) summary(last *sessions.End) string {
 	text := s.order.Request.Summary() + ", after " + time.Since(s.startedAt).Round(time.Millisecond).String() + ": "
 	switch why := context.Cause(s.ctx); {
 	case last != nil && last.Reason != "":

@@ -15,6 +15,7 @@ import (
 	"github.com/opencontainers/go-digest"
 
 	"lattice/app"
+	"lattice/app/imagetag"
 )
 
 // Limits for the list of a repository's tags.
@@ -46,11 +47,11 @@ func (r *Registry) Newest(ctx context.Context, project, image, pattern string) (
 		if err != nil {
 			return v, err
 		}
-		newest := app.NewestTag(pattern, x.tag, tags)
+		newest := imagetag.Newest(pattern, x.tag, tags)
 		if newest == "" {
 			return v, &pullError{x, "neither this tag nor a newer one in its registry matches " + pattern + "; check the pattern", app.ErrInvalid}
 		}
-		if repository, _ := app.SplitImage(image); newest != x.tag {
+		if repository, _ := imagetag.Split(image); newest != x.tag {
 			v.Image = repository + ":" + newest
 		}
 		if x, err = parseRef(v.Image); err == nil { // the tag comes from the registry

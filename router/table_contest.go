@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"lattice/app"
+	"lattice/app/ownership"
 )
 
 // Projects never share a route. The brain refuses a host that another project has, but it doesn't know the NAME-PORT
@@ -40,7 +41,7 @@ func (b *TableBuilder) oneProject(key routeKey, names []string) []string {
 	label, _, _ := strings.Cut(key.host, ".")
 	at := slices.IndexFunc(names, func(name string) bool { return b.apps[name].defaultHost == key.host })
 	if at < 0 {
-		at = max(0, slices.Index(projects, app.LabelOwner(label, projects)))
+		at = max(0, slices.Index(projects, ownership.LabelOwner(label, projects)))
 	}
 	var serving []string
 	for i, name := range names {

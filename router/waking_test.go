@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/wire"
 	"lattice/router"
 	"lattice/test/porttest"
 )
@@ -24,7 +25,7 @@ func stopsWhenIdle(s app.Status) app.Status {
 	for i := range s.Instances {
 		s.Instances[i].Sleep = &app.SleepStatus{SleepPolicy: app.SleepPolicy{Stop: true}, State: app.SleepAsleep}
 	}
-	return s.RouteConfig().Status(nil)
+	return wire.NewRouteConfig(s).Status(nil)
 }
 
 func tableOfApps(all ...app.Status) *router.Table { return router.BuildTable(all, "lab", nil) }

@@ -8,12 +8,13 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/wire"
 )
 
 // An adoption collects the changes that add strays to the store.
 type adoption struct {
-	assignments map[reportKey]app.Assignment // what cells know about strays
-	apps        map[string]app.App           // restored apps by name, at their newest revision
+	assignments map[reportKey]wire.Assignment // what cells know about strays
+	apps        map[string]app.App            // restored apps by name, at their newest revision
 	tasks       []app.Task
 
 	revisions  []app.Revision
@@ -59,7 +60,7 @@ func (a *adoption) add(in app.Instance, exists bool) {
 }
 
 // addTask restores a task with the stray as its last attempt.
-func (a *adoption) addTask(in app.Instance, stray app.Assignment) {
+func (a *adoption) addTask(in app.Instance, stray wire.Assignment) {
 	now := time.Now().UTC()
 	t := app.Task{Name: stray.App.Name, App: stray.App}
 	if stray.Task != nil {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/wire"
 	"lattice/internal/changes"
 	"lattice/scheduler"
 	"lattice/store/storetest"
@@ -18,7 +19,7 @@ func TestRoutersKnowWhetherToWait(t *testing.T) {
 	s := start(t, storetest.Open(t), members, time.Minute)
 	feed := s.Subscribe(changes.Key{Kind: changes.Routes})
 	defer feed.Close()
-	var sent app.RouteConfig
+	var sent wire.RouteConfig
 	awaited := func() bool {
 		if names, _ := feed.Next(); slices.Contains(names[changes.Routes], "web") {
 			routes, _ := s.Routable([]string{"web"})
@@ -52,7 +53,7 @@ func TestRoutersKnowWhetherToWait(t *testing.T) {
 		{"it isn't ready after a crash", app.Instance{State: app.Running, Unready: true, Crashes: 1}, false},
 	} {
 		step.in.ID, step.in.App, step.in.Cell, step.in.Revision = placed.ID, placed.App, placed.Cell, placed.Revision
-		if err := s.Report(app.CellReport{Cell: "a", Instances: []app.Instance{step.in}}); err != nil {
+		if err := s.Report(wire.CellReport{Cell: "a", Instances: []app.Instance{step.in}}); err != nil {
 			t.Fatal(err)
 		}
 		if got := awaited(); got != step.want {

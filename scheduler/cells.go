@@ -11,12 +11,13 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/wire"
 	"lattice/internal/changes"
 )
 
 // Report replaces the last report of a cell with what passes cellreport.Check. The error is app.ErrConflict if r only has the usage
 // of instances, and those aren't the ones of the last report. It doesn't keep the slice r.Instances.
-func (s *Scheduler) Report(r app.CellReport) error {
+func (s *Scheduler) Report(r wire.CellReport) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	r = s.checkReport(r)
@@ -57,7 +58,7 @@ func (s *Scheduler) Report(r app.CellReport) error {
 }
 
 // sortInstances sorts the instances of a report by app, index and ID.
-func sortInstances(r *app.CellReport) {
+func sortInstances(r *wire.CellReport) {
 	byApp := func(a, b app.Instance) int {
 		return cmp.Or(strings.Compare(a.App, b.App), cmp.Compare(a.Index, b.Index), strings.Compare(a.ID, b.ID))
 	}
@@ -78,7 +79,7 @@ func sameHostStatus(a, b *app.HostStatus) bool {
 }
 
 // newWarnings returns an event for each problem of a cell that its last report didn't have.
-func newWarnings(before, after app.CellReport) (es []app.Event) {
+func newWarnings(before, after wire.CellReport) (es []app.Event) {
 	if after.HostStatus == nil {
 		return nil
 	}
@@ -120,7 +121,7 @@ func (s *Scheduler) isNewInstance(id string, heard bool) bool {
 
 // removeStoppedStrays drops discarded strays that the cell no longer reports. The caller
 // holds s.mu.
-func (s *Scheduler) removeStoppedStrays(r app.CellReport) {
+func (s *Scheduler) removeStoppedStrays(r wire.CellReport) {
 	for id := range s.discardStrays[r.Cell] {
 		if !slices.ContainsFunc(r.Instances, func(in app.Instance) bool { return in.ID == id }) {
 			delete(s.discardStrays[r.Cell], id)
@@ -260,10 +261,10 @@ func (s *Scheduler) selectStrays(name string) ([]app.Instance, error) {
 }
 
 // StrayAssignments returns what cells know about their strays, by placement ID.
-func (s *Scheduler) StrayAssignments() map[string]app.Assignment {
+func (s *Scheduler) StrayAssignments() map[string]wire.Assignment {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	orders := map[string]app.Assignment{}
+	orders := map[string]wire.Assignment{}
 	for _, r := range s.reports {
 		for _, as := range r.Strays {
 			orders[as.ID] = as
@@ -273,10 +274,10 @@ func (s *Scheduler) StrayAssignments() map[string]app.Assignment {
 }
 
 // assignmentsOf returns the assignments of strays. Each comes from the stray's own cell, and agrees with it.
-func (s *Scheduler) assignmentsOf(strays []app.Instance) map[reportKey]app.Assignment {
+func (s *Scheduler) assignmentsOf(strays []app.Instance) map[reportKey]wire.Assignment {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	found := map[reportKey]app.Assignment{}
+	found := map[reportKey]wire.Assignment{}
 	for _, in := range strays {
 		for _, as := range s.reports[in.Cell].Strays {
 			isSameKind := in.Task != nil || (as.Task == nil && as.App.Revision == in.Revision)

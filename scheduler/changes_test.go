@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/wire"
 	"lattice/internal/changes"
 	"lattice/scheduler"
 	"lattice/store/storetest"
@@ -31,7 +32,7 @@ func TestFeedHasObservedChanges(t *testing.T) {
 		sts := s.Statuses()
 		return err == nil && task.Reason != "" && sts[0].Instances[0].Reason != "" && sts[1].Instances[0].State == app.Claimed
 	})
-	r := app.CellReport{Cell: "a", Instances: s.Statuses()[1].Instances}
+	r := wire.CellReport{Cell: "a", Instances: s.Statuses()[1].Instances}
 	for _, change := range []func(*app.Instance){
 		func(in *app.Instance) {},
 		func(in *app.Instance) { in.Pull = &app.PullProgress{Done: 1} },

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/imagetag"
 )
 
 // FollowingApps returns the apps that follow tags, or that still have a status from when they did, sorted by name. The channel
@@ -35,8 +36,8 @@ func (s *Scheduler) concernsFollower(name string) bool {
 
 // withFollow returns a, which replaces before, with the user of ctx as the one who has set up its following, if they have.
 func withFollow(ctx context.Context, before, a app.App) (app.App, error) {
-	was, _ := app.SplitImage(before.Image)
-	is, _ := app.SplitImage(a.Image)
+	was, _ := imagetag.Split(before.Image)
+	is, _ := imagetag.Split(a.Image)
 	if a.Follow.HostAccess && (!before.Follow.HostAccess || is != was) && !app.PrincipalFromContext(ctx).IsAdmin() {
 		return a, app.Forbidden("only an admin can let new versions of %s run unasked with access to the host: "+
 			"turn that off with --follow-host-access=false, or ask an admin", is)
@@ -102,11 +103,11 @@ func wentBack(current, earlier app.App) app.App {
 
 // choosesOlderTag reports whether an update goes back from a tag that the app's pattern would return to at once. That is a rollback.
 func choosesOlderTag(before, after app.App) bool {
-	was, newer := app.SplitImage(before.Image)
-	is, older := app.SplitImage(after.Image)
+	was, newer := imagetag.Split(before.Image)
+	is, older := imagetag.Split(after.Image)
 	f := after.Follows()
 	return f.HasPattern() && !f.Notify && after.Follow.Settings() == before.Follow.Settings() && was == is && newer != older &&
-		app.NewestTag(f.Tags, older, []string{older, newer}) == newer
+		imagetag.Newest(f.Tags, older, []string{older, newer}) == newer
 }
 
 // ComposeServices returns the apps of a project that are Compose services, in no order.

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"lattice/app"
+	"lattice/app/ownership"
 )
 
 // claimNames returns after with its names, if the user of ctx may change an app from before to after. Every change
@@ -49,7 +50,7 @@ func (s *Scheduler) checkTaskNames(ctx context.Context, name string, a app.App) 
 }
 
 // names returns the current owner of each name.
-func (s *Scheduler) names() *app.Names {
+func (s *Scheduler) names() *ownership.Names {
 	var projects []app.Project
 	for _, name := range s.cfg.EditedProjects() {
 		projects = append(projects, app.Project{Name: name})
@@ -61,7 +62,7 @@ func (s *Scheduler) names() *app.Names {
 			projects = append(projects, p)
 		}
 	}
-	return app.NewNames(s.cfg.Domain, s.cfg.ReservedHost, projects, maps.Values(s.apps))
+	return ownership.NewNames(s.cfg.Domain, s.cfg.ReservedHost, projects, maps.Values(s.apps))
 }
 
 // appsIn returns the apps of who's projects, in no order.

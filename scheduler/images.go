@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/wire"
 )
 
 // ImageLocations returns the cells that have each image, by app.App.PinnedImage. It is
@@ -27,7 +28,7 @@ func (s *Scheduler) ImageLocations() map[string][]string {
 func (s *Scheduler) PruneImages(unused time.Duration, buildCache bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.imagePrune = &app.ImagePrune{At: time.Now().UTC(), UnusedFor: app.Duration(unused), BuildCache: buildCache}
+	s.imagePrune = &wire.ImagePrune{At: time.Now().UTC(), UnusedFor: app.Duration(unused), BuildCache: buildCache}
 	for cell := range s.knownCells {
 		s.notifyCell(cell)
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/wire"
 	"lattice/internal/changes"
 	"lattice/scheduler/cellreport"
 )
@@ -144,7 +145,7 @@ func (s *Scheduler) placementsOn(cell string) iter.Seq[app.Placement] {
 
 // applyReport replaces the reported instances of a cell, and reports whether a plan may
 // change.
-func (s *Scheduler) applyReport(before, after app.CellReport) (matters bool) {
+func (s *Scheduler) applyReport(before, after wire.CellReport) (matters bool) {
 	for i := range after.Instances {
 		is := &after.Instances[i]
 		was := s.index.reportedByApp[is.App][reportKey{after.Cell, is.ID}]

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/wire"
 )
 
 // Order starts, stops, restarts, signals or pauses the containers of a Compose service, after it has returned. o must be valid.
@@ -116,7 +117,7 @@ func (s *Scheduler) isOverWithCell(p app.Placement) bool {
 }
 
 // suspension returns why the kept container of an assignment on a cell can't use its volumes now, or "". The caller holds s.mu.
-func (s *Scheduler) suspension(cell string, as app.Assignment) string {
+func (s *Scheduler) suspension(cell string, as wire.Assignment) string {
 	for _, assigned := range as.Volumes {
 		switch v, why := s.volumes[assigned.ID], s.heldVolumes[assigned.ID]; {
 		case why != "":

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/wire"
 	"lattice/scheduler"
 	"lattice/store/storetest"
 )
@@ -39,7 +40,7 @@ func TestRoomBesideASleepingApp(t *testing.T) {
 				in := st.Instances[0]
 				in.State, in.MemoryMB, in.MemoryBytes = app.Running, tt.limitMB, bytes
 				in.Sleep = &app.SleepStatus{State: state, AwakeBytes: 400 << 20}
-				if err := s.Report(app.CellReport{Cell: "a", Instances: []app.Instance{in}}); err != nil {
+				if err := s.Report(wire.CellReport{Cell: "a", Instances: []app.Instance{in}}); err != nil {
 					t.Fatal(err)
 				}
 			}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/wire"
 	"lattice/internal/changes"
 	"lattice/scheduler/placement"
 )
@@ -213,8 +214,8 @@ func (s *Scheduler) updateCells(cells []app.Cell) {
 	for id, c := range s.knownCells {
 		if c.State == app.CellDead && before[id].State != app.CellDead {
 			s.keepUnsupervised(id)
-			s.applyReport(s.reports[id], app.CellReport{Cell: id})
-			s.indexVolumes(s.reports[id], app.CellReport{Cell: id})
+			s.applyReport(s.reports[id], wire.CellReport{Cell: id})
+			s.indexVolumes(s.reports[id], wire.CellReport{Cell: id})
 			delete(s.reports, id)
 			s.index.imagesChanged = true
 			s.index.volumeReportsPending = s.index.volumeReportsPending || len(s.volumes) > 0

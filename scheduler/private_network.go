@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/wire"
 	"lattice/internal/changes"
 )
 
@@ -47,13 +48,13 @@ func (s *Scheduler) UpdateNetwork() { s.planRequested.Notify() }
 
 // ReportBrain adds a brain without a cell to the private network, so that its router reaches instances and its ports
 // are closed to containers. No cell has the name.
-func (s *Scheduler) ReportBrain(name string, r app.BrainReport) {
+func (s *Scheduler) ReportBrain(name string, r wire.BrainReport) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	r = app.BrainReport{Tunnel: r.Tunnel, Node: r.Node.Normalized()}
+	r = wire.BrainReport{Tunnel: r.Tunnel, Node: r.Node.Normalized()}
 	if had, ok := s.brains[name]; !ok || had.Tunnel != r.Tunnel || !had.Node.Equal(r.Node) {
 		if s.brains == nil {
-			s.brains = map[string]app.BrainReport{}
+			s.brains = map[string]wire.BrainReport{}
 		}
 		s.brains[name] = r
 		s.planRequested.Notify()
@@ -64,7 +65,7 @@ func (s *Scheduler) ReportBrain(name string, r app.BrainReport) {
 func (s *Scheduler) SetBrains(names []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	brains := make(map[string]app.BrainReport, len(names))
+	brains := make(map[string]wire.BrainReport, len(names))
 	for _, name := range names {
 		brains[name] = s.brains[name]
 	}
@@ -89,10 +90,10 @@ func (s *Scheduler) Perimeter() app.Perimeter {
 
 // BrainNetwork returns what the router and the tunnel of a brain without a cell need of the private network. Subnet is
 // zero until it has reported a tunnel. changes.Peer announces changes.
-func (s *Scheduler) BrainNetwork(name string) *app.CellNetwork {
+func (s *Scheduler) BrainNetwork(name string) *wire.CellNetwork {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return &app.CellNetwork{
+	return &wire.CellNetwork{
 		Range: s.network.Range, Subnet: s.network.Cells[name].Subnet, Sources: s.network.ContainerSources(brainNode + name),
 	}
 }
@@ -124,7 +125,7 @@ func (s *Scheduler) currentNodes(cells []app.Cell) map[string]app.Node {
 
 // NodeNetwork returns the part of the private network of a node that has joined, or nil if it
 // has none yet.
-func (s *Scheduler) NodeNetwork(name string) *app.CellNetwork {
+func (s *Scheduler) NodeNetwork(name string) *wire.CellNetwork {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.cellNetwork(name)
@@ -272,12 +273,12 @@ func (s *Scheduler) applyNetwork(n app.ClusterNetwork) {
 }
 
 // cellNetwork returns a cell's part of the private network. The caller holds s.mu.
-func (s *Scheduler) cellNetwork(cell string) *app.CellNetwork {
+func (s *Scheduler) cellNetwork(cell string) *wire.CellNetwork {
 	c, ok := s.network.Cells[cell]
 	if !ok {
 		return nil
 	}
-	n := &app.CellNetwork{
+	n := &wire.CellNetwork{
 		Range: s.network.Range, Subnet: c.Subnet, NoHostPorts: c.NoHostPorts, Domains: s.network.Domains, Egress: map[string]app.Egress{},
 	}
 	n.Nodes, n.Sources = app.MergeNodes(slices.Collect(maps.Values(s.network.Nodes))...), s.network.ContainerSources(cell)

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"lattice/app"
+	"lattice/app/wire"
 	"lattice/internal/changes"
 	"lattice/scheduler"
 	"lattice/store/storetest"
@@ -63,7 +64,7 @@ func TestTunnelsFollowCells(t *testing.T) {
 	for _, ip := range []string{"192.0.2.1", "192.0.2.2"} {
 		at := netip.AddrPortFrom(netip.MustParseAddr(ip), 51820)
 		members.set(aliveCell("a", 1000), aliveCell("b", 1000))
-		if err := s.Report(app.CellReport{Cell: "b", Tunnel: app.Tunnel{Endpoint: at, PublicKey: tunnelKey}}); err != nil {
+		if err := s.Report(wire.CellReport{Cell: "b", Tunnel: app.Tunnel{Endpoint: at, PublicKey: tunnelKey}}); err != nil {
 			t.Fatal(err)
 		}
 		until(t, s, "b is a peer at "+ip, func() bool {
@@ -84,7 +85,7 @@ func TestBrainJoinsPrivateNetwork(t *testing.T) {
 	members := newFakeMembers(aliveCell("a", 1000))
 	s := startWith(t, scheduler.Config{Store: storetest.Open(t), Members: members.get, NetworkRange: netip.MustParsePrefix("10.192.0.0/11")})
 	tunnel := app.Tunnel{Endpoint: netip.MustParseAddrPort("192.0.2.9:51820"), PublicKey: tunnelKey}
-	s.ReportBrain("brain-x", app.BrainReport{Tunnel: tunnel})
+	s.ReportBrain("brain-x", wire.BrainReport{Tunnel: tunnel})
 	until(t, s, "the brain is a peer", func() bool { return len(s.NetworkPeers()) == 1 && s.NetworkPeers()[0].Tunnel == tunnel })
 	if n := s.BrainNetwork("brain-x"); n.Subnet != s.NetworkPeers()[0].Subnet {
 		t.Errorf("the brain's part of the network is %+v", n)
@@ -101,7 +102,7 @@ func TestTunnelKeyBelongsToOneCell(t *testing.T) {
 	s := startWith(t, scheduler.Config{Store: storetest.Open(t), Members: members.get, NetworkRange: netip.MustParsePrefix("10.192.0.0/11")})
 	tunnel := app.Tunnel{Endpoint: netip.MustParseAddrPort("192.0.2.1:51820"), PublicKey: tunnelKey}
 	for _, cell := range []string{"a", "b"} {
-		if err := s.Report(app.CellReport{Cell: cell, Tunnel: tunnel}); err != nil {
+		if err := s.Report(wire.CellReport{Cell: cell, Tunnel: tunnel}); err != nil {
 			t.Fatal(err)
 		}
 		until(t, s, "there is a peer", func() bool { return len(s.NetworkPeers()) > 0 })
@@ -119,10 +120,10 @@ func TestTunnelKeyBelongsToOneCell(t *testing.T) {
 func TestCellsLearnWhatProjectsMayConnectTo(t *testing.T) {
 	members := newFakeMembers(aliveCell("a", 1000))
 	s := startWith(t, scheduler.Config{Store: storetest.Open(t), Members: members.get, NetworkRange: netip.MustParsePrefix("10.192.0.0/11")})
-	network := func() app.CellNetwork {
+	network := func() wire.CellNetwork {
 		w, err := s.DesiredState("a")
 		if err != nil || w.Network == nil {
-			return app.CellNetwork{}
+			return wire.CellNetwork{}
 		}
 		return *w.Network
 	}
@@ -163,9 +164,9 @@ func TestCellsLearnOfAllNodes(t *testing.T) {
 	st, members := storetest.Open(t), newFakeMembers(aliveCell("a", 1000), aliveCell("b", 1000))
 	s := startWith(t, scheduler.Config{Store: st, Members: members.get, NetworkRange: netip.MustParsePrefix("10.192.0.0/11")})
 	brain, b := node("192.0.2.9", 2222), node("192.0.2.2", 9100)
-	s.ReportBrain("brain-x", app.BrainReport{Node: brain})
+	s.ReportBrain("brain-x", wire.BrainReport{Node: brain})
 	until(t, s, "a knows the brain and b", func() bool {
-		_ = s.Report(app.CellReport{Cell: "b", Node: b}) // fails until the cell is known
+		_ = s.Report(wire.CellReport{Cell: "b", Node: b}) // fails until the cell is known
 		w, err := s.DesiredState("a")
 		return err == nil && w.Network != nil && w.Network.Nodes.Equal(app.MergeNodes(brain, b)) && len(w.Network.Sources.Cells) == 1
 	})

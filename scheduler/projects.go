@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"lattice/app"
+	"lattice/app/wire"
 )
 
 // Projects returns the projects that have apps or settings, by name and with their usage.
@@ -51,12 +52,12 @@ func (s *Scheduler) withDefaultEgress(p app.Project) app.Project {
 
 // addDefaultEgress adds Config.DefaultEgress to the network in the desired state of a cell, for everything that the cell
 // should run or is still stopping. The caller holds s.mu.
-func (s *Scheduler) addDefaultEgress(cell string, w app.CellDesiredState) {
+func (s *Scheduler) addDefaultEgress(cell string, w wire.CellDesiredState) {
 	here := map[string]bool{}
 	add := func(name string) {
 		here[app.ProjectOf(name)] = true
 	}
-	for _, assignments := range [][]app.Assignment{w.Assignments, w.Stopped, w.Tasks} {
+	for _, assignments := range [][]wire.Assignment{w.Assignments, w.Stopped, w.Tasks} {
 		for i := range assignments {
 			add(assignments[i].App.Name)
 		}

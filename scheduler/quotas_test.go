@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/wire"
 	"lattice/scheduler"
 	"lattice/store/storetest"
 )
@@ -22,15 +23,15 @@ type quotaTest struct {
 	t     *testing.T
 	cells *fakeMembers
 
-	neverStop map[string]app.Instance   // if not nil, what step has reported, and goes on reporting; by ID
-	stalls    func(app.Assignment) bool // which instances never become healthy
+	neverStop map[string]app.Instance    // if not nil, what step has reported, and goes on reporting; by ID
+	stalls    func(wire.Assignment) bool // which instances never become healthy
 }
 
 // withQuota runs a test in a bubble, with one cell.
 func withQuota(t *testing.T, q app.Quota, test func(quotaTest)) {
 	synctest.Test(t, func(t *testing.T) {
 		cells := newFakeMembers(aliveCell("a", 1<<20))
-		s := quotaTest{start(t, storetest.Open(t), cells, time.Minute), t, cells, nil, func(app.Assignment) bool { return false }}
+		s := quotaTest{start(t, storetest.Open(t), cells, time.Minute), t, cells, nil, func(wire.Assignment) bool { return false }}
 		s.setQuota(q)
 		s.settle()
 		test(s)
@@ -57,11 +58,11 @@ func (s quotaTest) refused(_ any, err error) {
 }
 
 // step reports the assigned instances of cell a, and lets the scheduler react. Instances of the image "bad" keep crashing.
-func (s quotaTest) step() []app.Assignment {
+func (s quotaTest) step() []wire.Assignment {
 	time.Sleep(2 * time.Second)
 	w, err := s.DesiredState("a")
 	s.ok(nil, err)
-	r := app.CellReport{Cell: "a"}
+	r := wire.CellReport{Cell: "a"}
 	for _, as := range w.Assignments {
 		in := app.Instance{ID: as.ID, App: as.App.Name, Index: as.Index, Cell: "a", State: app.Running, MemoryMB: as.App.MemoryMB}
 		if s.stalls(as) {
@@ -85,7 +86,7 @@ func (s quotaTest) step() []app.Assignment {
 }
 
 // settle lets rollouts end, and returns the assignments of cell a.
-func (s quotaTest) settle() (all []app.Assignment) {
+func (s quotaTest) settle() (all []wire.Assignment) {
 	for range 40 {
 		all = s.step()
 	}
@@ -214,7 +215,7 @@ func TestStalledRolloutsCanOnlyDoubleTheQuota(t *testing.T) {
 	withQuota(t, app.Quota{MemoryMB: new(1024)}, func(s quotaTest) {
 		s.ok(s.Create(asAdmin(s.t), sized("web", 1, 1024)))
 		s.settle()
-		s.stalls = func(as app.Assignment) bool { return as.Index < 1024/as.App.MemoryMB/2 } // replacements never become healthy
+		s.stalls = func(as wire.Assignment) bool { return as.Index < 1024/as.App.MemoryMB/2 } // replacements never become healthy
 		for n := 2; n <= 64; n *= 2 {
 			s.ok(s.update("web", app.Rolling, func(a *app.App) { a.Instances, a.MemoryMB = n, 1024/n }))
 			memory := 0
@@ -250,7 +251,7 @@ func TestBuildsOfAProjectWaitForTheirTurn(t *testing.T) {
 			b.Restricted = true
 			s.ok(s.CreateTask(asAdmin(s.t), b))
 		}
-		running := func(want int) []app.Assignment {
+		running := func(want int) []wire.Assignment {
 			time.Sleep(time.Second)
 			w, _ := s.DesiredState("a")
 			if len(w.Tasks) != want {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/wire"
 	"lattice/scheduler/cellreport"
 )
 
@@ -59,7 +60,7 @@ func (s *Scheduler) expectLateReport(id string, in cellreport.Instance) {
 }
 
 // checkReport returns what the scheduler may use of a report, and announces what it may not. The caller holds s.mu.
-func (s *Scheduler) checkReport(claimed app.CellReport) app.CellReport {
+func (s *Scheduler) checkReport(claimed wire.CellReport) wire.CellReport {
 	r, objections := cellreport.Check(claimed, s.givenTo(claimed.Cell))
 	c := s.checksOf(r.Cell)
 	if len(c.objections) == 0 {
@@ -88,7 +89,7 @@ func (s *Scheduler) recheckInstances(cell string) {
 		return
 	}
 
-	claimed := app.CellReport{Cell: cell, Instances: before.Instances}
+	claimed := wire.CellReport{Cell: cell, Instances: before.Instances}
 	if original := s.checksOf(cell).claimed; original != nil {
 		claimed.Instances = original
 	}
@@ -105,7 +106,7 @@ func (s *Scheduler) recheckInstances(cell string) {
 }
 
 // CheckRouterReport returns what the brain may use of the report of a cell's router, and announces what it may not.
-func (s *Scheduler) CheckRouterReport(claimed app.RouterReport) app.RouterReport {
+func (s *Scheduler) CheckRouterReport(claimed wire.RouterReport) wire.RouterReport {
 	r, objections := cellreport.CheckRouter(claimed)
 	if len(objections) > 0 {
 		s.mu.Lock()

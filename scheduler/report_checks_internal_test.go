@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/wire"
 	"lattice/router"
 	"lattice/store"
 	"lattice/store/storetest"
@@ -86,7 +87,7 @@ func (r *reportRig) restart() {
 	r.must(r.planAndCommit(r.cells))
 }
 
-func (r *reportRig) send(report app.CellReport) {
+func (r *reportRig) send(report wire.CellReport) {
 	r.t.Helper()
 	if err := r.Report(report); !errors.Is(err, app.ErrConflict) {
 		r.must(err)
@@ -95,10 +96,10 @@ func (r *reportRig) send(report app.CellReport) {
 }
 
 // honest returns the report of a cell that has done what it should.
-func (r *reportRig) honest(cell string) app.CellReport {
+func (r *reportRig) honest(cell string) wire.CellReport {
 	w, err := r.DesiredState(cell)
 	r.must(err)
-	report := app.CellReport{Cell: cell, Snapshots: true, Volumes: []app.ReportedVolume{
+	report := wire.CellReport{Cell: cell, Snapshots: true, Volumes: []app.ReportedVolume{
 		{ID: bankVolume, VolumeKey: bankKey, Image: &app.VolumeImage{Epoch: 1, Live: cell == "a"}},
 	}}
 	for _, as := range slices.Concat(w.Assignments, w.Tasks) {
@@ -189,7 +190,7 @@ func FuzzReports(f *testing.F) {
 			stolen.Cell = "b"
 			report.Instances = append(report.Instances, stolen)
 			if random.IntN(5) == 0 {
-				report.Instances, report.Usage = nil, make(app.UsageList, len(r.reports["b"].Instances))
+				report.Instances, report.Usage = nil, make(wire.UsageList, len(r.reports["b"].Instances))
 			}
 			falsify(random, 3+int(rarity%32), reflect.ValueOf(&report).Elem())
 			report.Cell = "b"
@@ -264,7 +265,7 @@ func TestOnlyAnOlderStoreFollowsAFormerCell(t *testing.T) {
 func TestLateReportsAreBelieved(t *testing.T) {
 	r := newReportRig(t)
 	late := r.honest("b")
-	r.send(app.CellReport{Cell: "b"})
+	r.send(wire.CellReport{Cell: "b"})
 	r.must(r.Remove(t.Context(), "web", false))
 	r.must(r.planAndCommit(r.cells))
 

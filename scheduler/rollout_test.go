@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/wire"
 	"lattice/internal/changes"
 	"lattice/scheduler"
 	"lattice/store/storetest"
@@ -50,10 +51,10 @@ func (o *fakeCells) follow(t *testing.T, s *scheduler.Scheduler, id string) {
 	t.Cleanup(func() { stop(); <-done })
 }
 
-func (o *fakeCells) report(id string, w app.CellDesiredState) app.CellReport {
+func (o *fakeCells) report(id string, w wire.CellDesiredState) wire.CellReport {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	r := app.CellReport{Cell: id}
+	r := wire.CellReport{Cell: id}
 	for _, as := range w.Assignments {
 		in := app.Instance{ID: as.ID, App: as.App.Name, Index: as.Index, Revision: as.App.Revision, Cell: id, State: app.Running}
 		if o.crashing[as.App.Image] {
@@ -264,7 +265,7 @@ func TestStopStartAndRestart(t *testing.T) {
 func TestAdoptAndDiscardStrays(t *testing.T) {
 	ctx := asAdmin(t)
 	s := start(t, storetest.Open(t), newFakeMembers(aliveCell("a", 2048)), 0)
-	report := app.CellReport{Cell: "a"}
+	report := wire.CellReport{Cell: "a"}
 	for i := range 2 {
 		old := webApp(2)
 		old.Revision = 4
@@ -272,7 +273,7 @@ func TestAdoptAndDiscardStrays(t *testing.T) {
 		report.Instances = append(report.Instances, app.Instance{
 			ID: id, App: "web", Index: i, Revision: 4, Cell: "a", State: app.Running, Stray: true,
 		})
-		report.Strays = append(report.Strays, app.Assignment{ID: id, Index: i, App: old})
+		report.Strays = append(report.Strays, wire.Assignment{ID: id, Index: i, App: old})
 	}
 	report.Instances = append(report.Instances, app.Instance{ID: "x", App: "other", Cell: "a", State: app.Running, Stray: true})
 	if err := s.Report(report); err != nil {

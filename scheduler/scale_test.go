@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/wire"
 	"lattice/internal/changes"
 	"lattice/scheduler/placement"
 )
@@ -24,12 +25,12 @@ func (discardStore) Commit(app.StoreChange) error  { return nil }
 type largeCluster struct {
 	*Scheduler
 	cells   []app.Cell
-	reports map[string]app.CellReport
+	reports map[string]wire.CellReport
 	feed    *changes.Feed
 }
 
 func newLargeCluster(b testing.TB, apps, each int) *largeCluster {
-	l := &largeCluster{reports: map[string]app.CellReport{}}
+	l := &largeCluster{reports: map[string]wire.CellReport{}}
 	for i := range 1000 {
 		l.cells = append(l.cells, app.Cell{ID: fmt.Sprintf("cell-%04d", i), Zone: fmt.Sprint("z", i%4), State: app.CellAlive,
 			Capacity: app.Resources{MemoryMB: 64 << 10, DiskMB: 1 << 20, Containers: 600}})
@@ -77,7 +78,7 @@ func (l *largeCluster) reportRunning(b testing.TB, cell string) {
 	if err != nil {
 		b.Fatal(err)
 	}
-	r := app.CellReport{Cell: cell}
+	r := wire.CellReport{Cell: cell}
 	for _, as := range w.Assignments {
 		r.Instances = append(r.Instances, app.Instance{ID: as.ID, App: as.App.Name, Index: as.Index, Cell: cell, State: app.Running, Revision: 1})
 	}

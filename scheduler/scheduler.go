@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/wire"
 	"lattice/internal/backoff"
 	"lattice/internal/changes"
 	"lattice/internal/notify"
@@ -132,7 +133,7 @@ type Scheduler struct {
 	tasks         taskIndex
 	features      []app.Feature          // by name
 	projects      map[string]app.Project // by name, only those that were changed
-	imagePrune    *app.ImagePrune        // last request to delete unused images; nil: none since the start
+	imagePrune    *wire.ImagePrune       // last request to delete unused images; nil: none since the start
 	rebalancing   rebalancing
 	volumes       map[string]app.StoredVolume   // by ID
 	secrets       map[string]secretVersions     // by name; never empty
@@ -141,13 +142,13 @@ type Scheduler struct {
 	copies        copyState
 	incomplete    bool // some records of the store can't be read
 	network       app.ClusterNetwork
-	peers         []app.NetworkPeer          // network.Peers()
-	brains        map[string]app.BrainReport // by name; zero unless it has called ReportBrain
-	addresses     map[netip.Addr]string      // apps by their address
-	reports       map[string]app.CellReport  // by cell, instances in order
-	checks        map[string]*reportChecks   // by cell
-	discardStrays map[string]map[string]bool // strays that cells should stop, by cell and ID
-	knownCells    map[string]app.Cell        // as last seen, including dead ones that are still needed
+	peers         []app.NetworkPeer           // network.Peers()
+	brains        map[string]wire.BrainReport // by name; zero unless it has called ReportBrain
+	addresses     map[netip.Addr]string       // apps by their address
+	reports       map[string]wire.CellReport  // by cell, instances in order
+	checks        map[string]*reportChecks    // by cell
+	discardStrays map[string]map[string]bool  // strays that cells should stop, by cell and ID
+	knownCells    map[string]app.Cell         // as last seen, including dead ones that are still needed
 
 	unsupervised    map[string][]app.Instance   // by app; see unsupervised.go
 	reservedVolumes map[string]app.StoredVolume // see ReserveVolume; by ID
@@ -216,7 +217,7 @@ func New(cfg Config) (*Scheduler, error) {
 		cfg: cfg, started: time.Now(), planRequested: notify.NewSignal(),
 		apps: map[string]app.App{}, revisions: map[app.RevisionKey]app.Revision{}, specs: map[app.RevisionKey]*app.App{},
 		drains: map[string]app.CellDrain{}, placements: placementSet{}, draining: map[string]drainingInstance{},
-		unplaceable: map[instanceKey]unplacedInstance{}, reports: map[string]app.CellReport{}, discardStrays: map[string]map[string]bool{},
+		unplaceable: map[instanceKey]unplacedInstance{}, reports: map[string]wire.CellReport{}, discardStrays: map[string]map[string]bool{},
 		volumes: map[string]app.StoredVolume{}, heldVolumes: map[string]string{}, secrets: map[string]secretVersions{},
 		logDrains: map[string]app.StoredLogDrain{}, addresses: map[netip.Addr]string{}, knownCells: map[string]app.Cell{},
 		projects: map[string]app.Project{}, unplaceableEvents: map[string]unplaceableEvent{}, reportDiffer: reportDiffer{map[string]time.Time{}},

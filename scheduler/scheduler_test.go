@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/wire"
 	"lattice/scheduler"
 	"lattice/store"
 	"lattice/store/storetest"
@@ -103,13 +104,13 @@ func placedOn(s *scheduler.Scheduler, name string) string {
 
 // reportRunning reports all assigned instances of a cell as running, and returns its desired
 // state.
-func reportRunning(t *testing.T, s *scheduler.Scheduler, cell string) app.CellDesiredState {
+func reportRunning(t *testing.T, s *scheduler.Scheduler, cell string) wire.CellDesiredState {
 	t.Helper()
 	w, err := s.DesiredState(cell)
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := app.CellReport{Cell: cell}
+	r := wire.CellReport{Cell: cell}
 	for _, as := range w.Assignments {
 		r.Instances = append(r.Instances, app.Instance{ID: as.ID, App: as.App.Name, Index: as.Index, Cell: cell, State: app.Running})
 	}
@@ -132,7 +133,7 @@ func TestProvenAppIsNotReplaced(t *testing.T) {
 			t.Fatal(err)
 		}
 		in := app.Instance{ID: w.Assignments[0].ID, App: "web", Cell: "a", State: state, Crashes: crashes, Since: time.Now().Add(-app.StableTime)}
-		if err := s.Report(app.CellReport{Cell: "a", Instances: []app.Instance{in}}); err != nil {
+		if err := s.Report(wire.CellReport{Cell: "a", Instances: []app.Instance{in}}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -211,7 +212,7 @@ func TestDeadCellIsReplacedAndItsReportIgnored(t *testing.T) {
 
 	g.set(aliveCell("a", 512), aliveCell("b", 512))
 	until(t, s, "a is back", func() bool { return s.Cells()[0].State == app.CellAlive })
-	if err := s.Report(app.CellReport{Cell: "a", Instances: old.Instances}); err != nil {
+	if err := s.Report(wire.CellReport{Cell: "a", Instances: old.Instances}); err != nil {
 		t.Fatal(err)
 	}
 	st, _ := s.Status("web")
@@ -235,7 +236,7 @@ func TestRestartMovesNothing(t *testing.T) {
 
 	late := newFakeMembers(aliveCell("a", 512)) // b has not heard of the new brain yet
 	again := start(t, st, late, time.Minute)
-	if err := again.Report(app.CellReport{Cell: "a"}); err != nil {
+	if err := again.Report(wire.CellReport{Cell: "a"}); err != nil {
 		t.Fatal(err)
 	}
 	late.set(aliveCell("a", 512), aliveCell("b", 512))
@@ -262,7 +263,7 @@ func TestMissingCellReplacedAfterGrace(t *testing.T) {
 func TestStraysListedButNotCounted(t *testing.T) {
 	s := start(t, storetest.Open(t), newFakeMembers(aliveCell("a", 512)), 0)
 	stray := app.Instance{ID: "x", App: "old", Cell: "a", State: app.Running, Stray: true}
-	if err := s.Report(app.CellReport{Cell: "a", Instances: []app.Instance{stray}}); err != nil {
+	if err := s.Report(wire.CellReport{Cell: "a", Instances: []app.Instance{stray}}); err != nil {
 		t.Fatal(err)
 	}
 	if got := s.Strays(); len(got) != 1 || got[0].ID != "x" {

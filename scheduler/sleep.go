@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"lattice/app"
+	"lattice/app/wire"
 )
 
 // Cells decide when their instances sleep. The scheduler only tells each cell about the rest of a group, see app.SleepOrder.
@@ -57,7 +58,7 @@ func (s *Scheduler) notifySleepGroups() {
 }
 
 // addSleepOrders sets Assignment.Sleep in the desired state of a cell. The caller holds s.mu.
-func (s *Scheduler) addSleepOrders(cell string, assignments []app.Assignment) {
+func (s *Scheduler) addSleepOrders(cell string, assignments []wire.Assignment) {
 	if len(s.index.sleepers) == 0 {
 		return
 	}

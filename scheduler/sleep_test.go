@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/wire"
 	"lattice/internal/changes"
 	"lattice/store/storetest"
 )
@@ -64,7 +65,7 @@ func TestSleepOrders(t *testing.T) {
 	reportDB := func(state app.SleepState) func() {
 		return func() {
 			w, _ := s.DesiredState("b")
-			r := app.CellReport{Cell: "b"}
+			r := wire.CellReport{Cell: "b"}
 			for _, as := range w.Assignments {
 				in := app.Instance{ID: as.ID, App: as.App.Name, Cell: "b", State: app.Running}
 				if as.App.Name == "db.shop" {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/wire"
 )
 
 // Status returns an app with its instances. A removed app is still returned, with only its
@@ -315,15 +316,15 @@ func forCells(a app.App) app.App {
 
 // DesiredState returns everything that a cell should run, ordered by app and index. It is
 // empty for an unknown cell. The error is app.ErrConflict if the cell is too old to understand it.
-func (s *Scheduler) DesiredState(cell string) (app.CellDesiredState, error) {
+func (s *Scheduler) DesiredState(cell string) (wire.CellDesiredState, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !s.knownCells[cell].Protocol.IsSupported() {
-		return app.CellDesiredState{}, app.TooOld("cell " + cell)
+		return wire.CellDesiredState{}, app.TooOld("cell " + cell)
 	}
 
-	w := app.CellDesiredState{StoreID: s.cfg.Store.ID(), Domain: s.cfg.Domain, Assignments: []app.Assignment{},
-		Tasks: s.taskAssignments(cell), ReportInterval: app.Duration(app.ReportInterval(len(s.knownCells))),
+	w := wire.CellDesiredState{StoreID: s.cfg.Store.ID(), Domain: s.cfg.Domain, Assignments: []wire.Assignment{},
+		Tasks: s.taskAssignments(cell), ReportInterval: app.Duration(wire.ReportInterval(len(s.knownCells))),
 		DiscardStrays: slices.Sorted(maps.Keys(s.discardStrays[cell])),
 		DeleteVolumes: s.volumesToDelete(cell), PruneImages: s.imagePrune, Network: s.cellNetwork(cell), Draining: s.drains[cell].Draining}
 	if cell != "" {
@@ -337,7 +338,7 @@ func (s *Scheduler) DesiredState(cell string) (app.CellDesiredState, error) {
 			continue
 		}
 		a := forCells(s.specOf(*p))
-		as := app.Assignment{ID: p.ID, Index: p.Index, App: a, Volumes: s.assignedVolumes(&a, p.Index), Ended: p.Ended}
+		as := wire.Assignment{ID: p.ID, Index: p.Index, App: a, Volumes: s.assignedVolumes(&a, p.Index), Ended: p.Ended}
 		if len(as.Volumes) > 0 {
 			as.Update = updateSnapshot(s.apps[p.App], *p)
 		}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/wire"
 	"lattice/internal/changes"
 	"lattice/scheduler/cellreport"
 	"lattice/scheduler/placement"
@@ -257,16 +258,16 @@ func taskEvent(kind string, t app.Task, message string) app.Event {
 
 // taskAssignments returns the attempts that a cell should run, ordered by task. The caller
 // holds s.mu.
-func (s *Scheduler) taskAssignments(cell string) []app.Assignment {
-	var all []app.Assignment
+func (s *Scheduler) taskAssignments(cell string) []wire.Assignment {
+	var all []wire.Assignment
 	for name := range s.tasks.active {
 		t := s.tasks.byName[name]
 		if cur := t.CurrentAttempt(); cur != nil && cur.Cell == cell {
-			all = append(all, app.Assignment{ID: cur.ID, App: t.App, Volumes: s.assignedVolumes(&t.App, 0),
+			all = append(all, wire.Assignment{ID: cur.ID, App: t.App, Volumes: s.assignedVolumes(&t.App, 0),
 				Task: &app.TaskAssignment{TaskOptions: t.TaskOptions, AlreadyStarted: !cur.StartedAt.IsZero()}})
 		}
 	}
-	slices.SortFunc(all, func(a, b app.Assignment) int { return strings.Compare(a.App.Name, b.App.Name) })
+	slices.SortFunc(all, func(a, b wire.Assignment) int { return strings.Compare(a.App.Name, b.App.Name) })
 	return all
 }
 

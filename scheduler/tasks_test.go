@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/wire"
 	"lattice/scheduler"
 	"lattice/store/storetest"
 )
@@ -32,11 +33,11 @@ func submit(t *testing.T, s *scheduler.Scheduler, x app.Task) {
 }
 
 // attempt waits until the task is assigned to the cell, and returns the assignment.
-func attempt(t *testing.T, s *scheduler.Scheduler, cell, name string) (as app.Assignment) {
+func attempt(t *testing.T, s *scheduler.Scheduler, cell, name string) (as wire.Assignment) {
 	t.Helper()
 	until(t, s, name+" on cell "+cell, func() bool {
 		w, err := s.DesiredState(cell)
-		i := slices.IndexFunc(w.Tasks, func(as app.Assignment) bool { return as.App.Name == name })
+		i := slices.IndexFunc(w.Tasks, func(as wire.Assignment) bool { return as.App.Name == name })
 		if err != nil || i < 0 {
 			return false
 		}
@@ -47,7 +48,7 @@ func attempt(t *testing.T, s *scheduler.Scheduler, cell, name string) (as app.As
 }
 
 // reportAttempt sends a report of the cell with only this attempt.
-func reportAttempt(t *testing.T, s *scheduler.Scheduler, cell string, as app.Assignment, state app.State, change func(*app.Instance)) {
+func reportAttempt(t *testing.T, s *scheduler.Scheduler, cell string, as wire.Assignment, state app.State, change func(*app.Instance)) {
 	t.Helper()
 	in := app.Instance{ID: as.ID, App: as.App.Name, Cell: cell, GUID: "g", State: state, MemoryMB: as.App.MemoryMB, Task: &app.AttemptStatus{}}
 	if state != app.Claimed {
@@ -59,7 +60,7 @@ func reportAttempt(t *testing.T, s *scheduler.Scheduler, cell string, as app.Ass
 	if change != nil {
 		change(&in)
 	}
-	if err := s.Report(app.CellReport{Cell: cell, Instances: []app.Instance{in}}); err != nil {
+	if err := s.Report(wire.CellReport{Cell: cell, Instances: []app.Instance{in}}); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -231,7 +232,7 @@ func TestCancelledTaskStops(t *testing.T) {
 	}
 	submit(t, s, job("next")) // its room is taken until the container is gone
 	until(t, s, "a reason", func() bool { x, _ := s.Task("next"); return strings.Contains(x.Reason, "memory") })
-	if err := s.Report(app.CellReport{Cell: "a"}); err != nil {
+	if err := s.Report(wire.CellReport{Cell: "a"}); err != nil {
 		t.Fatal(err)
 	}
 	attempt(t, s, "a", "next")
@@ -266,7 +267,7 @@ func TestTaskOnDrainingCellFinishes(t *testing.T) {
 func TestTasksSurviveRestart(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "brain.db")
 	g := newFakeMembers(aliveCell("a", 512))
-	var as app.Assignment
+	var as wire.Assignment
 	t.Run("before", func(t *testing.T) {
 		s := start(t, storetest.OpenAt(t, path), g, time.Minute)
 		submit(t, s, job("job"))
@@ -288,12 +289,12 @@ func TestTasksSurviveRestart(t *testing.T) {
 func TestAdoptStrayTask(t *testing.T) {
 	s := start(t, storetest.Open(t), newFakeMembers(aliveCell("a", 512)), time.Minute)
 	x := job("job", func(x *app.Task) { x.Retries = 2 })
-	as := app.Assignment{ID: "other-store", App: x.App, Task: &app.TaskAssignment{TaskOptions: x.TaskOptions}}
+	as := wire.Assignment{ID: "other-store", App: x.App, Task: &app.TaskAssignment{TaskOptions: x.TaskOptions}}
 	report := func(stray bool) {
 		in := app.Instance{ID: as.ID, App: "job", Cell: "a", State: app.Running, Stray: stray, Task: &app.AttemptStatus{StartedAt: time.Now()}}
-		r := app.CellReport{Cell: "a", Instances: []app.Instance{in}}
+		r := wire.CellReport{Cell: "a", Instances: []app.Instance{in}}
 		if stray {
-			r.Strays = []app.Assignment{as}
+			r.Strays = []wire.Assignment{as}
 		}
 		if err := s.Report(r); err != nil {
 			t.Fatal(err)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/wire"
 	"lattice/scheduler"
 	"lattice/store"
 	"lattice/store/storetest"
@@ -92,10 +93,10 @@ func TestRoutesAreInheritedUntilTheCellReports(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	running := func(id, cell string, index int) app.RouteInstance {
-		return app.RouteInstance{ID: id, App: "web", Index: index, Cell: cell, State: app.Running}
+	running := func(id, cell string, index int) wire.RouteInstance {
+		return wire.RouteInstance{ID: id, App: "web", Index: index, Cell: cell, State: app.Running}
 	}
-	sch.Inherit([]app.RouteConfig{{Name: "web", Instances: []app.RouteInstance{
+	sch.Inherit([]wire.RouteConfig{{Name: "web", Instances: []wire.RouteInstance{
 		running("on-a", "a", 0), running("on-b", "b", 1), running("no-longer-placed", "b", 2),
 	}}})
 	routed := func() (ids string) {
@@ -110,7 +111,7 @@ func TestRoutesAreInheritedUntilTheCellReports(t *testing.T) {
 	if got := routed(); got != "on-a on-b " {
 		t.Errorf("got routes to %q, want both placed instances", got)
 	}
-	if err := sch.Report(app.CellReport{Cell: "b"}); err != nil {
+	if err := sch.Report(wire.CellReport{Cell: "b"}); err != nil {
 		t.Fatal(err)
 	}
 	if got := routed(); got != "on-a " {

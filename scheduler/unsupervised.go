@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"lattice/app"
+	"lattice/app/wire"
 	"lattice/scheduler/placement"
 )
 
@@ -13,7 +14,7 @@ import (
 // connections until another one has taken over.
 
 // Routable is StatusesOf for routers and the private network: it includes unsupervised instances.
-func (s *Scheduler) Routable(names []string) (routes []app.RouteConfig, missing []string) {
+func (s *Scheduler) Routable(names []string) (routes []wire.RouteConfig, missing []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, name := range names {
@@ -28,14 +29,15 @@ func (s *Scheduler) Routable(names []string) (routes []app.RouteConfig, missing 
 			all = append(slices.DeleteFunc(all, func(other app.Instance) bool { return other.ID == in.ID }), in)
 		}
 		s.routed = all
-		routes = append(routes, app.Status{App: a, Instances: all, Awaited: isAwaited(a, all), PortsClosed: a.ClosesPorts(all)}.RouteConfig())
+		status := app.Status{App: a, Instances: all, Awaited: isAwaited(a, all), PortsClosed: a.ClosesPorts(all)}
+		routes = append(routes, wire.NewRouteConfig(status))
 	}
 	return routes, missing
 }
 
 // Inherit takes over the routes of the previous term. Until its cell reports, each running instance in them counts as
 // unsupervised, because that cell may be restarting or dead while its containers work. Call it before Run.
-func (s *Scheduler) Inherit(routes []app.RouteConfig) {
+func (s *Scheduler) Inherit(routes []wire.RouteConfig) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, r := range routes {

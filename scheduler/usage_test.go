@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/wire"
 	"lattice/store/storetest"
 )
 
@@ -22,17 +23,17 @@ func TestUsageReports(t *testing.T) {
 	reversed := []app.Instance{st.Instances[1], st.Instances[0]}
 	for _, step := range []struct {
 		what   string
-		report app.CellReport
+		report wire.CellReport
 		want   error
 	}{
-		{"before any whole report", app.CellReport{Checksum: "x", Usage: usage}, app.ErrConflict},
-		{"whole, in another order", app.CellReport{Checksum: "x", Instances: reversed}, nil},
-		{"in that order", app.CellReport{Checksum: "x", Usage: usage}, app.ErrConflict},
-		{"whole", app.CellReport{Checksum: "y", Instances: st.Instances}, nil},
-		{"late", app.CellReport{Checksum: "x", Usage: usage}, app.ErrConflict},
-		{"too short", app.CellReport{Checksum: "y", Usage: usage[:1]}, app.ErrConflict},
-		{"fitting", app.CellReport{Checksum: "y", Usage: usage}, nil},
-		{"doubled", app.CellReport{Checksum: "y", Usage: usage}, nil},
+		{"before any whole report", wire.CellReport{Checksum: "x", Usage: usage}, app.ErrConflict},
+		{"whole, in another order", wire.CellReport{Checksum: "x", Instances: reversed}, nil},
+		{"in that order", wire.CellReport{Checksum: "x", Usage: usage}, app.ErrConflict},
+		{"whole", wire.CellReport{Checksum: "y", Instances: st.Instances}, nil},
+		{"late", wire.CellReport{Checksum: "x", Usage: usage}, app.ErrConflict},
+		{"too short", wire.CellReport{Checksum: "y", Usage: usage[:1]}, app.ErrConflict},
+		{"fitting", wire.CellReport{Checksum: "y", Usage: usage}, nil},
+		{"doubled", wire.CellReport{Checksum: "y", Usage: usage}, nil},
 	} {
 		step.report.Cell = "a"
 		if err := s.Report(step.report); !errors.Is(err, step.want) {
@@ -60,7 +61,7 @@ func TestUpdateOfAnAppWithoutALimit(t *testing.T) {
 	until(t, s, "placed", func() bool { return placedOn(s, "web") == "a" })
 	st, _ := s.Status("web")
 	st.Instances[0].State = app.Running
-	for _, r := range []app.CellReport{{Instances: st.Instances}, {Usage: []app.InstanceUsage{{MemoryBytes: 300 << 20}}}} {
+	for _, r := range []wire.CellReport{{Instances: st.Instances}, {Usage: []app.InstanceUsage{{MemoryBytes: 300 << 20}}}} {
 		r.Cell, r.Checksum = "a", "x"
 		if err := s.Report(r); err != nil {
 			t.Fatal(err)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/wire"
 	"lattice/scheduler/placement"
 )
 
@@ -32,14 +33,14 @@ func newCopyState() copyState {
 	}
 }
 
-// desiredVolumes is a cell's part of app.CellDesiredState.
+// desiredVolumes is a cell's part of wire.CellDesiredState.
 type desiredVolumes struct {
 	volumes []app.DesiredVolume
 	images  []string
 }
 
 // indexVolumes replaces what a cell has reported about volumes. The caller holds s.mu.
-func (s *Scheduler) indexVolumes(before, after app.CellReport) {
+func (s *Scheduler) indexVolumes(before, after wire.CellReport) {
 	for _, v := range before.Volumes {
 		deleteNested(s.copies.reported, v.ID, after.Cell)
 	}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/wire"
 	"lattice/scheduler"
 	"lattice/store/storetest"
 )
@@ -74,7 +75,7 @@ func (r *copyRig) count(kind string) (n int) {
 	return len(slices.DeleteFunc(slices.Clone(r.events), func(e app.Event) bool { return e.Kind != kind }))
 }
 
-func (r *copyRig) desired(cell string) app.CellDesiredState {
+func (r *copyRig) desired(cell string) wire.CellDesiredState {
 	w, err := r.DesiredState(cell)
 	if err != nil {
 		r.t.Fatal(err)
@@ -85,7 +86,7 @@ func (r *copyRig) desired(cell string) app.CellDesiredState {
 // obey reports that a cell has done all that it should, with this image of each volume that it's told of, unless that's nil.
 func (r *copyRig) obey(cell string, image *app.VolumeImage) {
 	w := r.desired(cell)
-	report := app.CellReport{Cell: cell, Snapshots: true, Volumes: []app.ReportedVolume{}, HostStatus: &app.HostStatus{LayersPort: 1}}
+	report := wire.CellReport{Cell: cell, Snapshots: true, Volumes: []app.ReportedVolume{}, HostStatus: &app.HostStatus{LayersPort: 1}}
 	for _, as := range w.Assignments {
 		report.Instances = append(report.Instances, app.Instance{ID: as.ID, App: as.App.Name, Index: as.Index, Cell: cell, State: app.Running})
 	}
@@ -156,7 +157,7 @@ func TestAutomaticFailoverOfAGroup(t *testing.T) {
 	r.alive("b", "c")
 	r.wait("it's fenced again", func() bool { return r.fence() != 0 && r.fence() != first })
 	r.obey("b", freshCopy(0))
-	routable := func() []app.RouteInstance { sts, _ := r.Routable([]string{"web"}); return sts[0].Instances }
+	routable := func() []wire.RouteInstance { sts, _ := r.Routable([]string{"web"}); return sts[0].Instances }
 	r.wait("the reason is shown", func() bool {
 		sts, _ := r.StatusesOf([]string{"web"})
 		return slices.ContainsFunc(sts[0].Instances, func(in app.Instance) bool { return strings.Contains(in.Reason, "failing over") })
@@ -171,7 +172,7 @@ func TestAutomaticFailoverOfAGroup(t *testing.T) {
 		!slices.Equal(v.Copies, []string{"a"}) || slices.Contains(v.Witnesses, "b") {
 		t.Errorf("got %+v", w)
 	}
-	if slices.ContainsFunc(routable(), func(in app.RouteInstance) bool { return in.Cell == "a" }) {
+	if slices.ContainsFunc(routable(), func(in wire.RouteInstance) bool { return in.Cell == "a" }) {
 		t.Errorf("the old instance, whose machine answers, is still routed to: %+v", routable())
 	}
 
@@ -281,7 +282,7 @@ func TestLostStoreFindsThePrimary(t *testing.T) {
 	r := newCopyRig(t, storetest.Open(t), "a", "b", "c")
 	has := func(cell string, image *app.VolumeImage) {
 		v := app.ReportedVolume{ID: "0123456789", VolumeKey: app.VolumeKey{App: "web", Name: "data"}, Image: image}
-		report := app.CellReport{Cell: cell, Snapshots: true, Volumes: []app.ReportedVolume{v}, HostStatus: &app.HostStatus{LayersPort: 1}}
+		report := wire.CellReport{Cell: cell, Snapshots: true, Volumes: []app.ReportedVolume{v}, HostStatus: &app.HostStatus{LayersPort: 1}}
 		if err := r.Report(report); err != nil {
 			t.Fatal(err)
 		}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/human"
 	"lattice/scheduler/cron"
 )
 
@@ -163,7 +164,7 @@ func (s *Scheduler) snapshotsLost(v app.StoredVolume, drop bool, after app.Volum
 	if lost == 0 {
 		return ""
 	}
-	return app.CountText(lost, "snapshot")
+	return human.Count(lost, "snapshot")
 }
 
 // checkSnapshotCells returns an error if the cell of one of the volumes can't take snapshots, or if no cell can. The caller holds s.mu.
@@ -230,7 +231,7 @@ func (s *Scheduler) checkVolumeSettings(c app.StoreChange) error {
 		}
 		if bytes := s.reportOf(before).Bytes; bytes > int64(mb)<<20 {
 			return app.Invalid("volume %s holds %s, which is more than a limit of %s: choose a higher limit for it, or delete files first",
-				v.VolumeKey, app.SizeText(bytes), app.SizeText(int64(mb)<<20))
+				v.VolumeKey, human.Size(bytes), human.Size(int64(mb)<<20))
 		}
 	}
 	return nil

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/wire"
 	"lattice/scheduler"
 	"lattice/store/storetest"
 )
@@ -19,7 +20,7 @@ type settingsTest struct {
 
 func withVolume(t *testing.T, settings map[string]app.VolumeSettings, test func(settingsTest)) {
 	withQuota(t, app.Quota{}, func(q quotaTest) {
-		q.ok(nil, q.Report(app.CellReport{Cell: "a", Snapshots: true}))
+		q.ok(nil, q.Report(wire.CellReport{Cell: "a", Snapshots: true}))
 		q.ok(q.Create(asAdmin(q.t), appWithVolume("web", settings)))
 		time.Sleep(time.Minute)
 		s := settingsTest{q, q.Volumes()[0].ID}
@@ -37,7 +38,7 @@ func appWithVolume(name string, settings map[string]app.VolumeSettings) app.App 
 // has lets the cell report the volume.
 func (s settingsTest) has(image *app.VolumeImage, mb int64) {
 	v := app.ReportedVolume{ID: s.id, VolumeKey: app.VolumeKey{App: "web", Name: "data"}, Image: image, Bytes: mb << 20}
-	s.ok(nil, s.Report(app.CellReport{Cell: "a", Snapshots: true, Volumes: []app.ReportedVolume{v}}))
+	s.ok(nil, s.Report(wire.CellReport{Cell: "a", Snapshots: true, Volumes: []app.ReportedVolume{v}}))
 	time.Sleep(time.Minute)
 }
 
@@ -185,7 +186,7 @@ func TestAVolumeKeepsItsSnapshotsWhileItsGroupHasCopies(t *testing.T) {
 		a := appWithVolume("web", map[string]app.VolumeSettings{"log": {Copies: new(1)}})
 		a.Volumes = append(a.Volumes, app.Volume{Source: "log", Path: "/log"})
 		q.ok(q.Create(asAdmin(q.t), a))
-		q.ok(nil, q.Report(app.CellReport{Cell: "a", Snapshots: true}))
+		q.ok(nil, q.Report(wire.CellReport{Cell: "a", Snapshots: true}))
 		time.Sleep(time.Minute)
 		s := settingsTest{q, q.Volumes()[0].ID}
 		off := app.VolumeSettingsChange{Set: app.VolumeSettings{Snapshots: new(false)}, DeleteSnapshots: true}
@@ -201,7 +202,7 @@ func TestVolumeSettingsThatCantWork(t *testing.T) {
 		s.fails(s.edit(map[string]app.VolumeSettings{"*": limitedTo(100)}), app.ErrInvalid, "holds 200M")
 		s.fails(s.edit(map[string]app.VolumeSettings{"*": {SnapshotSchedule: new("often")}}), app.ErrInvalid, "invalid schedule")
 		s.fails(s.change(app.VolumeSettingsChange{Set: app.VolumeSettings{Copies: new(3)}}), app.ErrInvalid, "0 to 2")
-		s.ok(nil, s.Report(app.CellReport{Cell: "a", NoSnapshots: "install btrfs-progs"}))
+		s.ok(nil, s.Report(wire.CellReport{Cell: "a", NoSnapshots: "install btrfs-progs"}))
 		s.fails(s.change(app.VolumeSettingsChange{Set: limitedTo(300)}), app.ErrInvalid, "install btrfs-progs")
 		s.fails(s.change(app.VolumeSettingsChange{Cluster: true, Set: limitedTo(300)}), app.ErrInvalid, "install btrfs-progs")
 		s.expect("a plain directory")

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/wire"
 	"lattice/scheduler/cellreport"
 	"lattice/scheduler/placement"
 )
@@ -151,7 +152,7 @@ func (s *Scheduler) volumesToDelete(cell string) (ids []string) {
 
 // noticeVolumes requests a plan if the volumes of a cell have changed. The caller holds
 // s.mu.
-func (s *Scheduler) noticeVolumes(before, after app.CellReport) {
+func (s *Scheduler) noticeVolumes(before, after wire.CellReport) {
 	s.indexVolumes(before, after)
 	s.copies.reportedAt[after.Cell] = time.Now()
 	if !slices.Equal(before.Fences, after.Fences) || !slices.EqualFunc(before.Lapses, after.Lapses, sameLapse) ||
@@ -239,7 +240,7 @@ func (s *Scheduler) isDeleted(v app.StoredVolume) bool {
 
 // applyVolumeReport adds to c what a report changes: volumes that now exist, were
 // moved from another cell, or were unknown to the store. The caller holds s.mu.
-func (s *Scheduler) applyVolumeReport(r app.CellReport, counts cellreport.VolumeCounts, c *app.StoreChange) (events []app.Event) {
+func (s *Scheduler) applyVolumeReport(r wire.CellReport, counts cellreport.VolumeCounts, c *app.StoreChange) (events []app.Event) {
 	if r.Volumes == nil {
 		return nil
 	}

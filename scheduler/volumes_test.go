@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/wire"
 	"lattice/scheduler"
 	"lattice/store"
 )
@@ -134,7 +135,7 @@ func run(t *testing.T, st scheduler.Store, g *fakeMembers) (s *scheduler.Schedul
 
 func report(t *testing.T, s *scheduler.Scheduler, cell string, volumes ...app.ReportedVolume) {
 	t.Helper()
-	if err := s.Report(app.CellReport{Cell: cell, Volumes: append([]app.ReportedVolume{}, volumes...)}); err != nil {
+	if err := s.Report(wire.CellReport{Cell: cell, Volumes: append([]app.ReportedVolume{}, volumes...)}); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -192,7 +193,7 @@ func TestVolumesBecomeShared(t *testing.T) {
 	}
 	until(t, s, "the earlier revision has the volume", func() bool {
 		w, _ := s.DesiredState(old.Cell)
-		return len(s.Volumes()) == 1 && slices.ContainsFunc(w.Assignments, func(as app.Assignment) bool {
+		return len(s.Volumes()) == 1 && slices.ContainsFunc(w.Assignments, func(as wire.Assignment) bool {
 			return as.App.Name == "web" && as.App.Revision == 1 && len(as.Volumes) == 1 && as.Volumes[0].ID == old.ID
 		})
 	})

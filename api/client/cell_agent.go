@@ -11,18 +11,21 @@ import (
 
 	"lattice/api"
 	"lattice/app"
+	"lattice/app/logcodec"
+	"lattice/app/sessions"
+	"lattice/app/wire"
 )
 
 // WatchDesiredState calls fn with the complete desired state of the cell, at
 // once and after every change, like WatchApp. It returns ErrNotFound if the
 // cell hasn't joined. This and the following methods need the cell's
 // certificate.
-func (c *Client) WatchDesiredState(ctx context.Context, cell string, fn func(app.CellDesiredState) error) error {
+func (c *Client) WatchDesiredState(ctx context.Context, cell string, fn func(wire.CellDesiredState) error) error {
 	return stream(ctx, c, api.WatchDesiredState.At(cell), nil, fn)
 }
 
 // SendReport reports everything that runs on the cell r.Cell.
-func (c *Client) SendReport(ctx context.Context, r app.CellReport) error {
+func (c *Client) SendReport(ctx context.Context, r wire.CellReport) error {
 	short := usageReport(r)
 	r.Checksum = short.Checksum
 	if c.reported.Swap(r.Checksum) == r.Checksum && len(short.Usage) > 0 {
@@ -35,7 +38,7 @@ func (c *Client) SendReport(ctx context.Context, r app.CellReport) error {
 }
 
 // usageReport returns r with Checksum and Usage instead of Instances.
-func usageReport(r app.CellReport) app.CellReport {
+func usageReport(r wire.CellReport) wire.CellReport {
 	sum := sha256.New()
 	enc := json.NewEncoder(sum)
 	for _, in := range r.Instances {
@@ -58,7 +61,7 @@ var logBatches = sync.Pool{New: func() any { return new([]byte) }}
 func (c *Client) SendLogs(ctx context.Context, cell string, lines []app.LogLine) error {
 	reused := logBatches.Get().(*[]byte)
 	batch := *reused
-	var enc app.LogEncoder
+	var enc logcodec.Encoder
 	for i := range lines {
 		batch = enc.Append(batch, &lines[i])
 		if len(batch) < maxLogBatch && i < len(lines)-1 {
@@ -83,17 +86,17 @@ func (c *Client) LogCursors(ctx context.Context, cell string, guids []string) (m
 // WatchRoutes calls fn with the complete route table of a cell's router and
 // then with every change, until ctx is done, the connection breaks or fn
 // fails.
-func (c *Client) WatchRoutes(ctx context.Context, cell string, fn func(app.RouteUpdate) error) error {
+func (c *Client) WatchRoutes(ctx context.Context, cell string, fn func(wire.RouteUpdate) error) error {
 	return stream(ctx, c, api.WatchRoutes.At(cell), nil, fn)
 }
 
 // SendRouterReport reports the state of the router on the cell r.Cell.
-func (c *Client) SendRouterReport(ctx context.Context, r app.RouterReport) error {
+func (c *Client) SendRouterReport(ctx context.Context, r wire.RouterReport) error {
 	return send(ctx, c, api.SendRouterReport.At(r.Cell), r)
 }
 
 // ShareACME carries out a request of a cell's router for the shared ACME certificates.
-func (c *Client) ShareACME(ctx context.Context, cell string, r app.ACMERequest) (app.ACMEResponse, error) {
+func (c *Client) ShareACME(ctx context.Context, cell string, r wire.ACMERequest) (wire.ACMEResponse, error) {
 	return call(ctx, c, api.ShareACME.At(cell), r)
 }
 
@@ -106,11 +109,11 @@ func (c *Client) AppsCertificate(ctx context.Context, cell string, csr []byte) (
 
 // WatchPendingSessions calls fn with all sessions that wait for the cell, at
 // once and after every change.
-func (c *Client) WatchPendingSessions(ctx context.Context, cell string, fn func([]app.PendingSession) error) error {
+func (c *Client) WatchPendingSessions(ctx context.Context, cell string, fn func([]sessions.Pending) error) error {
 	return stream(ctx, c, api.WatchPendingSessions.At(cell), nil, fn)
 }
 
 // ConnectSession connects the cell to a session that waits for it.
-func (c *Client) ConnectSession(ctx context.Context, cell, id string) (app.SessionConn, error) {
+func (c *Client) ConnectSession(ctx context.Context, cell, id string) (sessions.Conn, error) {
 	return c.dialSession(ctx, api.ConnectSession.At(cell, id).Target)
 }

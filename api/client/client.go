@@ -21,6 +21,7 @@ import (
 
 	"lattice/api"
 	"lattice/app"
+	"lattice/app/wire"
 	"lattice/internal/ratelimit"
 )
 
@@ -97,7 +98,7 @@ type Client struct {
 
 	opening ratelimit.Slots[string] // for streams, because the brain closes connections if hundreds arrive at once
 
-	reported atomic.Value // app.CellReport.Checksum of the last report
+	reported atomic.Value // wire.CellReport.Checksum of the last report
 }
 
 // New returns a client. It doesn't connect yet.
@@ -135,7 +136,7 @@ func New(cfg Config) (*Client, error) {
 			TLSHandshakeTimeout: 10 * time.Second,
 			Protocols:           protocols,
 			MaxIdleConnsPerHost: 4,
-			IdleConnTimeout:     app.MaxReportInterval + 5*time.Second, // no longer, because each costs the brain 40 KB
+			IdleConnTimeout:     wire.MaxReportInterval + 5*time.Second, // no longer, because each costs the brain 40 KB
 			DisableCompression:  true,
 		}},
 		// The brain never redirects, and the token must not be sent to

@@ -11,6 +11,7 @@ import (
 
 	"lattice/api"
 	"lattice/app"
+	"lattice/app/wire"
 )
 
 func TestFenceAdmits(t *testing.T) {
@@ -63,8 +64,8 @@ func TestNewTermEndsSilentStreams(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	err = c.WatchDesiredState(t.Context(), "a", func(app.CellDesiredState) error {
-		if err := c.WatchRoutes(t.Context(), "a", func(app.RouteUpdate) error { return ErrDone }); err != ErrDone {
+	err = c.WatchDesiredState(t.Context(), "a", func(wire.CellDesiredState) error {
+		if err := c.WatchRoutes(t.Context(), "a", func(wire.RouteUpdate) error { return ErrDone }); err != ErrDone {
 			return err
 		}
 		return nil

@@ -10,12 +10,13 @@ import (
 	"lattice/api"
 	"lattice/api/wsconn"
 	"lattice/app"
+	"lattice/app/sessions"
 )
 
 // Exec opens a session in an instance of the app, or in any running instance
 // for app.NoIndex. Errors of the session arrive over the connection, whose
-// last frame is an app.SessionEnd.
-func (c *Client) Exec(ctx context.Context, name string, index int, r app.SessionRequest) (app.SessionConn, error) {
+// last frame is an sessions.End.
+func (c *Client) Exec(ctx context.Context, name string, index int, r sessions.Request) (sessions.Conn, error) {
 	e := api.ExecInApp.At(name)
 	if index != app.NoIndex {
 		e = e.With("index", index)
@@ -24,11 +25,11 @@ func (c *Client) Exec(ctx context.Context, name string, index int, r app.Session
 }
 
 // ExecTask opens a session in the container of a task, like Exec.
-func (c *Client) ExecTask(ctx context.Context, name string, r app.SessionRequest) (app.SessionConn, error) {
+func (c *Client) ExecTask(ctx context.Context, name string, r sessions.Request) (sessions.Conn, error) {
 	return c.startSession(ctx, api.ExecInTask.At(name).Target, r)
 }
 
-func (c *Client) startSession(ctx context.Context, to api.Target, r app.SessionRequest) (app.SessionConn, error) {
+func (c *Client) startSession(ctx context.Context, to api.Target, r sessions.Request) (sessions.Conn, error) {
 	if err := r.Validate(); err != nil {
 		return nil, err
 	}
@@ -36,7 +37,7 @@ func (c *Client) startSession(ctx context.Context, to api.Target, r app.SessionR
 	if err != nil {
 		return nil, err
 	}
-	if err := app.SendControl(l, r); err != nil {
+	if err := sessions.SendControl(l, r); err != nil {
 		l.Abort()
 		return nil, c.networkError(ctx, err)
 	}
@@ -44,7 +45,7 @@ func (c *Client) startSession(ctx context.Context, to api.Target, r app.SessionR
 }
 
 // dialSession opens a WebSocket.
-func (c *Client) dialSession(ctx context.Context, to api.Target) (app.SessionConn, error) {
+func (c *Client) dialSession(ctx context.Context, to api.Target) (sessions.Conn, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, c.timeout, c.timeoutError())
 	defer cancel()
 	header := http.Header{}

@@ -9,6 +9,8 @@ import (
 
 	"lattice/api"
 	"lattice/app"
+	"lattice/app/appdiff"
+	"lattice/app/redact"
 	"lattice/internal/changes"
 )
 
@@ -232,18 +234,18 @@ func (s *server) prepareUpdate(c *gin.Context, r *api.UpdateRequest) error {
 	return s.checkChange(c, now.App, r.App)
 }
 
-func (s *server) listRevisions(c *gin.Context) ([]app.ComparedRevision, error) {
+func (s *server) listRevisions(c *gin.Context) ([]appdiff.ComparedRevision, error) {
 	list, err := s.cfg.Apps.Revisions(c.Param("name"))
 	if mustRedact(c) {
-		list = app.Redact(list) // first, because changes show digests, and which secrets differ
+		list = redact.ForViewer(list) // first, because changes show digests, and which secrets differ
 	}
-	return app.CompareRevisions(list), err
+	return appdiff.CompareRevisions(list), err
 }
 
-func (s *server) showSettings(c *gin.Context) ([]app.Setting, error) {
+func (s *server) showSettings(c *gin.Context) ([]appdiff.Setting, error) {
 	st, err := s.cfg.Apps.Status(c.Param("name"))
 	st.App = withoutCheckout(st.App)
-	return st.Settings(), err
+	return appdiff.Settings(st), err
 }
 
 func (s *server) rollbackApp(c *gin.Context, r api.RollbackRequest) (app.App, error) {

@@ -16,6 +16,7 @@ import (
 
 	"lattice/api"
 	"lattice/app"
+	"lattice/app/redact"
 )
 
 const (
@@ -204,7 +205,7 @@ func jsonTypeName(t reflect.Type) string {
 // writeJSON sends v as JSON, redacted for viewers.
 func (s *server) writeJSON(c *gin.Context, status int, v any) {
 	if mustRedact(c) {
-		v = app.Redact(v)
+		v = redact.ForViewer(v)
 	}
 	b := getBuffer()
 	defer putBuffer(b)

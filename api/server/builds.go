@@ -12,6 +12,7 @@ import (
 
 	"lattice/api"
 	"lattice/app"
+	"lattice/app/redact"
 )
 
 // Builds builds images from source. A build runs as a task.
@@ -49,7 +50,7 @@ func (s *server) createBuild(c *gin.Context, r app.BuildRequest) (app.Task, erro
 
 func (s *server) listBuilds(*gin.Context) ([]app.Task, error) {
 	builds := slices.DeleteFunc(slices.Clone(s.cfg.Tasks.Tasks()), func(t app.Task) bool { return t.Build == nil })
-	return app.HideSecrets(builds), nil
+	return redact.HideSecrets(builds), nil
 }
 
 func (s *server) uploadSource(c *gin.Context) error {

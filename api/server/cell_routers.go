@@ -7,6 +7,7 @@ import (
 
 	"lattice/api"
 	"lattice/app"
+	"lattice/app/wire"
 )
 
 // Routes reports the state of the brain's router. Its method can be called
@@ -21,10 +22,10 @@ type Routes interface {
 type CellRouters interface {
 	// FollowRoutes calls fn with the complete route table of the cell's
 	// router and then with every change, until ctx is done or fn fails.
-	FollowRoutes(ctx context.Context, cell string, fn func(app.RouteUpdate) error) error
+	FollowRoutes(ctx context.Context, cell string, fn func(wire.RouteUpdate) error) error
 
 	// ReportRouter receives the state of a cell's router.
-	ReportRouter(r app.RouterReport) error
+	ReportRouter(r wire.RouterReport) error
 
 	// AppsCertificate issues a certificate (PEM) that lets the cell's router
 	// serve HTTPS for the names in the certificate signing request. It
@@ -33,17 +34,17 @@ type CellRouters interface {
 
 	// ShareACME carries out a request of the cell's router for the shared ACME certificates. It returns
 	// ErrForbidden if the cell has no router.
-	ShareACME(ctx context.Context, cell string, r app.ACMERequest) (app.ACMEResponse, error)
+	ShareACME(ctx context.Context, cell string, r wire.ACMERequest) (wire.ACMEResponse, error)
 }
 
 func (s *server) watchRoutes(c *gin.Context) {
 	id, follow := c.Param("id"), s.cfg.CellRouters.FollowRoutes
 	s.cellStream(c, func(ctx context.Context, out *stream) error {
-		return follow(ctx, id, func(r app.RouteUpdate) error { return send(out, r) })
+		return follow(ctx, id, func(r wire.RouteUpdate) error { return send(out, r) })
 	})
 }
 
-func (s *server) acceptRouterReport(c *gin.Context, r app.RouterReport) error {
+func (s *server) acceptRouterReport(c *gin.Context, r wire.RouterReport) error {
 	if r.Cell != c.Param("id") {
 		return app.Invalid("the router report of cell %.100q was sent to the path of cell %.100q", r.Cell, c.Param("id"))
 	}
@@ -55,7 +56,7 @@ func (s *server) issueAppsCertificate(c *gin.Context, r api.CertificateRenewal) 
 	return api.CertificateRenewal{Certificate: string(cert)}, err
 }
 
-func (s *server) shareACME(c *gin.Context, r app.ACMERequest) (app.ACMEResponse, error) {
+func (s *server) shareACME(c *gin.Context, r wire.ACMERequest) (wire.ACMEResponse, error) {
 	ctx, cancel := context.WithCancel(c.Request.Context())
 	defer cancel()
 	defer context.AfterFunc(s.cfg.Done, cancel)() // a list waits for changes

@@ -10,6 +10,7 @@ import (
 
 	"lattice/api"
 	"lattice/app"
+	"lattice/app/wire"
 	"lattice/internal/changes"
 )
 
@@ -21,10 +22,10 @@ type Cells interface {
 	Strays() []app.Instance                       // sorted by cell and GUID
 
 	// DesiredState returns ErrNotFound if no such cell has joined.
-	DesiredState(cell string) (app.CellDesiredState, error)
+	DesiredState(cell string) (wire.CellDesiredState, error)
 
 	// Report replaces a cell's last report. It must not keep the slice r.Instances.
-	Report(r app.CellReport) error
+	Report(r wire.CellReport) error
 
 	// Drain moves the cell's instances to other cells, at most maxInFlight
 	// at the same time (0: app.DefaultDrainInFlight), and places no new ones
@@ -104,7 +105,7 @@ func (s *server) watchDesiredState(c *gin.Context) {
 var instanceBuffers = sync.Pool{New: func() any { return new([]app.Instance) }}
 
 func (s *server) acceptReport(c *gin.Context) {
-	var r app.CellReport
+	var r wire.CellReport
 	if c.Request.Method == http.MethodPost { // else there are no instances
 		reused := instanceBuffers.Get().(*[]app.Instance)
 		r.Instances = *reused

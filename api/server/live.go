@@ -16,6 +16,7 @@ import (
 
 	"lattice/api"
 	"lattice/app"
+	"lattice/app/redact"
 	"lattice/internal/changes"
 )
 
@@ -314,7 +315,10 @@ func (f *liveFeed) snapshot() [][]byte {
 func newLiveApp(st app.Status) liveApp {
 	names := slices.Sorted(maps.Keys(st.App.Env))
 	st.App.Env = nil
-	a := liveApp{api.LiveApp{App: app.Redact(st.App), Env: names, URLs: nonNil(st.URLs)}, make(map[string]api.LiveInstance, len(st.Instances))}
+	a := liveApp{
+		api.LiveApp{App: redact.ForViewer(st.App), Env: names, URLs: nonNil(st.URLs)},
+		make(map[string]api.LiveInstance, len(st.Instances)),
+	}
 	for _, in := range st.Instances {
 		v := liveInstance(in)
 		a.instances[v.ID] = v

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/wire"
 	"lattice/internal/changes"
 	"lattice/scheduler"
 	"lattice/scheduler/placement"
@@ -46,7 +47,7 @@ func (b schedulerBackend) InstanceCounts() map[string]app.InstanceCount { return
 
 // largeCluster returns a scheduler with running instances of many apps, and the last report
 // of each cell.
-func largeCluster(b *testing.B, cells, perCell int) (*scheduler.Scheduler, []app.CellReport) {
+func largeCluster(b *testing.B, cells, perCell int) (*scheduler.Scheduler, []wire.CellReport) {
 	const perApp = 20
 	all := make([]app.Cell, cells)
 	for i := range all {
@@ -80,7 +81,7 @@ func largeCluster(b *testing.B, cells, perCell int) (*scheduler.Scheduler, []app
 	}
 	cancel()
 	<-done
-	reports := make([]app.CellReport, cells)
+	reports := make([]wire.CellReport, cells)
 	for i, c := range all {
 		w, err := s.DesiredState(c.ID)
 		if err != nil {

@@ -13,6 +13,7 @@ import (
 
 	"lattice/api"
 	"lattice/app"
+	"lattice/app/logcodec"
 )
 
 // Logs stores the log lines of every app. All methods can be called
@@ -133,7 +134,7 @@ func (s *server) appendLogs(c *gin.Context) error {
 	defer logBatches.Put(lines)
 	*lines = (*lines)[:0]
 	err := withBody(c, func(r io.Reader) error {
-		return app.ReadLogLines(r, func(l app.LogLine) error {
+		return logcodec.ReadLines(r, func(l app.LogLine) error {
 			*lines = append(*lines, l)
 			return nil
 		})

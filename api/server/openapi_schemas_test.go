@@ -17,6 +17,8 @@ import (
 	"unicode"
 
 	"lattice/app"
+	"lattice/app/sessions"
+	"lattice/app/wire"
 )
 
 // fixedSchemas are for types whose JSON doesn't follow from their definition.
@@ -29,7 +31,7 @@ var fixedSchemas = map[reflect.Type]object{
 	reflect.TypeFor[netip.Prefix]():    {"type", "string", "examples", []string{"10.0.0.0/24"}},
 	reflect.TypeFor[app.Duration]():    {"type", "string", "examples", []string{"1m30s"}},
 	reflect.TypeFor[app.EgressRule]():  {"type", "string", "examples", []string{"public:443/tcp", "10.1.0.0/16"}},
-	reflect.TypeFor[app.UsageList]():   {"type", "string", "contentEncoding", "base64"},
+	reflect.TypeFor[wire.UsageList]():  {"type", "string", "contentEncoding", "base64"},
 }
 
 // openEnums can have values for which there is no constant.
@@ -58,7 +60,7 @@ type schemas struct {
 
 func newSchemas(t *testing.T, src *source) *schemas {
 	s := &schemas{t: t, source: src, named: map[string]reflect.Type{}, inRequest: map[reflect.Type]bool{}, reported: map[string]bool{}}
-	s.markRequest(reflect.TypeFor[app.SessionRequest]())
+	s.markRequest(reflect.TypeFor[sessions.Request]())
 	return s
 }
 
@@ -90,23 +92,43 @@ func (s *schemas) of(t reflect.Type) object {
 	if !strings.HasPrefix(t.PkgPath(), "lattice/") {
 		return s.structure(t)
 	}
-	switch other := s.named[t.Name()]; other {
+	switch other := s.named[schemaName(t)]; other {
 	case nil:
-		s.named[t.Name()] = t
+		s.named[schemaName(t)] = t
 		s.structure(t) // finds the types that it contains
 	case t:
 	default:
 		s.t.Errorf("%v and %v have the same name: rename one", t, other)
 	}
-	return object{"$ref", "#/components/schemas/" + t.Name()}
+	return object{"$ref", "#/components/schemas/" + schemaName(t)}
+}
+
+// sessionSchemas has the names in the API of the types of package sessions, which would be unclear without their package.
+var sessionSchemas = map[string]string{
+	"Accepted": "SessionAccepted", "Control": "SessionControl", "End": "SessionEnd", "Kind": "SessionKind",
+	"Opened": "SessionOpened", "Pending": "PendingSession", "Request": "SessionRequest",
+}
+
+func schemaName(t reflect.Type) string { return publicName(t.Name(), t) }
+
+// publicName returns what the API calls a name, such as TYPE or PACKAGE.TYPE.FIELD, that appears in the package of t.
+func publicName(name string, t reflect.Type) string {
+	name = strings.TrimPrefix(strings.TrimPrefix(name, "app."), "wire.")
+	name, qualified := strings.CutPrefix(name, "sessions.")
+	if !qualified && t.PkgPath() != "lattice/app/sessions" {
+		return name
+	}
+
+	typeName, _, _ := strings.Cut(name, ".")
+	return cmp.Or(sessionSchemas[typeName], typeName) + name[len(typeName):]
 }
 
 // all returns the schemas of all named types that of has seen.
 func (s *schemas) all() (all object) {
 	for _, name := range slices.Sorted(maps.Keys(s.named)) {
 		t := s.named[name]
-		text, schema := s.prose(s.source.comments[name], t, ""), s.structure(t)
-		if values := s.source.constantsOf(name); t.Kind() == reflect.String && len(values) > 0 {
+		text, schema := s.prose(s.source.comments[t.Name()], t, ""), s.structure(t)
+		if values := s.source.constantsOf(t.Name()); t.Kind() == reflect.String && len(values) > 0 {
 			text, schema = s.enum(t, values, text+"\n", schema)
 		}
 		if text == "" {
@@ -130,7 +152,7 @@ func (s *schemas) enum(t reflect.Type, values []*types.Const, text string, schem
 	if s.inRequest[t] && !slices.Contains(list, "") {
 		list = append(list, "") // the default
 	}
-	if slices.Contains(openEnums, t.Name()) {
+	if slices.Contains(openEnums, schemaName(t)) {
 		return text, schema
 	}
 	return text, schema.with("enum", list)
@@ -165,7 +187,7 @@ func (s *schemas) structure(t reflect.Type) object {
 
 func (s *schemas) object(t reflect.Type) object {
 	var properties object
-	required := slices.Clone(requiredInRequests[t.Name()])
+	required := slices.Clone(requiredInRequests[schemaName(t)])
 	for _, f := range jsonFields(t) {
 		schema, kind := s.of(f.Type), f.Type.Kind()
 		if !f.omitted && !slices.Contains(required, f.name) && (kind == reflect.Slice || kind == reflect.Map || kind == reflect.Pointer) {
@@ -197,10 +219,10 @@ func (s *schemas) object(t reflect.Type) object {
 // describe returns the description of a field of t; empty if it has none.
 func (s *schemas) describe(t reflect.Type, f jsonField) string {
 	text := cmp.Or(s.prose(s.source.comments[f.owner.Name()+"."+f.Name], t, f.Name), commonFields[f.name])
-	if text == "" && t == reflect.TypeFor[app.RouteConfig]() {
+	if text == "" && t == reflect.TypeFor[wire.RouteConfig]() {
 		return "As in `App`." // from which its fields are copied
 	}
-	if text == "" && t == reflect.TypeFor[app.RouteInstance]() {
+	if text == "" && t == reflect.TypeFor[wire.RouteInstance]() {
 		return "As in `Instance`."
 	}
 	return text
@@ -243,7 +265,7 @@ func jsonFields(t reflect.Type) (all []jsonField) {
 }
 
 var (
-	goName      = regexp.MustCompile(`\b(app\.)?[A-Z]\w*(\.[A-Z]\w*)?\b`)
+	goName      = regexp.MustCompile(`\b((?:app|sessions|wire)\.)?[A-Z]\w*(\.[A-Z]\w*)?\b`)
 	goReference = regexp.MustCompile(`([,;] see| See) (?:type )?(?:[a-z]+\.)?([A-Z][\w.]*\w)(\.|$)`)
 	nilWord     = strings.NewReplacer(" nil:", " omitted:", " Nil:", " Omitted:", " Nil ", " Omitted ")
 )
@@ -261,10 +283,13 @@ func (s *schemas) prose(comment string, t reflect.Type, self string) string {
 		return ""
 	}
 	text = goName.ReplaceAllStringFunc(text, func(name string) string {
-		if isAcronym := strings.ToUpper(name) == name; isAcronym && name != self || name == t.Name() && self == "" {
+		if name == t.Name() && self == "" {
+			return schemaName(t)
+		}
+		if isAcronym := strings.ToUpper(name) == name; isAcronym && name != self {
 			return name
 		}
-		return s.translate(strings.TrimPrefix(name, "app."), t)
+		return s.translate(publicName(name, t), t)
 	})
 	return strings.TrimRight(nilWord.Replace(" " + text)[1:], ".") + "."
 }
@@ -277,8 +302,8 @@ func (s *schemas) translate(name string, t reflect.Type) string {
 			typeName = "App" // which embeds them
 		}
 		prefix, field, owner = typeName+".", rest, s.named[typeName]
-	} else if t == reflect.TypeFor[app.SessionKind]() {
-		owner = reflect.TypeFor[app.SessionRequest]()
+	} else if t == reflect.TypeFor[sessions.Kind]() {
+		owner = reflect.TypeFor[sessions.Request]()
 	}
 	if owner != nil && owner.Kind() == reflect.Struct {
 		for _, f := range jsonFields(owner) {
@@ -304,7 +329,7 @@ func constantText(c *types.Const) string {
 	switch {
 	case strings.HasSuffix(c.Type().String(), ".Duration"):
 		return time.Duration(n).String()
-	case c.Type().String() == "app.Channel":
+	case c.Type().String() == "sessions.Channel":
 		return "channel " + c.Val().String()
 	}
 	return c.Val().String()

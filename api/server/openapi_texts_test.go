@@ -2,10 +2,11 @@ package server
 
 import (
 	"lattice/app"
+	"lattice/app/sessions"
 )
 
 // otherTypes are in no body, but descriptions refer to them.
-var otherTypes = []any{app.SessionRequest{}, app.SessionControl{}, app.SessionEnd{}, app.BuildResult{}}
+var otherTypes = []any{sessions.Request{}, sessions.Control{}, sessions.End{}, app.BuildResult{}}
 
 // pathParameters are found by "RESOURCE NAME" for all paths that begin with /RESOURCE, or else by name.
 var pathParameters = map[string]string{

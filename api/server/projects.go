@@ -68,7 +68,7 @@ func checkBuild(who app.Principal, r app.BuildRequest) error {
 
 // checkChange returns an error unless the caller may change an app from before to after. before is
 // the zero App for a new one, and for the app of a task or schedule. Who may have which name is
-// decided when the change is stored, see app.Names.
+// decided when the change is stored, see ownership.Names.
 func (s *server) checkChange(c *gin.Context, before, after app.App) error {
 	who := callerOf(c)
 	if who.IsAdmin() {

@@ -13,6 +13,7 @@ import (
 	"lattice/api"
 	"lattice/api/wsconn"
 	"lattice/app"
+	"lattice/app/sessions"
 )
 
 // ExecSessions opens sessions in containers, for exec, ssh, file copy and
@@ -26,19 +27,19 @@ type ExecSessions interface {
 
 	// Open opens a session and returns the connection to its cell. The
 	// session ends when parent does, and Receive then returns its cause.
-	Open(ctx, parent context.Context, o app.SessionSpec) (app.SessionConn, error)
+	Open(ctx, parent context.Context, o sessions.Spec) (sessions.Conn, error)
 
 	// Pending returns the sessions that wait for the cell to connect.
 	// PendingChanged returns a channel that is closed at the next change, or
 	// earlier.
-	Pending(cell string) []app.PendingSession
+	Pending(cell string) []sessions.Pending
 	PendingChanged(cell string) <-chan struct{}
 
 	// CheckPending returns ErrNotFound unless the session waits for the
 	// cell. Connect hands the cell's connection to the session and returns
 	// when the session or parent ends.
 	CheckPending(cell, id string) error
-	Connect(parent context.Context, cell, id string, l app.SessionConn) error
+	Connect(parent context.Context, cell, id string, l sessions.Conn) error
 }
 
 // sessionRequestTimeout is how long a client may take to send its
@@ -87,15 +88,15 @@ func (s *server) serveSession(c *gin.Context, place app.Instance, err error) {
 		return
 	}
 	defer client.Abort()
-	o := app.SessionSpec{Actor: callerOf(c).Actor(), Target: place}
+	o := sessions.Spec{Actor: callerOf(c).Actor(), Target: place}
 	if o.Request, err = s.readSessionRequest(client); err == nil {
-		var cell app.SessionConn
+		var cell sessions.Conn
 		if cell, err = s.cfg.ExecSessions.Open(app.WithPrincipal(in, callerOf(c)), in, o); err == nil {
 			proxySession(client, cell)
 			return
 		}
 	}
-	if app.SendEnd(client, failedSessionEnd(err)) == nil {
+	if sessions.SendEnd(client, failedSessionEnd(err)) == nil {
 		_ = client.Close() // ignore errors: the client may be gone
 	}
 }
@@ -116,31 +117,31 @@ func (s *server) sessionContext(c *gin.Context) (in context.Context, release fun
 }
 
 // readSessionRequest reads the client's first frame.
-func (s *server) readSessionRequest(client *wsconn.Conn) (app.SessionRequest, error) {
+func (s *server) readSessionRequest(client *wsconn.Conn) (sessions.Request, error) {
 	late := time.AfterFunc(sessionRequestTimeout, client.Abort)
 	defer late.Stop()
 	ch, data, err := client.Receive()
 	if err != nil {
-		return app.SessionRequest{}, err
+		return sessions.Request{}, err
 	}
-	if ch != app.ChanControl {
-		return app.SessionRequest{}, app.Invalid("the first frame of a session must be its request on channel %d", app.ChanControl)
+	if ch != sessions.ChanControl {
+		return sessions.Request{}, app.Invalid("the first frame of a session must be its request on channel %d", sessions.ChanControl)
 	}
-	return app.ParseSessionRequest(data)
+	return sessions.ParseRequest(data)
 }
 
-func failedSessionEnd(err error) app.SessionEnd {
-	return app.SessionEnd{Code: app.SessionFailedCode, Reason: err.Error()}
+func failedSessionEnd(err error) sessions.End {
+	return sessions.End{Code: sessions.FailedCode, Reason: err.Error()}
 }
 
 // proxySession copies frames in both directions until the session ends or
 // the client disconnects.
-func proxySession(client, cell app.SessionConn) {
+func proxySession(client, cell sessions.Conn) {
 	var up sync.WaitGroup
 	up.Go(func() {
 		for {
 			ch, data, err := client.Receive()
-			if err == nil && (ch == app.ChanStdin || ch == app.ChanControl) {
+			if err == nil && (ch == sessions.ChanStdin || ch == sessions.ChanControl) {
 				err = cell.Send(ch, data)
 			}
 			if err != nil {
@@ -152,10 +153,10 @@ func proxySession(client, cell app.SessionConn) {
 	for over := false; !over; {
 		ch, data, err := cell.Receive()
 		if err != nil {
-			ch = app.ChanEnd
+			ch = sessions.ChanEnd
 			data, _ = json.Marshal(failedSessionEnd(err)) // can't fail
 		}
-		over = ch == app.ChanEnd
+		over = ch == sessions.ChanEnd
 		if client.Send(ch, data) != nil {
 			break
 		}

@@ -14,6 +14,7 @@ import (
 
 	"lattice/api"
 	"lattice/app"
+	"lattice/app/redact"
 	"lattice/internal/backoff"
 )
 
@@ -157,7 +158,7 @@ func send[T any](s *stream, values ...T) error {
 // redacted returns v as the client may see it.
 func (s *stream) redacted(v any) any {
 	if s.redact {
-		return app.Redact(v)
+		return redact.ForViewer(v)
 	}
 	return v
 }

@@ -9,6 +9,7 @@ import (
 
 	"lattice/api"
 	"lattice/app"
+	"lattice/app/redact"
 )
 
 // Tasks manages tasks and schedules. All methods can be called concurrently.
@@ -50,13 +51,13 @@ func (s *server) createTask(c *gin.Context, t app.Task) (app.Task, error) {
 	return withoutSecrets(s.cfg.Tasks.CreateTask(c.Request.Context(), t))
 }
 
-// withoutSecrets is app.HideSecrets for the results of a call.
+// withoutSecrets is redact.HideSecrets for the results of a call.
 func withoutSecrets[T any](v T, err error) (T, error) {
-	return app.HideSecrets(v), err
+	return redact.HideSecrets(v), err
 }
 
 func (s *server) listTasks(*gin.Context) ([]app.Task, error) {
-	return app.HideSecrets(s.cfg.Tasks.Tasks()), nil
+	return redact.HideSecrets(s.cfg.Tasks.Tasks()), nil
 }
 
 func (s *server) showTask(c *gin.Context) (app.Task, error) {
@@ -86,7 +87,7 @@ func (s *server) createSchedule(c *gin.Context, sch app.Schedule) (app.Schedule,
 }
 
 func (s *server) listSchedules(*gin.Context) ([]app.Schedule, error) {
-	return app.HideSecrets(s.cfg.Tasks.Schedules()), nil
+	return redact.HideSecrets(s.cfg.Tasks.Schedules()), nil
 }
 
 func (s *server) showSchedule(c *gin.Context) (app.Schedule, error) {

@@ -14,10 +14,10 @@ import (
 
 	"github.com/coder/websocket"
 
-	"lattice/app"
+	"lattice/app/sessions"
 )
 
-// A Conn is an app.SessionConn over a WebSocket. A frame is a binary
+// A Conn is an sessions.Conn over a WebSocket. A frame is a binary
 // message whose first byte is the channel.
 type Conn struct {
 	conn        *websocket.Conn
@@ -41,8 +41,8 @@ const (
 )
 
 func New(conn *websocket.Conn, silence time.Duration) *Conn {
-	l := &Conn{conn: conn, idleTimeout: silence, buf: make([]byte, app.MaxFrame+1)}
-	conn.SetReadLimit(app.MaxReceivedFrame + 1)
+	l := &Conn{conn: conn, idleTimeout: silence, buf: make([]byte, sessions.MaxFrame+1)}
+	conn.SetReadLimit(sessions.MaxReceivedFrame + 1)
 	l.idleTimer = time.AfterFunc(time.Hour, l.Abort)
 	l.idleTimer.Stop()
 	l.heartbeatTimer = time.AfterFunc(heartbeatInterval, l.heartbeat)
@@ -52,13 +52,13 @@ func New(conn *websocket.Conn, silence time.Duration) *Conn {
 // heartbeat keeps the connection alive. If sending fails, the connection is
 // closed, so that a side that only waits notices that its peer is gone.
 func (c *Conn) heartbeat() {
-	if c.Send(app.ChanControl, nil) == nil && !c.closed.Load() {
+	if c.Send(sessions.ChanControl, nil) == nil && !c.closed.Load() {
 		c.heartbeatTimer.Reset(heartbeatInterval)
 	}
 }
 
-// Receive implements app.SessionConn.
-func (c *Conn) Receive() (app.Channel, []byte, error) {
+// Receive implements sessions.Conn.
+func (c *Conn) Receive() (sessions.Channel, []byte, error) {
 	c.receiveMu.Lock()
 	defer c.receiveMu.Unlock()
 	for {
@@ -66,7 +66,7 @@ func (c *Conn) Receive() (app.Channel, []byte, error) {
 		if err != nil {
 			return 0, nil, err
 		}
-		if ch := app.Channel(b[0]); ch != app.ChanControl || len(b) > 1 {
+		if ch := sessions.Channel(b[0]); ch != sessions.ChanControl || len(b) > 1 {
 			return ch, b[1:], nil
 		}
 	}
@@ -102,18 +102,18 @@ func (c *Conn) readMessage() ([]byte, error) {
 	}
 }
 
-// Send implements app.SessionConn.
-func (c *Conn) Send(ch app.Channel, data []byte) error {
+// Send implements sessions.Conn.
+func (c *Conn) Send(ch sessions.Channel, data []byte) error {
 	c.sendMu.Lock()
 	defer c.sendMu.Unlock()
-	if ch == app.ChanEnd {
+	if ch == sessions.ChanEnd {
 		c.ended.Store(true)
 	}
 	c.out = append(append(c.out[:0], byte(ch)), data...)
 	return c.conn.Write(context.Background(), websocket.MessageBinary, c.out)
 }
 
-// Close implements app.SessionConn.
+// Close implements sessions.Conn.
 func (c *Conn) Close() error {
 	if c.ended.Load() && c.idleTimeout > 0 {
 		c.linger()
@@ -141,7 +141,7 @@ func (c *Conn) linger() {
 	}
 }
 
-// Abort implements app.SessionConn.
+// Abort implements sessions.Conn.
 func (c *Conn) Abort() {
 	c.stopTimers()
 	go func() { _ = c.conn.CloseNow() }() // may wait for a pending write

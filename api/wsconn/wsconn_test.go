@@ -11,7 +11,7 @@ import (
 	"github.com/coder/websocket"
 
 	"lattice/api/wsconn"
-	"lattice/app"
+	"lattice/app/sessions"
 )
 
 // A cell has written everything to its socket long before a brain with slow storage has read it.
@@ -21,8 +21,8 @@ func TestSlowReaderGetsTheEndOfASession(t *testing.T) {
 	cell := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		c, err := wsconn.Accept(w, r, time.Hour)
 		if err == nil {
-			_ = app.SendStream(c, app.ChanStdout, bytes.NewReader(make([]byte, size)))
-			_ = app.SendEnd(c, app.SessionEnd{})
+			_ = sessions.SendStream(c, sessions.ChanStdout, bytes.NewReader(make([]byte, size)))
+			_ = sessions.SendEnd(c, sessions.End{})
 			err = c.Close()
 		}
 		closed <- err
@@ -35,13 +35,13 @@ func TestSlowReaderGetsTheEndOfASession(t *testing.T) {
 	brain := wsconn.New(conn, time.Hour)
 	defer brain.Abort()
 	time.Sleep(6 * time.Second) // longer than the closing handshake waits
-	if err := brain.Send(app.ChanControl, nil); err != nil {
+	if err := brain.Send(sessions.ChanControl, nil); err != nil {
 		t.Fatal(err)
 	}
-	if n, err := io.Copy(io.Discard, app.ReadStream(brain, app.ChanStdout)); err != nil || n != size {
+	if n, err := io.Copy(io.Discard, sessions.ReadStream(brain, sessions.ChanStdout)); err != nil || n != size {
 		t.Fatalf("got %d of %d bytes: %v", n, size, err)
 	}
-	if err := app.WaitSessionEnd(brain); err != nil {
+	if err := sessions.WaitEnd(brain); err != nil {
 		t.Fatal(err)
 	}
 	_ = brain.Close()

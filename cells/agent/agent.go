@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/wire"
 	"lattice/cells"
 	"lattice/internal/backoff"
 	"lattice/internal/diskspace"
@@ -25,9 +26,9 @@ type Brain interface {
 	// WatchDesiredState calls fn with the complete desired state of the cell:
 	// once immediately, then on every change, until ctx is done, the connection
 	// breaks or fn fails.
-	WatchDesiredState(ctx context.Context, cell string, fn func(app.CellDesiredState) error) error
+	WatchDesiredState(ctx context.Context, cell string, fn func(wire.CellDesiredState) error) error
 	// SendReport sends the status of everything that runs on the cell.
-	SendReport(ctx context.Context, r app.CellReport) error
+	SendReport(ctx context.Context, r wire.CellReport) error
 	// SecretContent returns a version of a secret that an instance on the cell uses. The error is
 	// app.ErrNotFound if none does, or the secret was deleted.
 	SecretContent(ctx context.Context, cell, name, version string) ([]byte, error)
@@ -90,7 +91,7 @@ type Config struct {
 type PrivateNetwork interface {
 	// Join is called before containers are started in the private network. n may
 	// be nil, which changes nothing.
-	Join(ctx context.Context, n *app.CellNetwork)
+	Join(ctx context.Context, n *wire.CellNetwork)
 	// Contains reports whether other apps can reach an address of a container.
 	Contains(ip netip.Addr) bool
 	// HasHostPorts reports whether the ports of a container are open on the host,
@@ -109,13 +110,13 @@ type PrivateNetwork interface {
 // noPrivateNetwork is for cells without one.
 type noPrivateNetwork struct{}
 
-func (noPrivateNetwork) Join(context.Context, *app.CellNetwork) {}
-func (noPrivateNetwork) Contains(netip.Addr) bool               { return false }
-func (noPrivateNetwork) HasHostPorts(netip.Addr) bool           { return true }
-func (noPrivateNetwork) AppAt(netip.Addr, string) string        { return "" }
-func (noPrivateNetwork) Nameserver() netip.Addr                 { return netip.Addr{} }
-func (noPrivateNetwork) Tunnel() app.Tunnel                     { return app.Tunnel{} }
-func (noPrivateNetwork) Node() app.Node                         { return app.Node{} }
+func (noPrivateNetwork) Join(context.Context, *wire.CellNetwork) {}
+func (noPrivateNetwork) Contains(netip.Addr) bool                { return false }
+func (noPrivateNetwork) HasHostPorts(netip.Addr) bool            { return true }
+func (noPrivateNetwork) AppAt(netip.Addr, string) string         { return "" }
+func (noPrivateNetwork) Nameserver() netip.Addr                  { return netip.Addr{} }
+func (noPrivateNetwork) Tunnel() app.Tunnel                      { return app.Tunnel{} }
+func (noPrivateNetwork) Node() app.Node                          { return app.Node{} }
 
 const (
 	usageInterval = 5 * time.Second
@@ -140,7 +141,7 @@ type Agent struct {
 	reported      notify.Broadcast // after each report
 	statusChanged notify.Broadcast
 
-	pruneRequests chan app.ImagePrune
+	pruneRequests chan wire.ImagePrune
 
 	mu           sync.Mutex             // guards the fields below
 	instances    map[string]*instance   // by placement ID
@@ -148,7 +149,7 @@ type Agent struct {
 	failedStarts map[string]uint64      // by app: the revision whose last start failed
 	recentImages []string               // images on this cell, most recently used last
 
-	standbyImages  []string // app.CellDesiredState.StandbyImages
+	standbyImages  []string // wire.CellDesiredState.StandbyImages
 	standbyChanged notify.Broadcast
 	domain         string
 	running        sync.WaitGroup // one per instance
@@ -181,7 +182,7 @@ func New(cfg Config) *Agent {
 	return &Agent{
 		cfg: cfg, records: recordStore{cfg.Dir, cfg.SecretKey}, prober: newProber(cfg.Runtime),
 		startSlots: make(chan struct{}, 2*runtime.NumCPU()), retrySlots: make(chan struct{}, 1), diskScanSlots: make(chan struct{}, maxDiskScans),
-		reportNeeded: notify.NewSignal(), pruneRequests: make(chan app.ImagePrune, 1),
+		reportNeeded: notify.NewSignal(), pruneRequests: make(chan wire.ImagePrune, 1),
 		instances: map[string]*instance{}, failedStarts: map[string]uint64{}, volumeClaims: newVolumeClaims(),
 		leases: leaseEnforcer{restored: make(chan struct{})}, sleepGroups: map[string]*sleepGroup{}, reclaimSlot: make(chan struct{}, 1),
 	}
@@ -260,7 +261,7 @@ func (a *Agent) restoreInstances(ctx context.Context) error {
 		lost := gone && rec.Container.IsKept() && rec.hasProcess()
 		switch {
 		case lost: // its end has yet to be recorded
-			rec.Lease, rec.HealthyAt, rec.Container.Paused, rec.Sleep = cells.Lease{}, time.Time{}, false, sleepRecord{}
+			rec.Attachment, rec.HealthyAt, rec.Container.Paused, rec.Sleep = cells.Attachment{}, time.Time{}, false, sleepRecord{}
 		case gone:
 			rec.GUID, rec.HealthyAt, rec.Over = "", time.Time{}, false
 		default:
@@ -357,7 +358,7 @@ func (a *Agent) watchDesiredState(ctx context.Context) {
 	wait := backoff.Backoff{First: minRetryDelay, Longest: maxRetryDelay}
 	level := slog.LevelWarn
 	for ctx.Err() == nil {
-		err := a.cfg.Brain.WatchDesiredState(ctx, a.cfg.ID, func(w app.CellDesiredState) error {
+		err := a.cfg.Brain.WatchDesiredState(ctx, a.cfg.ID, func(w wire.CellDesiredState) error {
 			wait.Reset()
 			level = slog.LevelWarn
 			a.reconcile(ctx, w)
@@ -376,7 +377,7 @@ func (a *Agent) watchDesiredState(ctx context.Context) {
 
 // reconcile compares the desired state with what is running, and starts and
 // stops instances accordingly.
-func (a *Agent) reconcile(ctx context.Context, w app.CellDesiredState) {
+func (a *Agent) reconcile(ctx context.Context, w wire.CellDesiredState) {
 	if err := a.cfg.Volumes.SetDesired(w.Volumes); err != nil { // before instances look at it
 		a.cfg.Log.Error("can't save the desired state of volumes", "err", err)
 	}
@@ -416,7 +417,7 @@ func (a *Agent) reconcile(ctx context.Context, w app.CellDesiredState) {
 
 // newRecord returns the record of an instance that the agent doesn't know. If that is only because
 // its record is damaged, its container runs on. The caller must hold a.mu.
-func (a *Agent) newRecord(store string, as app.Assignment) record {
+func (a *Agent) newRecord(store string, as wire.Assignment) record {
 	rec := record{Store: store, Assignment: as}
 	if as.App.Compose && as.Task == nil {
 		rec.keptState = newKeptState(as, time.Now().UTC())
@@ -431,7 +432,7 @@ func (a *Agent) newRecord(store string, as app.Assignment) record {
 	}
 	c := a.unrecorded[i]
 	a.unrecorded = slices.Delete(a.unrecorded, i, i+1)
-	rec.GUID, rec.Lease = c.GUID, c.Lease
+	rec.GUID, rec.Attachment = c.GUID, c.Attachment
 	if rec.Container.IsKept() {
 		rec.Container.StartedAt = c.Started
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"lattice/app"
+	"lattice/app/wire"
 )
 
 // updateAssignment applies the assignment that a brain sent, and saves it if it
@@ -12,7 +13,7 @@ import (
 // while the container is running: when another brain adopts the instance, when
 // the app changes in a way that needs no new container, and when a volume was
 // created.
-func (in *instance) updateAssignment(store string, as app.Assignment) {
+func (in *instance) updateAssignment(store string, as wire.Assignment) {
 	in.mu.Lock()
 	now := in.rec.Assignment
 	old := len(now.Volumes)
@@ -59,7 +60,7 @@ func updateVolumes(have, now []app.AssignedVolume) []app.AssignedVolume {
 }
 
 // assignment returns the instance's latest assignment.
-func (in *instance) assignment() app.Assignment {
+func (in *instance) assignment() wire.Assignment {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	return in.rec.Assignment
@@ -75,15 +76,15 @@ func (in *instance) checkOwner(store string) bool {
 }
 
 // strays returns the instances that the connected brain doesn't know.
-func (a *Agent) strays() []app.Assignment {
+func (a *Agent) strays() []wire.Assignment {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	var all []app.Assignment
+	var all []wire.Assignment
 	for _, in := range a.instances {
 		in.mu.Lock()
 		if in.status.Stray {
 			as := in.rec.Assignment
-			all = append(all, app.Assignment{ID: as.ID, Index: as.Index, App: as.App, Task: as.Task})
+			all = append(all, wire.Assignment{ID: as.ID, Index: as.Index, App: as.App, Task: as.Task})
 		}
 		in.mu.Unlock()
 	}

@@ -8,24 +8,25 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/wire"
 	"lattice/cells"
 )
 
 // appWork is the work of one instance of an app that has a volume.
-func appWork(grace time.Duration, made bool) app.CellDesiredState {
+func appWork(grace time.Duration, made bool) wire.CellDesiredState {
 	a := app.App{
 		Name: "db", Spec: app.Spec{
 			Image: "i",
 			Check: app.Check{Type: app.CheckNone}, Volumes: []app.Volume{{Source: "data", Path: "/data"}},
 		}, Scale: app.Scale{Instances: 1, StopGrace: app.Duration(grace)}, AppStatus: app.AppStatus{Revision: 1},
 	}.WithDefaults()
-	return app.CellDesiredState{StoreID: "s", Assignments: []app.Assignment{
+	return wire.CellDesiredState{StoreID: "s", Assignments: []wire.Assignment{
 		{ID: "p", App: a, Volumes: []app.AssignedVolume{{ID: "aaaaaaaa", Name: "data", MustExist: made}}},
 	}}
 }
 
 // sendAndWait sends w and returns when the agent has applied it.
-func (b *fakeBrain) sendAndWait(w app.CellDesiredState) {
+func (b *fakeBrain) sendAndWait(w wire.CellDesiredState) {
 	for range 2 { // the agent receives the second one when it is done with the first
 		b.work <- w
 	}
@@ -49,7 +50,7 @@ func TestStopGraceOfRunningInstance(t *testing.T) {
 			b, _ = runAgent(t, h)
 			b.waitFor(t, "still runs", inState(app.Running))
 		}
-		b.work <- app.CellDesiredState{StoreID: "s"}
+		b.work <- wire.CellDesiredState{StoreID: "s"}
 		b.waitFor(t, "is stopped", gone)
 		if h.grace != time.Minute || h.starts != 1 {
 			t.Errorf("restart %t: stopped with a grace of %s after %d starts, want 1m0s after one", restart, h.grace, h.starts)
@@ -70,7 +71,7 @@ func TestLateImageVolumeIsKept(t *testing.T) {
 	late.Assignments[0].App.Volumes, late.Assignments[0].App.ImageVolumes = nil, []string{"/data"}
 	late.Assignments[0].Volumes = []app.AssignedVolume{{ID: "aaaaaaaa", Name: "path_data"}}
 	b.sendAndWait(late)
-	b.work <- app.CellDesiredState{StoreID: "s"}
+	b.work <- wire.CellDesiredState{StoreID: "s"}
 	b.waitFor(t, "is stopped", gone)
 	if want := "/data in db.path_data.0.aaaaaaaa"; h.kept != want {
 		t.Errorf("got %q, want %q", h.kept, want)

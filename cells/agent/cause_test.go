@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/wire"
 	"lattice/cells"
 	"lattice/internal/safefs"
 )
@@ -74,7 +75,7 @@ func TestCauses(t *testing.T) {
 			if tt.change != nil {
 				tt.change(&a)
 			}
-			b.work <- app.CellDesiredState{StoreID: "s", Assignments: []app.Assignment{{ID: "p", App: a}}}
+			b.work <- wire.CellDesiredState{StoreID: "s", Assignments: []wire.Assignment{{ID: "p", App: a}}}
 			if tt.then != nil {
 				b.waitFor(t, "runs", inState(app.Running))
 				tt.then(h)

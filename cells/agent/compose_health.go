@@ -124,7 +124,7 @@ func (a *Agent) containersInNetwork(guid string) []string {
 	all := []string{guid}
 	for _, in := range a.instances {
 		in.mu.Lock()
-		if in.rec.Lease.NetworkOf == guid {
+		if in.rec.Attachment.NetworkOf == guid {
 			all = append(all, in.rec.GUID)
 		}
 		in.mu.Unlock()
@@ -170,7 +170,7 @@ func (in *instance) watchServiceHealth(ctx context.Context, c app.Check) {
 func (in *instance) passesEarly(ctx context.Context, c app.Check, due time.Time) bool {
 	ctx, cancel := context.WithDeadline(ctx, due)
 	defer cancel()
-	ports := in.rec.Lease.Ports
+	ports := in.rec.Attachment.Ports
 	hasPorts := len(in.assignment().App.Ports) > 0 || len(ports) > 1 || len(ports) == 1 && ports[0].Container != app.DefaultPort
 	for backoff.Sleep(ctx, min(time.Since(in.healthyAt)/2+firstProbeDelay, startupInterval(c))) {
 		if (!hasPorts || in.listens(ctx)) && in.probe(ctx, c) == nil {

@@ -49,7 +49,7 @@ func TestHealthInterval(t *testing.T) {
 
 func TestServiceGetsOnlyItsVariables(t *testing.T) {
 	a := app.App{Name: "api", Spec: app.Spec{Compose: true, MemoryMB: 64, Env: map[string]string{"A": "file", "VCAP_APPLICATION": "own"}}}
-	lease := cells.Lease{IP: netip.MustParseAddr("10.0.0.2"), Ports: []app.PortMapping{{Container: 8080}}}
+	lease := cells.Attachment{IP: netip.MustParseAddr("10.0.0.2"), Ports: []app.PortMapping{{Container: 8080}}}
 	s, err := buildSpec(a, cells.Image{Cmd: []string{"api"}, Env: []string{"A=image", "B=image"}}, runtimeInfo{lease: lease})
 	if want := []string{defaultPath, "A=file", "B=image", "VCAP_APPLICATION=own"}; err != nil || !slices.Equal(s.Env, want) {
 		t.Errorf("got %q, %v, want %q", s.Env, err, want)

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"lattice/app"
+	"lattice/app/wire"
 )
 
 // A claim is the right to use a volume, a host path or an NFS directory. Claims keep a new container off the data until the
@@ -18,7 +19,7 @@ type claim struct {
 }
 
 // claimsOf returns the claims that an instance needs before it starts, in the same order for all instances.
-func claimsOf(as app.Assignment) []claim {
+func claimsOf(as wire.Assignment) []claim {
 	var all []claim
 	for _, d := range as.App.Data(as.Index) {
 		c := claim{volume: d.String(), user: &as.App, index: as.Index, data: d}
@@ -65,7 +66,7 @@ func (c claim) isSame(o claim) bool {
 }
 
 // retiredInstances returns the IDs of the instances whose apps were removed or stopped. The caller holds a.mu.
-func (a *Agent) retiredInstances(w app.CellDesiredState) map[string]bool {
+func (a *Agent) retiredInstances(w wire.CellDesiredState) map[string]bool {
 	wanted := map[string]bool{}
 	for i := range w.Assignments {
 		wanted[w.Assignments[i].App.Name] = true

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"lattice/app"
+	"lattice/app/wire"
 )
 
 func TestClaimsOfPaths(t *testing.T) {
@@ -32,10 +33,10 @@ func TestClaimsOfPaths(t *testing.T) {
 			{"a neighbour of a removed app", writer("postgres", source+"2"), 0, true, false},
 		} {
 			claims := newVolumeClaims()
-			claims.tryAcquire(claimsOf(app.Assignment{App: writer("db", source)})[0], "first")
+			claims.tryAcquire(claimsOf(wire.Assignment{App: writer("db", source)})[0], "first")
 			claims.setRetired(map[string]bool{"first": tt.retired})
 
-			want := claimsOf(app.Assignment{App: tt.second, Index: tt.index})[0]
+			want := claimsOf(wire.Assignment{App: tt.second, Index: tt.index})[0]
 			if waits := !claims.tryAcquire(want, "second"); waits != tt.waits {
 				t.Errorf("%s on %s: it waits: got %v, want %v", tt.name, source, waits, tt.waits)
 			}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/sessions"
 	"lattice/cells"
 )
 
@@ -52,7 +53,7 @@ func (in *instance) runHooks(ctx context.Context, kind string, hooks []app.Hook)
 
 // runHook runs a hook to its end, or ends it when ctx is done. What it starts in the background keeps running.
 func (in *instance) runHook(ctx context.Context, name string, h app.Hook) error {
-	r := h.Request()
+	r := sessions.ForHook(h)
 	p, err := in.agent.cfg.Runtime.Exec(ctx, in.rec.GUID, cells.Command{Args: r.Command, Env: r.Env, User: r.User, Dir: r.Dir})
 	if err != nil {
 		return err

@@ -32,7 +32,7 @@ func hostMounts(a app.App, allowed app.HostResources) ([]cells.HostMount, error)
 
 // reserveNetwork reserves an address and host ports for a container. In the host's network, it
 // uses the host's address and ports.
-func (in *instance) reserveNetwork(ctx context.Context, guid string, ports []int) (cells.Lease, error) {
+func (in *instance) reserveNetwork(ctx context.Context, guid string, ports []int) (cells.Attachment, error) {
 	a, cfg := in.assignment().App, in.agent.cfg
 	if a.NetworkOf != "" {
 		return in.joinNetwork(ctx, guid, ports)
@@ -42,9 +42,9 @@ func (in *instance) reserveNetwork(ctx context.Context, guid string, ports []int
 	}
 	ip, err := netip.ParseAddr(in.agent.host())
 	if err != nil {
-		return cells.Lease{}, err
+		return cells.Attachment{}, err
 	}
-	l := cells.Lease{GUID: guid, App: a.Name, IP: ip, Ports: []app.PortMapping{}, HostNetwork: true}
+	l := cells.Attachment{GUID: guid, App: a.Name, IP: ip, Ports: []app.PortMapping{}, HostNetwork: true}
 	for _, port := range ports {
 		l.Ports = append(l.Ports, app.PortMapping{Container: port, Host: port})
 	}

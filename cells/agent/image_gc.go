@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/wire"
 	"lattice/cells"
 	"lattice/internal/diskspace"
 )
@@ -87,7 +88,7 @@ func (a *Agent) imagesInUse() []string {
 
 // requestPrune starts an image garbage collection that the brain ordered, once
 // per order.
-func (a *Agent) requestPrune(o *app.ImagePrune) {
+func (a *Agent) requestPrune(o *wire.ImagePrune) {
 	if o == nil || o.At.Equal(a.lastPrune) { // the clocks of brains differ
 		return
 	}

@@ -77,7 +77,7 @@ func newInstance(a *Agent, rec record) *instance {
 		MemoryMB: as.App.MemoryMB, DiskMB: as.App.DiskMB, DNS: &app.DNSConfig{Servers: as.App.DNS, Search: as.App.DNSSearch},
 		Routing: new(as.App.Routing),
 	}
-	in.setAddresses(rec.Lease)
+	in.setAddresses(rec.Attachment)
 	switch run := rec.Run; {
 	case rec.Ended != nil:
 		in.status = *rec.Ended
@@ -100,7 +100,7 @@ func newInstance(a *Agent, rec record) *instance {
 }
 
 // setAddresses sets the reported addresses. The caller must hold in.mu.
-func (in *instance) setAddresses(l cells.Lease) {
+func (in *instance) setAddresses(l cells.Attachment) {
 	in.status.Ports = l.Ports
 	in.status.SharesNetwork = l.NetworkOf != ""
 	if in.status.IP = ""; l.IP.IsValid() {
@@ -283,14 +283,14 @@ func (in *instance) handleCrash(ctx context.Context, ran bool, cause error) bool
 		v.State, v.Since, v.GUID, v.Unready, v.Pull = state, time.Now().UTC(), "", false, nil
 		v.MemoryBytes, v.CPUPercent, v.DiskBytes = 0, 0, 0
 		v.Crashes, v.Reason, v.Cause, v.RetryAt = count.Crashes, reason, kind, retryAt
-		in.setAddresses(cells.Lease{})
+		in.setAddresses(cells.Attachment{})
 	})
 	if !in.removeContainer(ctx) {
 		return false
 	}
 	in.tryPersist(func(r *record) {
 		r.crashCounter, r.Reason, r.Cause, r.RetryAt = count, reason, kind, retryAt
-		r.GUID, r.Lease, r.HealthyAt, r.Unready = "", cells.Lease{}, time.Time{}, false
+		r.GUID, r.Attachment, r.HealthyAt, r.Unready = "", cells.Attachment{}, time.Time{}, false
 	})
 	in.group.changed.Notify() // a session may be waiting for it to wake
 	return true

@@ -48,7 +48,7 @@ func (in *instance) serveVisit(ctx context.Context, v visit) error {
 		return err
 	}
 	p.guid, p.index = app.NewGUID(), in.rec.Assignment.Index
-	p.lease = cells.Lease{GUID: p.guid, App: a.Name}
+	p.lease = cells.Attachment{GUID: p.guid, App: a.Name}
 	a.Command, a.Args, a.Devices = []string{cells.HelperPath, "idle"}, nil, nil
 	a.NoNetwork, a.Init, a.TTY, a.StdinOpen, a.Origin.Attached = true, nil, false, false, false
 	s, err := buildSpec(a, img, p)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/wire"
 	"lattice/cells"
 	"lattice/internal/backoff"
 )
@@ -32,7 +33,7 @@ type keptState struct {
 }
 
 // newKeptState returns the state of a new container. Earlier orders don't concern it.
-func newKeptState(as app.Assignment, now time.Time) keptState {
+func newKeptState(as wire.Assignment, now time.Time) keptState {
 	c := app.ContainerStatus{CreatedAt: now}
 	if as.Ended != nil && as.Ended.IsKept() { // its record was lost
 		c = as.Ended.ContainerStatus
@@ -105,7 +106,7 @@ func (r *record) afterProcess(end processEnd, now time.Time) (text string) {
 	}
 	again := r.Again
 	r.Over, r.Again, c.Paused = r.GUID != "", false, false
-	r.Lease, r.HealthyAt, r.Unready, r.RetryAt = cells.Lease{}, time.Time{}, false, time.Time{}
+	r.Attachment, r.HealthyAt, r.Unready, r.RetryAt = cells.Attachment{}, time.Time{}, false, time.Time{}
 	if r.Reason, r.Cause = end.reason, end.cause; end.killed {
 		r.Reason += ", because it ignored its stop signal"
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/wire"
 	"lattice/cells"
 )
 
@@ -35,7 +36,7 @@ func TestKeptState(t *testing.T) {
 		{"files over the limit would stay so", app.RestartAlways, "disk", "disk"},
 	} {
 		now := time.Unix(1e9, 0)
-		r := record{Assignment: app.Assignment{App: app.App{Scale: app.Scale{Restart: tt.policy}}}}
+		r := record{Assignment: wire.Assignment{App: app.App{Scale: app.Scale{Restart: tt.policy}}}}
 		r.keptState = newKeptState(r.Assignment, now)
 		order := func(action app.OrderAction, active bool) {
 			r.Assignment.App = r.Assignment.App.WithOrder(app.Order{Action: action}, now)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/wire"
 	"lattice/cells"
 	"lattice/internal/notify"
 )
@@ -21,7 +22,7 @@ type Leases interface {
 	SetDesired([]app.DesiredVolume)
 	Remaining(volume string) (left time.Duration, limited bool)
 	Inherit(read func() map[string]time.Duration)
-	AddTo(*app.CellReport)
+	AddTo(*wire.CellReport)
 }
 
 // noLeases is for cells that need none.
@@ -30,7 +31,7 @@ type noLeases struct{}
 func (noLeases) SetDesired([]app.DesiredVolume)          {}
 func (noLeases) Remaining(string) (time.Duration, bool)  { return 0, false }
 func (noLeases) Inherit(func() map[string]time.Duration) {}
-func (noLeases) AddTo(*app.CellReport)                   {}
+func (noLeases) AddTo(*wire.CellReport)                  {}
 
 // leaseEnforcer is the agent's state for EnforceLeases.
 type leaseEnforcer struct {
@@ -85,14 +86,14 @@ type volumeUser struct {
 	in      *instance
 	volumes []app.AssignedVolume
 	guid    string // empty: it has no container
-	net     cells.Lease
+	net     cells.Attachment
 	frozen  bool
 }
 
 func (in *instance) asVolumeUser() volumeUser {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	return volumeUser{in, in.rec.Assignment.Volumes, in.rec.GUID, in.rec.Lease, in.rec.isFrozen()}
+	return volumeUser{in, in.rec.Assignment.Volumes, in.rec.GUID, in.rec.Attachment, in.rec.isFrozen()}
 }
 
 func (a *Agent) volumeUsers() (all []volumeUser) {
@@ -110,7 +111,7 @@ func (a *Agent) unrecordedAddresses() (all []netip.Addr) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for _, c := range a.unrecorded {
-		all = append(all, c.Lease.IP)
+		all = append(all, c.Attachment.IP)
 	}
 	return all
 }

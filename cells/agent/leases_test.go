@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/wire"
 	"lattice/cells"
 	"lattice/cells/volumes"
 	"lattice/internal/backoff"
@@ -54,8 +55,8 @@ func (h *leaseHost) SetGates(until map[netip.Addr]time.Time) error { h.gates.Sto
 
 func (h *leaseHost) Gates([]netip.Addr) (map[netip.Addr]time.Duration, error) { return nil, nil }
 
-func (h *leaseHost) Reserve(guid, _ string, _ []int) (cells.Lease, error) {
-	return cells.Lease{GUID: guid, IP: leasedIP}, nil
+func (h *leaseHost) Reserve(guid, _ string, _ []int) (cells.Attachment, error) {
+	return cells.Attachment{GUID: guid, IP: leasedIP}, nil
 }
 
 func (h *leaseHost) ExecSync(context.Context, string, []string) (int, string, error) {
@@ -81,7 +82,7 @@ func (h *leaseHost) Stop(ctx context.Context, guid, signal string, grace time.Du
 
 // run runs an agent until the test ends or stop is called.
 func (h *leaseHost) run() (b *fakeBrain, stop func()) {
-	b = &fakeBrain{work: make(chan app.CellDesiredState, 10), reports: make(chan app.CellReport)}
+	b = &fakeBrain{work: make(chan wire.CellDesiredState, 10), reports: make(chan wire.CellReport)}
 	v, err := volumes.Open(h.volume, h.t.TempDir())
 	if err != nil {
 		h.t.Fatal(err)
@@ -133,7 +134,7 @@ func TestInstanceFollowsItsLease(t *testing.T) {
 
 	h.left.Store(0)
 	b.waitFor(t, "it's frozen again", lacksLease)
-	b.work <- app.CellDesiredState{StoreID: "s"}
+	b.work <- wire.CellDesiredState{StoreID: "s"}
 	b.waitFor(t, "it's stopped behind its closed gate", gone)
 }
 
@@ -146,7 +147,7 @@ func TestTaskFollowsItsLease(t *testing.T) {
 	b.waitFor(t, "it runs", inState(app.Running))
 	h.left.Store(0)
 	b.waitFor(t, "it's frozen", lacksLease)
-	b.work <- app.CellDesiredState{StoreID: w.StoreID}
+	b.work <- wire.CellDesiredState{StoreID: w.StoreID}
 	b.waitFor(t, "it's stopped behind its closed gate", gone)
 }
 

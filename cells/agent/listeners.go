@@ -34,7 +34,7 @@ func (in *instance) explainFailure(ctx context.Context, c app.Check, err error) 
 	if ctx.Err() != nil || c.Type != app.CheckPort && c.Type != app.CheckHTTP {
 		return err
 	}
-	port := probePort(c, in.rec.Lease)
+	port := probePort(c, in.rec.Attachment)
 	in.mu.Lock()
 	closed, due := in.status.ClosedPorts, time.Since(in.listenersAt) >= listenersPause
 	in.mu.Unlock()
@@ -42,7 +42,7 @@ func (in *instance) explainFailure(ctx context.Context, c app.Check, err error) 
 		dialing, stop := context.WithTimeout(ctx, app.DefaultCheckTimeout)
 		defer stop()
 		refused := port
-		if in.agent.prober.probeTCP(dialing, in.rec.Lease.IP, port) == nil {
+		if in.agent.prober.probeTCP(dialing, in.rec.Attachment.IP, port) == nil {
 			refused = 0
 		}
 		closed = in.updateListeners(ctx, refused)
@@ -63,7 +63,7 @@ func (in *instance) updateListeners(ctx context.Context, refused int) []app.Clos
 		}
 		return nil
 	}
-	closed := in.assignment().App.ClosedPorts(in.rec.Lease.Ports[0].Container, all)
+	closed := in.assignment().App.ClosedPorts(in.rec.Attachment.Ports[0].Container, all)
 	i := slices.IndexFunc(all, func(l app.Listener) bool {
 		return int(l.Address.Port()) == refused && l.Address.Addr() == netip.IPv6Unspecified()
 	})

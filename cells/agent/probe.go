@@ -32,7 +32,7 @@ func newProber(rt cells.Runtime) *prober {
 
 // probe returns nil if the check passes, otherwise a short error that says what
 // is wrong. as is how HTTP requests look.
-func (p *prober) probe(ctx context.Context, c app.Check, l cells.Lease, as routedRequest) error {
+func (p *prober) probe(ctx context.Context, c app.Check, l cells.Attachment, as routedRequest) error {
 	if c.Type == app.CheckNone {
 		return nil
 	}

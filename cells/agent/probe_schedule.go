@@ -114,7 +114,7 @@ func (h *healthThreshold) record(passed bool) bool {
 }
 
 // probePort returns the container port to probe.
-func probePort(c app.Check, l cells.Lease) int {
+func probePort(c app.Check, l cells.Attachment) int {
 	if c.Port != 0 {
 		return c.Port
 	}

@@ -16,12 +16,12 @@ import (
 )
 
 // serve starts an HTTP server and returns a lease that points to it.
-func serve(t *testing.T, h http.HandlerFunc) cells.Lease {
+func serve(t *testing.T, h http.HandlerFunc) cells.Attachment {
 	t.Helper()
 	s := httptest.NewServer(h)
 	t.Cleanup(s.Close)
 	at := netip.MustParseAddrPort(s.Listener.Addr().String())
-	return cells.Lease{IP: at.Addr(), Ports: []app.PortMapping{{Container: int(at.Port())}}}
+	return cells.Attachment{IP: at.Addr(), Ports: []app.PortMapping{{Container: int(at.Port())}}}
 }
 
 func TestProbeHTTP(t *testing.T) {
@@ -62,7 +62,7 @@ func TestProbePort(t *testing.T) {
 		t.Fatal(err)
 	}
 	at := netip.MustParseAddrPort(ln.Addr().String())
-	l := cells.Lease{IP: at.Addr(), Ports: []app.PortMapping{{Container: int(at.Port())}}}
+	l := cells.Attachment{IP: at.Addr(), Ports: []app.PortMapping{{Container: int(at.Port())}}}
 	p := newProber(nil)
 	if err := p.probe(t.Context(), app.Check{Type: app.CheckPort}, l, routedRequest{}); err != nil {
 		t.Errorf("open port: %v", err)
@@ -114,7 +114,7 @@ func TestRoutedRequest(t *testing.T) {
 	})
 	open := map[net.Conn]bool{}
 	var mu sync.Mutex
-	server := func(tls bool, set func(*http.Protocols, bool)) cells.Lease {
+	server := func(tls bool, set func(*http.Protocols, bool)) cells.Attachment {
 		s := httptest.NewUnstartedServer(answer)
 		s.Config.Protocols = new(http.Protocols)
 		set(s.Config.Protocols, true)
@@ -132,14 +132,14 @@ func TestRoutedRequest(t *testing.T) {
 		}
 		t.Cleanup(s.Close)
 		at := netip.MustParseAddrPort(s.Listener.Addr().String())
-		return cells.Lease{IP: at.Addr(), Ports: []app.PortMapping{{Container: int(at.Port())}}}
+		return cells.Attachment{IP: at.Addr(), Ports: []app.PortMapping{{Container: int(at.Port())}}}
 	}
 	http1, h2c, https := server(false, (*http.Protocols).SetHTTP1),
 		server(false, (*http.Protocols).SetUnencryptedHTTP2), server(true, (*http.Protocols).SetHTTP1)
 	asH2C := &app.RouteOptions{Protocol: app.ProtocolH2C}
 	for _, tt := range []struct {
 		name   string
-		at     cells.Lease
+		at     cells.Attachment
 		check  app.Check
 		routes []app.Route
 		domain string

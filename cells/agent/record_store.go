@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/redact"
+	"lattice/app/wire"
 	"lattice/cells"
 	"lattice/internal/atomicfile"
 	"lattice/internal/keyfile"
@@ -21,9 +23,9 @@ import (
 // that it can continue after a restart, even without the brain.
 type record struct {
 	Store        string            `json:"store"` // ID of the store that assigned the instance
-	Assignment   app.Assignment    `json:"assignment"`
+	Assignment   wire.Assignment   `json:"assignment"`
 	GUID         string            `json:"guid,omitempty"` // of the container; empty: there is none
-	Lease        cells.Lease       `json:"lease,omitzero"`
+	Attachment   cells.Attachment  `json:"lease,omitzero"`
 	Domain       string            `json:"domain,omitempty"` // of the cluster when the container started; empty: the cell didn't know it
 	StopSignal   string            `json:"stop_signal,omitempty"`
 	HealthyAt    time.Time         `json:"healthy_at,omitzero"` // since when the container has been healthy
@@ -64,8 +66,8 @@ func (r recordStore) path(id string) string { return filepath.Join(r.dir, id+".j
 // without the brain, and never starts a task twice.
 func (r recordStore) save(rec record) error {
 	data, err := json.Marshal(rec)
-	if err == nil && len(app.SecretsIn(rec)) > 0 {
-		redacted := app.Redact(rec)
+	if err == nil && len(redact.SecretsIn(rec)) > 0 {
+		redacted := redact.ForViewer(rec)
 		redacted.Encrypted = r.key.Encrypt(data, rec.Assignment.ID)
 		data, err = json.Marshal(redacted)
 	}
@@ -153,7 +155,7 @@ func (r recordStore) read(name string) (rec record, err error) {
 	switch {
 	case err != nil || r.key == nil:
 		return rec, err
-	case rec.Encrypted == nil && len(app.SecretsIn(rec)) > 0: // version 0.1.0 wrote it
+	case rec.Encrypted == nil && len(redact.SecretsIn(rec)) > 0: // version 0.1.0 wrote it
 		_ = r.save(rec) // on a full disk, the next change encrypts it
 		return rec, nil
 	case rec.Encrypted == nil:

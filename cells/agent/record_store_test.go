@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/wire"
 	"lattice/internal/keyfile"
 )
 
@@ -19,8 +20,8 @@ func TestDeleteAppRecordsKeepsTasks(t *testing.T) {
 	r := recordStore{dir: dir}
 	started := time.Now().UTC()
 	for _, rec := range []record{
-		{Assignment: app.Assignment{ID: "app"}, GUID: "g"},
-		{Assignment: app.Assignment{ID: "task", Task: &app.TaskAssignment{}}, GUID: "h", Run: app.AttemptStatus{StartedAt: started}},
+		{Assignment: wire.Assignment{ID: "app"}, GUID: "g"},
+		{Assignment: wire.Assignment{ID: "task", Task: &app.TaskAssignment{}}, GUID: "h", Run: app.AttemptStatus{StartedAt: started}},
 	} {
 		if err := r.save(rec); err != nil {
 			t.Fatal(err)
@@ -53,7 +54,7 @@ func TestRecordsHaveNoSecretsInClear(t *testing.T) {
 		t.Fatal(err)
 	}
 	r := recordStore{t.TempDir(), key}
-	want := record{GUID: "g", StopSignal: "SIGINT", Assignment: app.Assignment{ID: "p1"}}
+	want := record{GUID: "g", StopSignal: "SIGINT", Assignment: wire.Assignment{ID: "p1"}}
 	want.Assignment.App.Env = map[string]string{"KEY": "marker"}
 	plain, _ := json.Marshal(want) // as version 0.1.0 wrote it
 	if err := os.WriteFile(r.path("p1"), plain, 0o600); err != nil {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/wire"
 	"lattice/internal/backoff"
 )
 
@@ -46,7 +47,7 @@ func (a *Agent) report(ctx context.Context) {
 			return
 		case <-a.reportNeeded:
 		case <-volumesChanged:
-		case <-time.After(jitter(max(app.MinReportInterval, time.Duration(a.reportInterval.Load())))):
+		case <-time.After(jitter(max(wire.MinReportInterval, time.Duration(a.reportInterval.Load())))):
 		}
 		start := time.Now()
 		volumesChanged = a.cfg.Volumes.Changed()
@@ -54,9 +55,9 @@ func (a *Agent) report(ctx context.Context) {
 		if err := a.cfg.Volumes.CanSnapshot(); err != nil {
 			noSnapshots = err.Error()
 		}
-		var leases app.CellReport
+		var leases wire.CellReport
 		a.cfg.Leases.AddTo(&leases) // before the volumes are listed
-		err := a.cfg.Brain.SendReport(ctx, app.CellReport{
+		err := a.cfg.Brain.SendReport(ctx, wire.CellReport{
 			Fences: leases.Fences, Lapses: leases.Lapses, Leases: leases.Leases,
 			KeepsContainers: true,
 			Cell:            a.cfg.ID, Instances: a.Instances(), Strays: a.strays(), Images: a.reportedImages(), HostStatus: a.hostStatus(),

@@ -14,22 +14,22 @@ var errNetworkGone = &causedError{errors.New("the instance whose network it uses
 
 // joinNetwork waits until the instance runs whose network this one uses, and returns a lease with its
 // address. The ports have none on the host: routers reach them through the private network.
-func (in *instance) joinNetwork(ctx context.Context, guid string, ports []int) (cells.Lease, error) {
+func (in *instance) joinNetwork(ctx context.Context, guid string, ports []int) (cells.Attachment, error) {
 	as := in.assignment()
 	owner := as.App.NetworkOwner()
 	for waiting := false; ; {
 		changed := in.agent.statusChanged.Changed()
 		if l, ok := in.agent.runningLease(owner, as.Index); ok {
 			if l.HostNetwork {
-				return cells.Lease{},
+				return cells.Attachment{},
 					fmt.Errorf("%s uses the network of its cell, which this app has to ask for itself: set host_network in place of network_of", owner)
 			}
 			done, err := in.agent.KeepAwake(ctx, l.GUID)
 			if err != nil {
-				return cells.Lease{}, err
+				return cells.Attachment{}, err
 			}
 			done()
-			l = cells.Lease{GUID: guid, App: as.App.Name, IP: l.IP, NetworkOf: l.GUID, Ports: []app.PortMapping{}}
+			l = cells.Attachment{GUID: guid, App: as.App.Name, IP: l.IP, NetworkOf: l.GUID, Ports: []app.PortMapping{}}
 			for _, port := range ports {
 				l.Ports = append(l.Ports, app.PortMapping{Container: port})
 			}
@@ -44,13 +44,13 @@ func (in *instance) joinNetwork(ctx context.Context, guid string, ports []int) (
 		select {
 		case <-changed:
 		case <-ctx.Done():
-			return cells.Lease{}, ctx.Err()
+			return cells.Attachment{}, ctx.Err()
 		}
 	}
 }
 
 // runningLease returns the lease of the newest running container of an instance of an app.
-func (a *Agent) runningLease(name string, index int) (l cells.Lease, ok bool) {
+func (a *Agent) runningLease(name string, index int) (l cells.Attachment, ok bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	var newest uint64
@@ -58,7 +58,7 @@ func (a *Agent) runningLease(name string, index int) (l cells.Lease, ok bool) {
 		in.mu.Lock()
 		v := in.status
 		if v.App == name && v.Index == index && v.GUID != "" && v.Task == nil && !v.Stopping && !v.Stray && (!ok || v.Revision > newest) {
-			l, ok, newest = in.rec.Lease, true, v.Revision
+			l, ok, newest = in.rec.Attachment, true, v.Revision
 		}
 		in.mu.Unlock()
 	}
@@ -67,7 +67,7 @@ func (a *Agent) runningLease(name string, index int) (l cells.Lease, ok bool) {
 
 // watchNetwork returns once the container has ended whose network the instance uses, or nil at once if it has its own.
 func (in *instance) watchNetwork(ctx context.Context) error {
-	owner := in.rec.Lease.NetworkOf
+	owner := in.rec.Attachment.NetworkOf
 	if owner == "" {
 		return nil
 	}

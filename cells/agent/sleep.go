@@ -179,13 +179,13 @@ func (s *sleeper) openTap() error {
 		return nil
 	}
 	var ports []int
-	for _, p := range s.rec.Lease.Ports {
+	for _, p := range s.rec.Attachment.Ports {
 		ports = append(ports, p.Container)
 	}
 	for _, r := range a.PortRoutes {
 		ports = append(ports, cmp.Or(r.Port, r.ExternalPort))
 	}
-	tap, err := s.agent.cfg.Traffic.Tap(s.rec.Lease, ports)
+	tap, err := s.agent.cfg.Traffic.Tap(s.rec.Attachment, ports)
 	if err == nil {
 		s.tap = tap
 		s.reading.Go(func() { s.readTap(tap) })
@@ -234,7 +234,7 @@ func (in *instance) setSleepState(state app.SleepState, keptAwakeBy string) {
 func (s *sleeper) fallAsleep(ctx context.Context, in sleepInput) error {
 	s.pauseMu.Lock()
 	defer s.pauseMu.Unlock()
-	stop := in.order.Stop && s.tap != nil && s.rec.Lease.HasNetwork() && len(s.agent.containersInNetwork(s.rec.GUID)) == 1
+	stop := in.order.Stop && s.tap != nil && s.rec.Attachment.HasNetwork() && len(s.agent.containersInNetwork(s.rec.GUID)) == 1
 	s.updateUsage(ctx)
 	asleep := false
 	err := s.persist(func(r *record) { // first, so that the next process of this cell knows

@@ -56,7 +56,7 @@ func (s *sleeper) holdConnections(ctx context.Context) error {
 	if s.heldAt.IsZero() {
 		s.heldAt = time.Now()
 	}
-	return s.agent.cfg.Traffic.Hold(s.rec.Lease, ns.PID)
+	return s.agent.cfg.Traffic.Hold(s.rec.Attachment, ns.PID)
 }
 
 // holdUnused is holdConnections for a running container. It returns a noun for what has connected in the last moment, or "".
@@ -87,7 +87,7 @@ func (a *Agent) HoldStopped(ctx context.Context) {
 	for _, rec := range recs {
 		if rec.sleepsStopped() && a.cfg.Freezer != nil {
 			if _, err := a.cfg.Freezer.NetNS(ctx, rec.GUID); errors.Is(err, app.ErrNotFound) {
-				_ = a.cfg.Traffic.Hold(rec.Lease, 0) // Run tries again
+				_ = a.cfg.Traffic.Hold(rec.Attachment, 0) // Run tries again
 			}
 		}
 	}
@@ -99,7 +99,7 @@ func (a *Agent) keepStoppedLease(ctx context.Context, rec record) bool {
 	if !rec.sleepsStopped() || a.cfg.Traffic == nil {
 		return false
 	}
-	err := a.cfg.Traffic.Hold(rec.Lease, 0)
+	err := a.cfg.Traffic.Hold(rec.Attachment, 0)
 	if err != nil {
 		err = errors.Join(err, a.cfg.Network.Release(ctx, rec.GUID))
 		a.cfg.Log.Warn("an instance can't go on sleeping, and is started", "app", rec.Assignment.App.Name, "err", err)
@@ -178,7 +178,7 @@ func (s *sleeper) startAgain(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	p.guid, p.lease = s.rec.GUID, s.rec.Lease
+	p.guid, p.lease = s.rec.GUID, s.rec.Attachment
 	spec, err := s.containerSpec(a, img, s.withCell(a, p))
 	if err != nil {
 		return err

@@ -222,12 +222,12 @@ func (s *sleeper) openUse(ctx context.Context) (string, error) {
 // sharerOutside returns an app that has the same network as the instance, and doesn't sleep with it, or "". They reach each
 // other at localhost, which no tap sees.
 func (in *instance) sharerOutside() (name string) {
-	order, network := in.assignment().Sleep, cmp.Or(in.rec.Lease.NetworkOf, in.rec.GUID)
+	order, network := in.assignment().Sleep, cmp.Or(in.rec.Attachment.NetworkOf, in.rec.GUID)
 	in.agent.mu.Lock()
 	defer in.agent.mu.Unlock()
 	for _, other := range in.agent.instances {
 		other.mu.Lock()
-		if other != in && cmp.Or(other.rec.Lease.NetworkOf, other.rec.GUID) == network &&
+		if other != in && cmp.Or(other.rec.Attachment.NetworkOf, other.rec.GUID) == network &&
 			(order == nil || !slices.Contains(order.Group, other.status.App)) {
 			name = other.status.App
 		}

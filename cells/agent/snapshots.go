@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/sessions"
+	"lattice/app/wire"
 	"lattice/cells"
 )
 
@@ -16,9 +18,11 @@ import (
 const snapshotPauseLimit = 10 * time.Second
 
 // OrderSnapshots carries out an order of the brain, and returns its answer. meet waits for the other cells.
-func (a *Agent) OrderSnapshots(ctx context.Context, o app.SnapshotOrder, meet func(context.Context) error) (answer []string, err error) {
+func (a *Agent) OrderSnapshots(
+	ctx context.Context, o sessions.SnapshotOrder, meet func(context.Context) error,
+) (answer []string, err error) {
 	defer a.volumeClaims.wake.Notify()
-	if o.Action == app.TakeSnapshot {
+	if o.Action == sessions.TakeSnapshot {
 		if !o.Together {
 			meet = nil
 		}
@@ -27,13 +31,13 @@ func (a *Agent) OrderSnapshots(ctx context.Context, o app.SnapshotOrder, meet fu
 	for _, id := range o.Volumes {
 		yes := false
 		switch o.Action {
-		case app.DeleteSnapshot:
+		case sessions.DeleteSnapshot:
 			err = a.cfg.Volumes.DeleteSnapshot(id, o.Snapshot.Name)
-		case app.CloneSnapshot:
+		case sessions.CloneSnapshot:
 			err = a.explainNoRoom(a.cfg.Volumes.Clone(ctx, id, o.Snapshot.Name, o.New.ID, o.New.Key))
-		case app.FindSnapshot:
+		case sessions.FindSnapshot:
 			yes = a.hasSnapshot(id, o.Snapshot.Name)
-		case app.FindChanged:
+		case sessions.FindChanged:
 			yes, err = a.differsFrom(id, func(s app.Snapshot) bool { return s.Kind == o.Snapshot.Kind })
 		default:
 			err = fmt.Errorf("cell %s can't %.40q snapshots: upgrade it", a.cfg.ID, o.Action)
@@ -142,7 +146,7 @@ func (in *instance) protectData(ctx context.Context) (mayStart bool, err error) 
 
 // compareWithUpdate looks at the images that an instance can write to. It returns the IDs of those without the snapshot of
 // as.Update, and with a guard the names of those that have changed since.
-func (a *Agent) compareWithUpdate(as app.Assignment) (missing, written []string, err error) {
+func (a *Agent) compareWithUpdate(as wire.Assignment) (missing, written []string, err error) {
 	named := as.App.NamedVolumes()
 	for _, v := range as.Volumes {
 		i := slices.IndexFunc(named, func(m app.Volume) bool { return m.Source == v.Name && !m.ReadOnly })

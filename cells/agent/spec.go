@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"lattice/app"
+	"lattice/app/vcap"
 	"lattice/cells"
 )
 
@@ -54,7 +55,7 @@ func commandLine(a app.App, img cells.Image) ([]string, error) {
 type runtimeInfo struct {
 	guid, host, domain string
 	index              int
-	lease              cells.Lease
+	lease              cells.Attachment
 	mounts             []cells.Mount
 	secrets            []cells.SecretFile
 	services           string // VCAP_SERVICES
@@ -82,7 +83,7 @@ func buildSpec(a app.App, img cells.Image, p runtimeInfo) (cells.Spec, error) {
 		MemoryMB: a.MemoryMB, CPUWeight: a.CPUWeight, MaxPIDs: cmp.Or(options.PIDsLimit, app.MaxPIDs),
 		Volumes: withoutMounts(img.Volumes, a, p.files),
 		Mounts:  p.mounts, HostMounts: p.hostMounts, Secrets: p.secrets, Files: p.files, Privileged: a.Privileged,
-		Lease: p.lease, Nameserver: p.nameserver, ContainerOptions: options,
+		Attachment: p.lease, Nameserver: p.nameserver, ContainerOptions: options,
 		Attachable: a.Compose, Attached: a.Compose && a.Origin.Attached,
 	}, nil
 }
@@ -132,12 +133,12 @@ func environment(a app.App, img cells.Image, p runtimeInfo) ([]string, error) {
 	if a.Compose {
 		return serviceEnvironment(a, img, p), nil
 	}
-	vcap, err := vcapApplication(a, p)
+	about, err := vcapApplication(a, p)
 	if err != nil {
 		return nil, err
 	}
 	index := strconv.Itoa(p.index)
-	offered := []string{"PROCESS_GUID=" + a.Name, "VCAP_APPLICATION=" + vcap, "VCAP_SERVICES={}"}
+	offered := []string{"PROCESS_GUID=" + a.Name, "VCAP_APPLICATION=" + about, "VCAP_SERVICES={}"}
 	fromCF, unit := a.Env["VCAP_APPLICATION"] != "", "M" // Cloud Foundry's API sets it
 	if fromCF {
 		unit = "m"
@@ -146,7 +147,7 @@ func environment(a app.App, img cells.Image, p runtimeInfo) ([]string, error) {
 		offered = append(offered, "MEMORY_LIMIT="+strconv.Itoa(a.MemoryMB)+unit)
 	}
 	defaults := []string{defaultPath}
-	if database := app.DatabaseURL(p.services); database != "" && fromCF {
+	if database := vcap.DatabaseURL(p.services); database != "" && fromCF {
 		offered = append(offered, "DATABASE_URL="+database)
 	} else if database != "" { // an app whose image names a database keeps using that one
 		defaults = append(defaults, "DATABASE_URL="+database)

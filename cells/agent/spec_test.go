@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"lattice/app"
+	"lattice/app/wire"
 	"lattice/cells"
 )
 
@@ -19,7 +20,7 @@ func TestBuildSpec(t *testing.T) {
 	img := cells.Image{Name: "img", Entrypoint: []string{"/run"}, Cmd: []string{"-v"}, Env: []string{"PATH=/bin", "PORT=1", "A=image"},
 		User: "web", Dir: "/srv", Ports: []int{80, 443}, StopSignal: "SIGQUIT"}
 	p := runtimeInfo{guid: "g", host: "10.1.1.1", domain: "d.test", index: 2,
-		lease: cells.Lease{
+		lease: cells.Attachment{
 			GUID: "g", IP: netip.MustParseAddr("172.30.0.5"), Ports: []app.PortMapping{{Container: 80, Host: 61000}, {Container: 443, Host: 61001}},
 		}}
 	for _, c := range []struct {
@@ -74,7 +75,7 @@ func TestEnvironment(t *testing.T) {
 		AppStatus: app.AppStatus{Revision: 3},
 		Routing:   app.Routing{Routes: []app.Route{{Host: "www"}, {Host: "x.y", Path: "/z"}}}}
 	p := runtimeInfo{guid: "g", host: "10.1.1.1", domain: "d.test", index: 2,
-		lease: cells.Lease{IP: netip.MustParseAddr("172.30.0.5"), Ports: []app.PortMapping{{Container: 80, Host: 61000}}}}
+		lease: cells.Attachment{IP: netip.MustParseAddr("172.30.0.5"), Ports: []app.PortMapping{{Container: 80, Host: 61000}}}}
 	env, err := environment(a, cells.Image{Env: []string{"PORT=1", "A=image", "B=image"}}, p)
 	if err != nil {
 		t.Fatal(err)
@@ -153,8 +154,8 @@ func TestDamagedRecordsAreSkipped(t *testing.T) {
 	if recs, err := r.load(); err != nil || len(recs) != 0 {
 		t.Fatalf("new directory: %v, %v", recs, err)
 	}
-	want := record{Store: "s", Assignment: app.Assignment{ID: "p1"}, GUID: "g", crashCounter: crashCounter{Crashes: 2, FailedStarts: 1},
-		Lease: cells.Lease{GUID: "g", IP: netip.MustParseAddr("172.30.0.5"), Ports: []app.PortMapping{{Container: 80, Host: 61000}}}}
+	want := record{Store: "s", Assignment: wire.Assignment{ID: "p1"}, GUID: "g", crashCounter: crashCounter{Crashes: 2, FailedStarts: 1},
+		Attachment: cells.Attachment{GUID: "g", IP: netip.MustParseAddr("172.30.0.5"), Ports: []app.PortMapping{{Container: 80, Host: 61000}}}}
 	if err := r.save(want); err != nil {
 		t.Fatal(err)
 	}

@@ -139,7 +139,7 @@ func (in *instance) persistAndStart(ctx context.Context, a app.App, img cells.Im
 	in.pauseMu.RLock()
 	defer in.pauseMu.RUnlock()
 	err = in.persist(func(r *record) {
-		r.GUID, r.Lease, r.Domain, r.StopSignal, r.HealthyAt, r.Unready, r.RetryAt = p.guid,
+		r.GUID, r.Attachment, r.Domain, r.StopSignal, r.HealthyAt, r.Unready, r.RetryAt = p.guid,
 			p.lease, p.domain, s.StopSignal, time.Time{}, false, time.Time{}
 		r.Began = len(r.Assignment.Volumes) > 0
 		if in.isTask() {
@@ -155,7 +155,7 @@ func (in *instance) persistAndStart(ctx context.Context, a app.App, img cells.Im
 	if err != nil {
 		in.mu.Lock()
 		defer in.mu.Unlock()
-		in.rec.GUID, in.rec.Lease, in.rec.Run = "", cells.Lease{}, app.AttemptStatus{}
+		in.rec.GUID, in.rec.Attachment, in.rec.Run = "", cells.Attachment{}, app.AttemptStatus{}
 		return err
 	}
 	if in.isTask() {

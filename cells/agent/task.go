@@ -92,7 +92,7 @@ func (in *instance) startTask(ctx context.Context) error {
 				return err
 			}
 		}
-		if err := in.persist(func(r *record) { r.GUID, r.Lease, r.Run = "", cells.Lease{}, app.AttemptStatus{} }); err != nil {
+		if err := in.persist(func(r *record) { r.GUID, r.Attachment, r.Run = "", cells.Attachment{}, app.AttemptStatus{} }); err != nil {
 			return err
 		}
 		if !backoff.Sleep(ctx, minStartRetryDelay) {

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/wire"
 	"lattice/cells"
 	"lattice/cells/volumes"
 	"lattice/internal/backoff"
@@ -54,11 +55,11 @@ func (h *fakeHost) Pull(context.Context, string, func(app.PullProgress)) (cells.
 	return cells.Image{Name: "i", Cmd: []string{"c"}}, nil
 }
 
-func (h *fakeHost) Reserve(guid, _ string, ports []int) (cells.Lease, error) {
+func (h *fakeHost) Reserve(guid, _ string, ports []int) (cells.Attachment, error) {
 	if !h.apps && len(ports) > 0 {
-		return cells.Lease{}, fmt.Errorf("task requests ports %v", ports)
+		return cells.Attachment{}, fmt.Errorf("task requests ports %v", ports)
 	}
-	l := cells.Lease{GUID: guid}
+	l := cells.Attachment{GUID: guid}
 	for _, p := range ports {
 		l.Ports = append(l.Ports, app.PortMapping{Container: p, Host: p})
 	}
@@ -178,11 +179,11 @@ func (h *fakeHost) copy(t *testing.T) *fakeHost {
 
 // fakeBrain is a Brain that is controlled by the test.
 type fakeBrain struct {
-	work    chan app.CellDesiredState
-	reports chan app.CellReport
+	work    chan wire.CellDesiredState
+	reports chan wire.CellReport
 }
 
-func (b *fakeBrain) WatchDesiredState(ctx context.Context, _ string, fn func(app.CellDesiredState) error) error {
+func (b *fakeBrain) WatchDesiredState(ctx context.Context, _ string, fn func(wire.CellDesiredState) error) error {
 	for {
 		select {
 		case w := <-b.work:
@@ -199,7 +200,7 @@ func (b *fakeBrain) SecretContent(context.Context, string, string, string) ([]by
 	return nil, app.ErrNotFound
 }
 
-func (b *fakeBrain) SendReport(ctx context.Context, r app.CellReport) error {
+func (b *fakeBrain) SendReport(ctx context.Context, r wire.CellReport) error {
 	select {
 	case b.reports <- r:
 		return nil
@@ -216,7 +217,7 @@ func runAgent(t *testing.T, h *fakeHost) (b *fakeBrain, stop func()) {
 
 func agentWith(t *testing.T, h *fakeHost, rt cells.Runtime) (b *fakeBrain, stop func()) {
 	t.Helper()
-	b = &fakeBrain{work: make(chan app.CellDesiredState, 10), reports: make(chan app.CellReport)}
+	b = &fakeBrain{work: make(chan wire.CellDesiredState, 10), reports: make(chan wire.CellReport)}
 	v, err := volumes.Open(cmp.Or(h.volumes, t.TempDir()), t.TempDir())
 	if err != nil {
 		t.Fatal(err)
@@ -265,13 +266,13 @@ func inState(state app.State) func(*app.Instance) bool {
 func gone(in *app.Instance) bool { return in == nil }
 
 // taskWork is a desired state with one task.
-func taskWork(change ...func(*app.TaskAssignment)) app.CellDesiredState {
+func taskWork(change ...func(*app.TaskAssignment)) wire.CellDesiredState {
 	o := &app.TaskAssignment{}
 	for _, f := range change {
 		f(o)
 	}
 	spec := app.Task{Name: "job", App: app.App{Spec: app.Spec{Image: "i"}}}.WithDefaults().App
-	return app.CellDesiredState{StoreID: "s", Tasks: []app.Assignment{{ID: "attempt", App: spec, Task: o}}}
+	return wire.CellDesiredState{StoreID: "s", Tasks: []wire.Assignment{{ID: "attempt", App: spec, Task: o}}}
 }
 
 func TestTaskRunsOnce(t *testing.T) {
@@ -287,7 +288,7 @@ func TestTaskRunsOnce(t *testing.T) {
 		t.Errorf("%+v %+v", in, r)
 	}
 	b.work <- taskWork()
-	b.work <- app.CellDesiredState{StoreID: "s"}
+	b.work <- wire.CellDesiredState{StoreID: "s"}
 	b.waitFor(t, "is forgotten", gone)
 	if files, _ := os.ReadDir(h.dir); len(files) > 0 || h.starts != 1 || len(h.containers) > 0 {
 		t.Errorf("%d records left, started %d times, containers %v", len(files), h.starts, h.containers)
@@ -329,7 +330,7 @@ func TestTaskIsNeverStartedTwice(t *testing.T) {
 			if want := map[bool]int{true: 0, false: 1}[moment == "before start"]; left.starts != want {
 				t.Errorf("started %d times, want %d", left.starts, want)
 			}
-			b.work <- app.CellDesiredState{StoreID: "s"}
+			b.work <- wire.CellDesiredState{StoreID: "s"}
 			b.waitFor(t, "is forgotten", gone)
 			if len(left.containers) > 0 {
 				t.Errorf("containers left: %v", left.containers)
@@ -399,7 +400,7 @@ func TestUnwantedTaskIsStopped(t *testing.T) {
 	b, _ := runAgent(t, h)
 	b.work <- taskWork()
 	b.waitFor(t, "runs", inState(app.Running))
-	b.work <- app.CellDesiredState{StoreID: "s"}
+	b.work <- wire.CellDesiredState{StoreID: "s"}
 	b.waitFor(t, "is forgotten", gone)
 	if len(h.containers) > 0 {
 		t.Errorf("containers left: %v", h.containers)
@@ -413,12 +414,12 @@ func TestStrayTaskRunsToItsEnd(t *testing.T) {
 	b, _ := runAgent(t, h)
 	b.work <- taskWork()
 	b.waitFor(t, "runs", inState(app.Running))
-	b.work <- app.CellDesiredState{StoreID: "another"}
+	b.work <- wire.CellDesiredState{StoreID: "another"}
 	b.waitFor(t, "is a stray", func(in *app.Instance) bool { return in != nil && in.Stray })
 	h.exit(0)
 	if in := b.waitFor(t, "has ended", inState(app.Completed)); !in.Stray || in.Task.Failed {
 		t.Errorf("%+v", in)
 	}
-	b.work <- app.CellDesiredState{StoreID: "another", DiscardStrays: []string{"attempt"}}
+	b.work <- wire.CellDesiredState{StoreID: "another", DiscardStrays: []string{"attempt"}}
 	b.waitFor(t, "is forgotten", gone)
 }

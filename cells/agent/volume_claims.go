@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/wire"
 	"lattice/cells"
 	"lattice/internal/backoff"
 	"lattice/internal/notify"
@@ -247,7 +248,7 @@ func (in *instance) pullVolumeFiles(ctx context.Context, v app.Volume, dir strin
 }
 
 // assignedVolume returns what the brain has assigned to one of the instance's named volumes.
-func assignedVolume(as app.Assignment, v app.Volume) (app.AssignedVolume, app.VolumeKey, error) {
+func assignedVolume(as wire.Assignment, v app.Volume) (app.AssignedVolume, app.VolumeKey, error) {
 	key := v.Key(as.App.Name, as.Index)
 	i := slices.IndexFunc(as.Volumes, func(o app.AssignedVolume) bool { return o.Name == v.Source })
 	if i < 0 || !app.IsVolumeID(as.Volumes[i].ID) || !key.IsValid() {
@@ -297,7 +298,7 @@ func (in *instance) keepImageVolumes(ctx context.Context) error {
 
 // restoreVolumeClaims registers the volumes of an instance that an earlier
 // process started.
-func (a *Agent) restoreVolumeClaims(as app.Assignment) {
+func (a *Agent) restoreVolumeClaims(as wire.Assignment) {
 	a.volumeClaims.mu.Lock()
 	a.volumeClaims.used[as.ID] = volumeIDs(as.Volumes) // also if they are recalled
 	if claims := claimsOf(as); len(claims) > 0 {

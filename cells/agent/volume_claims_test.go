@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/wire"
 	"lattice/cells/volumes"
 )
 
@@ -20,7 +21,7 @@ func TestVolumeClaimsAreExclusive(t *testing.T) {
 		t.Fatal(err)
 	}
 	a := New(Config{ID: "c", Volumes: v, Log: slog.New(slog.DiscardHandler)})
-	as := app.Assignment{ID: "first", Volumes: []app.AssignedVolume{{ID: "aaaaaaaa", Name: "data"}}}
+	as := wire.Assignment{ID: "first", Volumes: []app.AssignedVolume{{ID: "aaaaaaaa", Name: "data"}}}
 	as.App = app.App{Name: "db", Spec: app.Spec{Volumes: []app.Volume{{Source: "data", Path: "/data"}}}}
 	dir, err := v.Open("aaaaaaaa", app.VolumeKey{App: "db", Name: "data"}, false)
 	if err != nil {
@@ -73,18 +74,18 @@ func TestVolumeClaimsAreExclusive(t *testing.T) {
 // Containers of different instances use a shared volume at the same time. Two of the same
 // instance only do if they don't write.
 func TestClaimsOfSharedVolumes(t *testing.T) {
-	assignment := func(id, name string, index int, options string) app.Assignment {
+	assignment := func(id, name string, index int, options string) wire.Assignment {
 		v, err := app.ParseVolume("data:/data" + options)
 		if err != nil {
 			t.Fatal(err)
 		}
-		return app.Assignment{ID: id, Index: index, App: app.App{Name: name, Spec: app.Spec{Volumes: []app.Volume{v}}},
+		return wire.Assignment{ID: id, Index: index, App: app.App{Name: name, Spec: app.Spec{Volumes: []app.Volume{v}}},
 			Volumes: []app.AssignedVolume{{ID: "aaaaaaaa", Name: "data"}}}
 	}
 	first := assignment("1", "web", 0, ":shared")
 	for _, c := range []struct {
 		name   string
-		second app.Assignment
+		second wire.Assignment
 		want   bool
 	}{
 		{"another app", assignment("2", "db", 0, ":shared"), true},

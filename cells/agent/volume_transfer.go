@@ -115,7 +115,7 @@ func (in *instance) probeOnce(ctx context.Context, c app.Check) error {
 func (in *instance) runProbe(ctx context.Context, c app.Check) error {
 	var as routedRequest
 	if c.Type == app.CheckHTTP {
-		as = newRoutedRequest(in.assignment().App, c, in.rec.Lease, in.rec.Domain)
+		as = newRoutedRequest(in.assignment().App, c, in.rec.Attachment, in.rec.Domain)
 	}
-	return in.agent.prober.probe(ctx, c, in.rec.Lease, as)
+	return in.agent.prober.probe(ctx, c, in.rec.Attachment, as)
 }

@@ -21,6 +21,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lattice/app"
+	"lattice/app/sessions"
 	"lattice/cells"
 	"lattice/cells/volumes"
 	"lattice/internal/diskspace"
@@ -150,20 +151,20 @@ func (r *rig) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 }
 
 // session returns what the cell has warned of, and its error.
-func (r *rig) session(serve func(app.SessionConn) error) (warning string, err error) {
+func (r *rig) session(serve func(sessions.Conn) error) (warning string, err error) {
 	r.steps = nil
 	cell, brain := exectest.Pair()
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
-		_ = app.ServeBackupLink(r.t.Context(), brain, r, func(report app.BackupReport) {
+		_ = sessions.ServeBackupLink(r.t.Context(), brain, r, func(report sessions.BackupReport) {
 			if warning += report.Warning; report.Waiting {
-				go app.SendBackupReport(brain, app.BackupReport{Proceed: true})
+				go sessions.SendBackupReport(brain, sessions.BackupReport{Proceed: true})
 			}
 		})
 	}()
 	err = serve(cell)
-	must(r.t, app.SendEnd(cell, app.SessionEnd{}))
+	must(r.t, sessions.SendEnd(cell, sessions.End{}))
 	<-ended
 	cell.Abort()
 	if left, _ := os.ReadDir(filepath.Join(r.cfg.Dir, workDir)); len(left) > 0 {
@@ -172,15 +173,15 @@ func (r *rig) session(serve func(app.SessionConn) error) (warning string, err er
 	return warning, err
 }
 
-func (r *rig) backUp(o app.BackupOrder) (string, error) {
+func (r *rig) backUp(o sessions.BackupOrder) (string, error) {
 	o.Project, o.Password = "shop", "password"
-	return r.session(func(c app.SessionConn) error { return r.BackUp(r.t.Context(), c, o) })
+	return r.session(func(c sessions.Conn) error { return r.BackUp(r.t.Context(), c, o) })
 }
 
 func (r *rig) restore(snapshot string, asImage bool) (dir string, err error) {
 	to := app.VolumeTransfer{ID: app.NewGUID(), Key: app.VolumeKey{Name: "restored", Project: "shop"}}
-	_, err = r.session(func(c app.SessionConn) error {
-		return r.Restore(r.t.Context(), c, to, app.BackupOrder{Password: "password", Snapshot: snapshot, AsImage: asImage})
+	_, err = r.session(func(c sessions.Conn) error {
+		return r.Restore(r.t.Context(), c, to, sessions.BackupOrder{Password: "password", Snapshot: snapshot, AsImage: asImage})
 	})
 	dir, missing := r.volumes.Dir(to.ID)
 	if (err == nil) != (missing == nil) {
@@ -189,8 +190,8 @@ func (r *rig) restore(snapshot string, asImage bool) (dir string, err error) {
 	return dir, err
 }
 
-func (r *rig) volume(name string, asImage bool, script string) (s app.BackupSource, dir string) {
-	s = app.BackupSource{ID: app.NewGUID(), Key: app.VolumeKey{Name: name, Project: "shop"}, Tags: []string{name}}
+func (r *rig) volume(name string, asImage bool, script string) (s sessions.BackupSource, dir string) {
+	s = sessions.BackupSource{ID: app.NewGUID(), Key: app.VolumeKey{Name: name, Project: "shop"}, Tags: []string{name}}
 	must(r.t, r.volumes.Create(r.t.Context(), s.ID, s.Key, asImage, func(dir string) error { sh(r.t, dir, script); return nil }))
 	dir, err := r.volumes.Dir(s.ID)
 	must(r.t, err)
@@ -205,7 +206,7 @@ func (r *rig) latest(tag string) (id string, bytes int64) {
 	}
 	must(r.t, json.Unmarshal([]byte(sh(r.t, r.repo, "restic -r . --no-cache snapshots --json --tag "+tag)), &all))
 	last := all[len(all)-1]
-	bytes, err := strconv.ParseInt(strings.TrimPrefix(last.Tags[0], app.BackupBytesTag), 10, 64)
+	bytes, err := strconv.ParseInt(strings.TrimPrefix(last.Tags[0], sessions.BackupBytesTag), 10, 64)
 	if err != nil || last.Paths[0] != dataPath {
 		r.t.Errorf("the snapshot is %+v", last)
 	}
@@ -237,7 +238,7 @@ func TestRestoreIsExactAndSparse(t *testing.T) {
 		must(t, errors.Join(unix.Setxattr(dir+"/a*/[1]", "user.a", []byte{0, 255}, 0), unix.Setxattr(dir+"/d", "user.b", []byte("b"), 0)))
 		files := cells.VolumeFiles{Digest: "sha256:1", Files: map[string]string{"hard": "x"}}
 		must(t, cells.WriteVolumeFiles(dir, files))
-		_, err := r.backUp(app.BackupOrder{Sources: []app.BackupSource{s}})
+		_, err := r.backUp(sessions.BackupOrder{Sources: []sessions.BackupSource{s}})
 		must(t, err)
 		r.wantSteps(map[bool]string{false: "pause resume network", true: "network"}[asImage])
 
@@ -262,16 +263,16 @@ func TestSourcesShowTheMomentOfThePause(t *testing.T) {
 	project := t.TempDir()
 	sh(t, project, `mkdir data data/closed; echo early > data/n; echo early > n; echo other > other; chown -R 1000:1000 .
 		echo secret | tee data/roots data/closed/f data/public; chown 0:0 data/closed; chmod 700 data/roots data/closed`)
-	mounted := func(name string, file bool) app.BackupSource {
+	mounted := func(name string, file bool) sessions.BackupSource {
 		grant := app.Grant{Dir: project, UID: 1000, GID: 1000, File: file, Proof: "x"}
-		return app.BackupSource{Directory: app.Volume{Source: project + "/" + name, Grant: grant}, Tags: []string{name}}
+		return sessions.BackupSource{Directory: app.Volume{Source: project + "/" + name, Grant: grant}, Tags: []string{name}}
 	}
 	write := func(text string) func() {
 		return func() { sh(t, project, "echo "+text+" | tee n data/n "+plainDir+"/n "+imageDir+"/n") }
 	}
 	r.onPause, r.onResume = write("right"), write("after")
-	all := []app.BackupSource{plain, image, mounted("data", false), mounted("n", true)}
-	warning, err := r.backUp(app.BackupOrder{Together: true, Sources: all})
+	all := []sessions.BackupSource{plain, image, mounted("data", false), mounted("n", true)}
+	warning, err := r.backUp(sessions.BackupOrder{Together: true, Sources: all})
 	if err != nil || !strings.Contains(warning, "only root may read") {
 		t.Fatalf("got %q, %v", warning, err)
 	}
@@ -289,18 +290,18 @@ func TestNoRoomForACopy(t *testing.T) {
 	r := newRig(t, disktest.New(t, 200))
 	s, _ := r.volume("db", false, `yes | head -c 110M > big`)
 	for _, stop := range []bool{false, true} {
-		_, err := r.backUp(app.BackupOrder{Sources: []app.BackupSource{s}, Stop: stop})
+		_, err := r.backUp(sessions.BackupOrder{Sources: []sessions.BackupSource{s}, Stop: stop})
 		if !errors.Is(err, diskspace.ErrFull) || !strings.Contains(err.Error(), "--stop --max-pause") {
 			t.Errorf("got %v, want the remedy for a full disk", err)
 		}
 		r.wantSteps("")
 	}
-	_, err := r.backUp(app.BackupOrder{Sources: []app.BackupSource{s}, Stop: true, MaxPause: 1})
+	_, err := r.backUp(sessions.BackupOrder{Sources: []sessions.BackupSource{s}, Stop: true, MaxPause: 1})
 	if err == nil || !strings.Contains(err.Error(), "allow more time") {
 		t.Errorf("got %v, want it to be given up", err)
 	}
 	r.wantSteps("stop start")
-	_, err = r.backUp(app.BackupOrder{Sources: []app.BackupSource{s}, Stop: true, MaxPause: app.Duration(time.Hour)})
+	_, err = r.backUp(sessions.BackupOrder{Sources: []sessions.BackupSource{s}, Stop: true, MaxPause: app.Duration(time.Hour)})
 	must(t, err)
 	r.wantSteps("stop network start")
 	id, _ := r.latest("db")
@@ -309,12 +310,13 @@ func TestNoRoomForACopy(t *testing.T) {
 	}
 
 	small, _ := r.volume("small", false, `echo a > a`)
-	_, err = r.backUp(app.BackupOrder{Sources: []app.BackupSource{small}, Stop: true, MaxPause: app.Duration(time.Hour)})
+	_, err = r.backUp(sessions.BackupOrder{Sources: []sessions.BackupSource{small}, Stop: true, MaxPause: app.Duration(time.Hour)})
 	must(t, err)
 	r.wantSteps("stop start network")
 
 	deep, _ := r.volume("deep", false, `n=$(printf %0255d 0); for i in $(seq 16); do mkdir up; mv 0* up 2>&- || :; mv up $n; done`)
-	if _, err = r.backUp(app.BackupOrder{Sources: []app.BackupSource{deep}}); err == nil || !strings.Contains(err.Error(), "handle paths") {
+	if _, err = r.backUp(sessions.BackupOrder{Sources: []sessions.BackupSource{deep}}); err == nil ||
+		!strings.Contains(err.Error(), "handle paths") {
 		t.Errorf("a path that is too long: %v", err)
 	}
 }
@@ -327,7 +329,7 @@ func TestRestoreMakesNoVolumeOfABadBackup(t *testing.T) {
 		t.Errorf("a snapshot that isn't a volume's: got %v", err)
 	}
 	s, _ := r.volume("db", false, `head -c 1M /dev/urandom > f`)
-	_, err := r.backUp(app.BackupOrder{Sources: []app.BackupSource{s}})
+	_, err := r.backUp(sessions.BackupOrder{Sources: []sessions.BackupSource{s}})
 	must(t, err)
 	sh(t, r.repo, `echo damage | dd of=$(find data -size +500k) bs=1000 seek=100 conv=notrunc`)
 	id, _ := r.latest("db")

@@ -16,6 +16,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lattice/app"
+	"lattice/app/human"
+	"lattice/app/sessions"
 	"lattice/cells"
 	"lattice/internal/diskspace"
 	"lattice/internal/du"
@@ -25,7 +27,7 @@ import (
 
 // A source is a volume or a mounted directory during its backup.
 type source struct {
-	app.BackupSource
+	sessions.BackupSource
 	image bool        // it can have snapshots
 	live  *safefs.Dir // nil for an image
 	bytes int64       // roughly what a copy takes
@@ -54,8 +56,8 @@ type capture struct {
 	cleanup []func() // to be called at the end
 }
 
-// BackUp serves an app.SessionBackUp. No instance is paused while restic runs.
-func (w *Worker) BackUp(ctx context.Context, session app.SessionConn, o app.BackupOrder) error {
+// BackUp serves an sessions.KindBackUp. No instance is paused while restic runs.
+func (w *Worker) BackUp(ctx context.Context, session sessions.Conn, o sessions.BackupOrder) error {
 	return w.run(ctx, session, o, func(ctx context.Context, j *job) error {
 		c := &capture{job: j}
 		defer func() {
@@ -80,7 +82,7 @@ func (w *Worker) BackUp(ctx context.Context, session app.SessionConn, o app.Back
 			err = c.whilePaused(ctx, func(*source) bool { return true })
 		}
 		if copied(); err == nil {
-			err = errors.Join(c.link.Report(app.BackupReport{Captured: true}), c.warn())
+			err = errors.Join(c.link.Report(sessions.BackupReport{Captured: true}), c.warn())
 		}
 		if err != nil || c.inPlace {
 			return err
@@ -89,7 +91,7 @@ func (w *Worker) BackUp(ctx context.Context, session app.SessionConn, o app.Back
 	})
 }
 
-func (w *Worker) plainVolumes(o app.BackupOrder) (ids []string) {
+func (w *Worker) plainVolumes(o sessions.BackupOrder) (ids []string) {
 	for _, s := range o.Sources {
 		if _, image := w.cfg.Volumes.Image(s.ID); s.ID != "" && !image {
 			ids = append(ids, s.ID)
@@ -235,7 +237,7 @@ func isClosed(info fs.FileInfo, g app.Grant) bool {
 func (c *capture) warn() error {
 	for _, s := range c.sources {
 		if s.skipped != "" {
-			return c.link.Report(app.BackupReport{Warning: fmt.Sprintf(
+			return c.link.Report(sessions.BackupReport{Warning: fmt.Sprintf(
 				"files in %s that only root may read were left out, such as %.200q; its containers can't read them either",
 				s.Directory.Source, s.skipped)})
 		}
@@ -255,7 +257,7 @@ func (c *capture) checkRoom(ctx context.Context) error {
 		return nil
 	}
 	if err := c.cfg.Disk.Need(ctx, c.cfg.Dir, need); err != nil {
-		return fmt.Errorf("make a temporary copy of %s: %w", app.SizeText(need), err)
+		return fmt.Errorf("make a temporary copy of %s: %w", human.Size(need), err)
 	}
 	return nil
 }

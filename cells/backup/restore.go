@@ -19,6 +19,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lattice/app"
+	"lattice/app/sessions"
 	"lattice/cells"
 	"lattice/internal/backoff"
 	"lattice/internal/diskspace"
@@ -35,8 +36,8 @@ const (
 
 var snapshotID = regexp.MustCompile(`^[0-9a-f]{8,64}$`)
 
-// Restore serves an app.SessionRestore. Nothing in the snapshot is trusted.
-func (w *Worker) Restore(ctx context.Context, session app.SessionConn, t app.VolumeTransfer, o app.BackupOrder) error {
+// Restore serves an sessions.KindRestore. Nothing in the snapshot is trusted.
+func (w *Worker) Restore(ctx context.Context, session sessions.Conn, t app.VolumeTransfer, o sessions.BackupOrder) error {
 	if !snapshotID.MatchString(o.Snapshot) {
 		return app.Invalid("invalid ID of a backup: %.80q", o.Snapshot)
 	}
@@ -68,7 +69,7 @@ func (j *job) watchDisk(ctx context.Context, total int64) (watched context.Conte
 			}
 			if now := min(total, free-diskspace.Measure(j.cfg.Dir).Free); now > done {
 				done = now
-				_ = j.link.Report(app.BackupReport{Done: done, Total: total}) // restic fails, too
+				_ = j.link.Report(sessions.BackupReport{Done: done, Total: total}) // restic fails, too
 			}
 		}
 	}()

@@ -13,6 +13,7 @@ import (
 	"syscall"
 
 	"lattice/app"
+	"lattice/app/sessions"
 	"lattice/cells"
 	"lattice/internal/mirror"
 	"lattice/internal/restic"
@@ -58,7 +59,7 @@ const maxPath = syscall.PathMax - len(targetPath+dataPath+"/\x00")
 // save runs restic for each source.
 func (c *capture) save(ctx context.Context) error {
 	all := make([]notes, len(c.sources))
-	var progress app.BackupReport
+	var progress sessions.BackupReport
 	sizes := make([]int64, len(c.sources))
 	for i, s := range c.sources {
 		var err error
@@ -90,7 +91,7 @@ func (c *capture) save(ctx context.Context) error {
 }
 
 func (c *capture) saveSource(ctx context.Context, s *source, n notes, box view, status io.Writer) error {
-	args := []string{"backup", "--json", "--host=lattice", "--tag=" + app.BackupBytesTag + strconv.FormatInt(s.bytes, 10), dataPath}
+	args := []string{"backup", "--json", "--host=lattice", "--tag=" + sessions.BackupBytesTag + strconv.FormatInt(s.bytes, 10), dataPath}
 	for _, tag := range s.Tags {
 		args = append(args, "--tag="+tag)
 	}

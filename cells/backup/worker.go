@@ -1,5 +1,5 @@
 // Package backup is a cell's side of backups. It brings volumes and mounted directories to one moment, and runs restic on the
-// result; and it restores a backup as a new volume. The brain has the plans and the repositories, see app.SessionBackUp.
+// result; and it restores a backup as a new volume. The brain has the plans and the repositories, see sessions.KindBackUp.
 //
 // Start reading at Worker.BackUp. A Worker is safe for concurrent use.
 package backup
@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/sessions"
 	"lattice/cells"
 	"lattice/internal/diskspace"
 	"lattice/internal/du"
@@ -87,17 +88,17 @@ func (w *Worker) dropCaches() {
 // A job is one session.
 type job struct {
 	*Worker
-	order app.BackupOrder
-	link  *app.BackupLink
+	order sessions.BackupOrder
+	link  *sessions.BackupLink
 	repo  restic.Repository
 	dir   *safefs.Dir // its own, which only root can enter
 }
 
 // run calls do with a job, and cleans up after it. The context ends when the session breaks.
-func (w *Worker) run(ctx context.Context, session app.SessionConn, o app.BackupOrder, do func(context.Context, *job) error) error {
+func (w *Worker) run(ctx context.Context, session sessions.Conn, o sessions.BackupOrder, do func(context.Context, *job) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	link, ctx := app.CellBackupLink(ctx, session)
+	link, ctx := sessions.CellBackupLink(ctx, session)
 	j := &job{Worker: w, order: o, link: link, repo: restic.Repository{Handler: link.Repository(), Password: o.Password}}
 	err := restic.Installed()
 	if err == nil {

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/human"
 	"lattice/internal/safefs"
 	"lattice/internal/tarball"
 )
@@ -81,7 +82,7 @@ func unpack(conn io.Reader, dir string, o Owner) (order app.BuilderConfig, err e
 	if err := tarball.ExtractInto(limit, root, tarball.Options{Skipped: skipped}); err != nil {
 		return order, fmt.Errorf("unpack the build context: %w", err)
 	}
-	printStaging(order.Build, "Downloaded app package ("+app.SizeText(int64(order.DiskMB)<<20-limit.left)+")")
+	printStaging(order.Build, "Downloaded app package ("+human.Size(int64(order.DiskMB)<<20-limit.left)+")")
 	return order, chownAll(root, o)
 }
 

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lattice/app"
+	"lattice/app/sessions"
 	"lattice/cells"
 	"lattice/internal/sockets"
 )
@@ -144,7 +145,7 @@ func (p *attachment) Stdin() io.WriteCloser {
 	return p.pipes[2]
 }
 
-func (p *attachment) Resize(s app.TerminalSize) error {
+func (p *attachment) Resize(s sessions.TerminalSize) error {
 	ctx, cancel := context.WithTimeout(p.runtime.context(context.Background()), execKillTimeout)
 	defer cancel()
 	_, err := p.runtime.client.TaskService().ResizePty(ctx,

@@ -41,7 +41,7 @@ func (r *Runtime) writeEtcFiles(s cells.Spec, uidBase uint32) error {
 			return fmt.Errorf("write the container's files: %w", err)
 		}
 	}
-	if s.Lease.NetworkOf != "" {
+	if s.Attachment.NetworkOf != "" {
 		return r.linkEtcFiles(s)
 	}
 	resolv, err := resolvConf(dir, s)
@@ -49,7 +49,7 @@ func (r *Runtime) writeEtcFiles(s cells.Spec, uidBase uint32) error {
 		return err
 	}
 	name := hostname(s)
-	ip := s.Lease.IP
+	ip := s.Attachment.IP
 	if !ip.IsValid() {
 		ip = netip.AddrFrom4([4]byte{127, 0, 0, 1})
 	}

@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lattice/app"
+	"lattice/app/sessions"
 )
 
 const (
@@ -118,7 +119,7 @@ func (p *execProcess) deleteExec(ctx context.Context) error {
 	return nil
 }
 
-func (p *execProcess) Resize(s app.TerminalSize) error {
+func (p *execProcess) Resize(s sessions.TerminalSize) error {
 	ctx, cancel := context.WithTimeout(p.runtime.context(context.Background()), execKillTimeout)
 	defer cancel()
 	return p.task.Resize(ctx, uint32(s.Cols), uint32(s.Rows))

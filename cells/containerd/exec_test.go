@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/sessions"
 	"lattice/cells"
 	"lattice/cells/containerd"
 )
@@ -117,7 +118,7 @@ func TestExec(t *testing.T) {
 }
 
 func terminal(t *testing.T, r *containerd.Runtime) {
-	p := execIn(t, r, "a-0", cells.Command{Args: []string{"/bin/app", "pipe"}, TTY: true, Size: app.TerminalSize{Cols: 90, Rows: 30}})
+	p := execIn(t, r, "a-0", cells.Command{Args: []string{"/bin/app", "pipe"}, TTY: true, Size: sessions.TerminalSize{Cols: 90, Rows: 30}})
 	if _, err := io.WriteString(p.Stdin(), "hello\n"); err != nil {
 		t.Fatal(err)
 	}
@@ -130,7 +131,7 @@ func terminal(t *testing.T, r *containerd.Runtime) {
 			t.Fatalf("%q %v", out.String(), err)
 		}
 	}
-	if err := p.Resize(app.TerminalSize{Cols: 100, Rows: 40}); err != nil {
+	if err := p.Resize(sessions.TerminalSize{Cols: 100, Rows: 40}); err != nil {
 		t.Error(err)
 	}
 	if _, err := io.WriteString(p.Stdin(), "\x03"); err != nil {

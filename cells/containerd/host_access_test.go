@@ -152,7 +152,7 @@ func TestHostNetwork(t *testing.T) {
 	r := open(t, cfg)
 	port := porttest.Reserve(t)
 	start(t, r, "host", func(s *cells.Spec) {
-		s.Lease = cells.Lease{GUID: "host", IP: netip.MustParseAddr("127.0.0.1"), HostNetwork: true}
+		s.Attachment = cells.Attachment{GUID: "host", IP: netip.MustParseAddr("127.0.0.1"), HostNetwork: true}
 	}, "serve", fmt.Sprint(port))
 	eventually(t, func() bool {
 		resp, err := http.Get(fmt.Sprintf("http://127.0.0.1:%d", port))

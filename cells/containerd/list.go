@@ -62,7 +62,7 @@ func fromLabels(rec containers.Container) (cells.Container, error) {
 	var err1, err2, err3 error
 	c.Index, err1 = strconv.Atoi(rec.Labels[labelIndex])
 	c.Started, err2 = time.Parse(time.RFC3339Nano, rec.Labels[labelStarted])
-	err3 = json.Unmarshal([]byte(rec.Labels[labelLease]), &c.Lease)
+	err3 = json.Unmarshal([]byte(rec.Labels[labelAttachment]), &c.Attachment)
 	if err := errors.Join(err1, err2, err3); err != nil {
 		return c, fmt.Errorf("read labels of container %s: %w", rec.ID, err)
 	}
@@ -82,7 +82,7 @@ func (r *Runtime) restoreContainers(ctx context.Context, exits map[string]cells.
 	}
 	known := map[string]bool{}
 	var unfinished []string
-	var kept []cells.Lease
+	var kept []cells.Attachment
 	for _, rec := range records {
 		known[rec.ID] = true
 		c, err := fromLabels(rec)
@@ -103,8 +103,8 @@ func (r *Runtime) restoreContainers(ctx context.Context, exits map[string]cells.
 				r.cfg.Log.Error("can't connect a build to the registry", "guid", c.GUID, "err", err)
 			}
 		}
-		if c.Lease.HasNetwork() {
-			kept = append(kept, c.Lease)
+		if c.Attachment.HasNetwork() {
+			kept = append(kept, c.Attachment)
 		}
 	}
 	// This comes first, because Restore must be called before all other

@@ -56,7 +56,7 @@ func TestListeners(t *testing.T) {
 	own := netip.MustParseAddrPort(other.Addr().String())
 	own = netip.AddrPortFrom(netip.MustParseAddr("127.0.9.1"), own.Port())
 	start(t, r, "host", func(s *cells.Spec) {
-		s.Lease = cells.Lease{GUID: "host", IP: netip.MustParseAddr("127.0.0.1"), HostNetwork: true}
+		s.Attachment = cells.Attachment{GUID: "host", IP: netip.MustParseAddr("127.0.0.1"), HostNetwork: true}
 	}, "listen", "tcp", own.String())
 	eventually(t, func() bool {
 		all, err := r.Listeners(t.Context(), "host")

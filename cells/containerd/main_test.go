@@ -156,7 +156,7 @@ func tryStart(t testing.TB, r *containerd.Runtime, guid string, change func(*cel
 	}
 	s := cells.Spec{
 		GUID: guid, App: "web", Image: img.Name, Args: append([]string{"/bin/app"}, args...),
-		Env: []string{"PORT=8080"}, MemoryMB: 64, CPUWeight: 100, MaxPIDs: 100, Lease: cells.Lease{GUID: guid},
+		Env: []string{"PORT=8080"}, MemoryMB: 64, CPUWeight: 100, MaxPIDs: 100, Attachment: cells.Attachment{GUID: guid},
 	}
 	if change != nil {
 		change(&s)

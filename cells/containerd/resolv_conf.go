@@ -74,7 +74,7 @@ func resolvConf(dir *safefs.Dir, s cells.Spec) (string, error) {
 		search += "options " + strings.Join(s.DNSOptions, " ") + "\n" // later ones win
 	}
 	switch {
-	case s.Nameserver.IsValid() && !s.Lease.HostNetwork: // our own server asks those in s.DNS, or the host's
+	case s.Nameserver.IsValid() && !s.Attachment.HostNetwork: // our own server asks those in s.DNS, or the host's
 		return "nameserver " + s.Nameserver.String() + "\noptions ndots:0\n" + search, nil
 	case len(s.DNS) > 0:
 		return "nameserver " + strings.Join(s.DNS, "\nnameserver ") + "\n" + search, nil
@@ -83,7 +83,7 @@ func resolvConf(dir *safefs.Dir, s cells.Spec) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	c := resolversCopy{HostNetwork: s.Lease.HostNetwork, Search: search}
+	c := resolversCopy{HostNetwork: s.Attachment.HostNetwork, Search: search}
 	c.Written = c.text(host)
 	return c.Written, c.save(dir)
 }

@@ -14,20 +14,20 @@ import (
 )
 
 func TestCopiesOfResolvConfFollowTheHost(t *testing.T) {
-	ours, onHost := netip.MustParseAddr("169.254.1.1"), cells.Lease{HostNetwork: true}
-	searching, chosen := cells.Spec{Lease: onHost}, cells.Spec{Lease: onHost}
+	ours, onHost := netip.MustParseAddr("169.254.1.1"), cells.Attachment{HostNetwork: true}
+	searching, chosen := cells.Spec{Attachment: onHost}, cells.Spec{Attachment: onHost}
 	searching.DNSSearch, chosen.DNS = []string{"example.com"}, []string{"192.0.2.53"}
 	for _, tt := range []struct {
 		name         string
 		spec         cells.Spec
 		edited, want string
 	}{
-		{"in the host's network", cells.Spec{Lease: onHost}, "", "nameserver 127.0.0.2\n"},
+		{"in the host's network", cells.Spec{Attachment: onHost}, "", "nameserver 127.0.0.2\n"},
 		{"with search domains", searching, "", "nameserver 127.0.0.2\nsearch example.com\n"},
 		{"without our name server", cells.Spec{}, "", "nameserver 192.0.2.2\n"},
 		{"with it", cells.Spec{Nameserver: ours}, "", "nameserver 169.254.1.1\noptions ndots:0\n"},
 		{"with its own servers", chosen, "", "nameserver 192.0.2.53\n"},
-		{"edited by the container", cells.Spec{Lease: onHost}, "nameserver 10.8.0.1\n", "nameserver 10.8.0.1\n"},
+		{"edited by the container", cells.Spec{Attachment: onHost}, "nameserver 10.8.0.1\n", "nameserver 10.8.0.1\n"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			root := t.TempDir()

@@ -41,7 +41,7 @@ func child(dir string) int {
 	for guid, args := range map[string][]string{"counts": {"count"}, "ends": {"exit", "4"}, "paused": {"run"}} {
 		err := r.Start(ctx, cells.Spec{
 			GUID: guid, App: "web", Index: 2, Image: img.Name, Args: append([]string{"/bin/app"}, args...), MemoryMB: 64, CPUWeight: 50,
-			Lease: cells.Lease{GUID: guid, IP: netip.MustParseAddr("10.1.2.3"), Ports: []app.PortMapping{{Container: 8080, Host: 61001}}},
+			Attachment: cells.Attachment{GUID: guid, IP: netip.MustParseAddr("10.1.2.3"), Ports: []app.PortMapping{{Container: 8080, Host: 61001}}},
 		})
 		if err != nil {
 			fmt.Println(err)
@@ -59,7 +59,7 @@ func child(dir string) int {
 
 type hangingNetwork struct{ recordingNetwork }
 
-func (n *hangingNetwork) Attach(ctx context.Context, l cells.Lease, pid int) error {
+func (n *hangingNetwork) Attach(ctx context.Context, l cells.Attachment, pid int) error {
 	if l.GUID == "" {
 		fmt.Println("ready")
 		<-ctx.Done()
@@ -102,7 +102,9 @@ func TestSurvivesCrash(t *testing.T) {
 	for _, c := range all {
 		want := cells.Container{
 			GUID: c.GUID, App: "web", Index: 2, Running: c.GUID == "counts", Started: c.Started,
-			Lease: cells.Lease{GUID: c.GUID, IP: netip.MustParseAddr("10.1.2.3"), Ports: []app.PortMapping{{Container: 8080, Host: 61001}}},
+			Attachment: cells.Attachment{
+				GUID: c.GUID, IP: netip.MustParseAddr("10.1.2.3"), Ports: []app.PortMapping{{Container: 8080, Host: 61001}},
+			},
 		}
 		if fmt.Sprint(c) != fmt.Sprint(want) || time.Since(c.Started) > time.Minute {
 			t.Errorf("got %+v, want %+v", c, want)

@@ -22,7 +22,7 @@ import (
 func (r *Runtime) linkEtcFiles(s cells.Spec) error {
 	return safefs.In(filepath.Dir(r.containerDir(s.GUID)), func(containers *safefs.Dir) error {
 		for _, name := range etcFiles {
-			if err := containers.Link(filepath.Join(s.Lease.NetworkOf, name), filepath.Join(s.GUID, name)); err != nil {
+			if err := containers.Link(filepath.Join(s.Attachment.NetworkOf, name), filepath.Join(s.GUID, name)); err != nil {
 				return fmt.Errorf("share the files of the network: %w", err)
 			}
 		}

@@ -78,7 +78,7 @@ func (r *Runtime) ociSpec(
 	}
 	maps.Copy(out.Linux.Sysctl, s.Sysctls)
 	maps.Copy(out.Linux.Sysctl, users.sysctls)
-	if s.Lease.HostNetwork {
+	if s.Attachment.HostNetwork {
 		useHostNetwork(out)
 	}
 	if s.Privileged {

@@ -33,13 +33,13 @@ import (
 // Container labels. After a restart, they are all that is known about a
 // container.
 const (
-	labelApp     = "lattice/app"
-	labelIndex   = "lattice/index"
-	labelIDBase  = "lattice/id-base"  // first host user ID
-	labelIDOwner = "lattice/id-owner" // see idOwner; containers of 0.1.0 have none
-	labelLease   = "lattice/lease"    // JSON
-	labelStarted = "lattice/started"  // RFC 3339
-	labelBuild   = "lattice/build"    // cells.BuildKind
+	labelApp        = "lattice/app"
+	labelIndex      = "lattice/index"
+	labelIDBase     = "lattice/id-base"  // first host user ID
+	labelIDOwner    = "lattice/id-owner" // see idOwner; containers of 0.1.0 have none
+	labelAttachment = "lattice/lease"    // JSON
+	labelStarted    = "lattice/started"  // RFC 3339
+	labelBuild      = "lattice/build"    // cells.BuildKind
 )
 
 // cleanupTimeout limits the cleanup after a failed start.
@@ -157,7 +157,7 @@ func (r *Runtime) createContainer(
 	ctx context.Context, s cells.Spec, img *image, u *user.ExecUser, ids uint32, users userNamespace,
 ) (_ *specs.Spec, rootfs []mount.Mount, _ error) {
 	base, network := hostIDBase(s, ids), 0
-	if of := s.Lease.NetworkOf; of != "" {
+	if of := s.Attachment.NetworkOf; of != "" {
 		task, owner, err := r.runningTask(ctx, of)
 		if err != nil {
 			return nil, nil, fmt.Errorf("join the network: %w", err)
@@ -226,7 +226,7 @@ func (r *Runtime) createContainer(
 }
 
 func (r *Runtime) containerRecord(s cells.Spec, spec *specs.Spec, ids uint32) (containers.Container, error) {
-	lease, err1 := json.Marshal(s.Lease)
+	attachment, err1 := json.Marshal(s.Attachment)
 	if r.server != nil { // an external containerd knows only the spec in its database
 		spec = withoutEnv(spec)
 	}
@@ -243,13 +243,13 @@ func (r *Runtime) containerRecord(s cells.Spec, spec *specs.Spec, ids uint32) (c
 	return containers.Container{
 		ID: s.GUID,
 		Labels: map[string]string{
-			labelApp:     s.App,
-			labelIndex:   strconv.Itoa(s.Index),
-			labelIDBase:  strconv.FormatUint(uint64(ids), 10),
-			labelIDOwner: idOwner(s),
-			labelLease:   string(lease),
-			labelStarted: time.Now().UTC().Format(time.RFC3339Nano),
-			labelBuild:   string(s.Build),
+			labelApp:        s.App,
+			labelIndex:      strconv.Itoa(s.Index),
+			labelIDBase:     strconv.FormatUint(uint64(ids), 10),
+			labelIDOwner:    idOwner(s),
+			labelAttachment: string(attachment),
+			labelStarted:    time.Now().UTC().Format(time.RFC3339Nano),
+			labelBuild:      string(s.Build),
 		},
 		Image:       s.Image,
 		Runtime:     containers.RuntimeInfo{Name: filepath.Join(r.cfg.Bin, shimName), Options: opts},

@@ -141,12 +141,12 @@ func TestUser(t *testing.T) {
 func TestSharedNetwork(t *testing.T) {
 	cfg := config(t)
 	r := open(t, cfg)
-	start(t, r, "vpn", func(s *cells.Spec) { s.App, s.Lease.IP = "vpn", netip.MustParseAddr("10.1.2.3") }, "serve", "8080")
+	start(t, r, "vpn", func(s *cells.Spec) { s.App, s.Attachment.IP = "vpn", netip.MustParseAddr("10.1.2.3") }, "serve", "8080")
 	vpn, err := r.NetNS(t.Context(), "vpn")
 	if err != nil {
 		t.Fatal(err)
 	}
-	d := describe(t, cfg, r, "torrent", func(s *cells.Spec) { s.App, s.Lease.NetworkOf = "torrent", "vpn" }, "/sys/class/net/lo")
+	d := describe(t, cfg, r, "torrent", func(s *cells.Spec) { s.App, s.Attachment.NetworkOf = "torrent", "vpn" }, "/sys/class/net/lo")
 	torrent, err := r.NetNS(t.Context(), "torrent")
 	if err != nil {
 		t.Fatal(err)
@@ -197,7 +197,7 @@ func TestInside(t *testing.T) {
 	d := describe(t, cfg, r, "inside", func(s *cells.Spec) {
 		s.App, s.Index, s.Dir = "shop", 4, "/made/here"
 		s.Env = []string{"PORT=8080", "X=a b"}
-		s.Lease.IP = netip.MustParseAddr("10.1.2.3")
+		s.Attachment.IP = netip.MustParseAddr("10.1.2.3")
 	}, "/tmp", "/etc/hosts")
 	if d.Dir != "/made/here" {
 		t.Errorf("working directory is %s, want /made/here", d.Dir)

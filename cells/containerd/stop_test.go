@@ -148,14 +148,14 @@ func leftovers(t *testing.T, r *containerd.Runtime, cfg containerd.Config) []str
 // recordingNetwork is a Network that only records the calls.
 type recordingNetwork struct {
 	calls    []string
-	restored []cells.Lease
+	restored []cells.Attachment
 }
 
-func (n *recordingNetwork) Reserve(guid, _ string, _ []int) (cells.Lease, error) {
-	return cells.Lease{GUID: guid}, nil
+func (n *recordingNetwork) Reserve(guid, _ string, _ []int) (cells.Attachment, error) {
+	return cells.Attachment{GUID: guid}, nil
 }
 
-func (n *recordingNetwork) Attach(_ context.Context, l cells.Lease, pid int) error {
+func (n *recordingNetwork) Attach(_ context.Context, l cells.Attachment, pid int) error {
 	if _, err := os.Stat(filepath.Join("/proc", itoa(pid), "ns/net")); err != nil {
 		return err
 	}
@@ -168,7 +168,7 @@ func (n *recordingNetwork) Release(_ context.Context, guid string) error {
 	return nil
 }
 
-func (n *recordingNetwork) Restore(_ context.Context, leases []cells.Lease) error {
+func (n *recordingNetwork) Restore(_ context.Context, leases []cells.Attachment) error {
 	n.calls = append(n.calls, "restore")
 	n.restored = leases
 	return nil

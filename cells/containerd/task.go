@@ -25,7 +25,7 @@ const (
 // createConnectedTask creates the container's process, and attaches it to its network. The
 // process doesn't run the command yet.
 func (r *Runtime) createConnectedTask(ctx context.Context, s cells.Spec, rootfs []mount.Mount) (pid uint32, err error) {
-	if r.cfg.Network == nil || s.NoNetwork || !s.Lease.HasNetwork() {
+	if r.cfg.Network == nil || s.NoNetwork || !s.Attachment.HasNetwork() {
 		return r.createTask(ctx, s, rootfs)
 	}
 	created := make(chan struct{})
@@ -36,13 +36,13 @@ func (r *Runtime) createConnectedTask(ctx context.Context, s cells.Spec, rootfs 
 	var attachErr error
 	early := r.awaitNamespaces(s.GUID, created)
 	if early != 0 {
-		attachErr = r.cfg.Network.Attach(ctx, s.Lease, early)
+		attachErr = r.cfg.Network.Attach(ctx, s.Attachment, early)
 	}
 	if <-created; err != nil {
 		return 0, err
 	}
 	if early == 0 {
-		attachErr = r.cfg.Network.Attach(ctx, s.Lease, int(pid))
+		attachErr = r.cfg.Network.Attach(ctx, s.Attachment, int(pid))
 	}
 	if attachErr != nil {
 		return 0, fmt.Errorf("connect %s: %w", s.GUID, attachErr)

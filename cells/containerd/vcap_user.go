@@ -8,7 +8,7 @@ import (
 	"github.com/moby/sys/user"
 	"github.com/opencontainers/runtime-spec/specs-go"
 
-	"lattice/app"
+	"lattice/app/vcap"
 	"lattice/cells"
 	"lattice/internal/safefs"
 )
@@ -16,14 +16,14 @@ import (
 // addVCAPUser gives the user of an image from `cf push` an entry in /etc/passwd, if the run image has none for its ID.
 // Programs such as whoami, psql and ssh fail without one.
 func (r *Runtime) addVCAPUser(spec *specs.Spec, s cells.Spec, img *image, u *user.ExecUser, base uint32) error {
-	if !slices.Contains(img.Env, "USER="+app.VCAPUser) || !slices.Contains(img.Env, "TMPDIR="+app.VCAPTmpDir) {
+	if !slices.Contains(img.Env, "USER="+vcap.VCAPUser) || !slices.Contains(img.Env, "TMPDIR="+vcap.VCAPTmpDir) {
 		return nil
 	}
 	passwd := img.files.passwd // resolveUser has loaded it
 	if known, err := user.ParsePasswdFilter(bytes.NewReader(passwd), func(o user.User) bool { return o.Uid == u.Uid }); len(known) > 0 {
 		return err
 	}
-	entry := fmt.Appendf(nil, "%s:x:%d:%d::%s:/bin/bash\n", app.VCAPUser, u.Uid, u.Gid, app.VCAPHome)
+	entry := fmt.Appendf(nil, "%s:x:%d:%d::%s:/bin/bash\n", vcap.VCAPUser, u.Uid, u.Gid, vcap.VCAPHome)
 	if len(passwd) > 0 && !bytes.HasSuffix(passwd, []byte("\n")) {
 		entry = append([]byte("\n"), entry...)
 	}

@@ -8,12 +8,12 @@ import (
 	"strings"
 	"sync"
 
-	"lattice/app"
+	"lattice/app/sessions"
 	"lattice/cells"
 )
 
 // runCommand runs a command until it ends or the link breaks.
-func (s *Server) runCommand(ctx context.Context, link app.SessionConn, w app.PendingSession) app.SessionEnd {
+func (s *Server) runCommand(ctx context.Context, link sessions.Conn, w sessions.Pending) sessions.End {
 	start, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	p, err := s.startProcess(start, w)
@@ -22,20 +22,20 @@ func (s *Server) runCommand(ctx context.Context, link app.SessionConn, w app.Pen
 	}
 	if w.Request.Detach {
 		go runDetached(p)
-		return app.SessionEnd{}
+		return sessions.End{}
 	}
 	defer s.running.Go(func() { // in the background, because it may take long if child processes still write output
 		if err := p.Close(); err != nil {
 			s.cfg.Log.Warn("can't clean up session", "app", w.App, "err", err)
 		}
 	})
-	if err := app.SendControl(link, app.SessionControl{Opened: &app.SessionOpened{}}); err != nil {
-		return app.SessionEnd{Code: app.SessionFailedCode, Reason: err.Error()}
+	if err := sessions.SendControl(link, sessions.Control{Opened: &sessions.Opened{}}); err != nil {
+		return sessions.End{Code: sessions.FailedCode, Reason: err.Error()}
 	}
 	broken := make(chan struct{})
 	go func() {
 		defer close(broken)
-		handleFrames(link, p, w.Request.TTY && w.Request.Kind != app.SessionAttach) // a service must not end with a client's input
+		handleFrames(link, p, w.Request.TTY && w.Request.Kind != sessions.KindAttach) // a service must not end with a client's input
 	}()
 	// When the link breaks, there is no client anymore, so the command must
 	// end.
@@ -49,9 +49,9 @@ func (s *Server) runCommand(ctx context.Context, link app.SessionConn, w app.Pen
 		}
 	}()
 	var out sync.WaitGroup
-	for ch, r := range map[app.Channel]io.Reader{app.ChanStdout: p.Stdout(), app.ChanStderr: p.Stderr()} {
+	for ch, r := range map[sessions.Channel]io.Reader{sessions.ChanStdout: p.Stdout(), sessions.ChanStderr: p.Stderr()} {
 		out.Go(func() {
-			if app.SendStream(link, ch, r) != nil {
+			if sessions.SendStream(link, ch, r) != nil {
 				link.Abort() // ends handleFrames, and thereby the command
 			}
 		})
@@ -59,18 +59,18 @@ func (s *Server) runCommand(ctx context.Context, link app.SessionConn, w app.Pen
 	out.Wait()
 	code, err := p.Wait()
 	if err != nil {
-		return app.SessionEnd{Code: app.SessionFailedCode, Reason: err.Error()}
+		return sessions.End{Code: sessions.FailedCode, Reason: err.Error()}
 	}
-	return app.SessionEnd{Code: code}
+	return sessions.End{Code: code}
 }
 
 // startProcess starts the command of a session, or attaches to the main process.
-func (s *Server) startProcess(ctx context.Context, w app.PendingSession) (cells.Process, error) {
-	if w.Request.Kind != app.SessionAttach {
+func (s *Server) startProcess(ctx context.Context, w sessions.Pending) (cells.Process, error) {
+	if w.Request.Kind != sessions.KindAttach {
 		return s.cfg.Runtime.Exec(ctx, w.GUID, buildCommand(w.Request))
 	}
 	p, err := s.cfg.Runtime.AttachProcess(ctx, w.GUID)
-	if err == nil && w.Request.Size != (app.TerminalSize{}) {
+	if err == nil && w.Request.Size != (sessions.TerminalSize{}) {
 		_ = p.Resize(w.Request.Size) // it may have ended
 	}
 	return p, err
@@ -86,25 +86,25 @@ func runDetached(p cells.Process) {
 }
 
 // buildCommand returns the command for a session request.
-func buildCommand(r app.SessionRequest) cells.Command {
-	c := cells.Command{Args: r.Command, Env: r.Env, User: r.User, Dir: r.Dir, TTY: r.TTY, Size: r.Size, Helper: r.Kind != app.SessionExec}
+func buildCommand(r sessions.Request) cells.Command {
+	c := cells.Command{Args: r.Command, Env: r.Env, User: r.User, Dir: r.Dir, TTY: r.TTY, Size: r.Size, Helper: r.Kind != sessions.KindExec}
 	if r.TTY && r.Term != "" {
 		c.Env = append(c.Env, "TERM="+r.Term)
 	}
 	switch r.Kind {
-	case app.SessionShell:
+	case sessions.KindShell:
 		if c.Args = []string{"shell"}; r.ShellLine != "" {
 			c.Args = append(c.Args, r.ShellLine)
 		}
-	case app.SessionSFTP:
+	case sessions.KindSFTP:
 		c.Args = []string{"sftp"}
-	case app.SessionRead:
+	case sessions.KindRead:
 		if c.Args = []string{"read", r.Path}; r.KeepLink {
 			c.Args = []string{"read", "-link", r.Path}
 		}
-	case app.SessionTop:
+	case sessions.KindTop:
 		c.Args = []string{"top"}
-	case app.SessionWrite:
+	case sessions.KindWrite:
 		if c.Args = []string{"write", r.Path}; r.KeepOwners {
 			c.Args = []string{"write", "-owners", r.Path}
 		} else if r.Changes {
@@ -120,8 +120,8 @@ const (
 	codeNoProgram     = 127
 )
 
-func startFailure(err error) app.SessionEnd {
-	end := app.SessionEnd{Code: app.SessionFailedCode, Reason: err.Error()}
+func startFailure(err error) sessions.End {
+	end := sessions.End{Code: sessions.FailedCode, Reason: err.Error()}
 	if errors.Is(err, cells.ErrCommand) {
 		end.Code = codeNoProgram
 		end.Reason = strings.TrimPrefix(end.Reason, cells.ErrCommand.Error()+": ")
@@ -136,20 +136,20 @@ func startFailure(err error) app.SessionEnd {
 const endOfText = "\x04"
 
 // handleFrames processes input and control frames until the link breaks.
-func handleFrames(link app.SessionConn, p cells.Process, tty bool) {
+func handleFrames(link sessions.Conn, p cells.Process, tty bool) {
 	in := p.Stdin()
 	for {
 		ch, data, err := link.Receive()
 		switch {
 		case err != nil:
 			return
-		case ch == app.ChanStdin && len(data) == 0 && tty:
+		case ch == sessions.ChanStdin && len(data) == 0 && tty:
 			_, err = io.WriteString(in, endOfText)
-		case ch == app.ChanStdin && len(data) == 0:
+		case ch == sessions.ChanStdin && len(data) == 0:
 			err = in.Close()
-		case ch == app.ChanStdin:
+		case ch == sessions.ChanStdin:
 			_, err = in.Write(data) // fails if the program no longer reads its input, which is fine
-		case ch == app.ChanControl:
+		case ch == sessions.ChanControl:
 			handleControl(data, p)
 		}
 		_ = err
@@ -157,7 +157,7 @@ func handleFrames(link app.SessionConn, p cells.Process, tty bool) {
 }
 
 func handleControl(data []byte, p cells.Process) {
-	var c app.SessionControl
+	var c sessions.Control
 	if json.Unmarshal(data, &c) != nil {
 		return // from a newer brain
 	}

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"lattice/app"
+	"lattice/app/sessions"
 )
 
 const (
@@ -27,7 +27,7 @@ type pendingConn struct {
 }
 
 // dial connects to a port in the container and forwards the connection.
-func (s *Server) dial(ctx context.Context, link app.SessionConn, w app.PendingSession) error {
+func (s *Server) dial(ctx context.Context, link sessions.Conn, w sessions.Pending) error {
 	start, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	in, err := s.cfg.Runtime.NetNS(start, w.GUID)
@@ -42,7 +42,7 @@ func (s *Server) dial(ctx context.Context, link app.SessionConn, w app.PendingSe
 }
 
 // acceptPending forwards a pending connection of a listening session.
-func (s *Server) acceptPending(link app.SessionConn, w app.PendingSession) error {
+func (s *Server) acceptPending(link sessions.Conn, w sessions.Pending) error {
 	s.mu.Lock()
 	found, ok := s.pendingConns[w.Request.ConnID]
 	if ok = ok && found.guid == w.GUID && found.timer.Stop(); ok {
@@ -56,9 +56,9 @@ func (s *Server) acceptPending(link app.SessionConn, w app.PendingSession) error
 }
 
 // proxyConn copies in both directions until both are done or one fails.
-func proxyConn(link app.SessionConn, conn net.Conn) error {
+func proxyConn(link sessions.Conn, conn net.Conn) error {
 	defer conn.Close()
-	if err := app.SendControl(link, app.SessionControl{Opened: &app.SessionOpened{}}); err != nil {
+	if err := sessions.SendControl(link, sessions.Control{Opened: &sessions.Opened{}}); err != nil {
 		return err
 	}
 	var back sync.WaitGroup
@@ -67,7 +67,7 @@ func proxyConn(link app.SessionConn, conn net.Conn) error {
 			conn.Close() // also ends the other direction
 		}
 	})
-	err := app.SendStream(link, app.ChanStdout, conn)
+	err := sessions.SendStream(link, sessions.ChanStdout, conn)
 	if err != nil {
 		conn.Close()
 		link.Abort()
@@ -81,13 +81,13 @@ func proxyConn(link app.SessionConn, conn net.Conn) error {
 
 // copyToConn copies from the link to the connection. It returns true if the
 // stream ended normally.
-func copyToConn(link app.SessionConn, conn net.Conn) bool {
+func copyToConn(link sessions.Conn, conn net.Conn) bool {
 	for {
 		ch, data, err := link.Receive()
 		switch {
 		case err != nil:
 			return false
-		case ch != app.ChanStdin:
+		case ch != sessions.ChanStdin:
 		case len(data) == 0:
 			if half, ok := conn.(interface{ CloseWrite() error }); ok {
 				return half.CloseWrite() == nil
@@ -103,7 +103,7 @@ func copyToConn(link app.SessionConn, conn net.Conn) bool {
 
 // listen announces every accepted connection until the link breaks or the
 // container ends.
-func (s *Server) listen(ctx context.Context, link app.SessionConn, w app.PendingSession) error {
+func (s *Server) listen(ctx context.Context, link sessions.Conn, w sessions.Pending) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	in, err := s.cfg.Runtime.NetNS(ctx, w.GUID)
@@ -126,7 +126,7 @@ func (s *Server) listen(ctx context.Context, link app.SessionConn, w app.Pending
 		}
 	}()
 	port := ln.Addr().(*net.TCPAddr).Port
-	if err := app.SendControl(link, app.SessionControl{Opened: &app.SessionOpened{Port: port}}); err != nil {
+	if err := sessions.SendControl(link, sessions.Control{Opened: &sessions.Opened{Port: port}}); err != nil {
 		return err
 	}
 	for {
@@ -142,7 +142,7 @@ func (s *Server) listen(ctx context.Context, link app.SessionConn, w app.Pending
 
 // announceConn announces a connection and keeps it for a while. If there are
 // too many, it closes the connection.
-func (s *Server) announceConn(link app.SessionConn, guid string, conn net.Conn) error {
+func (s *Server) announceConn(link sessions.Conn, guid string, conn net.Conn) error {
 	id := rand.Text()
 	s.mu.Lock()
 	if len(s.pendingConns) >= maxPendingConns {
@@ -152,7 +152,7 @@ func (s *Server) announceConn(link app.SessionConn, guid string, conn net.Conn) 
 	}
 	s.pendingConns[id] = pendingConn{conn, guid, time.AfterFunc(pendingConnTimeout, func() { s.closePending(id) })}
 	s.mu.Unlock()
-	return app.SendControl(link, app.SessionControl{Accepted: &app.SessionAccepted{ConnID: id, RemoteAddr: conn.RemoteAddr().String()}})
+	return sessions.SendControl(link, sessions.Control{Accepted: &sessions.Accepted{ConnID: id, RemoteAddr: conn.RemoteAddr().String()}})
 }
 
 func (s *Server) closePending(id string) {

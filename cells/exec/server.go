@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/sessions"
 	"lattice/cells"
 	"lattice/internal/backoff"
 )
@@ -25,10 +26,10 @@ type Brain interface {
 	// WatchPendingSessions calls fn with all sessions that wait for the cell: once
 	// immediately, then on every change, until ctx is done or the connection
 	// breaks.
-	WatchPendingSessions(ctx context.Context, cell string, fn func([]app.PendingSession) error) error
+	WatchPendingSessions(ctx context.Context, cell string, fn func([]sessions.Pending) error) error
 	// ConnectSession connects to a session. It returns app.ErrNotFound if the client is
 	// gone.
-	ConnectSession(ctx context.Context, cell, id string) (app.SessionConn, error)
+	ConnectSession(ctx context.Context, cell, id string) (sessions.Conn, error)
 }
 
 // Runtime runs commands in containers.
@@ -100,7 +101,7 @@ func (s *Server) Run(ctx context.Context) error {
 	defer s.running.Wait()
 	retry := backoff.Backoff{First: minRetryDelay, Longest: maxRetryDelay}
 	for ctx.Err() == nil {
-		err := s.cfg.Brain.WatchPendingSessions(ctx, s.cfg.Cell, func(wanted []app.PendingSession) error {
+		err := s.cfg.Brain.WatchPendingSessions(ctx, s.cfg.Cell, func(wanted []sessions.Pending) error {
 			retry.Reset()
 			s.startPending(ctx, wanted)
 			return nil
@@ -113,7 +114,7 @@ func (s *Server) Run(ctx context.Context) error {
 
 // startPending starts the new sessions. If there are too many, the rest waits
 // until others end or the brain gives up.
-func (s *Server) startPending(ctx context.Context, wanted []app.PendingSession) {
+func (s *Server) startPending(ctx context.Context, wanted []sessions.Pending) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, w := range wanted {
@@ -135,7 +136,7 @@ func (s *Server) startPending(ctx context.Context, wanted []app.PendingSession) 
 }
 
 // serve handles a session from start to end.
-func (s *Server) serve(life context.Context, w app.PendingSession) {
+func (s *Server) serve(life context.Context, w sessions.Pending) {
 	link, err := s.cfg.Brain.ConnectSession(life, s.cfg.Cell, w.ID)
 	if err != nil {
 		s.cfg.Log.Debug("can't start session", "app", w.App, "err", err)
@@ -143,7 +144,7 @@ func (s *Server) serve(life context.Context, w app.PendingSession) {
 	}
 	defer context.AfterFunc(life, link.Abort)()
 	end := s.handle(life, link, w)
-	if err := app.SendEnd(link, end); err != nil {
+	if err := sessions.SendEnd(link, end); err != nil {
 		s.cfg.Log.Debug("can't report the end of a session", "app", w.App, "err", err)
 	}
 	if err := link.Close(); err != nil {
@@ -151,51 +152,51 @@ func (s *Server) serve(life context.Context, w app.PendingSession) {
 	}
 }
 
-func (s *Server) handle(ctx context.Context, link app.SessionConn, w app.PendingSession) app.SessionEnd {
+func (s *Server) handle(ctx context.Context, link sessions.Conn, w sessions.Pending) sessions.End {
 	if w.GUID != "" && s.cfg.Sleepers != nil {
 		waking, cancel := context.WithTimeout(ctx, app.DefaultStartTimeout)
 		defer cancel()
 		done, err := s.cfg.Sleepers.KeepAwake(waking, w.GUID)
 		if err != nil {
-			return app.SessionEnd{Code: app.SessionFailedCode, Reason: "the instance sleeps, and hasn't woken in time: try again"}
+			return sessions.End{Code: sessions.FailedCode, Reason: "the instance sleeps, and hasn't woken in time: try again"}
 		}
 		defer done()
 	}
 	var err error
 	switch r := w.Request; r.Kind {
-	case app.SessionDial:
+	case sessions.KindDial:
 		err = s.dial(ctx, link, w)
-	case app.SessionListen:
+	case sessions.KindListen:
 		err = s.listen(ctx, link, w)
-	case app.SessionAccept:
+	case sessions.KindAccept:
 		err = s.acceptPending(link, w)
-	case app.SessionSendVolume:
+	case sessions.KindSendVolume:
 		err = s.sendVolume(ctx, link, *r.Volume)
-	case app.SessionReceiveVolume:
-		err = s.cfg.Volumes.ReceiveVolume(ctx, *r.Volume, app.ReadStream(link, app.ChanStdin))
-	case app.SessionBackUp:
+	case sessions.KindReceiveVolume:
+		err = s.cfg.Volumes.ReceiveVolume(ctx, *r.Volume, sessions.ReadStream(link, sessions.ChanStdin))
+	case sessions.KindBackUp:
 		err = s.cfg.Backups.BackUp(ctx, link, *r.Backup)
-	case app.SessionRestore:
+	case sessions.KindRestore:
 		err = s.cfg.Backups.Restore(ctx, link, *r.Volume, *r.Backup)
-	case app.SessionMeasureVolume:
+	case sessions.KindMeasureVolume:
 		err = s.measureVolume(ctx, link, *r.Volume)
-	case app.SessionRenameVolume:
+	case sessions.KindRenameVolume:
 		err = s.cfg.Volumes.RenameVolume(*r.Volume)
-	case app.SessionSyncVolumes:
+	case sessions.KindSyncVolumes:
 		err = s.syncVolumes(ctx, link, *r.Sync)
-	case app.SessionSnapshots:
+	case sessions.KindSnapshots:
 		err = s.orderSnapshots(ctx, link, *r.Snapshots)
-	case app.SessionMakeRoom:
+	case sessions.KindMakeRoom:
 		if err := s.cfg.Volumes.MakeRoom(ctx, *r.Volume); err != nil {
-			return app.SessionEnd{Code: app.SessionNoRoomCode, Reason: err.Error()}
+			return sessions.End{Code: sessions.NoRoomCode, Reason: err.Error()}
 		}
-	case app.SessionCheckConnections:
+	case sessions.KindCheckConnections:
 		err = s.checkConnections(ctx, link)
 	default:
 		if w.Stopped == "" {
 			return s.runCommand(ctx, link, w)
 		}
-		var end app.SessionEnd
+		var end sessions.End
 		waiting, cancel := context.WithTimeout(ctx, startTimeout)
 		defer cancel()
 		err = s.cfg.Stopped.VisitFiles(waiting, w.Stopped, func(guid string) { w.GUID = guid; end = s.runCommand(ctx, link, w) })
@@ -204,13 +205,13 @@ func (s *Server) handle(ctx context.Context, link app.SessionConn, w app.Pending
 		}
 	}
 	if err != nil {
-		return app.SessionEnd{Code: app.SessionFailedCode, Reason: err.Error()}
+		return sessions.End{Code: sessions.FailedCode, Reason: err.Error()}
 	}
-	return app.SessionEnd{}
+	return sessions.End{}
 }
 
 // waitUntilBroken ignores what the client sends, and returns why the link broke.
-func waitUntilBroken(link app.SessionConn) error {
+func waitUntilBroken(link sessions.Conn) error {
 	for {
 		if _, _, err := link.Receive(); err != nil {
 			return err

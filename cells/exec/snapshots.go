@@ -3,17 +3,17 @@ package exec
 import (
 	"context"
 
-	"lattice/app"
+	"lattice/app/sessions"
 )
 
 // Snapshots takes, deletes and opens snapshots of a cell's volumes.
 type Snapshots interface {
 	// OrderSnapshots carries out an order, and returns its answer. meet waits for the other cells.
-	OrderSnapshots(ctx context.Context, o app.SnapshotOrder, meet func(context.Context) error) (volumes []string, err error)
+	OrderSnapshots(ctx context.Context, o sessions.SnapshotOrder, meet func(context.Context) error) (volumes []string, err error)
 }
 
 // orderSnapshots carries out an order, unless the link breaks first.
-func (s *Server) orderSnapshots(ctx context.Context, link app.SessionConn, o app.SnapshotOrder) error {
+func (s *Server) orderSnapshots(ctx context.Context, link sessions.Conn, o sessions.SnapshotOrder) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	proceed := make(chan struct{})
@@ -21,7 +21,7 @@ func (s *Server) orderSnapshots(ctx context.Context, link app.SessionConn, o app
 		for ctx.Err() == nil {
 			if ch, _, err := link.Receive(); err != nil {
 				cancel(err)
-			} else if ch == app.ChanStdin {
+			} else if ch == sessions.ChanStdin {
 				select {
 				case proceed <- struct{}{}:
 				case <-ctx.Done():
@@ -30,7 +30,7 @@ func (s *Server) orderSnapshots(ctx context.Context, link app.SessionConn, o app
 		}
 	}()
 	answer, err := s.cfg.Snapshots.OrderSnapshots(ctx, o, func(ctx context.Context) error {
-		if err := link.Send(app.ChanStdout, nil); err != nil {
+		if err := link.Send(sessions.ChanStdout, nil); err != nil {
 			return err
 		}
 		select {
@@ -42,7 +42,7 @@ func (s *Server) orderSnapshots(ctx context.Context, link app.SessionConn, o app
 	})
 	for _, id := range answer {
 		if err == nil {
-			err = link.Send(app.ChanStdout, []byte(id))
+			err = link.Send(sessions.ChanStdout, []byte(id))
 		}
 	}
 	return err

@@ -5,6 +5,7 @@ import (
 	"io"
 
 	"lattice/app"
+	"lattice/app/sessions"
 )
 
 // Volumes packs and unpacks the volumes of a cell.
@@ -18,21 +19,21 @@ type Volumes interface {
 
 // Backups serves the sessions in which the cell runs restic.
 type Backups interface {
-	BackUp(ctx context.Context, link app.SessionConn, o app.BackupOrder) error
-	Restore(ctx context.Context, link app.SessionConn, t app.VolumeTransfer, o app.BackupOrder) error
+	BackUp(ctx context.Context, link sessions.Conn, o sessions.BackupOrder) error
+	Restore(ctx context.Context, link sessions.Conn, t app.VolumeTransfer, o sessions.BackupOrder) error
 }
 
 // measureVolume reports the size of a volume as progress.
-func (s *Server) measureVolume(ctx context.Context, link app.SessionConn, t app.VolumeTransfer) error {
+func (s *Server) measureVolume(ctx context.Context, link sessions.Conn, t app.VolumeTransfer) error {
 	bytes, err := s.cfg.Volumes.MeasureVolume(ctx, t)
 	if err != nil {
 		return err
 	}
-	return app.SendControl(link, app.SessionControl{Progress: bytes})
+	return sessions.SendControl(link, sessions.Control{Progress: bytes})
 }
 
 // sendVolume sends a volume until the link breaks.
-func (s *Server) sendVolume(ctx context.Context, link app.SessionConn, t app.VolumeTransfer) error {
+func (s *Server) sendVolume(ctx context.Context, link sessions.Conn, t app.VolumeTransfer) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	r, w := io.Pipe()
@@ -45,11 +46,11 @@ func (s *Server) sendVolume(ctx context.Context, link app.SessionConn, t app.Vol
 	go func() {
 		defer close(packed)
 		err := s.cfg.Volumes.SendVolume(ctx, t, w, func(done int64) {
-			_ = app.SendControl(link, app.SessionControl{Progress: done}) // SendStream fails, too
+			_ = sessions.SendControl(link, sessions.Control{Progress: done}) // SendStream fails, too
 		})
 		w.CloseWithError(err)
 	}()
-	err := app.SendStream(link, app.ChanStdout, r)
+	err := sessions.SendStream(link, sessions.ChanStdout, r)
 	r.CloseWithError(err)
 	<-packed
 	return err

@@ -20,6 +20,7 @@ import (
 	"syscall"
 
 	"lattice/app"
+	"lattice/app/vcap"
 	"lattice/cells/buildcontext"
 )
 
@@ -34,9 +35,9 @@ const (
 	cacheTag = "lattice-build-cache" // tag of the image that caches layers between builds
 )
 
-// buildpacks runs a build with the lifecycle from the builder's image, and
+// buildpacksMain runs a build with the lifecycle from the builder's image, and
 // returns the exit code.
-func buildpacks() int {
+func buildpacksMain() int {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM, os.Interrupt)
 	defer stop()
 	return buildcontext.WriteResult(runBuildpacks(ctx))
@@ -120,7 +121,7 @@ func creatorArgs(b app.Build) ([]string, error) {
 	repo, _, _ := strings.Cut(strings.TrimPrefix(b.Image, app.ClusterImagePrefix), ":")
 	dir := workspace
 	if b.CloudFoundry {
-		dir = app.VCAPAppDir
+		dir = vcap.VCAPAppDir
 	}
 	args := []string{"-app=" + dir, "-layers=/layers", "-platform=/platform", "-report=/layers/report.toml", "-cache-image=" +
 		localRegistry + "/" + repo + ":" + cacheTag + cacheSuffix(runtime.GOARCH)}

@@ -48,7 +48,7 @@ func main() {
 	runtime.GOMAXPROCS(2)
 	debug.SetGCPercent(50)
 	if len(os.Args) == 2 && os.Args[1] == "buildpacks" {
-		os.Exit(buildpacks())
+		os.Exit(buildpacksMain())
 	}
 	err := run(os.Args[1:])
 	if err == nil {

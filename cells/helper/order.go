@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"lattice/app"
+	"lattice/app/buildpacks"
 )
 
 // orderHeader matches the line that begins a group of buildpacks in an order.toml.
@@ -20,7 +20,7 @@ var orderHeader = regexp.MustCompile(`(?m)^[ \t]*\[\[order\]\].*\n`)
 func orderFile(dir string, packs []string) (string, error) {
 	group := "[[order]]\n"
 	for _, pack := range packs {
-		if pack == app.DetectedBuildpacks {
+		if pack == buildpacks.DetectedBuildpacks {
 			continue
 		}
 		entry, err := orderEntry(dir, pack)
@@ -29,7 +29,7 @@ func orderFile(dir string, packs []string) (string, error) {
 		}
 		group += entry
 	}
-	if !slices.Contains(packs, app.DetectedBuildpacks) {
+	if !slices.Contains(packs, buildpacks.DetectedBuildpacks) {
 		return group, nil
 	}
 	own, err := os.ReadFile(filepath.Join(dir, "..", "order.toml"))
@@ -42,9 +42,9 @@ func orderFile(dir string, packs []string) (string, error) {
 // orderEntry returns the table for a buildpack in dir, or "" for an optional one that is missing. The version may be omitted if
 // there is only one.
 func orderEntry(dir, pack string) (string, error) {
-	pack, optional := strings.CutSuffix(pack, app.OptionalBuildpack)
+	pack, optional := strings.CutSuffix(pack, buildpacks.OptionalBuildpack)
 	id, version, _ := strings.Cut(pack, "@")
-	if id == app.AptBuildpack {
+	if id == buildpacks.AptBuildpack {
 		var err error
 		if id, err = findAptBuildpack(dir); err != nil {
 			return "", err
@@ -84,5 +84,5 @@ func findAptBuildpack(dir string) (id string, err error) {
 			return strings.ReplaceAll(e.Name(), "_", "/"), nil // IDs have no underscores
 		}
 	}
-	return "", errors.New("the builder has no buildpack for apt.yml. " + app.AptAdvice)
+	return "", errors.New("the builder has no buildpack for apt.yml. " + buildpacks.AptAdvice)
 }

@@ -13,7 +13,7 @@ import (
 	"strings"
 	"syscall"
 
-	"lattice/app"
+	"lattice/app/vcap"
 )
 
 // A notFoundError says that there is nothing to run.
@@ -40,7 +40,7 @@ func shell(line string, isLine bool) error {
 		}
 	case isLine:
 		return execProgram(path, []string{filepath.Base(path), "-c", line}, env)
-	case os.Getenv("HOME") == app.VCAPAppDir: // a login shell would run the app's .profile again
+	case os.Getenv("HOME") == vcap.VCAPAppDir: // a login shell would run the app's .profile again
 		return execProgram(path, []string{filepath.Base(path)}, env)
 	}
 	return execProgram(path, []string{"-" + filepath.Base(path)}, env) // the dash makes it a login shell

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 
 	"lattice/app"
+	"lattice/app/vcap"
 )
 
 // buildpackVariables returns the variables for buildpacks, to which the lifecycle passes almost none of its own. services
@@ -17,7 +18,7 @@ func buildpackVariables(order app.BuilderConfig, services string) map[string]str
 	all := map[string]string{}
 	if order.CloudFoundry || len(order.Services) > 0 {
 		all["VCAP_SERVICES"] = services
-		if url := app.DatabaseURL(services); url != "" {
+		if url := vcap.DatabaseURL(services); url != "" {
 			all["DATABASE_URL"] = url
 		}
 	}

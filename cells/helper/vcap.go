@@ -22,6 +22,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/types"
 
 	"lattice/app"
+	"lattice/app/vcap"
 	"lattice/cells/buildcontext"
 	"lattice/internal/procfile"
 )
@@ -40,22 +41,22 @@ type vcapBuild struct {
 	web   string // the command in the Procfile, which buildpacks may delete; empty: none
 }
 
-// prepareVCAP moves the source to app.VCAPAppDir, and adds the variables that builds have in Cloud Foundry to the order.
+// prepareVCAP moves the source to vcap.VCAPAppDir, and adds the variables that builds have in Cloud Foundry to the order.
 func prepareVCAP(order *app.BuilderConfig, owner buildcontext.Owner) (*vcapBuild, error) {
-	env := map[string]string{"LANG": app.VCAPLang}
+	env := map[string]string{"LANG": vcap.VCAPLang}
 	for _, name := range []string{"IP", "INTERNAL_IP", "ADDR", "PORT", "PORTS"} {
 		env["CF_INSTANCE_"+name] = os.Getenv("CF_INSTANCE_" + name)
 	}
 	maps.Copy(env, order.Args)
 	order.Args = env
-	err := moveAndLink(workspace, app.VCAPAppDir)
+	err := moveAndLink(workspace, vcap.VCAPAppDir)
 	if err == nil {
-		err = errors.Join(os.Chown(app.VCAPAppDir, owner.UID, owner.GID), os.Chdir(app.VCAPAppDir))
+		err = errors.Join(os.Chown(vcap.VCAPAppDir, owner.UID, owner.GID), os.Chdir(vcap.VCAPAppDir))
 	}
 	if err != nil {
-		return nil, fmt.Errorf("move the source to %s: %w", app.VCAPAppDir, err)
+		return nil, fmt.Errorf("move the source to %s: %w", vcap.VCAPAppDir, err)
 	}
-	text, _ := os.ReadFile(filepath.Join(app.VCAPAppDir, "Procfile")) // most apps have none
+	text, _ := os.ReadFile(filepath.Join(vcap.VCAPAppDir, "Procfile")) // most apps have none
 	return &vcapBuild{*order, owner, procfile.Commands(string(text))["web"]}, nil
 }
 
@@ -83,7 +84,7 @@ func (b *vcapBuild) finish(ctx context.Context, digest string) (out app.BuildRes
 	if err != nil {
 		return out, err
 	}
-	profiles, _ := filepath.Glob(app.VCAPAppDir + "/.profile*") // the pattern is valid
+	profiles, _ := filepath.Glob(vcap.VCAPAppDir + "/.profile*") // the pattern is valid
 	metadata, commands, err := adaptProcesses(metadata, b.web, len(profiles) > 0)
 	if err != nil {
 		return out, fmt.Errorf("read the processes of the buildpacks: %w", err)
@@ -101,7 +102,7 @@ func (b *vcapBuild) finish(ctx context.Context, digest string) (out app.BuildRes
 		err = remote.Write(tag, img, options...)
 	}
 	if err != nil {
-		return out, fmt.Errorf("add %s to the image: %w", app.VCAPHome, err)
+		return out, fmt.Errorf("add %s to the image: %w", vcap.VCAPHome, err)
 	}
 	sum, err := img.Digest()
 	return app.BuildResult{Image: b.order.Image, Digest: sum.String(), Processes: commands}, err
@@ -118,7 +119,7 @@ func vcapImage(img v1.Image, owner buildcontext.Owner, metadata []byte, hasWeb b
 	}
 	c := config.Config
 	c.User, c.Env = fmt.Sprintf("%d:%d", owner.UID, owner.GID), slices.Clone(c.Env)
-	for _, variable := range app.VCAPEnv() {
+	for _, variable := range vcap.Env() {
 		prefix := variable[:strings.IndexByte(variable, '=')+1]
 		c.Env = append(slices.DeleteFunc(c.Env, func(v string) bool { return strings.HasPrefix(v, prefix) }), variable)
 	}
@@ -143,10 +144,10 @@ func vcapImage(img v1.Image, owner buildcontext.Owner, metadata []byte, hasWeb b
 // vcapLayer returns a tar file with the directories of the user vcap, and with the processes in metadata.
 func vcapLayer(owner buildcontext.Owner, metadata []byte, hasWeb bool) ([]byte, error) {
 	headers := []tar.Header{
-		{Name: app.VCAPHome, Typeflag: tar.TypeDir, Mode: 0o755},
-		{Name: app.VCAPHome + "/logs", Typeflag: tar.TypeDir, Mode: 0o755},
-		{Name: app.VCAPTmpDir, Typeflag: tar.TypeDir, Mode: 0o1777},
-		{Name: workspace, Typeflag: tar.TypeSymlink, Mode: 0o777, Linkname: app.VCAPAppDir},
+		{Name: vcap.VCAPHome, Typeflag: tar.TypeDir, Mode: 0o755},
+		{Name: vcap.VCAPHome + "/logs", Typeflag: tar.TypeDir, Mode: 0o755},
+		{Name: vcap.VCAPTmpDir, Typeflag: tar.TypeDir, Mode: 0o1777},
+		{Name: workspace, Typeflag: tar.TypeSymlink, Mode: 0o777, Linkname: vcap.VCAPAppDir},
 	}
 	if hasWeb {
 		headers = append(headers, tar.Header{Name: webProcess, Typeflag: tar.TypeSymlink, Mode: 0o777, Linkname: "/cnb/lifecycle/launcher"})

@@ -8,6 +8,8 @@ import (
 	"github.com/BurntSushi/toml"
 
 	"lattice/app"
+	"lattice/app/human"
+	"lattice/app/vcap"
 )
 
 // A cnbProcess is a process in the metadata that the lifecycle's launcher reads.
@@ -41,15 +43,15 @@ func (p cnbProcess) text() string {
 	line := strings.Join(p.Command, " ")
 	switch {
 	case p.Direct:
-		line = app.CommandText(slices.Concat(p.Command, p.Args))
+		line = human.Command(slices.Concat(p.Command, p.Args))
 	case len(p.Args) > 0: // variables are expanded, but each stays one word
 		line = `"` + strings.Join(append([]string{line}, p.Args...), `" "`) + `"`
 	}
-	if dir := cmp.Or(p.Dir, app.VCAPAppDir); dir != app.VCAPAppDir {
+	if dir := cmp.Or(p.Dir, vcap.VCAPAppDir); dir != vcap.VCAPAppDir {
 		if p.Direct {
 			line = "exec " + line
 		}
-		line = app.CommandText([]string{"cd", dir}) + " && " + line
+		line = human.Command([]string{"cd", dir}) + " && " + line
 	}
 	return line
 }
@@ -78,7 +80,7 @@ func adaptProcesses(metadata []byte, web string, hasProfile bool) ([]byte, map[s
 			commands[p.Type], room = processDir+p.Type, room-len(p.Type)*2-len(processDir)
 		}
 		if hasProfile || p.Buildpack == "" { // the launcher would skip .profile.d, and for a direct process .profile, too
-			list[i] = cnbProcess{Type: p.Type, Command: append(app.ProfileShell(), text), Direct: true, Buildpack: p.Buildpack}
+			list[i] = cnbProcess{Type: p.Type, Command: append(vcap.ProfileShell(), text), Direct: true, Buildpack: p.Buildpack}
 		}
 	}
 	all["processes"] = list

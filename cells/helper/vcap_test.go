@@ -8,7 +8,7 @@ import (
 
 	"github.com/BurntSushi/toml"
 
-	"lattice/app"
+	"lattice/app/vcap"
 	"lattice/internal/procfile"
 )
 
@@ -64,7 +64,7 @@ func TestAdaptProcesses(t *testing.T) {
 			t.Errorf("%s: got %q, want %q", name, commands, want)
 		}
 		for _, p := range got.Processes {
-			inShell := p.Direct && slices.Equal(p.Command[:len(p.Command)-1], app.ProfileShell())
+			inShell := p.Direct && slices.Equal(p.Command[:len(p.Command)-1], vcap.ProfileShell())
 			if inShell != slices.Contains(c.inShell, p.Type) || !inShell && p.text() != commands[p.Type] {
 				t.Errorf("%s: got %+v", name, p)
 			}

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/wire"
 	"lattice/internal/notify"
 )
 
@@ -108,7 +109,7 @@ func (l *Leases) idle() bool {
 
 // saveAndReport saves the state whenever that is due, and tells Config.Changed what has become of the report.
 func (l *Leases) saveAndReport(ctx context.Context, due notify.Signal) {
-	var last app.CellReport
+	var last wire.CellReport
 	for {
 		select {
 		case <-due:
@@ -118,7 +119,7 @@ func (l *Leases) saveAndReport(ctx context.Context, due notify.Signal) {
 		if err := l.save(); err != nil {
 			l.cfg.Log.Error("can't save the leases of volumes, so they can't fail over", "err", err)
 		}
-		var now app.CellReport
+		var now wire.CellReport
 		if l.AddTo(&now); !reflect.DeepEqual(now, last) {
 			last = now
 			l.cfg.Changed()

@@ -30,6 +30,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/wire"
 	"lattice/internal/atomicfile"
 	"lattice/internal/notify"
 )
@@ -208,7 +209,7 @@ func (l *Leases) save() error {
 
 // AddTo sets the Fences, Lapses and Leases of a report, sorted by volume. It promises nothing that a restart could undo.
 // Snapshots that are listed afterwards are final for these fences.
-func (l *Leases) AddTo(r *app.CellReport) {
+func (l *Leases) AddTo(r *wire.CellReport) {
 	r.Fences, r.Lapses, r.Leases = nil, nil, nil
 	l.mu.Lock()
 	now, saved := l.cfg.Now(), l.saved == l.changes

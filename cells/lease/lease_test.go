@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/wire"
 )
 
 // A world is cells whose requests reach each other's handlers, in a bubble with a simulated clock. The cell "a" is the
@@ -119,7 +120,7 @@ func (w *world) tell(as app.VolumeAssignment, primary string, cells ...string) {
 	synctest.Wait()
 }
 
-func (w *world) report(id string) (r app.CellReport) {
+func (w *world) report(id string) (r wire.CellReport) {
 	if l := w.cell(id); l != nil {
 		l.AddTo(&r)
 	}

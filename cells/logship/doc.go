@@ -8,7 +8,7 @@
 //	LOGROOT/GUID/00000000000000000001.log   segment whose first line has Seq 1
 //	LOGROOT/GUID/00000000000000052013.log   next segment; the oldest are dropped first
 //
-// Lines are encoded with app.AppendLogLine, also in meta. In segments, the
+// Lines are encoded with logcodec.Append, also in meta. In segments, the
 // fields that are in meta are empty. A single process appends to a log with a
 // Writer, which drops the oldest segment when the log is full. Nothing is
 // synced: lines survive a crash of the process, but not of the machine, which

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/logcodec"
 	"lattice/internal/atomicfile"
 )
 
@@ -47,7 +48,7 @@ func readMeta(dir string) (meta, error) {
 	if err != nil {
 		return meta{}, err
 	}
-	l, err := app.ParseLogLine(data)
+	l, err := logcodec.Parse(data)
 	if err != nil {
 		return meta{}, fmt.Errorf("read %s of %s: %w", metaName, dir, err)
 	}
@@ -72,7 +73,7 @@ func removeIfUnwritten(dir string) bool {
 
 // write replaces the meta file atomically.
 func (m meta) write(dir string) error {
-	data := app.AppendLogLine(nil, app.LogLine{App: m.App, Index: m.Index, GUID: m.GUID, At: time.Now(),
+	data := logcodec.Append(nil, app.LogLine{App: m.App, Index: m.Index, GUID: m.GUID, At: time.Now(),
 		Stream: app.Platform, Source: app.SourceLog, Text: "limit " + strconv.FormatInt(m.limit, 10)})
 	return atomicfile.WriteFileNoSync(filepath.Join(dir, metaName), data)
 }

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/logcodec"
 	"lattice/internal/diskspace"
 )
 
@@ -123,7 +124,7 @@ func (r *Reader) readLines(limit int) (string, error) {
 	reused := readBuffers.Get().(*[]byte)
 	defer readBuffers.Put(reused)
 	left := max(0, info.Size()-r.offset)
-	for _, size := range []int64{int64(limit), app.MaxEncodedLogLine} {
+	for _, size := range []int64{int64(limit), logcodec.MaxLine} {
 		*reused = slices.Grow((*reused)[:0], int(min(size, left)))
 		buf := (*reused)[:min(size, left)]
 		n, err := f.ReadAt(buf, r.offset)
@@ -134,14 +135,14 @@ func (r *Reader) readLines(limit int) (string, error) {
 			return string(buf[:end]), nil
 		}
 	}
-	return string(make([]byte, app.MaxEncodedLogLine)), nil // damaged: no line can be that long
+	return string(make([]byte, logcodec.MaxLine)), nil // damaged: no line can be that long
 }
 
 // parse appends the unread lines in data to dst, with loss notices where lines
 // are missing. Damaged parts are skipped; the Seq of the next intact line shows
 // how many lines were lost.
 func (r *Reader) parse(dst []app.LogLine, data string) []app.LogLine {
-	var dec app.LogDecoder
+	var dec logcodec.Decoder
 	for line := range strings.Lines(data) {
 		l, err := dec.Decode(line)
 		if err != nil || l.Seq < max(r.next, r.segment) || l.Seq == math.MaxUint64 {

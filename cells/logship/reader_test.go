@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/logcodec"
 	"lattice/cells/logship"
 	"lattice/cells/logship/logshiptest"
 )
@@ -124,9 +125,9 @@ func TestReaderSkipsDamage(t *testing.T) {
 
 // A Reader reaches the end of any segment, and Seq always increases.
 func FuzzReader(f *testing.F) {
-	good := app.AppendLogLine(nil, app.LogLine{Seq: 1, Text: "one"})
+	good := logcodec.Append(nil, app.LogLine{Seq: 1, Text: "one"})
 	f.Add(good, good)
-	f.Add([]byte("junk\n"), app.AppendLogLine(good, app.LogLine{Seq: 9, Text: "nine"}))
+	f.Add([]byte("junk\n"), logcodec.Append(good, app.LogLine{Seq: 9, Text: "nine"}))
 	f.Add(append(good, "torn"...), []byte{0, 0, 0})
 	f.Fuzz(func(t *testing.T, first, second []byte) {
 		dir := filepath.Join(t.TempDir(), "guid")

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/logcodec"
 	"lattice/internal/atomicfile"
 	"lattice/internal/diskspace"
 )
@@ -137,7 +138,7 @@ func truncateAfter(dir string, after uint64, why string) (uint64, error) {
 	if err != nil || last <= after {
 		return 0, err
 	}
-	line := app.AppendLogLine(nil, app.LogLine{Seq: last, At: segs[len(segs)-1].modTime, Stream: app.Platform,
+	line := logcodec.Append(nil, app.LogLine{Seq: last, At: segs[len(segs)-1].modTime, Stream: app.Platform,
 		Source: app.SourceLog, Text: fmt.Sprintf("%d lines dropped: %s", last-after, why)})
 	stub := segmentPath(dir, after+1)
 	defer diskspace.Keep(stub)()

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"lattice/app"
+	"lattice/app/logcodec"
 )
 
 // A segment is one file of a log.
@@ -84,7 +84,7 @@ func findEnd(dir string, first uint64) (last uint64, size int64, err error) {
 		return last, 0, err
 	}
 	defer f.Close()
-	br := bufio.NewReaderSize(f, app.MaxEncodedLogLine+1)
+	br := bufio.NewReaderSize(f, logcodec.MaxLine+1)
 	for {
 		line, err := br.ReadSlice('\n')
 		if err == io.EOF || errors.Is(err, bufio.ErrBufferFull) {
@@ -93,7 +93,7 @@ func findEnd(dir string, first uint64) (last uint64, size int64, err error) {
 		if err != nil {
 			return last, size, err
 		}
-		l, err := app.ParseLogLine(line)
+		l, err := logcodec.Parse(line)
 		if err != nil || l.Seq <= last {
 			return last, size, nil
 		}

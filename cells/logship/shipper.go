@@ -20,7 +20,7 @@ type Sink interface {
 
 	// SendLogs delivers lines, which are in order for each GUID. If it fails,
 	// the sink may have received none, some or all of them. Encoded with
-	// app.AppendLogLine, they are smaller than MaxBatch. It must not keep the slice.
+	// logcodec.Append, they are smaller than MaxBatch. It must not keep the slice.
 	SendLogs(ctx context.Context, lines []app.LogLine) error
 }
 

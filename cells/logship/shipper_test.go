@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/logcodec"
 	"lattice/cells/logship"
 	"lattice/logs"
 	"lattice/logs/logstest"
@@ -49,7 +50,7 @@ func (b *brain) SendLogs(_ context.Context, lines []app.LogLine) error {
 	}
 	size := 0
 	for _, l := range lines {
-		size += len(app.AppendLogLine(nil, l))
+		size += len(logcodec.Append(nil, l))
 	}
 	b.size = max(b.size, size)
 	if err := b.store.Append(lines); err != nil {

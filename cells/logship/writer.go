@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/logcodec"
 	"lattice/internal/diskspace"
 )
 
@@ -34,7 +35,7 @@ type Writer struct {
 	seq        uint64   // Seq of the newest line, written or not
 	buf        []byte   // newest lines, not written yet
 	buffered   uint64   // number of lines in buf
-	enc        app.LogEncoder
+	enc        logcodec.Encoder
 	held       []byte // lines that could not be written; they come before the dropped ones
 	heldLines  uint64
 	dropped    uint64 // number of dropped lines before those in buf
@@ -210,7 +211,7 @@ func (w *Writer) writeDropNotice() error {
 		return nil
 	}
 	last := w.seq - w.buffered
-	line := app.AppendLogLine(nil, app.LogLine{Seq: last, At: time.Now(), Stream: app.Platform, Source: app.SourceLog,
+	line := logcodec.Append(nil, app.LogLine{Seq: last, At: time.Now(), Stream: app.Platform, Source: app.SourceLog,
 		Text: fmt.Sprintf("%d lines dropped: the log could not be written: %v", w.dropped, w.dropReason)})
 	_, err := w.write(last-w.dropped+1, line)
 	if err == nil {

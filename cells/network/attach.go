@@ -20,10 +20,10 @@ import (
 )
 
 // Attach implements cells.Network. It creates eth0 in the namespace with the
-// lease's address and a default route, and publishes the lease's ports. The
+// attachment's address and a default route, and publishes the attachment's ports. The
 // process may run in a user namespace. If Attach fails, it cleans up and only
-// the lease remains.
-func (n *Network) Attach(ctx context.Context, l cells.Lease, pid int) error {
+// the attachment remains.
+func (n *Network) Attach(ctx context.Context, l cells.Attachment, pid int) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
@@ -49,7 +49,7 @@ func (n *Network) Attach(ctx context.Context, l cells.Lease, pid int) error {
 	return nil
 }
 
-// Release implements cells.Network. If it fails, the lease is kept so that its
+// Release implements cells.Network. If it fails, the attachment is kept so that its
 // address is not reused, and Release can be called again. It continues even if
 // ctx ends.
 func (n *Network) Release(_ context.Context, guid string) error {
@@ -75,18 +75,18 @@ func (n *Network) Release(_ context.Context, guid string) error {
 		n.releaseNumbers(h)
 	}
 	n.mu.Unlock()
-	n.log.Debug("released container", "instance", guid, "addr", h.lease.IP, "took", time.Since(start))
+	n.log.Debug("released container", "instance", guid, "addr", h.attachment.IP, "took", time.Since(start))
 	return nil
 }
 
 // detach undoes the changes that Attach made in the kernel.
 func (n *Network) detach(h *allocation) error {
-	return errors.Join(n.unpublishPorts(h), n.deleteVeth(&netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: n.linkName(h.lease.IP)}}))
+	return errors.Join(n.unpublishPorts(h), n.deleteVeth(&netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: n.linkName(h.attachment.IP)}}))
 }
 
 // connect creates a veth pair between the host and the network namespace of
 // pid.
-func (n *Network) connect(l cells.Lease, pid int) error {
+func (n *Network) connect(l cells.Attachment, pid int) error {
 	ns, err := n.openNamespace(pid)
 	if err != nil {
 		return err

@@ -21,7 +21,7 @@
 // port, or through a TCP proxy in this process, which also keeps other programs
 // from using the port. The proxy handles connections from loopback. It handles
 // all connections while another firewall on the host drops forwarded packets
-// and package node/firewall can't add an exception to it.
+// and package node/host/firewall can't add an exception to it.
 //
 // Everything in the kernel outlives the process. The rest, such as who has which
 // address and port, is restored by Restore.

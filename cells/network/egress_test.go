@@ -49,7 +49,7 @@ func TestEgress(t *testing.T) {
 		late := newAppContainer(t, n, "late", "late.shop")
 		for _, c := range []testContainer{job, late} {
 			c.reaches(outsideIP+":80", "outside", hostIP)
-			c.reaches(at(shopDB), "db", c.lease.IP.String())
+			c.reaches(at(shopDB), "db", c.attachment.IP.String())
 			for _, addr := range []string{outsideIP + ":81", outsideIP + ":7443", hostIP + ":80", "169.254.1.1:80", "169.254.169.254:80"} {
 				c.refused(addr)
 			}
@@ -57,7 +57,7 @@ func TestEgress(t *testing.T) {
 		job.lost("tcp", outsideIP+":7")
 		web.stillHolds("tcp", outsideIP+":7", "outside")
 		web.reaches(outsideIP+":81", "outside", hostIP)
-		web.reaches(hostIP+":80", "host", web.lease.IP.String())
+		web.reaches(hostIP+":80", "host", web.attachment.IP.String())
 
 		all, err := n.RefusedConnections()
 		check(t, err)
@@ -65,10 +65,10 @@ func TestEgress(t *testing.T) {
 		for _, c := range all {
 			got[c] = true
 		}
-		want := map[cells.RefusedConnection]bool{{From: job.lease.IP, To: netip.MustParseAddrPort(outsideIP + ":7"), Protocol: "tcp"}: true}
+		want := map[cells.RefusedConnection]bool{{From: job.attachment.IP, To: netip.MustParseAddrPort(outsideIP + ":7"), Protocol: "tcp"}: true}
 		for _, c := range []testContainer{job, late} {
 			for _, addr := range []string{outsideIP + ":81", hostIP + ":80", "169.254.1.1:80"} {
-				want[cells.RefusedConnection{From: c.lease.IP, To: netip.MustParseAddrPort(addr), Protocol: "tcp"}] = true
+				want[cells.RefusedConnection{From: c.attachment.IP, To: netip.MustParseAddrPort(addr), Protocol: "tcp"}] = true
 			}
 		}
 		if !reflect.DeepEqual(got, want) {

@@ -70,13 +70,13 @@ func TestTableComesBackAfterAFlush(t *testing.T) {
 					t.Fatalf("the table is not back after %s", damage)
 				}
 			}
-			web.reaches(at(p.Services[0]), "db", web.lease.IP.String())
+			web.reaches(at(p.Services[0]), "db", web.attachment.IP.String())
 			other.refused(db.direct())
 		}
 
 		// Another project gets in while the table is gone, and another firewall keeps track of the connection.
 		run(t, "nft flush ruleset; nft 'add table ip t; add chain ip t c { type filter hook forward priority 0; }; add rule ip t c ct state new'")
-		intruder := "tcp " + db.lease.IP.String() + ":7"
+		intruder := "tcp " + db.attachment.IP.String() + ":7"
 		for _, op := range []string{"hold", "use"} {
 			_, err := other.ask(op, intruder)
 			check(t, err)

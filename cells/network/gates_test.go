@@ -13,9 +13,9 @@ func TestGates(t *testing.T) {
 	onHost(t, func(t *testing.T) {
 		outside, n := newOutside(t), newNetwork(t, Config{})
 		db, web := newAppContainer(t, n, "db", "db"), newAppContainer(t, n, "web", "web")
-		all, echo := []netip.Addr{db.lease.IP, web.lease.IP, {}}, db.lease.IP.String()+":7"
+		all, echo := []netip.Addr{db.attachment.IP, web.attachment.IP, {}}, db.attachment.IP.String()+":7"
 		set := func(d time.Duration) {
-			check(t, n.SetGates(map[netip.Addr]time.Time{db.lease.IP: time.Now().Add(d)}))
+			check(t, n.SetGates(map[netip.Addr]time.Time{db.attachment.IP: time.Now().Add(d)}))
 		}
 		if left, err := n.Gates(all); left != nil || err != nil {
 			t.Fatalf("gates at first: %v, %v", left, err)
@@ -24,7 +24,7 @@ func TestGates(t *testing.T) {
 		web.holds("tcp4", echo, "db")
 		outside.reaches(db.at(hostIP), "db", outsideIP)
 		check(t, n.rewriteTable())
-		if left, err := n.Gates(all); len(left) != 1 || left[db.lease.IP] < 50*time.Minute || left[db.lease.IP] > time.Hour {
+		if left, err := n.Gates(all); len(left) != 1 || left[db.attachment.IP] < 50*time.Minute || left[db.attachment.IP] > time.Hour {
 			t.Errorf("gates: %v, %v", left, err)
 		}
 
@@ -47,7 +47,7 @@ func TestGates(t *testing.T) {
 			t.Fatalf("an open connection goes on: %q", out)
 		default:
 		}
-		if left, err := n.Gates(all); len(left) != 1 || left[db.lease.IP] != 0 {
+		if left, err := n.Gates(all); len(left) != 1 || left[db.attachment.IP] != 0 {
 			t.Errorf("closed gates: %v, %v", left, err)
 		}
 		set(time.Hour)
@@ -61,7 +61,7 @@ func TestGates(t *testing.T) {
 			web.cannotReach(db.direct())
 		}
 		check(t, n.SetGates(nil))
-		web.reaches(db.direct(), "db", web.lease.IP.String())
+		web.reaches(db.direct(), "db", web.attachment.IP.String())
 		if tables := run(t, "nft list tables"); strings.Contains(tables, "gates") {
 			t.Errorf("tables without gates: %s", tables)
 		}

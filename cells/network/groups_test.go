@@ -62,7 +62,7 @@ func TestWhoReachesWhom(t *testing.T) {
 		}
 
 		// Connections end when their port is no longer allowed, and others go on.
-		echo := cs["db.shop"].lease.IP.String() + ":7"
+		echo := cs["db.shop"].attachment.IP.String() + ":7"
 		cs["udp.bank"].holds("udp", echo, "db.shop")
 		cs["udp.bank"].refused(echo)
 		cs["tcp.bank"].holds("tcp", echo, "db.shop")
@@ -75,9 +75,9 @@ func TestWhoReachesWhom(t *testing.T) {
 		// Instances that come later have the same rules.
 		second := newAppContainer(t, n, "second", "db.shop")
 		p.Services = slices.Clone(p.Services)
-		p.Services[2].Instances = []cells.ServiceInstance{{IP: second.lease.IP}}
+		p.Services[2].Instances = []cells.ServiceInstance{{IP: second.attachment.IP}}
 		check(t, n.SetPrivateNetwork(t.Context(), p))
-		cs["tcp.bank"].reaches(at(p.Services[2]), "second", cs["tcp.bank"].lease.IP.String())
+		cs["tcp.bank"].reaches(at(p.Services[2]), "second", cs["tcp.bank"].attachment.IP.String())
 		cs["front.shop"].refused(second.direct())
 		second.refused(outsideIP + ":80")
 	})

@@ -24,14 +24,14 @@ var holdTable = &nftables.Table{Name: "lattice-hold", Family: nftables.TableFami
 
 var _ cells.Traffic = (*Network)(nil)
 
-// Hold implements cells.Traffic. The error is app.ErrConflict if another container has got the lease's address or ports.
-func (n *Network) Hold(l cells.Lease, pid int) error {
+// Hold implements cells.Traffic. The error is app.ErrConflict if another container has got the attachment's address or ports.
+func (n *Network) Hold(l cells.Attachment, pid int) error {
 	if n.heldNamespace(l.GUID) != nil {
 		return nil
 	}
 	h, err := n.findAllocation(l)
 	if err != nil {
-		if h, err = n.restoreHeldLease(l); err != nil {
+		if h, err = n.restoreHeldAttachment(l); err != nil {
 			return err
 		}
 	}
@@ -56,15 +56,15 @@ func (n *Network) Hold(l cells.Lease, pid int) error {
 	return nil
 }
 
-// restoreHeldLease allocates the lease of a container that an earlier process has stopped.
-func (n *Network) restoreHeldLease(l cells.Lease) (*allocation, error) {
+// restoreHeldAttachment allocates the attachment of a container that an earlier process has stopped.
+func (n *Network) restoreHeldAttachment(l cells.Attachment) (*allocation, error) {
 	n.mu.Lock()
 	inside := n.subnet.Contains(l.IP)
 	n.mu.Unlock()
 	if !inside {
 		return nil, fmt.Errorf("%w: address %v is no longer in the cell's subnet", app.ErrConflict, l.IP)
 	}
-	if err := n.restoreLeases([]cells.Lease{l}); err != nil {
+	if err := n.restoreAttachments([]cells.Attachment{l}); err != nil {
 		return nil, err
 	}
 	return n.findAllocation(l)
@@ -87,7 +87,7 @@ func (n *Network) EndHold(guid string) error {
 	return nil
 }
 
-// heldNamespace returns the namespace that has the link of a lease on hold, or nil.
+// heldNamespace returns the namespace that has the link of an attachment on hold, or nil.
 func (n *Network) heldNamespace(guid string) *os.File {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -108,7 +108,7 @@ func (n *Network) swapHeldNamespace(guid string, ns *os.File) (earlier *os.File)
 }
 
 // moveHeldLink moves the container's end of a link from the namespace of a hold to the one of process pid, which is then on hold.
-func (n *Network) moveHeldLink(l cells.Lease, from *os.File, pid int) error {
+func (n *Network) moveHeldLink(l cells.Attachment, from *os.File, pid int) error {
 	to, err := n.openNamespace(pid)
 	if err != nil {
 		return err

@@ -374,7 +374,7 @@ func run(t testing.TB, command string) string {
 const testName = "0123abcd"
 
 // newNetwork opens and restores a Network.
-func newNetwork(t testing.TB, cfg Config, leases ...cells.Lease) *Network {
+func newNetwork(t testing.TB, cfg Config, attachments ...cells.Attachment) *Network {
 	t.Helper()
 	if cfg.Name == "" {
 		cfg.Name = testName
@@ -386,14 +386,14 @@ func newNetwork(t testing.TB, cfg Config, leases ...cells.Lease) *Network {
 	n, err := Open(cfg)
 	check(t, err)
 	t.Cleanup(func() { n.Close() })
-	check(t, n.Restore(t.Context(), leases))
+	check(t, n.Restore(t.Context(), attachments))
 	return n
 }
 
 // A testContainer is a node that serves port 8080.
 type testContainer struct {
 	*node
-	lease cells.Lease
+	attachment cells.Attachment
 }
 
 // newContainer reserves, starts and attaches a container.
@@ -407,13 +407,13 @@ func newContainer(t testing.TB, n *Network, name string, flags uintptr) testCont
 	return testContainer{c, l}
 }
 
-func (b testContainer) direct() string { return netip.AddrPortFrom(b.lease.IP, 8080).String() }
+func (b testContainer) direct() string { return netip.AddrPortFrom(b.attachment.IP, 8080).String() }
 func (b testContainer) at(host string) string {
-	return fmt.Sprintf("%s:%d", host, b.lease.Ports[0].Host)
+	return fmt.Sprintf("%s:%d", host, b.attachment.Ports[0].Host)
 }
-func (b testContainer) ports() []app.PortMapping { return b.lease.Ports }
+func (b testContainer) ports() []app.PortMapping { return b.attachment.Ports }
 func (b testContainer) element() (needle string) {
-	return fmt.Sprintf("%d : %s . 8080", b.lease.Ports[0].Host, b.lease.IP)
+	return fmt.Sprintf("%d : %s . 8080", b.attachment.Ports[0].Host, b.attachment.IP)
 }
 
 // traces returns what the kernel knows about a container: interfaces and map
@@ -421,7 +421,7 @@ func (b testContainer) element() (needle string) {
 func traces(t testing.TB, n *Network, b testContainer) []string {
 	t.Helper()
 	var found []string
-	if name := n.linkName(b.lease.IP); strings.Contains(run(t, "ip -o link"), name) {
+	if name := n.linkName(b.attachment.IP); strings.Contains(run(t, "ip -o link"), name) {
 		found = append(found, name)
 	}
 	if strings.Contains(run(t, "nft list ruleset"), b.element()) {

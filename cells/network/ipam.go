@@ -67,13 +67,13 @@ func (p *numberPool) release(i int) {
 	}
 }
 
-// An allocation is a lease with its state in this process.
+// An allocation is an attachment with its state in this process.
 type allocation struct {
-	lease    cells.Lease
-	proxies  []*proxy // one per port of the lease; nil if the port is closed, or was taken by another program
-	attached bool     // the interface exists and the ports should be published
-	released bool     // its ports stay closed
-	held     *os.File // the network namespace with its link, while it's on hold; see hold.go
+	attachment cells.Attachment
+	proxies    []*proxy // one per port of the attachment; nil if the port is closed, or was taken by another program
+	attached   bool     // the interface exists and the ports should be published
+	released   bool     // its ports stay closed
+	held       *os.File // the network namespace with its link, while it's on hold; see hold.go
 }
 
 // markAttached starts the proxies and marks the container as connected. The
@@ -83,7 +83,7 @@ func (n *Network) markAttached(h *allocation) {
 	for i, p := range h.proxies {
 		if p != nil && !p.serving {
 			p.serving = true
-			p.serve(netip.AddrPortFrom(h.lease.IP, uint16(h.lease.Ports[i].Container)), n.mayUseHostPort)
+			p.serve(netip.AddrPortFrom(h.attachment.IP, uint16(h.attachment.Ports[i].Container)), n.mayUseHostPort)
 		}
 	}
 }
@@ -98,7 +98,7 @@ func closeProxies(all []*proxy) {
 
 // hasHostPorts reports whether the host ports of a container are open. The
 // caller must hold n.mu.
-func (n *Network) hasHostPorts(l cells.Lease) bool {
+func (n *Network) hasHostPorts(l cells.Attachment) bool {
 	return !n.private.NoHostPorts || !n.private.Subnet.Contains(l.IP)
 }
 
@@ -109,9 +109,9 @@ func (n *Network) fitHostPorts() {
 	var unused []*proxy
 	for _, h := range n.allocations {
 		switch {
-		case !n.hasHostPorts(h.lease):
+		case !n.hasHostPorts(h.attachment):
 			unused = append(unused, h.proxies...)
-			h.proxies = make([]*proxy, len(h.lease.Ports))
+			h.proxies = make([]*proxy, len(h.attachment.Ports))
 		case !h.released:
 			n.openHostPorts(h)
 		}
@@ -123,13 +123,13 @@ func (n *Network) fitHostPorts() {
 // openHostPorts opens a container's existing host ports. The caller
 // must hold n.mu.
 func (n *Network) openHostPorts(h *allocation) {
-	for i, pair := range h.lease.Ports {
+	for i, pair := range h.attachment.Ports {
 		if h.proxies[i] != nil {
 			continue
 		}
 		p, err := listen(pair.Host, n.log)
 		if err != nil {
-			n.log.Warn("another program is using a container's host port", "instance", h.lease.GUID, "addr", pair.Host, "err", err)
+			n.log.Warn("another program is using a container's host port", "instance", h.attachment.GUID, "addr", pair.Host, "err", err)
 			continue
 		}
 		h.proxies[i] = p
@@ -141,31 +141,31 @@ func (n *Network) openHostPorts(h *allocation) {
 
 // Reserve implements cells.Network. Unless they are closed, it immediately
 // listens on the host ports, so that no other program can use them. It returns app.ErrExists if the GUID
-// already has a lease, and app.ErrUnavailable if there are no free addresses or
+// already has an attachment, and app.ErrUnavailable if there are no free addresses or
 // ports.
-func (n *Network) Reserve(guid, appName string, ports []int) (cells.Lease, error) {
+func (n *Network) Reserve(guid, appName string, ports []int) (cells.Attachment, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.allocations[guid] != nil {
-		return cells.Lease{}, fmt.Errorf("reserve network of %s: %w", guid, app.ErrExists)
+		return cells.Attachment{}, fmt.Errorf("reserve network of %s: %w", guid, app.ErrExists)
 	}
 	i, ok := n.allocateAddress(guid, appName)
 	if !ok {
-		return cells.Lease{}, fmt.Errorf("%w: all %d addresses of %v are in use", app.ErrUnavailable, n.ips.size, n.subnet)
+		return cells.Attachment{}, fmt.Errorf("%w: all %d addresses of %v are in use", app.ErrUnavailable, n.ips.size, n.subnet)
 	}
-	h := &allocation{lease: cells.Lease{GUID: guid, App: appName, IP: containerIP(n.subnet, i), Ports: []app.PortMapping{}}}
+	h := &allocation{attachment: cells.Attachment{GUID: guid, App: appName, IP: containerIP(n.subnet, i), Ports: []app.PortMapping{}}}
 	for _, port := range ports {
-		number, p, err := n.allocatePort(n.hasHostPorts(h.lease))
+		number, p, err := n.allocatePort(n.hasHostPorts(h.attachment))
 		if err != nil {
 			n.releaseNumbers(h)
 			closeProxies(h.proxies) // no connections yet, so this doesn't block
-			return cells.Lease{}, err
+			return cells.Attachment{}, err
 		}
 		h.proxies = append(h.proxies, p)
-		h.lease.Ports = append(h.lease.Ports, app.PortMapping{Container: port, Host: number})
+		h.attachment.Ports = append(h.attachment.Ports, app.PortMapping{Container: port, Host: number})
 	}
 	n.allocations[guid] = h
-	return cloneLease(h.lease), nil
+	return cloneAttachment(h.attachment), nil
 }
 
 // allocatePort returns a free host port, and if it should be open a proxy that
@@ -192,32 +192,32 @@ func (n *Network) allocatePort(open bool) (int, *proxy, error) {
 // releaseNumbers frees the address and the ports of an allocation. The caller
 // must hold n.mu.
 func (n *Network) releaseNumbers(h *allocation) {
-	n.ips.release(containerNumber(n.subnet, h.lease.IP))
-	for _, p := range h.lease.Ports {
+	n.ips.release(containerNumber(n.subnet, h.attachment.IP))
+	for _, p := range h.attachment.Ports {
 		n.ports.release(p.Host - n.cfg.FirstPort)
 	}
 }
 
-// findAllocation returns the allocation of a lease, or an error if the lease
+// findAllocation returns the allocation of an attachment, or an error if the attachment
 // has changed.
-func (n *Network) findAllocation(l cells.Lease) (*allocation, error) {
+func (n *Network) findAllocation(l cells.Attachment) (*allocation, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	h := n.allocations[l.GUID]
-	if h == nil || h.lease.IP != l.IP || !slices.Equal(h.lease.Ports, l.Ports) {
-		return nil, fmt.Errorf("%w: container %s has no lease for address %v with these ports", app.ErrNotFound, l.GUID, l.IP)
+	if h == nil || h.attachment.IP != l.IP || !slices.Equal(h.attachment.Ports, l.Ports) {
+		return nil, fmt.Errorf("%w: container %s has no attachment for address %v with these ports", app.ErrNotFound, l.GUID, l.IP)
 	}
 	return h, nil
 }
 
-// attachedLeases returns the leases of connected containers.
-func (n *Network) attachedLeases() []cells.Lease {
+// activeAttachments returns the attachments of connected containers.
+func (n *Network) activeAttachments() []cells.Attachment {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	var ls []cells.Lease
+	var ls []cells.Attachment
 	for _, h := range n.allocations {
 		if h.attached {
-			ls = append(ls, h.lease)
+			ls = append(ls, h.attachment)
 		}
 	}
 	return ls
@@ -230,7 +230,7 @@ func (n *Network) isAttached(guid string) bool {
 	return h != nil && h.attached
 }
 
-func cloneLease(l cells.Lease) cells.Lease {
+func cloneAttachment(l cells.Attachment) cells.Attachment {
 	l.Ports = slices.Clone(l.Ports)
 	return l
 }

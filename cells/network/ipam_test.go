@@ -103,7 +103,7 @@ func TestReserve(t *testing.T) {
 			t.Errorf("got %s", got)
 		}
 		if _, err := n.Reserve("a", "app", nil); !errors.Is(err, app.ErrExists) {
-			t.Errorf("second lease for one container: %v", err)
+			t.Errorf("second attachment for one container: %v", err)
 		}
 		if _, err := n.Reserve("b", "app", []int{80, 81, 82}); !errors.Is(err, app.ErrUnavailable) {
 			t.Errorf("got more ports than there are: %v", err)

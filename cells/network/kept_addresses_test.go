@@ -59,11 +59,11 @@ func TestFormerAndFixedAddresses(t *testing.T) {
 		p.Services = []cells.Service{service("web", 1, old, next), fixed}
 		check(t, n.SetPrivateNetwork(t.Context(), p))
 		client.reaches(old.direct(), "old", "172.20.0.5")
-		echo := old.lease.IP.String() + ":7"
+		echo := old.attachment.IP.String() + ":7"
 		client.holds("tcp", echo, "old")
 		client.holds("udp", echo, "old")
 
-		p.Kept = []cells.KeptAddress{{IP: old.lease.IP, App: "web", Successor: next.lease.IP}}
+		p.Kept = []cells.KeptAddress{{IP: old.attachment.IP, App: "web", Successor: next.attachment.IP}}
 		check(t, n.SetPrivateNetwork(t.Context(), p))
 		client.reaches(old.direct(), "next", "172.20.0.5")
 		stranger.refused(old.direct())
@@ -75,7 +75,7 @@ func TestFormerAndFixedAddresses(t *testing.T) {
 		// The address is in use again, and the client has lost its fixed one.
 		p.Kept, p.Services = nil, []cells.Service{p.Services[0], service("client", 2, client)}
 		check(t, n.SetPrivateNetwork(t.Context(), p))
-		client.reaches(old.direct(), "old", client.lease.IP.String())
+		client.reaches(old.direct(), "old", client.attachment.IP.String())
 		client.stillHolds("udp", echo, "old")
 		check(t, n.checkTable())
 	})

@@ -59,7 +59,7 @@ func (n *Network) limitConnections(limit int) (reached []string, err error) {
 	}
 	c := connectionCounter{limit: limit, projects: map[string]string{}, open: map[string]int{}, closed: map[string]int{}}
 	if limit > 0 && count >= limit { // a table without a size has no limit
-		for _, l := range n.attachedLeases() {
+		for _, l := range n.activeAttachments() {
 			c.projects[string(l.IP.AsSlice())] = app.ProjectOf(l.App)
 		}
 		_, err := netlink.ConntrackDeleteFilters(netlink.ConntrackTable, unix.AF_INET, c)

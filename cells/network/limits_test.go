@@ -76,7 +76,7 @@ func TestFloodOfTheNameServerIsReported(t *testing.T) {
 		hostListens(t, "169.254.1.1:53")
 		c.cannotReach("169.254.1.1:53")
 		got, err := n.RefusedConnections()
-		if err != nil || len(got) != 1 || got[0].From != c.lease.IP || got[0].To.String() != "169.254.1.1:53" {
+		if err != nil || len(got) != 1 || got[0].From != c.attachment.IP || got[0].To.String() != "169.254.1.1:53" {
 			t.Errorf("got %v, %v; want the container", got, err)
 		}
 	})

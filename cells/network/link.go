@@ -287,9 +287,9 @@ func (n *Network) routesThrough(links map[string]netlink.Link) (map[netip.Addr]n
 }
 
 // repairLinks restores the cell's addresses and the routes to containers, and
-// deletes veth pairs without a lease. It returns the leases whose interface is
+// deletes veth pairs without an attachment. It returns the attachments whose interface is
 // gone: these can't be repaired from outside the container.
-func (n *Network) repairLinks(ctx context.Context) (lost []cells.Lease, err error) {
+func (n *Network) repairLinks(ctx context.Context) (lost []cells.Attachment, err error) {
 	if err := n.ensureAddresses(); err != nil {
 		return nil, err
 	}
@@ -306,15 +306,15 @@ func (n *Network) repairLinks(ctx context.Context) (lost []cells.Lease, err erro
 			fmt.Errorf("containers of a build before 0.1.0 are on the bridge %s: run 0.1.0, restart their apps, and then upgrade", n.prefix)
 	}
 	errs := []error{n.deleteStrayLinks(ctx, links)}
-	for _, lease := range n.attachedLeases() {
-		if _, ok := routes[lease.IP]; ok {
+	for _, attachment := range n.activeAttachments() {
+		if _, ok := routes[attachment.IP]; ok {
 			continue
 		}
-		err := n.reconnect(lease)
+		err := n.reconnect(attachment)
 		switch {
-		case err == nil || !n.isAttached(lease.GUID): // released in the meantime
+		case err == nil || !n.isAttached(attachment.GUID): // released in the meantime
 		case errors.As(err, &netlink.LinkNotFoundError{}):
-			lost = append(lost, lease)
+			lost = append(lost, attachment)
 		default:
 			errs = append(errs, err)
 		}
@@ -323,27 +323,27 @@ func (n *Network) repairLinks(ctx context.Context) (lost []cells.Lease, err erro
 }
 
 // reconnect sets up the host end of a container's veth pair again.
-func (n *Network) reconnect(lease cells.Lease) error {
-	l, err := n.links.LinkByName(n.linkName(lease.IP))
+func (n *Network) reconnect(attachment cells.Attachment) error {
+	l, err := n.links.LinkByName(n.linkName(attachment.IP))
 	if err != nil {
 		return err
 	}
-	n.log.Warn("container was disconnected, connecting it again", "instance", lease.GUID, "addr", lease.IP)
-	if err := n.setUpHostEnd(l, lease.IP); err != nil {
+	n.log.Warn("container was disconnected, connecting it again", "instance", attachment.GUID, "addr", attachment.IP)
+	if err := n.setUpHostEnd(l, attachment.IP); err != nil {
 		return err
 	}
 	return n.waitUntilUp(l)
 }
 
 // deleteStrayLinks deletes the links that are veth pairs without a
-// lease.
+// attachment.
 func (n *Network) deleteStrayLinks(ctx context.Context, links map[string]netlink.Link) error {
 	// The allocations are read after the links, so a link without an allocation
 	// is really unused. It is deleted by index, which a new veth pair can't
 	// have.
 	n.mu.Lock()
 	for _, h := range n.allocations {
-		delete(links, n.linkName(h.lease.IP))
+		delete(links, n.linkName(h.attachment.IP))
 	}
 	n.mu.Unlock()
 	maps.DeleteFunc(links, func(name string, _ netlink.Link) bool { return strings.HasPrefix(name, n.prefix+checkLinks) })

@@ -38,13 +38,13 @@ func TestConnectivity(t *testing.T) {
 			c.reaches(c.at(gw), c.name, gw)
 			c.reaches("127.0.0.1:8080", c.name, "127.0.0.1")
 		}
-		a.reaches(b.direct(), "b", a.lease.IP.String())
-		b.reaches(a.at(hostIP), "a", b.lease.IP.String())
+		a.reaches(b.direct(), "b", a.attachment.IP.String())
+		b.reaches(a.at(hostIP), "a", b.attachment.IP.String())
 
 		outside.ip("route add " + n.subnet.String() + " via " + hostIP)
 		outside.cannotReach(a.direct())
 
-		l, err := netlink.LinkByName(n.linkName(a.lease.IP))
+		l, err := netlink.LinkByName(n.linkName(a.attachment.IP))
 		check(t, err)
 		if l.Attrs().MTU != uplinkMTU {
 			t.Errorf("MTU of the link is %d, want the uplink's MTU, %d", l.Attrs().MTU, uplinkMTU)
@@ -88,7 +88,7 @@ func TestReleaseLeavesNothing(t *testing.T) {
 	})
 }
 
-func TestFailedAttachLeavesOnlyTheLease(t *testing.T) {
+func TestFailedAttachLeavesOnlyTheAttachment(t *testing.T) {
 	onHost(t, func(t *testing.T) {
 		n := newNetwork(t, Config{})
 		l, err := n.Reserve("a", "app", []int{8080})
@@ -103,8 +103,8 @@ func TestFailedAttachLeavesOnlyTheLease(t *testing.T) {
 				t.Errorf("attached to a namespace that is %s", what)
 			}
 		}
-		if err := n.Attach(t.Context(), cells.Lease{GUID: "b", IP: l.IP}, c.pid); !errors.Is(err, app.ErrNotFound) {
-			t.Errorf("attached without a lease: %v", err)
+		if err := n.Attach(t.Context(), cells.Attachment{GUID: "b", IP: l.IP}, c.pid); !errors.Is(err, app.ErrNotFound) {
+			t.Errorf("attached without an attachment: %v", err)
 		}
 		if after := run(t, "ip -o link; ip route; nft list ruleset"); after != before {
 			t.Errorf("changes are left behind: before\n%s\nafter\n%s", before, after)
@@ -125,16 +125,16 @@ func TestRestoreAfterCrash(t *testing.T) {
 		check(t, first.Close())
 		outside.reaches(kept.at(hostIP), "kept", outsideIP) // while lattice is not running
 
-		n := newNetwork(t, Config{Dir: dir}, kept.lease)
+		n := newNetwork(t, Config{Dir: dir}, kept.attachment)
 		outside.reaches(kept.at(hostIP), "kept", outsideIP)
 		kept.reaches(outsideIP+":80", "outside", hostIP)
 		hostReaches(t, kept.at("127.0.0.1"), "kept", cellIP(n.subnet).String())
 		if got := traces(t, n, lost); len(got) != 0 {
-			t.Errorf("container without a lease left %q", got)
+			t.Errorf("container without an attachment left %q", got)
 		}
 		more := newContainer(t, n, "more", 0)
-		if more.lease.IP == kept.lease.IP || more.ports()[0].Host == kept.ports()[0].Host {
-			t.Errorf("lease %v was given out twice", kept.lease)
+		if more.attachment.IP == kept.attachment.IP || more.ports()[0].Host == kept.ports()[0].Host {
+			t.Errorf("attachment %v was given out twice", kept.attachment)
 		}
 		outside.reaches(kept.at(hostIP), "kept", outsideIP)
 		outside.reaches(more.at(hostIP), "more", outsideIP)
@@ -145,7 +145,7 @@ func TestRestoreRejectsConflicts(t *testing.T) {
 	onHost(t, func(t *testing.T) {
 		n := newNetwork(t, Config{})
 		ok := containerIP(n.subnet, 0)
-		for name, leases := range map[string][]cells.Lease{
+		for name, attachments := range map[string][]cells.Attachment{
 			"the cell's":        {{GUID: "a", IP: cellIP(n.subnet)}},
 			"one address twice": {{GUID: "a", IP: ok}, {GUID: "b", IP: ok}},
 			"one port twice": {
@@ -155,7 +155,7 @@ func TestRestoreRejectsConflicts(t *testing.T) {
 		} {
 			m, err := Open(Config{Name: testName, Dir: t.TempDir()})
 			check(t, err)
-			all := append(leases, cells.Lease{GUID: "good", IP: containerIP(n.subnet, 7)})
+			all := append(attachments, cells.Attachment{GUID: "good", IP: containerIP(n.subnet, 7)})
 			if err := m.Restore(t.Context(), all); !errors.Is(err, app.ErrConflict) {
 				t.Errorf("%s: got %v, want ErrConflict", name, err)
 			}
@@ -172,7 +172,7 @@ func TestRepair(t *testing.T) {
 		outside := newOutside(t)
 		n := newNetwork(t, Config{})
 		a := newContainer(t, n, "a", 0)
-		veth := n.linkName(a.lease.IP)
+		veth := n.linkName(a.attachment.IP)
 		handles := "nft -a list ruleset"
 		before := run(t, handles)
 		check(t, n.Repair(t.Context()))
@@ -185,7 +185,7 @@ func TestRepair(t *testing.T) {
 			"nft flush map ip lattice-" + testName + " ports",
 			"nft add element ip lattice-" + testName + " ports '{ 61999 : 10.0.0.1 . 80 }'",
 			"nft flush set ip lattice-" + testName + " containers",
-			"ip route del " + a.lease.IP.String(),
+			"ip route del " + a.attachment.IP.String(),
 			"ip addr del " + cellIP(n.subnet).String() + "/32 dev lo",
 			"ip link set " + veth + " down",
 			"sysctl -qw net.ipv4.ip_forward=0",
@@ -297,10 +297,10 @@ func TestContainersKeepTheirAddressWhenTheSubnetChanges(t *testing.T) {
 		first := newNetwork(t, Config{Dir: dir})
 		a := newContainer(t, first, "a", 0)
 		check(t, first.Close())
-		n := newNetwork(t, Config{Dir: dir, Subnet: prefixOf("10.1.0.0/24")}, a.lease)
+		n := newNetwork(t, Config{Dir: dir, Subnet: prefixOf("10.1.0.0/24")}, a.attachment)
 		b := newContainer(t, n, "b", 0)
-		if b.lease.IP.String() != "10.1.0.3" { // the interface of 10.1.0.2 would have the same name as a's interface
-			t.Errorf("new container has address %v", b.lease.IP)
+		if b.attachment.IP.String() != "10.1.0.3" { // the interface of 10.1.0.2 would have the same name as a's interface
+			t.Errorf("new container has address %v", b.attachment.IP)
 		}
 		for range 2 {
 			for _, c := range []testContainer{a, b} {
@@ -308,8 +308,8 @@ func TestContainersKeepTheirAddressWhenTheSubnetChanges(t *testing.T) {
 				c.reaches(outsideIP+":80", "outside", hostIP)
 				c.reaches(c.at(hostIP), c.name, "10.1.0.1")
 			}
-			a.reaches(b.direct(), "b", a.lease.IP.String())
-			b.reaches(a.direct(), "a", b.lease.IP.String())
+			a.reaches(b.direct(), "b", a.attachment.IP.String())
+			b.reaches(a.direct(), "a", b.attachment.IP.String())
 			hostReaches(t, a.direct(), "a", "172.30.0.1")
 			hostReaches(t, b.direct(), "b", "10.1.0.1")
 			check(t, n.Repair(t.Context()))
@@ -327,13 +327,13 @@ func TestSpoofedSourceIsDropped(t *testing.T) {
 		outside := newOutside(t)
 		n := newNetwork(t, Config{})
 		a, b := newContainer(t, n, "a", 0), newContainer(t, n, "b", 0)
-		for _, setting := range []string{"all", "default", n.linkName(a.lease.IP)} { // as some distributions do
+		for _, setting := range []string{"all", "default", n.linkName(a.attachment.IP)} { // as some distributions do
 			run(t, "sysctl -qw net.ipv4.conf."+setting+".rp_filter=2")
 		}
-		a.ip("addr add " + b.lease.IP.String() + "/32 dev lo")
-		a.ip("route replace default via 169.254.1.1 dev eth0 onlink src " + b.lease.IP.String())
+		a.ip("addr add " + b.attachment.IP.String() + "/32 dev lo")
+		a.ip("route replace default via 169.254.1.1 dev eth0 onlink src " + b.attachment.IP.String())
 		run(t, "nft add table ip count; nft 'add chain ip count forward { type filter hook forward priority 0; "+
-			"}; add rule ip count forward iifname "+n.linkName(a.lease.IP)+" counter'")
+			"}; add rule ip count forward iifname "+n.linkName(a.attachment.IP)+" counter'")
 		a.cannotReach(outsideIP + ":80")
 		if rule := run(t, "nft list table ip count"); !strings.Contains(rule, "counter packets 0 ") {
 			t.Errorf("packets with another container's address were forwarded:\n%s", rule)

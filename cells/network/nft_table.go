@@ -94,7 +94,7 @@ func (n *Network) setElements(h *allocation, attached bool) error {
 			h.attached = false
 		}
 		es := elements{}
-		n.addContainer(es, h.lease)
+		n.addContainer(es, h.attachment)
 		es = es.without(n.services) // which has them in any case
 		n.mu.Unlock()
 		change := conn.SetDeleteElements
@@ -213,7 +213,7 @@ func (n *Network) containerElements() elements {
 	es := elements{}
 	for _, h := range n.allocations {
 		if h.attached {
-			n.addContainer(es, h.lease)
+			n.addContainer(es, h.attachment)
 		}
 	}
 	return es
@@ -222,7 +222,7 @@ func (n *Network) containerElements() elements {
 // addContainer adds the elements of an attached container. There are none for
 // host ports that are closed, or while forwarding is blocked. The caller must
 // hold n.mu.
-func (n *Network) addContainer(es elements, l cells.Lease) {
+func (n *Network) addContainer(es elements, l cells.Attachment) {
 	ip := l.IP.AsSlice()
 	es.add(containersSet, slices.Concat(ip, ip), nil)
 	if n.private.Range.IsValid() {

@@ -64,11 +64,11 @@ func TestTableHoldsAllPorts(t *testing.T) {
 	onHost(t, func(t *testing.T) {
 		const count = 10_000
 		n := newNetwork(t, Config{})
-		many := cells.Lease{GUID: "many", IP: containerIP(n.subnet, 0)}
+		many := cells.Attachment{GUID: "many", IP: containerIP(n.subnet, 0)}
 		for i := range count {
 			many.Ports = append(many.Ports, app.PortMapping{Container: i + 1, Host: i + 1})
 		}
-		n.allocations["many"] = &allocation{lease: many, attached: true}
+		n.allocations["many"] = &allocation{attachment: many, attached: true}
 		for range 2 {
 			check(t, n.rewriteTable())
 			check(t, n.checkTable())
@@ -86,7 +86,7 @@ func TestTableHoldsAllPorts(t *testing.T) {
 func TestBatchRecoversFromErrors(t *testing.T) {
 	onHost(t, func(t *testing.T) {
 		n := newNetwork(t, Config{})
-		h := &allocation{lease: cells.Lease{GUID: "a", IP: containerIP(n.subnet, 0), Ports: []app.PortMapping{{Container: 1, Host: 1}}}}
+		h := &allocation{attachment: cells.Attachment{GUID: "a", IP: containerIP(n.subnet, 0), Ports: []app.PortMapping{{Container: 1, Host: 1}}}}
 		run(t, "nft flush ruleset")
 		for i := range 3 {
 			if err := n.publishPorts(h); err != nil { // also repairs the table

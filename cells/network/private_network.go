@@ -151,10 +151,11 @@ func (n *Network) changeSubnet(subnet netip.Prefix) error {
 	defer n.mu.Unlock()
 	ips := newNumberPool(capacity(subnet))
 	for _, h := range n.allocations {
-		if h.lease.IP == cellIP(subnet) {
-			return fmt.Errorf("%w: container %s has address %v, which is the cell's in the new subnet", app.ErrConflict, h.lease.GUID, h.lease.IP)
+		if h.attachment.IP == cellIP(subnet) {
+			return fmt.Errorf("%w: container %s has address %v, which is the cell's in the new subnet",
+				app.ErrConflict, h.attachment.GUID, h.attachment.IP)
 		}
-		ips.reserve(containerNumber(subnet, h.lease.IP))
+		ips.reserve(containerNumber(subnet, h.attachment.IP))
 	}
 	n.subnet, n.ips = subnet, ips
 	return nil

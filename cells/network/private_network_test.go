@@ -28,7 +28,7 @@ func privateNetwork() cells.PrivateNetwork {
 func service(name string, number int, cs ...testContainer) cells.Service {
 	s := cells.Service{App: name, Address: netip.AddrFrom4([4]byte{10, 191, 0, byte(number)})}
 	for i, c := range cs {
-		s.Instances = append(s.Instances, cells.ServiceInstance{Index: i, IP: c.lease.IP})
+		s.Instances = append(s.Instances, cells.ServiceInstance{Index: i, IP: c.attachment.IP})
 	}
 	return s
 }
@@ -68,8 +68,8 @@ func TestProjects(t *testing.T) {
 		check(t, n.SetPrivateNetwork(t.Context(), p))
 		db1, web1 := newAppContainer(t, n, "db1", "db"), newAppContainer(t, n, "web1", "web")
 		db2, web2 := newAppContainer(t, n, "db2", "db.shop"), newAppContainer(t, n, "web2", "web.shop")
-		if db1.lease.IP.String() != "10.128.1.2" {
-			t.Errorf("container has address %v", db1.lease.IP)
+		if db1.attachment.IP.String() != "10.128.1.2" {
+			t.Errorf("container has address %v", db1.attachment.IP)
 		}
 		hostListens(t, ":7443")
 		hostListens(t, ":80")
@@ -80,13 +80,13 @@ func TestProjects(t *testing.T) {
 
 		verify := func() {
 			t.Helper()
-			web1.reaches(at(db), "db1", web1.lease.IP.String())
-			web1.reaches(db1.direct(), "db1", web1.lease.IP.String())
+			web1.reaches(at(db), "db1", web1.attachment.IP.String())
+			web1.reaches(db1.direct(), "db1", web1.attachment.IP.String())
 			web1.reaches(at(web), "web1", "10.128.1.1") // itself
-			web1.reaches(at(old), "early", web1.lease.IP.String())
-			early.reaches(at(db), "db1", early.lease.IP.String())
-			web2.reaches(at(shopDB), "db2", web2.lease.IP.String())
-			web1.reaches(db1.at(hostIP), "db1", web1.lease.IP.String())
+			web1.reaches(at(old), "early", web1.attachment.IP.String())
+			early.reaches(at(db), "db1", early.attachment.IP.String())
+			web2.reaches(at(shopDB), "db2", web2.attachment.IP.String())
+			web1.reaches(db1.at(hostIP), "db1", web1.attachment.IP.String())
 			for _, addr := range []string{at(shopDB), db2.direct(), db2.at(hostIP), at(empty), "10.140.1.1:80",
 				hostIP + ":7443", "10.128.1.1:7443", "169.254.1.1:7443", outsideIP + ":7443", "169.254.169.254:80"} {
 				web1.refused(addr)
@@ -95,7 +95,7 @@ func TestProjects(t *testing.T) {
 			web2.refused(early.direct())
 
 			web1.reaches(outsideIP+":80", "outside", hostIP)
-			web1.reaches(hostIP+":80", "host", web1.lease.IP.String())
+			web1.reaches(hostIP+":80", "host", web1.attachment.IP.String())
 			outside.reaches(db2.at(hostIP), "db2", outsideIP)
 			for _, c := range []testContainer{early, db1, web1, db2, web2} {
 				hostReaches(t, c.direct(), c.name, map[bool]string{true: "172.30.0.1", false: "10.128.1.1"}[c.name == "early"])
@@ -126,8 +126,8 @@ func TestProjects(t *testing.T) {
 
 		// The process starts again, and the brain is away.
 		check(t, n.Close())
-		web1.reaches(at(db), "db1", web1.lease.IP.String())
-		n = newNetwork(t, Config{Dir: dir}, early.lease, db1.lease, web1.lease, db2.lease, web2.lease)
+		web1.reaches(at(db), "db1", web1.attachment.IP.String())
+		n = newNetwork(t, Config{Dir: dir}, early.attachment, db1.attachment, web1.attachment, db2.attachment, web2.attachment)
 		verify()
 
 		// Host ports are for nodes only.
@@ -142,41 +142,41 @@ func TestProjects(t *testing.T) {
 		p.Services = slices.Clone(p.Services)
 		p.Services[1].Clients = []string{"default"}
 		check(t, n.SetPrivateNetwork(t.Context(), p))
-		web1.reaches(at(shopDB), "db2", web1.lease.IP.String())
+		web1.reaches(at(shopDB), "db2", web1.attachment.IP.String())
 		web2.refused(at(db))
-		web1.holds("tcp", db2.lease.IP.String()+":7", "db2")
+		web1.holds("tcp", db2.attachment.IP.String()+":7", "db2")
 		p.Services = slices.Clone(p.Services)
 		p.Services[1].Clients = nil
 		check(t, n.SetPrivateNetwork(t.Context(), p))
 		web1.refused(at(shopDB))
-		web1.lost("tcp", db2.lease.IP.String()+":7")
+		web1.lost("tcp", db2.attachment.IP.String()+":7")
 
 		// A single app, which runs already.
 		p.Services = slices.Clone(p.Services)
 		p.Services[1].Clients = []string{"web.default"}
 		check(t, n.SetPrivateNetwork(t.Context(), p))
 		check(t, n.checkTable())
-		web1.reaches(at(shopDB), "db2", web1.lease.IP.String())
-		web1.reaches(at(db), "db1", web1.lease.IP.String())
+		web1.reaches(at(shopDB), "db2", web1.attachment.IP.String())
+		web1.reaches(at(db), "db1", web1.attachment.IP.String())
 		db1.refused(at(shopDB))
-		web1.holds("tcp", db2.lease.IP.String()+":7", "db2")
+		web1.holds("tcp", db2.attachment.IP.String()+":7", "db2")
 
 		// It goes on by a shared network, which connects both ways.
 		p.Services = slices.Clone(p.Services)
 		p.Services[1].Clients, p.Services[1].Networks, p.Services[2].Networks = nil, []string{"proxy"}, []string{"proxy"}
 		check(t, n.SetPrivateNetwork(t.Context(), p))
 		check(t, n.checkTable())
-		web1.reaches(at(shopDB), "db2", web1.lease.IP.String())
-		web1.stillHolds("tcp", db2.lease.IP.String()+":7", "db2")
-		db2.reaches(at(web), "web1", db2.lease.IP.String())
+		web1.reaches(at(shopDB), "db2", web1.attachment.IP.String())
+		web1.stillHolds("tcp", db2.attachment.IP.String()+":7", "db2")
+		db2.reaches(at(web), "web1", db2.attachment.IP.String())
 		db1.refused(at(shopDB))
 		web2.refused(at(web))
-		web2.reaches(at(shopDB), "db2", web2.lease.IP.String())
+		web2.reaches(at(shopDB), "db2", web2.attachment.IP.String())
 		p.Services = slices.Clone(p.Services)
 		p.Services[2].Networks = nil
 		check(t, n.SetPrivateNetwork(t.Context(), p))
 		web1.refused(at(shopDB))
-		web1.lost("tcp", db2.lease.IP.String()+":7")
+		web1.lost("tcp", db2.attachment.IP.String()+":7")
 	})
 }
 
@@ -289,20 +289,20 @@ func TestChosenAddresses(t *testing.T) {
 		p.Services = []cells.Service{shop, same}
 		check(t, n.SetPrivateNetwork(t.Context(), p))
 		const at = "172.20.0.3:8080"
-		web.reaches(at, "db", web.lease.IP.String())
+		web.reaches(at, "db", web.attachment.IP.String())
 		db.reaches(at, "db", "10.128.1.1") // itself
-		other.reaches(at, "blog", other.lease.IP.String())
+		other.reaches(at, "blog", other.attachment.IP.String())
 		late := newAppContainer(t, n, "late", "late.shop")
-		late.reaches(at, "db", late.lease.IP.String())
+		late.reaches(at, "db", late.attachment.IP.String())
 
 		p.Services = []cells.Service{service("db.shop", 1, db2), same}
 		p.Services[0].Addresses = chosen
 		check(t, n.SetPrivateNetwork(t.Context(), p))
-		web.reaches(at, "db2", web.lease.IP.String())
+		web.reaches(at, "db2", web.attachment.IP.String())
 		check(t, n.checkTable())
 		check(t, n.Close())
-		n = newNetwork(t, Config{Dir: dir}, db.lease, db2.lease, web.lease, blog.lease, other.lease, late.lease)
-		web.reaches(at, "db2", web.lease.IP.String())
+		n = newNetwork(t, Config{Dir: dir}, db.attachment, db2.attachment, web.attachment, blog.attachment, other.attachment, late.attachment)
+		web.reaches(at, "db2", web.attachment.IP.String())
 
 		p.Services[0].Instances = nil
 		p.Services = slices.Clone(p.Services)
@@ -326,11 +326,11 @@ func TestAppsShareANetwork(t *testing.T) {
 		guest.App, guest.Address = "guest", netip.MustParseAddr("10.191.0.8")
 		p.Services = []cells.Service{service("vpn", 1, vpn), service("torrent", 2, vpn), far, guest}
 		check(t, n.SetPrivateNetwork(t.Context(), p))
-		web.reaches("10.191.0.1:8080", "vpn", web.lease.IP.String())
-		web.reaches("10.191.0.2:8080", "vpn", web.lease.IP.String())
+		web.reaches("10.191.0.1:8080", "vpn", web.attachment.IP.String())
+		web.reaches("10.191.0.2:8080", "vpn", web.attachment.IP.String())
 		p.Services = []cells.Service{p.Services[0], far}
 		check(t, n.SetPrivateNetwork(t.Context(), p))
-		web.reaches("10.191.0.1:8080", "vpn", web.lease.IP.String())
+		web.reaches("10.191.0.1:8080", "vpn", web.attachment.IP.String())
 		web.refused("10.191.0.2:8080")
 		check(t, n.checkTable())
 
@@ -376,7 +376,7 @@ func TestHostPortsOpenAndClose(t *testing.T) {
 		}
 		closed()
 		check(t, n.Close())
-		n = newNetwork(t, Config{Dir: dir}, early.lease, web.lease, echo.lease, late.lease)
+		n = newNetwork(t, Config{Dir: dir}, early.attachment, web.attachment, echo.attachment, late.attachment)
 		closed()
 
 		p.NoHostPorts = false
@@ -404,7 +404,7 @@ func TestPrivateNetworkBesideAnotherFirewall(t *testing.T) {
 		a.refused(other.at(hostIP))
 		run(t, "iptables -A FORWARD -i lat-+ -j ACCEPT")
 		check(t, n.SetForwardBlocked(false))
-		a.reaches(b.direct(), "b", a.lease.IP.String())
+		a.reaches(b.direct(), "b", a.attachment.IP.String())
 		a.refused(other.direct())
 	})
 }
@@ -430,13 +430,13 @@ func TestAppsOnAnotherCell(t *testing.T) {
 		a.refused(at(far)) // and nothing leaves the host by the default route
 
 		ip(t, "route add 10.129.0.0/24 via "+outsideIP+" src 10.128.1.1")
-		a.reaches(at(far), "outside", a.lease.IP.String())
-		a.reaches(farIP+":8080", "outside", a.lease.IP.String())
+		a.reaches(at(far), "outside", a.attachment.IP.String())
+		a.reaches(farIP+":8080", "outside", a.attachment.IP.String())
 		other.refused(at(far))
 		other.refused(farIP + ":8080")
 		hostReaches(t, at(far), "outside", "10.128.1.1")
 		peer.reaches(a.direct(), "a", farIP)
-		if link := run(t, "ip link show "+n.linkName(a.lease.IP)); !strings.Contains(link, "mtu 1320 ") {
+		if link := run(t, "ip link show "+n.linkName(a.attachment.IP)); !strings.Contains(link, "mtu 1320 ") {
 			t.Errorf("MTU is not as set: %s", link)
 		}
 	})

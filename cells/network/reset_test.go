@@ -20,7 +20,7 @@ func TestClientsThatOnlyReadAreReset(t *testing.T) {
 			db := newAppContainer(t, n, name, "db")
 			p.Services = []cells.Service{service("db", 1, db)}
 			check(t, n.SetPrivateNetwork(t.Context(), p))
-			addrs := []string{"10.191.0.1:7", db.lease.IP.String() + ":7"}
+			addrs := []string{"10.191.0.1:7", db.attachment.IP.String() + ":7"}
 			for _, addr := range addrs {
 				client.holds("tcp", addr, name)
 			}

@@ -12,12 +12,12 @@ import (
 )
 
 // Restore implements cells.Network. It chooses the subnet and creates the
-// nftables table. If the address or port of a lease
+// nftables table. If the address or port of an attachment
 // is already in use, Restore completes all other work and returns
-// app.ErrConflict; the Network can then be used without this lease. If an
+// app.ErrConflict; the Network can then be used without this attachment. If an
 // interface is gone or another program uses a host port, this is logged and the
-// lease is kept.
-func (n *Network) Restore(ctx context.Context, leases []cells.Lease) error {
+// attachment is kept.
+func (n *Network) Restore(ctx context.Context, attachments []cells.Attachment) error {
 	s, err := n.loadState()
 	if err != nil {
 		return err
@@ -48,7 +48,7 @@ func (n *Network) Restore(ctx context.Context, leases []cells.Lease) error {
 		n.setServices(private)
 		n.findSources(private.Machines)
 	}
-	conflicts := n.restoreLeases(leases)
+	conflicts := n.restoreAttachments(attachments)
 	lost, err := n.repairLinks(ctx)
 	if err != nil {
 		return err
@@ -59,18 +59,18 @@ func (n *Network) Restore(ctx context.Context, leases []cells.Lease) error {
 	return errors.Join(n.rewriteTable(), conflicts)
 }
 
-// restoreLeases allocates the existing leases again. The error lists those that
+// restoreAttachments allocates the existing attachments again. The error lists those that
 // failed.
-func (n *Network) restoreLeases(leases []cells.Lease) error {
+func (n *Network) restoreAttachments(attachments []cells.Attachment) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	var errs []error
-	for _, l := range leases {
+	for _, l := range attachments {
 		if err := n.reserveNumbers(l); err != nil {
 			errs = append(errs, err)
 			continue
 		}
-		h := &allocation{lease: cloneLease(l), proxies: make([]*proxy, len(l.Ports)), attached: true}
+		h := &allocation{attachment: cloneAttachment(l), proxies: make([]*proxy, len(l.Ports)), attached: true}
 		if n.hasHostPorts(l) {
 			n.openHostPorts(h)
 		}
@@ -79,9 +79,9 @@ func (n *Network) restoreLeases(leases []cells.Lease) error {
 	return errors.Join(errs...)
 }
 
-// reserveNumbers reserves the address and the ports of a lease, or nothing. The
+// reserveNumbers reserves the address and the ports of an attachment, or nothing. The
 // caller must hold n.mu.
-func (n *Network) reserveNumbers(l cells.Lease) error {
+func (n *Network) reserveNumbers(l cells.Attachment) error {
 	i := containerNumber(n.subnet, l.IP)
 	outside := i < 0 || i >= n.ips.size // the address is from an earlier subnet
 	if n.allocations[l.GUID] != nil || l.IP == cellIP(n.subnet) || !outside && !n.ips.reserve(i) {
@@ -93,7 +93,7 @@ func (n *Network) reserveNumbers(l cells.Lease) error {
 			continue
 		}
 		if !n.ports.reserve(at) {
-			n.releaseNumbers(&allocation{lease: cells.Lease{IP: l.IP, Ports: l.Ports[:i]}})
+			n.releaseNumbers(&allocation{attachment: cells.Attachment{IP: l.IP, Ports: l.Ports[:i]}})
 			return fmt.Errorf("%w: container %s has host port %d, which is already in use: remove one of the two containers",
 				app.ErrConflict, l.GUID, p.Host)
 		}

@@ -44,7 +44,7 @@ type seenSYN struct {
 }
 
 // Tap implements cells.Traffic.
-func (n *Network) Tap(l cells.Lease, ports []int) (_ cells.Tap, err error) {
+func (n *Network) Tap(l cells.Attachment, ports []int) (_ cells.Tap, err error) {
 	defer func() {
 		if err != nil {
 			err = fmt.Errorf("watch the packets to %v: %w", l.IP, err)

@@ -51,12 +51,12 @@ func TestTapSeesOnlyRequests(t *testing.T) {
 		db, web := newAppContainer(t, n, "db", "db"), newAppContainer(t, n, "web", "web")
 		_, err := db.ask("echo", ":50051")
 		check(t, err)
-		low, high := db.lease.IP.String()+":7", db.lease.IP.String()+":50051"
+		low, high := db.attachment.IP.String()+":7", db.attachment.IP.String()+":50051"
 		for _, conn := range []string{"tcp4 " + low, "tcp4 " + high, "udp4 " + low, "udp4 " + high} {
 			_, err := web.ask("hold", conn)
 			check(t, err)
 		}
-		tap, err := n.Tap(db.lease, []int{7, 50051})
+		tap, err := n.Tap(db.attachment, []int{7, 50051})
 		check(t, err)
 		for _, c := range []struct {
 			what string
@@ -73,7 +73,7 @@ func TestTapSeesOnlyRequests(t *testing.T) {
 		} {
 			_, err := c.do()
 			check(t, err)
-			if from := senders(t, tap); c.seen != (from != nil) || c.seen && !slices.Equal(from, []netip.Addr{web.lease.IP}) {
+			if from := senders(t, tap); c.seen != (from != nil) || c.seen && !slices.Equal(from, []netip.Addr{web.attachment.IP}) {
 				t.Errorf("%s: the tap has seen %v", c.what, from)
 			}
 		}
@@ -89,13 +89,13 @@ func TestHoldOutlastsTheContainer(t *testing.T) {
 	onHost(t, func(t *testing.T) {
 		n := newNetwork(t, Config{})
 		first := newAppContainer(t, n, "first", "db")
-		lease, addr := first.lease, first.direct()
+		attachment, addr := first.attachment, first.direct()
 		for _, pid := range []int{first.pid, 0} {
-			check(t, n.Hold(lease, pid))
-			tap, err := n.Tap(lease, nil)
+			check(t, n.Hold(attachment, pid))
+			tap, err := n.Tap(attachment, nil)
 			check(t, err)
 			first.kill()
-			check(t, n.Release(t.Context(), lease.GUID))
+			check(t, n.Release(t.Context(), attachment.GUID))
 
 			began, answer := time.Now(), make(chan string, 1)
 			go func() {
@@ -112,7 +112,7 @@ func TestHoldOutlastsTheContainer(t *testing.T) {
 				`add rule ip once out ip ttl 64 tcp flags == syn drop'`)
 
 			next := newNode(t, "next", unix.CLONE_NEWUSER)
-			check(t, n.Attach(t.Context(), lease, next.pid))
+			check(t, n.Attach(t.Context(), attachment, next.pid))
 			_, port, _ := net.SplitHostPort(addr)
 			next.listen(":" + port)
 			check(t, probe(addr))
@@ -121,15 +121,15 @@ func TestHoldOutlastsTheContainer(t *testing.T) {
 				t.Fatalf("the connection doesn't wait: %s", out)
 			default:
 			}
-			check(t, n.EndHold(lease.GUID))
+			check(t, n.EndHold(attachment.GUID))
 			tap.Replay(began)
 			expect(t, "host", addr, <-answer, nil, "next", cellIP(n.subnet).String())
 			check(t, tap.Close())
 			run(t, "nft delete table ip once")
 
-			// The next round is like the one after a restart: no lease, and no link.
+			// The next round is like the one after a restart: no attachment, and no link.
 			next.kill()
-			check(t, n.Release(t.Context(), lease.GUID))
+			check(t, n.Release(t.Context(), attachment.GUID))
 		}
 	})
 }

@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lattice/app"
+	"lattice/app/sessions"
 	"lattice/internal/diskspace"
 )
 
@@ -339,7 +340,7 @@ func TestFailoverAndBack(t *testing.T) {
 
 	b.write(one, "last", 100)
 	kept := b.snapshot(app.SnapshotManual, one)
-	base, err = b.r.Sync(t.Context(), app.VolumeSync{ID: one, Cell: "a", Final: true}, func(int64) {})
+	base, err = b.r.Sync(t.Context(), sessions.VolumeSync{ID: one, Cell: "a", Final: true}, func(int64) {})
 	must(t, err)
 	must(t, a.holds(one, base, b.live(one)))
 	must(t, a.holds(one, kept, b.live(one)))

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/sessions"
 	"lattice/cells"
 	"lattice/internal/backoff"
 	"lattice/internal/diskspace"
@@ -120,9 +121,9 @@ func (r *Replicator) Run(ctx context.Context) error {
 	}
 }
 
-// Sync carries out an app.SessionSyncVolumes, and returns the name of the snapshot that the copy has of each volume. Run
+// Sync carries out an sessions.KindSyncVolumes, and returns the name of the snapshot that the copy has of each volume. Run
 // must be running. progress is called about once a second with the bytes that have been sent, before compression.
-func (r *Replicator) Sync(ctx context.Context, s app.VolumeSync, progress func(bytes int64)) (snapshot string, err error) {
+func (r *Replicator) Sync(ctx context.Context, s sessions.VolumeSync, progress func(bytes int64)) (snapshot string, err error) {
 	for start, attempt := time.Now(), 1; ; attempt++ {
 		if l := r.linkFor(s.ID, s.Cell); l == nil {
 			err = fmt.Errorf("cell %s hasn't been told to copy the volume to cell %s", r.cfg.Cell, s.Cell)

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/human"
 	"lattice/cells"
 	"lattice/cells/volumes/btrfs"
 	"lattice/internal/backoff"
@@ -45,7 +46,7 @@ func (v *Volumes) newCopier(ctx context.Context, from, to string) (c *copier, er
 		return nil, err
 	}
 	if err := v.Disk.Need(ctx, v.dir, c.bytes+c.bytes/20); err != nil {
-		return nil, fmt.Errorf("cell %s needs room for a second copy of its %s: %w", v.Cell, app.SizeText(c.bytes), err)
+		return nil, fmt.Errorf("cell %s needs room for a second copy of its %s: %w", v.Cell, human.Size(c.bytes), err)
 	}
 	if c.from, err = safefs.Open(from); err != nil {
 		return nil, err

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/human"
 	"lattice/cells"
 	"lattice/cells/volumes/btrfs"
 	"lattice/internal/diskspace"
@@ -155,7 +156,7 @@ func checkRoomForSnapshot(im *image, limitMB int) error {
 	space, most := diskspace.Measure(im.dir.mount()), 2*int64(limitMB)<<20+1<<30
 	if used := space.Total - space.Free; limitMB > 0 && used > most {
 		return fmt.Errorf("volume %s and its snapshots take %s, and its size limit allows %s: remove some snapshots, or raise the limit: %w",
-			im.rec.Key, app.SizeText(used), app.SizeText(most), app.ErrConflict)
+			im.rec.Key, human.Size(used), human.Size(most), app.ErrConflict)
 	}
 	return nil
 }

@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"lattice/app"
+	"lattice/app/human"
 	"lattice/cells"
 	"lattice/cells/volumes/btrfs"
 	"lattice/internal/diskspace"
@@ -42,7 +42,7 @@ func checkUsage(im *image) error {
 	used, err := btrfs.Usage(im.dir.live())
 	if err == nil && used >= limit-min(limit/10, 4<<20) { // writes fail a little earlier, because they reserve room for metadata
 		return fmt.Errorf("it has reached its size limit of %s: delete files, or raise the limit with 'ltc volumes set %s --size %dM'",
-			app.SizeText(limit), im.rec.Key, 2*im.limitMB)
+			human.Size(limit), im.rec.Key, 2*im.limitMB)
 	}
 	return err
 }

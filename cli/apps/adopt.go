@@ -10,6 +10,7 @@ import (
 
 	"lattice/api/client"
 	"lattice/app"
+	"lattice/app/human"
 	"lattice/cli/cmdutil"
 )
 
@@ -75,7 +76,7 @@ func (a adoptCmd) discard(ctx context.Context, name string, yes bool) error {
 		}
 		if len(strays) > 0 {
 			strayTable(strays).Write(a.st.Err)
-			if !a.st.Confirm(fmt.Sprintf("Stop %s for good?", app.InstancesText(len(strays)))) {
+			if !a.st.Confirm(fmt.Sprintf("Stop %s for good?", human.Instances(len(strays)))) {
 				return errors.New("nothing was stopped")
 			}
 		}

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"lattice/app"
+	"lattice/app/human"
 	"lattice/apply"
 	"lattice/cli/cmdutil"
 )
@@ -178,7 +179,7 @@ func writeStep(st *cmdutil.Streams, s apply.Step) {
 	switch s.Action {
 	case apply.Create:
 		fmt.Fprintf(w, "%s would be %s: %s of %s\n", w.Paint(cmdutil.Bold, s.App), w.Paint(cmdutil.Green, "created"),
-			app.InstancesText(s.Want.Instances), s.Want.Image)
+			human.Instances(s.Want.Instances), s.Want.Image)
 	case apply.Update:
 		fmt.Fprintf(w, "%s would %s:\n", w.Paint(cmdutil.Bold, s.App), w.Paint(cmdutil.Yellow, "change"))
 		changesTable(s.Changes).Write(w)

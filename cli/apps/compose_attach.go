@@ -12,7 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"lattice/app"
+	"lattice/app/sessions"
 	"lattice/cli/cmdutil"
 )
 
@@ -75,7 +75,7 @@ func (a attachment) run(ctx context.Context, st *cmdutil.Streams, in execTarget)
 	if err != nil {
 		return err
 	}
-	r, received := app.SessionRequest{Kind: app.SessionAttach, TTY: a.tty}, make(chan os.Signal, 16)
+	r, received := sessions.Request{Kind: sessions.KindAttach, TTY: a.tty}, make(chan os.Signal, 16)
 	if a.signals {
 		signal.Notify(received)
 		defer signal.Stop(received)
@@ -101,7 +101,7 @@ func (a attachment) run(ctx context.Context, st *cmdutil.Streams, in execTarget)
 	}
 	if a.tty && a.input {
 		go func() {
-			if copyUntil(linkWriter{l, app.ChanStdin}, st.In, keys) {
+			if copyUntil(linkWriter{l, sessions.ChanStdin}, st.In, keys) {
 				leave(errDetached)
 			}
 		}()
@@ -116,7 +116,7 @@ func (a attachment) run(ctx context.Context, st *cmdutil.Streams, in execTarget)
 }
 
 // forwardSignals passes signals on until ctx is done, and calls leave if the process ignores several interrupts.
-func forwardSignals(ctx context.Context, l app.SessionConn, received <-chan os.Signal, leave context.CancelCauseFunc) {
+func forwardSignals(ctx context.Context, l sessions.Conn, received <-chan os.Signal, leave context.CancelCauseFunc) {
 	names := map[string]string{ // by their descriptions, because Windows lacks some of the constants
 		"interrupt": "INT", "terminated": "TERM", "hangup": "HUP", "quit": "QUIT",
 		"user defined signal 1": "USR1", "user defined signal 2": "USR2",
@@ -127,7 +127,7 @@ func forwardSignals(ctx context.Context, l app.SessionConn, received <-chan os.S
 			return
 		case s := <-received:
 			if name := names[s.String()]; name != "" {
-				go app.SendControl(l, app.SessionControl{Signal: name}) // it may have to wait behind input that nobody reads
+				go sessions.SendControl(l, sessions.Control{Signal: name}) // it may have to wait behind input that nobody reads
 			}
 			if s == os.Interrupt {
 				if interrupts++; interrupts == maxInterrupts {

@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"lattice/app"
+	"lattice/app/sessions"
 	"lattice/apply"
 	"lattice/cli/cmdutil"
 )
@@ -57,7 +57,7 @@ func (k *composeCopy) run(cmd *cobra.Command, args []string) error {
 		return err
 	}
 	if away {
-		r := app.SessionRequest{Kind: app.SessionRead, Path: fromRoot(fromPath), User: "0"}
+		r := sessions.Request{Kind: sessions.KindRead, Path: fromRoot(fromPath), User: "0"}
 		r.KeepLink = !k.follow && containers[0].Instance.IsKept() // a container of version 0.1.0 can't do that
 		return k.report(containers[0], args, copyFrom(ctx, k.st, targetOf(e, containers[0].Instance), r, args[1], false))
 	}
@@ -65,7 +65,7 @@ func (k *composeCopy) run(cmd *cobra.Command, args []string) error {
 		return errors.New("standard input can only be copied to one container: choose it with --index")
 	}
 	for _, c := range containers {
-		r := app.SessionRequest{Kind: app.SessionWrite, Path: fromRoot(toPath), KeepLink: !k.follow}
+		r := sessions.Request{Kind: sessions.KindWrite, Path: fromRoot(toPath), KeepLink: !k.follow}
 		if dropped := c.App.CapDrop; !k.archive {
 			r.User, r.KeepOwners = "0", !slices.Contains(dropped, "ALL") && !slices.Contains(dropped, "CHOWN")
 		}

@@ -14,13 +14,14 @@ import (
 	"golang.org/x/term"
 
 	"lattice/app"
+	"lattice/app/sessions"
 	"lattice/apply"
 	"lattice/cli/cmdutil"
 )
 
 func (c *composeCmd) exec() *cobra.Command {
 	var privileged bool
-	r := app.SessionRequest{Kind: app.SessionExec}
+	r := sessions.Request{Kind: sessions.KindExec}
 	cmd := &cobra.Command{
 		Use:   "exec SERVICE COMMAND ARGS…",
 		Short: "Run a command in a service",

@@ -14,7 +14,7 @@ import (
 	"github.com/docker/go-units"
 	"github.com/spf13/cobra"
 
-	"lattice/app"
+	"lattice/app/human"
 	"lattice/apply"
 	"lattice/cli/cmdutil"
 )
@@ -220,7 +220,7 @@ func writeImages(st *cmdutil.Streams, all []apply.ContainerImage) error {
 			created = units.HumanDuration(time.Since(*i.Created)) + " ago"
 		}
 		fmt.Fprintln(w, strings.Join([]string{i.ContainerName, cmp.Or(i.Repository, "<none>"), cmp.Or(i.Tag, "<none>"), i.Platform,
-			app.ShortDigest(i.ID), units.HumanSizeWithPrecision(float64(i.Size), 3), created}, "\t"))
+			human.ShortDigest(i.ID), units.HumanSizeWithPrecision(float64(i.Size), 3), created}, "\t"))
 	}
 	return w.Flush()
 }

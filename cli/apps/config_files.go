@@ -14,6 +14,7 @@ import (
 
 	"lattice/api/client"
 	"lattice/app"
+	"lattice/app/human"
 	"lattice/apply"
 	"lattice/cli/cmdutil"
 	"lattice/registry/archive"
@@ -52,7 +53,7 @@ func configFilesTable(files []app.ConfigFile) *cmdutil.Table {
 	t.Header("Path", "Mode", "Owner", "Writable", "Content")
 	for _, f := range files {
 		t.Row(cmdutil.Styled(f.Path, cmdutil.Bold), cmp.Or(f.Mode, "as copied"), cmp.Or(f.User, "the app's user"),
-			map[bool]string{true: "yes", false: "no"}[f.Writable], app.ShortDigest(f.Digest))
+			map[bool]string{true: "yes", false: "no"}[f.Writable], human.ShortDigest(f.Digest))
 	}
 	return &t
 }

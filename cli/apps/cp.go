@@ -13,7 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"lattice/app"
+	"lattice/app/sessions"
 	"lattice/cli/cmdutil"
 	"lattice/internal/tail"
 	"lattice/internal/tarball"
@@ -56,9 +56,9 @@ preserves numeric owners.`,
 			return err
 		}
 		if there {
-			return copyTo(cmd.Context(), st, in, args[0], app.SessionRequest{Kind: app.SessionWrite, Path: toPath, KeepOwners: archive})
+			return copyTo(cmd.Context(), st, in, args[0], sessions.Request{Kind: sessions.KindWrite, Path: toPath, KeepOwners: archive})
 		}
-		return copyFrom(cmd.Context(), st, in, app.SessionRequest{Kind: app.SessionRead, Path: fromPath}, args[1], archive)
+		return copyFrom(cmd.Context(), st, in, sessions.Request{Kind: sessions.KindRead, Path: fromPath}, args[1], archive)
 	}
 	return cmd
 }
@@ -83,7 +83,7 @@ func skipWarner(st *cmdutil.Streams) func(name, why string) {
 }
 
 // copyTo copies a local file or directory to an instance, in a SessionWrite.
-func copyTo(ctx context.Context, st *cmdutil.Streams, in execTarget, from string, r app.SessionRequest) error {
+func copyTo(ctx context.Context, st *cmdutil.Streams, in execTarget, from string, r sessions.Request) error {
 	if from != "-" {
 		if _, err := os.Lstat(from); err != nil {
 			return cmdutil.Fail(cmdutil.ExitFile, err)
@@ -100,18 +100,18 @@ func copyTo(ctx context.Context, st *cmdutil.Streams, in execTarget, from string
 		var err error
 		switch {
 		case from == "-":
-			_, err = io.Copy(linkWriter{l, app.ChanStdin}, st.In)
+			_, err = io.Copy(linkWriter{l, sessions.ChanStdin}, st.In)
 		case r.KeepLink:
-			err = tarball.WriteLink(linkWriter{l, app.ChanStdin}, from, skipWarner(st))
+			err = tarball.WriteLink(linkWriter{l, sessions.ChanStdin}, from, skipWarner(st))
 		default:
-			err = tarball.Write(linkWriter{l, app.ChanStdin}, from, skipWarner(st))
+			err = tarball.Write(linkWriter{l, sessions.ChanStdin}, from, skipWarner(st))
 		}
 		if err != nil && !errors.Is(err, errLink) {
 			l.Abort() // a partial file must not look complete
 			read <- err
 			return
 		}
-		_ = l.Send(app.ChanStdin, nil) // fails only if the session is over
+		_ = l.Send(sessions.ChanStdin, nil) // fails only if the session is over
 		read <- nil
 	}()
 	err = receiveCopy(st, in, l, io.Discard)
@@ -129,13 +129,13 @@ func copyTo(ctx context.Context, st *cmdutil.Streams, in execTarget, from string
 var errLink = errors.New("session over")
 
 type linkWriter struct {
-	link app.SessionConn
-	ch   app.Channel
+	link sessions.Conn
+	ch   sessions.Channel
 }
 
 func (w linkWriter) Write(p []byte) (int, error) {
 	for done := 0; done < len(p); {
-		n := min(len(p)-done, app.MaxFrame)
+		n := min(len(p)-done, sessions.MaxFrame)
 		if err := w.link.Send(w.ch, p[done:done+n]); err != nil {
 			return done, errLink
 		}
@@ -145,7 +145,7 @@ func (w linkWriter) Write(p []byte) (int, error) {
 }
 
 // copyFrom copies a file or directory from an instance, in a SessionRead.
-func copyFrom(ctx context.Context, st *cmdutil.Streams, in execTarget, from app.SessionRequest, to string, archive bool) error {
+func copyFrom(ctx context.Context, st *cmdutil.Streams, in execTarget, from sessions.Request, to string, archive bool) error {
 	l, err := in.open(ctx, from)
 	if err != nil {
 		return fmt.Errorf("copy from %s: %w", in, err)
@@ -188,20 +188,20 @@ func topName(from string) string {
 var errLocal = errors.New("local write failed")
 
 // receiveCopy writes the data of a session to out and returns how it ended.
-func receiveCopy(st *cmdutil.Streams, in execTarget, l app.SessionConn, out io.Writer) error {
+func receiveCopy(st *cmdutil.Streams, in execTarget, l sessions.Conn, out io.Writer) error {
 	said := tail.Buffer{Max: 16 << 10}
 	for {
 		ch, data, err := l.Receive()
 		switch {
 		case err != nil:
 			return sessionBroken(in, err)
-		case ch == app.ChanStdout && len(data) > 0:
+		case ch == sessions.ChanStdout && len(data) > 0:
 			if _, err := out.Write(data); err != nil {
 				return errLocal
 			}
-		case ch == app.ChanStderr:
+		case ch == sessions.ChanStderr:
 			_, _ = said.Write(data) // never fails
-		case ch == app.ChanEnd:
+		case ch == sessions.ChanEnd:
 			_ = l.Close() // the session is over
 			return copyResult(st, in, data, strings.FieldsFunc(strings.TrimSpace(said.String()), func(r rune) bool { return r == '\n' }))
 		}
@@ -209,7 +209,7 @@ func receiveCopy(st *cmdutil.Streams, in execTarget, l app.SessionConn, out io.W
 }
 
 func copyResult(st *cmdutil.Streams, in execTarget, data []byte, said []string) error {
-	var e app.SessionEnd
+	var e sessions.End
 	if err := json.Unmarshal(data, &e); err != nil {
 		return cmdutil.Fail(exitSession, fmt.Errorf("read the end of the session: %w", err))
 	}

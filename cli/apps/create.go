@@ -11,6 +11,8 @@ import (
 
 	"lattice/api/client"
 	"lattice/app"
+	"lattice/app/human"
+	"lattice/app/redact"
 	"lattice/apply"
 	"lattice/cli/cmdutil"
 	"lattice/cli/images"
@@ -154,7 +156,7 @@ func (c createCmd) run(ctx context.Context, a app.App) error {
 	if err != nil {
 		return fmt.Errorf("create %s: %w", name, err)
 	}
-	c.st.Info("Creating %s: %s of %s, %s memory each", a.Name, app.InstancesText(a.Instances), a.Image, cmdutil.LimitText(a.MemoryMB))
+	c.st.Info("Creating %s: %s of %s, %s memory each", a.Name, human.Instances(a.Instances), a.Image, cmdutil.LimitText(a.MemoryMB))
 	showPorts(ctx, c.st, c.brain, a)
 	noteImageVolumes(c.st, a)
 	noteOwnVolumes(c.st, a)
@@ -167,7 +169,7 @@ func (c createCmd) run(ctx context.Context, a app.App) error {
 		return err
 	}
 	if c.out != cmdutil.AsTable {
-		return c.out.Encode(c.st.Out, app.HideSecrets(s))
+		return c.out.Encode(c.st.Out, redact.HideSecrets(s))
 	}
 	printCreated(c.st, s)
 	return nil

@@ -13,6 +13,7 @@ import (
 
 	"lattice/api/client"
 	"lattice/app"
+	"lattice/app/human"
 	"lattice/cli/cmdutil"
 )
 
@@ -57,7 +58,7 @@ func deploysTable(all []app.Deploy) *cmdutil.Table {
 			state.Style = cmdutil.Red
 		}
 		if d.Ended() {
-			took = app.AgeText(d.EndedAt.Sub(d.CreatedAt))
+			took = human.Age(d.EndedAt.Sub(d.CreatedAt))
 		}
 		t.Row(d.ID, d.Project, state, d.CreatedAt.Local().Format(time.DateTime), took, fmt.Sprintf("%s (%s)", d.User, d.Trigger),
 			cmdutil.OrDash(strings.TrimSpace(app.ShortCommit(d.Commit)+" "+d.Subject)))

@@ -6,6 +6,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"lattice/app"
+	"lattice/app/human"
+	"lattice/app/redact"
 	"lattice/apply"
 	"lattice/cli/cmdutil"
 )
@@ -24,7 +26,7 @@ type dryRun struct {
 // printDryRun prints the effect of a change. Like the change itself, it fails if there
 // is no room for some instances.
 func printDryRun(st *cmdutil.Streams, as cmdutil.Format, r app.DryRun, changes ...app.Change) error {
-	r.App = app.HideSecrets(r.App)
+	r.App = redact.HideSecrets(r.App)
 	if as != cmdutil.AsTable {
 		if err := as.Encode(st.Out, dryRun{changes, r}); err != nil {
 			return err
@@ -50,7 +52,7 @@ func writeDryRun(w *cmdutil.Screen, r app.DryRun) {
 		t.Row("", cmdutil.Styled("refuse", cmdutil.Red), instance(x.Index), x.Reason)
 	}
 	if r.Keep > 0 {
-		t.Row("", "keep", app.InstancesText(r.Keep))
+		t.Row("", "keep", human.Instances(r.Keep))
 	}
 	if len(t.Rows) == 0 && r.App.NetworkOf != "" && r.App.DesiredInstances() > 0 { // the other one may not exist yet
 		fmt.Fprintf(w, "%s would start on the cells of %s, whose network it uses.\n", r.App.Name, r.App.NetworkOwner())

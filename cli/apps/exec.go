@@ -3,13 +3,13 @@ package apps
 import (
 	"github.com/spf13/cobra"
 
-	"lattice/app"
+	"lattice/app/sessions"
 	"lattice/cli/cmdutil"
 )
 
 func newExec(st *cmdutil.Streams) *cobra.Command {
 	var tty ttyFlags
-	r := app.SessionRequest{Kind: app.SessionExec}
+	r := sessions.Request{Kind: sessions.KindExec}
 	cmd := &cobra.Command{
 		Use:   "exec APP|TASK -- COMMAND ARGS…",
 		Short: "Run a command in an instance",
@@ -47,7 +47,7 @@ no such program, 255 if the session broke.`,
 }
 
 // execFlags adds the flags that say how a command runs.
-func execFlags(cmd *cobra.Command, r *app.SessionRequest) {
+func execFlags(cmd *cobra.Command, r *sessions.Request) {
 	cmd.Flags().StringArrayVarP(&r.Env, "env", "e", nil, "set the variable `NAME=VALUE`; may be repeated")
 	cmd.Flags().StringVarP(&r.User, "user", "u", "", "run as `USER`, by name or number (default: the app's user)")
 	cmd.Flags().StringVarP(&r.Dir, "workdir", "w", "", "run in the directory `DIR` (default: the app's working directory)")

@@ -11,6 +11,7 @@ import (
 
 	"lattice/api/client"
 	"lattice/app"
+	"lattice/app/imagetag"
 	"lattice/cli/cmdutil"
 	"lattice/internal/backoff"
 )
@@ -90,13 +91,13 @@ func warnIfNoTagMatches(ctx context.Context, st *cmdutil.Streams, c *client.Clie
 
 // knowsMatch reports whether an app has, or has been offered, a tag that matches a pattern.
 func knowsMatch(a app.App, pattern string) bool {
-	_, own := app.SplitImage(a.Image)
+	_, own := imagetag.Split(a.Image)
 	tags := []string{own}
 	for _, v := range slices.Concat(a.Following.Rejected, []app.ImageVersion{a.Following.Available}) {
-		_, tag := app.SplitImage(v.Image)
+		_, tag := imagetag.Split(v.Image)
 		tags = append(tags, tag)
 	}
-	return app.NewestTag(pattern, own, tags) != ""
+	return imagetag.Newest(pattern, own, tags) != ""
 }
 
 // warnIfNotFollowed says so if f can't do for a stored app what it asks for.
@@ -110,7 +111,7 @@ func warnIfNotFollowed(st *cmdutil.Streams, a app.App, f app.Follow) {
 
 // imageField returns the image of an app for a list, with a note if there is a newer one.
 func imageField(a app.App) cmdutil.Field {
-	_, tag := app.SplitImage(a.Following.Available.Image)
+	_, tag := imagetag.Split(a.Following.Available.Image)
 	switch v := a.Following.Available; {
 	case v.Digest == "":
 		return cmdutil.Styled(a.Image, cmdutil.Plain)

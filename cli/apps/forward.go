@@ -10,7 +10,7 @@ import (
 	"strings"
 	"sync"
 
-	"lattice/app"
+	"lattice/app/sessions"
 	"lattice/cli/cmdutil"
 )
 
@@ -157,7 +157,7 @@ func forwardLocal(ctx context.Context, st *cmdutil.Streams, in execTarget, f for
 			conns.Go(func() {
 				defer func() { <-slots }()
 				if err := forwardConn(ctx, in, conn.(*net.TCPConn),
-					app.SessionRequest{Kind: app.SessionDial, Host: f.connect.host, Port: f.connect.port}); err != nil {
+					sessions.Request{Kind: sessions.KindDial, Host: f.connect.host, Port: f.connect.port}); err != nil {
 					st.Warn("connection to %s: %v", f.connect, err)
 				}
 			})
@@ -166,10 +166,10 @@ func forwardLocal(ctx context.Context, st *cmdutil.Streams, in execTarget, f for
 }
 
 // forwardConn connects a local connection to a session in the instance.
-func forwardConn(ctx context.Context, in execTarget, conn *net.TCPConn, r app.SessionRequest) error {
+func forwardConn(ctx context.Context, in execTarget, conn *net.TCPConn, r sessions.Request) error {
 	l, err := in.open(ctx, r)
 	if err == nil {
-		if _, err = app.WaitSessionOpened(l); err != nil {
+		if _, err = sessions.WaitOpened(l); err != nil {
 			l.Abort()
 		}
 	}
@@ -179,15 +179,15 @@ func forwardConn(ctx context.Context, in execTarget, conn *net.TCPConn, r app.Se
 		return err
 	}
 	defer context.AfterFunc(ctx, l.Abort)()
-	_ = app.ProxySession(l, conn) // errors end the connection
+	_ = sessions.Proxy(l, conn) // errors end the connection
 	return nil
 }
 
 func forwardRemote(ctx context.Context, st *cmdutil.Streams, in execTarget, f forward) (run func() error, err error) {
-	l, err := in.open(ctx, app.SessionRequest{Kind: app.SessionListen, Host: f.listen.host, Port: f.listen.port})
-	var opening app.SessionOpened
+	l, err := in.open(ctx, sessions.Request{Kind: sessions.KindListen, Host: f.listen.host, Port: f.listen.port})
+	var opening sessions.Opened
 	if err == nil {
-		if opening, err = app.WaitSessionOpened(l); err != nil {
+		if opening, err = sessions.WaitOpened(l); err != nil {
 			l.Abort()
 		}
 	}
@@ -218,19 +218,19 @@ func forwardRemote(ctx context.Context, st *cmdutil.Streams, in execTarget, f fo
 }
 
 // nextAccepted returns the ID of the next connection accepted in the instance.
-func nextAccepted(l app.SessionConn) (string, error) {
+func nextAccepted(l sessions.Conn) (string, error) {
 	for {
 		ch, data, err := l.Receive()
 		switch {
 		case err != nil:
 			return "", err
-		case ch == app.ChanEnd:
+		case ch == sessions.ChanEnd:
 			if err := sessionResult(data); err != nil {
 				return "", err
 			}
 			return "", errors.New("the session ended")
-		case ch == app.ChanControl:
-			var m app.SessionControl
+		case ch == sessions.ChanControl:
+			var m sessions.Control
 			if json.Unmarshal(data, &m) == nil && m.Accepted != nil {
 				return m.Accepted.ConnID, nil
 			}
@@ -242,11 +242,11 @@ func nextAccepted(l app.SessionConn) (string, error) {
 func connectLocally(ctx context.Context, in execTarget, f forward, conn string) error {
 	here, err := (&net.Dialer{}).DialContext(ctx, "tcp", f.connect.String())
 	if err != nil {
-		l, openErr := in.open(ctx, app.SessionRequest{Kind: app.SessionAccept, ConnID: conn}) // to close it
+		l, openErr := in.open(ctx, sessions.Request{Kind: sessions.KindAccept, ConnID: conn}) // to close it
 		if openErr == nil {
 			l.Abort()
 		}
 		return err
 	}
-	return forwardConn(ctx, in, here.(*net.TCPConn), app.SessionRequest{Kind: app.SessionAccept, ConnID: conn})
+	return forwardConn(ctx, in, here.(*net.TCPConn), sessions.Request{Kind: sessions.KindAccept, ConnID: conn})
 }

@@ -11,6 +11,8 @@ import (
 
 	"lattice/api/client"
 	"lattice/app"
+	"lattice/app/human"
+	"lattice/app/redact"
 	"lattice/cli/cmdutil"
 )
 
@@ -45,7 +47,7 @@ func newList(st *cmdutil.Streams) *cobra.Command {
 			listTable(apps).Write(st.Out)
 		}
 		if strays, err := b.Strays(ctx); err == nil && len(strays) > 0 { // errors don't matter: the list is complete without this
-			st.Warn("found %s that the brain doesn't know: '%s list --strays' shows details", app.InstancesText(len(strays)), st.Program)
+			st.Warn("found %s that the brain doesn't know: '%s list --strays' shows details", human.Instances(len(strays)), st.Program)
 		}
 		return nil
 	})
@@ -133,7 +135,7 @@ func instancesField(s app.Status, running string) cmdutil.Field {
 func hideAllEnv(apps []app.Status) []app.Status {
 	hidden := make([]app.Status, len(apps)) // never null in JSON
 	for i, s := range apps {
-		hidden[i] = app.HideSecrets(s)
+		hidden[i] = redact.HideSecrets(s)
 	}
 	return hidden
 }

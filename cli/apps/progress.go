@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/human"
 	"lattice/cli/cmdutil"
 	"lattice/diagnose/explain"
 )
@@ -167,7 +168,7 @@ func summary(s app.Status, now time.Time) string {
 		switch state := in.StateText(); {
 		case in.Stray:
 		case in.WaitsForRequests():
-			waits = append(waits, fmt.Sprintf("waiting for %s on %s, up to %s", in.OpenRequests, in.Name(), app.AgeText(in.DrainUntil.Sub(now))))
+			waits = append(waits, fmt.Sprintf("waiting for %s on %s, up to %s", in.OpenRequests, in.Name(), human.Age(in.DrainUntil.Sub(now))))
 		case in.Draining && !in.Stopping:
 			counts["draining"]++
 		case !in.IsDesired(s.App):
@@ -190,7 +191,7 @@ func summary(s app.Status, now time.Time) string {
 	}
 	const most = 2
 	if parts = append(parts, waits[:min(len(waits), most)]...); len(waits) > most {
-		parts = append(parts, fmt.Sprintf("and for %s more", app.InstancesText(len(waits)-most)))
+		parts = append(parts, fmt.Sprintf("and for %s more", human.Instances(len(waits)-most)))
 	}
 	return strings.Join(parts, ", ")
 }

@@ -12,6 +12,7 @@ import (
 	"lattice/api"
 	"lattice/api/client"
 	"lattice/app"
+	"lattice/app/human"
 	"lattice/cli/cmdutil"
 )
 
@@ -106,7 +107,7 @@ func quotasTable(all []projectQuota) *cmdutil.Table {
 	return &t
 }
 
-func memoryText(mb int) string { return app.SizeText(int64(mb) << 20) }
+func memoryText(mb int) string { return human.Size(int64(mb) << 20) }
 
 func usedText(used int, limit *int, text func(int) string) string {
 	switch {
@@ -136,7 +137,7 @@ func (q projectQuota) explain(st *cmdutil.Streams) {
 	if q.DefaultMemoryMB > 0 && q.Usage.Unlimited > 0 {
 		st.Warn("%s has %s without a memory limit from before the quota. Each counts as %s, "+
 			"and gets that limit when its app is restarted, updated or scaled up.",
-			q.Name, app.InstancesText(q.Usage.Unlimited), memoryText(q.DefaultMemoryMB))
+			q.Name, human.Instances(q.Usage.Unlimited), memoryText(q.DefaultMemoryMB))
 	}
 }
 

@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"lattice/api/client"
-	"lattice/app"
+	"lattice/app/human"
 	"lattice/apply"
 	"lattice/cli/cmdutil"
 )
@@ -69,11 +69,11 @@ func confirmPatterns(ctx context.Context, st *cmdutil.Streams, b *client.Client,
 	}
 	if !st.CanPrompt() {
 		return nil, &cmdutil.Failure{
-			Code: cmdutil.ExitSyntax, Err: fmt.Errorf("this would remove %s: %s", app.CountText(len(found), "app"), strings.Join(found, ", ")),
+			Code: cmdutil.ExitSyntax, Err: fmt.Errorf("this would remove %s: %s", human.Count(len(found), "app"), strings.Join(found, ", ")),
 			Hint: "confirm it with --force",
 		}
 	}
-	if !st.Confirm(fmt.Sprintf("Remove %s: %s?", app.CountText(len(found), "app"), strings.Join(found, ", "))) {
+	if !st.Confirm(fmt.Sprintf("Remove %s: %s?", human.Count(len(found), "app"), strings.Join(found, ", "))) {
 		return nil, cmdutil.Fail(cmdutil.ExitCommand, errors.New("no apps were removed"))
 	}
 	return found, nil

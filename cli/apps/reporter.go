@@ -7,6 +7,7 @@ import (
 
 	"lattice/api/client"
 	"lattice/app"
+	"lattice/app/human"
 	"lattice/apply"
 	"lattice/cli/cmdutil"
 )
@@ -40,7 +41,7 @@ func (r reporter) Watch(newApp bool) apply.Watcher {
 
 func (r reporter) StepBegins(s apply.Step) {
 	if s.Action == apply.Create {
-		r.Info("Creating %s: %s of %s", s.App, app.InstancesText(s.Want.Instances), s.Want.Image)
+		r.Info("Creating %s: %s of %s", s.App, human.Instances(s.Want.Instances), s.Want.Image)
 		noteOwnVolumes(r.Streams, s.Want)
 		return
 	}

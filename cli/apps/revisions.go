@@ -11,6 +11,8 @@ import (
 
 	"lattice/api/client"
 	"lattice/app"
+	"lattice/app/appdiff"
+	"lattice/app/redact"
 	"lattice/cli/cmdutil"
 )
 
@@ -51,8 +53,8 @@ type pastRevision struct {
 // It hides the values of environment variables.
 func history(revisions []app.Revision, now app.App) []pastRevision {
 	list := make([]pastRevision, len(revisions)) // never null in JSON
-	for i, r := range app.CompareRevisions(revisions) {
-		list[i] = pastRevision{app.HideSecrets(r.Revision), revisionState(r.App.Revision, now), r.Changes}
+	for i, r := range appdiff.CompareRevisions(revisions) {
+		list[i] = pastRevision{redact.HideSecrets(r.Revision), revisionState(r.App.Revision, now), r.Changes}
 	}
 	return list
 }

@@ -9,6 +9,8 @@ import (
 
 	"lattice/api/client"
 	"lattice/app"
+	"lattice/app/human"
+	"lattice/app/redact"
 	"lattice/apply"
 	"lattice/cli/cmdutil"
 )
@@ -85,7 +87,7 @@ func awaitOldVersion(ctx context.Context, e *apply.Engine, a app.App, print func
 	if err != nil {
 		return err
 	}
-	return print(s, fmt.Sprintf("%s runs revision %d again with %s.", a.Name, a.Revision, app.InstancesText(a.DesiredInstances())))
+	return print(s, fmt.Sprintf("%s runs revision %d again with %s.", a.Name, a.Revision, human.Instances(a.DesiredInstances())))
 }
 
 // printBegun prints the state of a change that --no-wait doesn't wait for.
@@ -103,7 +105,7 @@ func resultPrinter(st *cmdutil.Streams, out cmdutil.Format) func(app.Status, str
 	return func(s app.Status, text string) error {
 		switch {
 		case out != cmdutil.AsTable:
-			return out.Encode(st.Out, app.HideSecrets(s))
+			return out.Encode(st.Out, redact.HideSecrets(s))
 		case text == "" && !st.Quiet:
 			st.Info("'%s status %s' shows the progress.", st.Program, s.App.Name)
 		default:

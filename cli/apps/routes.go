@@ -13,6 +13,7 @@ import (
 
 	"lattice/api/client"
 	"lattice/app"
+	"lattice/app/human"
 	"lattice/cli/cmdutil"
 )
 
@@ -97,5 +98,5 @@ func connectionsText(c *app.PortRouteStats) string {
 	if c.Failed > 0 {
 		text += fmt.Sprintf(", %d failed", c.Failed)
 	}
-	return text + ", " + app.SizeText(int64(c.Received)) + " in, " + app.SizeText(int64(c.Sent)) + " out"
+	return text + ", " + human.Size(int64(c.Received)) + " in, " + human.Size(int64(c.Sent)) + " out"
 }

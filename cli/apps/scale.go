@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"lattice/app"
+	"lattice/app/human"
 	"lattice/cli/cmdutil"
 )
 
@@ -51,7 +52,7 @@ func newScale(st *cmdutil.Streams) *cobra.Command {
 		if err != nil {
 			return fmt.Errorf("scale %s: %w", args[0], err)
 		}
-		st.Info("Scaling %s to %s", a.Name, app.InstancesText(n))
+		st.Info("Scaling %s to %s", a.Name, human.Instances(n))
 		noteOwnVolumes(st, a)
 		if w.NoWait {
 			return printBegun(cmd.Context(), b, a.Name, resultPrinter(st, *out))
@@ -60,9 +61,9 @@ func newScale(st *cmdutil.Streams) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		text := fmt.Sprintf("%s scaled to %s.", a.Name, app.InstancesText(n))
+		text := fmt.Sprintf("%s scaled to %s.", a.Name, human.Instances(n))
 		if s.App.Stopped {
-			text = fmt.Sprintf("%s is stopped. '%s start %s' will start %s.", a.Name, st.Program, a.Name, app.InstancesText(n))
+			text = fmt.Sprintf("%s is stopped. '%s start %s' will start %s.", a.Name, st.Program, a.Name, human.Instances(n))
 		}
 		return resultPrinter(st, *out)(s, text)
 	}

@@ -13,6 +13,7 @@ import (
 	"lattice/api"
 	"lattice/api/client"
 	"lattice/app"
+	"lattice/app/human"
 	"lattice/cli/cmdutil"
 )
 
@@ -91,7 +92,7 @@ func readSecret(st *cmdutil.Streams) ([]byte, error) {
 	case len(content) == 0:
 		return nil, cmdutil.Fail(cmdutil.ExitSyntax, errors.New("standard input is empty"))
 	case len(content) > app.MaxSecretBytes:
-		return nil, cmdutil.Fail(cmdutil.ExitSyntax, fmt.Errorf("the secret has more than %s", app.SizeText(app.MaxSecretBytes)))
+		return nil, cmdutil.Fail(cmdutil.ExitSyntax, fmt.Errorf("the secret has more than %s", human.Size(app.MaxSecretBytes)))
 	}
 	return content, nil
 }

@@ -15,6 +15,7 @@ import (
 
 	"lattice/api/client"
 	"lattice/app"
+	"lattice/app/human"
 	"lattice/cli/cmdutil"
 )
 
@@ -110,7 +111,7 @@ func (f *serviceFlags) applyTo(s *app.Service, cmd *cobra.Command, in io.Reader)
 	s.Credentials = nil
 	if json.Unmarshal(data, &s.Credentials) != nil { // its error would quote them
 		return cmdutil.Fail(cmdutil.ExitSyntax,
-			fmt.Errorf(`the credentials must be a JSON object of at most %s, such as {"password": "…"}`, app.SizeText(app.MaxServiceBytes)))
+			fmt.Errorf(`the credentials must be a JSON object of at most %s, such as {"password": "…"}`, human.Size(app.MaxServiceBytes)))
 	}
 	return nil
 }

@@ -15,6 +15,7 @@ import (
 
 	"lattice/api/client"
 	"lattice/app"
+	"lattice/app/sessions"
 	"lattice/cli/cmdutil"
 )
 
@@ -98,7 +99,7 @@ func firstRunning(st app.Status) int {
 }
 
 // open starts a session.
-func (t execTarget) open(ctx context.Context, r app.SessionRequest) (app.SessionConn, error) {
+func (t execTarget) open(ctx context.Context, r sessions.Request) (sessions.Conn, error) {
 	if t.task {
 		return t.brain.ExecTask(ctx, t.name, r)
 	}
@@ -106,7 +107,7 @@ func (t execTarget) open(ctx context.Context, r app.SessionRequest) (app.Session
 }
 
 // exitError returns the result of a session as an error.
-func exitError(e app.SessionEnd) error {
+func exitError(e sessions.End) error {
 	switch {
 	case e.Reason != "":
 		return &cmdutil.Failure{Code: e.Code, Err: errors.New(e.Reason), Hint: noHint}
@@ -125,7 +126,7 @@ func sessionBroken(in execTarget, err error) error {
 }
 
 // attach connects a session to standard input and output until it ends.
-func attach(ctx context.Context, st *cmdutil.Streams, in execTarget, r app.SessionRequest) error {
+func attach(ctx context.Context, st *cmdutil.Streams, in execTarget, r sessions.Request) error {
 	if r.TTY {
 		restore, err := makeRaw(st, &r)
 		if err != nil {
@@ -149,8 +150,8 @@ func attach(ctx context.Context, st *cmdutil.Streams, in execTarget, r app.Sessi
 }
 
 // interrupt sends the program a Ctrl-C, gives it time to exit, and then disconnects.
-func interrupt(l app.SessionConn, over <-chan struct{}) {
-	if app.SendControl(l, app.SessionControl{Signal: "INT"}) == nil {
+func interrupt(l sessions.Conn, over <-chan struct{}) {
+	if sessions.SendControl(l, sessions.Control{Signal: "INT"}) == nil {
 		select {
 		case <-over:
 		case <-time.After(interruptGrace):
@@ -160,7 +161,7 @@ func interrupt(l app.SessionConn, over <-chan struct{}) {
 }
 
 // makeRaw switches the terminal to raw mode and describes it in r.
-func makeRaw(st *cmdutil.Streams, r *app.SessionRequest) (restore func(), err error) {
+func makeRaw(st *cmdutil.Streams, r *sessions.Request) (restore func(), err error) {
 	if r.Term, r.Size = cmp.Or(r.Term, os.Getenv("TERM")), terminalSize(st); !readsTerminal(st) {
 		return func() {}, nil
 	}
@@ -172,13 +173,13 @@ func makeRaw(st *cmdutil.Streams, r *app.SessionRequest) (restore func(), err er
 	return func() { _ = term.Restore(int(f.Fd()), old) }, nil
 }
 
-func terminalSize(st *cmdutil.Streams) app.TerminalSize {
+func terminalSize(st *cmdutil.Streams) sessions.TerminalSize {
 	cols, rows := st.Out.Size()
-	return app.TerminalSize{Cols: min(cols, app.MaxTerminalSize), Rows: min(rows, app.MaxTerminalSize)}
+	return sessions.TerminalSize{Cols: min(cols, sessions.MaxTerminalSize), Rows: min(rows, sessions.MaxTerminalSize)}
 }
 
 // syncTerminalSize sends the size of the terminal whenever it changes.
-func syncTerminalSize(st *cmdutil.Streams, l app.SessionConn, told app.TerminalSize, over <-chan struct{}) {
+func syncTerminalSize(st *cmdutil.Streams, l sessions.Conn, told sessions.TerminalSize, over <-chan struct{}) {
 	tick := time.NewTicker(sizePollInterval)
 	defer tick.Stop()
 	for {
@@ -189,7 +190,7 @@ func syncTerminalSize(st *cmdutil.Streams, l app.SessionConn, told app.TerminalS
 		}
 		if now := terminalSize(st); now != told {
 			told = now
-			if app.SendControl(l, app.SessionControl{Resize: &now}) != nil {
+			if sessions.SendControl(l, sessions.Control{Resize: &now}) != nil {
 				return
 			}
 		}
@@ -197,25 +198,25 @@ func syncTerminalSize(st *cmdutil.Streams, l app.SessionConn, told app.TerminalS
 }
 
 // sendInput sends standard input.
-func sendInput(st *cmdutil.Streams, l app.SessionConn) {
-	if app.SendStream(l, app.ChanStdin, st.In) != nil {
-		_ = l.Send(app.ChanStdin, nil) // unreadable input is no input
+func sendInput(st *cmdutil.Streams, l sessions.Conn) {
+	if sessions.SendStream(l, sessions.ChanStdin, st.In) != nil {
+		_ = l.Send(sessions.ChanStdin, nil) // unreadable input is no input
 	}
 }
 
 // printOutput prints the output of the session until it ends.
-func printOutput(st *cmdutil.Streams, in execTarget, l app.SessionConn) error {
+func printOutput(st *cmdutil.Streams, in execTarget, l sessions.Conn) error {
 	for {
 		ch, data, err := l.Receive()
 		switch {
 		case err != nil:
 			return sessionBroken(in, err)
-		case ch == app.ChanEnd:
+		case ch == sessions.ChanEnd:
 			_ = l.Close() // the session is over
 			return sessionResult(data)
-		case ch == app.ChanStdout:
+		case ch == sessions.ChanStdout:
 			_, err = st.Out.Write(data)
-		case ch == app.ChanStderr:
+		case ch == sessions.ChanStderr:
 			_, err = st.Err.Write(data)
 		}
 		if err != nil {
@@ -225,7 +226,7 @@ func printOutput(st *cmdutil.Streams, in execTarget, l app.SessionConn) error {
 }
 
 func sessionResult(data []byte) error {
-	var e app.SessionEnd
+	var e sessions.End
 	if err := json.Unmarshal(data, &e); err != nil {
 		return cmdutil.Fail(exitSession, fmt.Errorf("read the end of the session: %w", err))
 	}

@@ -11,7 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"lattice/app"
+	"lattice/app/sessions"
 	"lattice/cli/cmdutil"
 )
 
@@ -108,7 +108,7 @@ func (f *sshFlags) run(cmd *cobra.Command, st *cmdutil.Streams, args []string, i
 	if tty && line == "" {
 		st.Info("Connecting to %s", in)
 	}
-	err = attach(cmd.Context(), st, in, app.SessionRequest{Kind: app.SessionShell, ShellLine: line, TTY: tty})
+	err = attach(cmd.Context(), st, in, sessions.Request{Kind: sessions.KindShell, ShellLine: line, TTY: tty})
 	cancel(nil)
 	return err
 }

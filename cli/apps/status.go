@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"lattice/app"
+	"lattice/app/redact"
 	"lattice/cli/cmdutil"
 
 	"github.com/spf13/cobra"
@@ -39,7 +39,7 @@ func newStatus(st *cmdutil.Streams) *cobra.Command {
 				return fmt.Errorf("status of %s: %w", args[0], err)
 			}
 			if !view.env {
-				got = app.HideSecrets(got)
+				got = redact.HideSecrets(got)
 			}
 			switch {
 			case *out != cmdutil.AsTable:

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/appdiff"
+	"lattice/app/human"
 	"lattice/cli/cmdutil"
 )
 
@@ -42,7 +44,7 @@ func (v statusView) header(w *cmdutil.Screen, s app.Status, now time.Time) {
 	a := s.App
 	fmt.Fprintln(w, w.Paint(cmdutil.Bold, a.Name))
 	var t cmdutil.Table
-	for _, setting := range s.Settings() {
+	for _, setting := range appdiff.Settings(s) {
 		switch setting.Label {
 		case "Instances":
 			t.Row("", setting.Label, instancesLine(s))
@@ -90,7 +92,7 @@ func rolloutField(s app.Status, now time.Time) cmdutil.Field {
 	case app.RolloutRunning:
 		text += fmt.Sprintf(" (%s), %d of %d updated", strategyText(s.App), s.RunningRevision(r.To), s.App.DesiredInstances())
 		if !r.StartedAt.IsZero() {
-			text += " in " + app.AgeText(now.Sub(r.StartedAt))
+			text += " in " + human.Age(now.Sub(r.StartedAt))
 		}
 		return cmdutil.Styled(text, cmdutil.Yellow)
 	case app.RolloutPaused:

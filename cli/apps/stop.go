@@ -8,6 +8,7 @@ import (
 
 	"lattice/api/client"
 	"lattice/app"
+	"lattice/app/human"
 	"lattice/cli/cmdutil"
 )
 
@@ -72,7 +73,7 @@ func (c stopStartCmd) run(ctx context.Context, verb, name string, stop bool) err
 	if stop {
 		c.st.Info("Stopping %s", name)
 	} else {
-		c.st.Info("Starting %s: %s", name, app.InstancesText(a.Instances))
+		c.st.Info("Starting %s: %s", name, human.Instances(a.Instances))
 	}
 	if c.wait.NoWait {
 		return printBegun(ctx, c.brain, name, c.printResult)
@@ -86,9 +87,9 @@ func (c stopStartCmd) run(ctx context.Context, verb, name string, stop bool) err
 	if err != nil {
 		return err
 	}
-	text := fmt.Sprintf("%s is stopped. '%s start %s' will start %s.", name, c.st.Program, name, app.InstancesText(s.App.Instances))
+	text := fmt.Sprintf("%s is stopped. '%s start %s' will start %s.", name, c.st.Program, name, human.Instances(s.App.Instances))
 	if !stop {
-		text = fmt.Sprintf("%s is started: %s.", name, app.InstancesText(s.App.Instances))
+		text = fmt.Sprintf("%s is started: %s.", name, human.Instances(s.App.Instances))
 	}
 	return c.printResult(s, text)
 }

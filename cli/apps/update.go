@@ -12,6 +12,8 @@ import (
 
 	"lattice/api/client"
 	"lattice/app"
+	"lattice/app/appdiff"
+	"lattice/app/human"
 	"lattice/apply"
 	"lattice/cli/cmdutil"
 )
@@ -163,7 +165,7 @@ func (u *updateCmd) run(cmd *cobra.Command, name string, command []string) error
 	if cmd.Flags().Changed("sleep-after") {
 		u.warnOfProjectSleep(ctx, after)
 	}
-	list := app.Diff(before.App.WithDefaults(), after.Inherit(before.App))
+	list := appdiff.Diff(before.App.WithDefaults(), after.Inherit(before.App))
 	_, waits := before.WaitsForPeer()
 	resumes := u.ignoreDown && (waits || rollingOut(before.App) || before.App.Rollout.FailedWhileDown())
 	switches := resumes || before.App.Rollout.SwitchesToRecreate(u.options())
@@ -302,9 +304,9 @@ func awaitRollout(ctx context.Context, st *cmdutil.Streams, b *client.Client, a 
 		t.Write(st.InfoOutput())
 		return err
 	}
-	text := fmt.Sprintf("%s now runs revision %d with %s.", a.Name, r.To, app.InstancesText(s.App.DesiredInstances()))
+	text := fmt.Sprintf("%s now runs revision %d with %s.", a.Name, r.To, human.Instances(s.App.DesiredInstances()))
 	if running := s.RunningRevision(r.To); r.IgnoreDown && running < s.App.DesiredInstances() {
-		text = fmt.Sprintf("%s now runs revision %d with %d of %s.", a.Name, r.To, running, app.InstancesText(s.App.DesiredInstances()))
+		text = fmt.Sprintf("%s now runs revision %d with %d of %s.", a.Name, r.To, running, human.Instances(s.App.DesiredInstances()))
 	}
 	if s.App.Stopped {
 		text = fmt.Sprintf("%s is now at revision %d, and stopped.", a.Name, r.To)

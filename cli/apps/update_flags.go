@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"lattice/app"
+	"lattice/app/appdiff"
 	"lattice/cli/cmdutil"
 )
 
@@ -98,7 +99,7 @@ func (f *updateFlags) apply(given func(flag string) bool, s app.Status, domain s
 		return app.App{}, err
 	}
 	a := s.App.WithDefaults() // a copy
-	for _, field := range app.Fields() {
+	for _, field := range appdiff.Fields() {
 		if field.Flag != "" && given(field.Flag) && field.Flag != "config-file" { // see changeFiles
 			field.Value(&a).Set(field.Value(&asked))
 		}
@@ -140,7 +141,7 @@ func (f *updateFlags) apply(given func(flag string) bool, s app.Status, domain s
 	return a.WithDefaults(), err
 }
 
-// otherSetters returns functions that copy a setting from asked to a, for the flags that aren't in app.Fields. The
+// otherSetters returns functions that copy a setting from asked to a, for the flags that aren't in appdiff.Fields. The
 // environment and health checks are handled separately.
 func otherSetters(a *app.App, asked app.App) map[string]func() {
 	routes := func() {

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"lattice/app"
+	"lattice/app/appdiff"
 	"lattice/cli/cmdutil"
 )
 
@@ -127,7 +128,7 @@ func TestEveryFlagOfCreateChangesAnApp(t *testing.T) {
 		before := fullApp()
 		after, err := updated(t, before, "--"+fl.Name+"="+sample[0])
 		var changed []string
-		for _, d := range app.Diff(before, after) {
+		for _, d := range appdiff.Diff(before, after) {
 			changed = append(changed, d.What)
 		}
 		if got := strings.Join(changed, ", "); err != nil || got != sample[1] {
@@ -209,7 +210,7 @@ func TestUpdateFlags(t *testing.T) {
 			}
 			continue
 		}
-		if text := changesText(app.Diff(tt.of, got)); err != nil || text != tt.want {
+		if text := changesText(appdiff.Diff(tt.of, got)); err != nil || text != tt.want {
 			t.Errorf("%s: got %q, %v, want %q", tt.args, text, err, tt.want)
 		}
 	}
@@ -223,7 +224,7 @@ func withImageCheck(a app.App) app.App {
 func TestNewSecretIsADifference(t *testing.T) {
 	before, after := fullApp(), fullApp()
 	after.SecretVersions = map[string]string{"key": "v2"}
-	if got := changesText(app.Diff(before, after)); got != "Secret key: (hidden) → another value" {
+	if got := changesText(appdiff.Diff(before, after)); got != "Secret key: (hidden) → another value" {
 		t.Errorf("got %q", got)
 	}
 }
@@ -231,7 +232,7 @@ func TestNewSecretIsADifference(t *testing.T) {
 func TestNewPasswordIsADifference(t *testing.T) {
 	before, after := fullApp(), fullApp()
 	before.Access.BasicAuth, after.Access.BasicAuth = []string{"ann:old"}, []string{"ann:new"}
-	if got := changesText(app.Diff(before, after)); got != "Access: password for ann → password for ann (passwords changed)" {
+	if got := changesText(appdiff.Diff(before, after)); got != "Access: password for ann → password for ann (passwords changed)" {
 		t.Errorf("got %q", got)
 	}
 }
@@ -257,8 +258,8 @@ func TestDifferencesCoverAllFields(t *testing.T) {
 			a.VolumeSettings = map[string]app.VolumeSettings{"data": {Copies: new(0)}}
 		}
 		a.Access.RedirectHTTPS = f.Name == "Access"
-		if len(app.Diff(fullApp(), a)) != 1 {
-			t.Errorf("%s: got %v, want one difference", f.Name, app.Diff(fullApp(), a))
+		if len(appdiff.Diff(fullApp(), a)) != 1 {
+			t.Errorf("%s: got %v, want one difference", f.Name, appdiff.Diff(fullApp(), a))
 		}
 	}
 	for i := range reflect.TypeFor[app.Check]().NumField() {

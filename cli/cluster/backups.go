@@ -17,6 +17,7 @@ import (
 	"lattice/api"
 	"lattice/api/client"
 	"lattice/app"
+	"lattice/app/human"
 	"lattice/cli/cmdutil"
 	"lattice/internal/atomicfile"
 )
@@ -137,7 +138,7 @@ func backUp(ctx context.Context, st *cmdutil.Streams, out cmdutil.Format, c *cli
 			st.Success(b.Name, "Cluster state backed up: %s", b.Name)
 		case b != nil:
 			show(p)
-			st.Success(b.Name, "%s backed up: %s (%s)", b.Source(), b.Name, app.SizeText(b.Bytes))
+			st.Success(b.Name, "%s backed up: %s (%s)", b.Source(), b.Name, human.Size(b.Bytes))
 		case !p.Complete:
 			show(p)
 		}
@@ -185,7 +186,7 @@ func newVolumesBackups(st *cmdutil.Streams) *cobra.Command {
 			for _, b := range all {
 				size, by := "–", "a user"
 				if b.Bytes > 0 {
-					size = app.SizeText(b.Bytes)
+					size = human.Size(b.Bytes)
 				}
 				if b.Plan != "" {
 					by = "the " + b.Plan + "'s plan"

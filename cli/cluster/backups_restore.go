@@ -13,6 +13,7 @@ import (
 	"lattice/api"
 	"lattice/api/client"
 	"lattice/app"
+	"lattice/app/human"
 	"lattice/cli/cmdutil"
 )
 
@@ -215,7 +216,7 @@ func restoreLost(
 		t.Write(st.InfoOutput())
 	}
 	if n > 0 && !force {
-		what := "start apps on the backups of " + app.CountText(n, "volume") + ", without what was written since"
+		what := "start apps on the backups of " + human.Count(n, "volume") + ", without what was written since"
 		if err := confirmRestore(st, what, "confirm it with --force"); err != nil {
 			return err
 		}

@@ -11,6 +11,7 @@ import (
 
 	"lattice/api/client"
 	"lattice/app"
+	"lattice/app/human"
 	"lattice/cli/cmdutil"
 	"lattice/internal/backoff"
 )
@@ -64,7 +65,7 @@ func toleranceText(all []app.Brain) string {
 	spare := app.SpareBrains(all)
 	switch {
 	case spare > 0:
-		return fmt.Sprintf("Any %s may fail.", app.CountText(spare, "brain"))
+		return fmt.Sprintf("Any %s may fail.", human.Count(spare, "brain"))
 	case len(all) == 2:
 		return "Changes stop if the leader fails. The second brain gets its vote when a third one has joined."
 	}

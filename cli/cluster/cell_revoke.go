@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"lattice/api/client"
-	"lattice/app"
+	"lattice/app/human"
 	"lattice/cli/cmdutil"
 )
 
@@ -31,7 +31,7 @@ instances on other cells. Containers on the revoked machine keep running until
 			}
 			st.Success(r.Cell, "Cell %s revoked. Its instances move to other cells.", r.Cell)
 			if len(r.Tokens) > 0 {
-				st.Info("Also revoked: %s that it joined with (%s).", app.CountText(len(r.Tokens), "token"), strings.Join(r.Tokens, " "))
+				st.Info("Also revoked: %s that it joined with (%s).", human.Count(len(r.Tokens), "token"), strings.Join(r.Tokens, " "))
 			}
 			return nil
 		}),

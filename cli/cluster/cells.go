@@ -11,6 +11,7 @@ import (
 	"lattice/api"
 	"lattice/api/client"
 	"lattice/app"
+	"lattice/app/human"
 	"lattice/cli/cmdutil"
 )
 
@@ -87,7 +88,7 @@ func cellAddress(c app.Cell) string {
 
 // usageText returns used/total of an amount in MiB.
 func usageText(used, all int) string {
-	return app.SizeText(int64(used)<<20) + "/" + app.SizeText(int64(all)<<20)
+	return human.Size(int64(used)<<20) + "/" + human.Size(int64(all)<<20)
 }
 
 func cellState(c app.Cell) cmdutil.Field {

@@ -9,7 +9,7 @@ import (
 
 	"lattice/diagnose/doctor"
 	"lattice/node/config"
-	"lattice/node/firewall"
+	"lattice/node/host/firewall"
 	"lattice/node/run"
 )
 

@@ -13,6 +13,7 @@ import (
 	"lattice/api"
 	"lattice/api/client"
 	"lattice/app"
+	"lattice/app/human"
 	"lattice/cli/cmdutil"
 	"lattice/internal/backoff"
 )
@@ -166,7 +167,7 @@ func (d *drainWaiter) summary() string {
 			counts["waiting for room"]++
 		}
 	}
-	text := fmt.Sprintf("%s: %s left", d.cell, app.InstancesText(len(d.left)))
+	text := fmt.Sprintf("%s: %s left", d.cell, human.Instances(len(d.left)))
 	for _, what := range []string{"draining", "stopping", "waiting for room"} {
 		if counts[what] > 0 {
 			text += fmt.Sprintf(", %d %s", counts[what], what)
@@ -185,7 +186,7 @@ func (d *drainWaiter) checkDraining(ctx context.Context) error {
 	i := slices.IndexFunc(cells, func(c api.CellStatus) bool { return c.ID == d.cell })
 	if i >= 0 && !cells[i].Draining {
 		return cmdutil.Fail(cmdutil.ExitCommand,
-			fmt.Errorf("draining %s was cancelled by 'undrain' with %s left", d.cell, app.InstancesText(len(d.left))))
+			fmt.Errorf("draining %s was cancelled by 'undrain' with %s left", d.cell, human.Instances(len(d.left))))
 	}
 	return nil
 }
@@ -203,7 +204,7 @@ func (d *drainWaiter) watchError(ctx context.Context, err error) error {
 	const most = 5
 	f := &cmdutil.Failure{
 		Code: cmdutil.ExitCommand,
-		Err:  fmt.Errorf("%s is not empty after %v: %s left", d.cell, d.timeout, app.InstancesText(len(d.left))),
+		Err:  fmt.Errorf("%s is not empty after %v: %s left", d.cell, d.timeout, human.Instances(len(d.left))),
 		Hint: fmt.Sprintf("'%[1]s cell undrain %[2]s' resumes scheduling on it", d.st.Program, d.cell),
 	}
 	if len(d.waiting) > 0 {

@@ -9,6 +9,7 @@ import (
 
 	"lattice/api/client"
 	"lattice/app"
+	"lattice/app/human"
 	"lattice/cli/cmdutil"
 )
 
@@ -64,7 +65,7 @@ func featureTable(all []app.Feature) *cmdutil.Table {
 			state = cmdutil.Styled("disabled", cmdutil.Yellow)
 		}
 		if !f.ChangedAt.IsZero() {
-			changed = app.AgeText(time.Since(f.ChangedAt)) + " ago"
+			changed = human.Age(time.Since(f.ChangedAt)) + " ago"
 		}
 		t.Row(cmdutil.Styled(f.Name, cmdutil.Bold), state, changed, cmdutil.OrDash(f.ChangedBy), f.Description)
 	}

@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"lattice/api/client"
-	"lattice/app"
+	"lattice/app/human"
 	"lattice/cli/cmdutil"
 )
 
@@ -39,9 +39,9 @@ then the old key is dropped. A cell that is offline gets the new key when it ret
 			if err != nil {
 				return fmt.Errorf("rotate the gossip key: %w", err)
 			}
-			st.Info("Gossip key rotated on the brain and %s in %s.", app.CountText(len(r.Cells), "cell"), r.Took)
+			st.Info("Gossip key rotated on the brain and %s in %s.", human.Count(len(r.Cells), "cell"), r.Took)
 			if len(r.Missing) > 0 {
-				st.Warn("%s did not respond and will get the key later: %s", app.CountText(len(r.Missing), "cell"), strings.Join(r.Missing, " "))
+				st.Warn("%s did not respond and will get the key later: %s", human.Count(len(r.Missing), "cell"), strings.Join(r.Missing, " "))
 			}
 			return nil
 		}),

@@ -6,6 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"lattice/app"
+	"lattice/app/human"
 	"lattice/cli/cmdutil"
 )
 
@@ -73,7 +74,7 @@ func printMoves(st *cmdutil.Streams, out cmdutil.Format, r app.RebalanceStatus, 
 	case out != cmdutil.AsTable:
 		return out.Encode(st.Out, r)
 	case len(r.Moves) == 0 && r.InFlight > 0:
-		st.Info("%s moving, and no others need to.", app.CountText(r.InFlight, "instance"))
+		st.Info("%s moving, and no others need to.", human.Count(r.InFlight, "instance"))
 		return nil
 	case len(r.Moves) == 0:
 		st.Info("Nothing to move: the cells are balanced.")

@@ -21,6 +21,8 @@ import (
 
 	"lattice/api/client"
 	"lattice/app"
+	"lattice/app/human"
+	"lattice/app/redact"
 	"lattice/cli/cmdutil"
 	"lattice/diagnose/doctor"
 )
@@ -52,7 +54,7 @@ App logs are not included.`,
 		}
 		fmt.Fprintln(st.Out, name)
 		if len(b.problems) > 0 {
-			st.Warn("%s could not be collected: see errors.txt in the bundle", app.CountText(len(b.problems), "item"))
+			st.Warn("%s could not be collected: see errors.txt in the bundle", human.Count(len(b.problems), "item"))
 		}
 		st.Info("Review the files before you share them: tar -xzf %s", name)
 		return nil
@@ -125,10 +127,10 @@ func (b *supportBundle) fetch(ctx context.Context, st *cmdutil.Streams, brain *c
 
 // withoutSecrets returns a without secrets, and records them for redact.
 func (b *supportBundle) withoutSecrets(a app.App) app.App {
-	for _, secret := range app.SecretsIn(a) {
+	for _, secret := range redact.SecretsIn(a) {
 		b.recordSecret(secret)
 	}
-	return app.HideSecrets(a)
+	return redact.HideSecrets(a)
 }
 
 // recordSecret adds a secret to redact. Very short values can't be secrets, and

@@ -14,6 +14,7 @@ import (
 
 	"lattice/api/client"
 	"lattice/app"
+	"lattice/app/human"
 	"lattice/cli/cmdutil"
 	"lattice/internal/backoff"
 )
@@ -253,7 +254,7 @@ func (s *volumesSet) await(ctx context.Context, c *client.Client) ([]app.VolumeS
 			return all, nil
 		case waiting == 0 || time.Since(began) > s.wait.Timeout:
 			return all, &cmdutil.Failure{Code: cmdutil.ExitFailed,
-				Err:  fmt.Errorf("the settings are saved, but not yet in effect for %s", app.CountText(waiting+failed, "volume")),
+				Err:  fmt.Errorf("the settings are saved, but not yet in effect for %s", human.Count(waiting+failed, "volume")),
 				Hint: "Lattice keeps trying; '" + s.st.Program + " volumes' shows the state"}
 		case !backoff.Sleep(ctx, 250*time.Millisecond):
 			return nil, context.Cause(ctx)

@@ -11,6 +11,7 @@ import (
 
 	"lattice/api/client"
 	"lattice/app"
+	"lattice/app/human"
 	"lattice/cli/cmdutil"
 )
 
@@ -49,16 +50,16 @@ func volumesTable(all []app.VolumeStatus) *cmdutil.Table {
 	for _, v := range all {
 		size, cell, snapshots, failover, backup := "–", v.Cell, "", "", ""
 		if v.Bytes > 0 {
-			size = app.SizeText(v.Bytes)
+			size = human.Size(v.Bytes)
 		}
 		if v.Policy.SizeMB > 0 {
-			size = app.SizeText(v.Bytes) + " of " + cmdutil.LimitText(v.Policy.SizeMB)
+			size = human.Size(v.Bytes) + " of " + cmdutil.LimitText(v.Policy.SizeMB)
 		}
 		if v.CellUnavailable {
 			cell += " (offline)"
 		}
 		if v.Image != nil {
-			snapshots = fmt.Sprintf("%d (%s on disk)", v.CountSnapshots(), app.SizeText(v.Image.ImageBytes))
+			snapshots = fmt.Sprintf("%d (%s on disk)", v.CountSnapshots(), human.Size(v.Image.ImageBytes))
 		}
 		if v.Policy.Copies > 0 {
 			failover = "manual"
@@ -67,7 +68,7 @@ func volumesTable(all []app.VolumeStatus) *cmdutil.Table {
 			failover = "auto"
 		}
 		if !v.LastBackup.IsZero() {
-			backup = app.AgeText(now.Sub(v.LastBackup)) + " ago"
+			backup = human.Age(now.Sub(v.LastBackup)) + " ago"
 		}
 		t.Row(cmdutil.Styled(v.VolumeKey.String(), cmdutil.Bold), volumeState(v.State), cell, size,
 			snapshots, copiesField(v, now), failover, backup, v.ID, volumeNote(v))
@@ -87,7 +88,7 @@ func copiesField(v app.VolumeStatus, now time.Time) cmdutil.Field {
 	var all []string
 	style := cmdutil.Plain
 	for _, c := range v.CopyStatus {
-		age := app.AgeText(now.Sub(c.CurrentAt)) + " old"
+		age := human.Age(now.Sub(c.CurrentAt)) + " old"
 		if c.CurrentAt.IsZero() {
 			age = "incomplete"
 		}
@@ -236,9 +237,9 @@ func confirmRemoveVolumes(st *cmdutil.Streams, chosen []app.VolumeStatus, force 
 	}
 	var texts []string
 	for _, v := range chosen {
-		texts = append(texts, fmt.Sprintf("%s on %s (%s)", v.VolumeKey, v.Cell, app.SizeText(v.Bytes)))
+		texts = append(texts, fmt.Sprintf("%s on %s (%s)", v.VolumeKey, v.Cell, human.Size(v.Bytes)))
 	}
-	what := app.CountText(len(chosen), "volume") + " and all data in them: " + strings.Join(texts, ", ")
+	what := human.Count(len(chosen), "volume") + " and all data in them: " + strings.Join(texts, ", ")
 	if len(chosen) == 1 {
 		what = "the volume " + texts[0] + " and all data in it"
 	}

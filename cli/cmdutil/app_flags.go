@@ -13,10 +13,11 @@ import (
 	"github.com/spf13/pflag"
 
 	"lattice/app"
+	"lattice/app/appdiff"
 	"lattice/apply/compose"
 )
 
-// AppFlags are the flags that describe an app, before they are validated. Most come from app.Fields. Those for the
+// AppFlags are the flags that describe an app, before they are validated. Most come from appdiff.Fields. Those for the
 // environment, health checks and routes don't correspond to one field each, and are written out here.
 type AppFlags struct {
 	values app.App              // of the table's flags that have one value
@@ -55,14 +56,14 @@ func (f *AppFlags) Register(cmd *cobra.Command) {
 	fl.Lookup("run-as-root").Hidden = true
 }
 
-// RegisterFields adds the flags for the environment, and for the app.Fields with the given names, or all without names.
+// RegisterFields adds the flags for the environment, and for the appdiff.Fields with the given names, or all without names.
 func (f *AppFlags) RegisterFields(fl *pflag.FlagSet, only ...string) {
 	fl.StringArrayVarP(&f.env, "env", "e", nil, "set the variable `NAME=VALUE`; NAME alone copies it from your environment; may be repeated")
 	fl.StringVar(&f.envFile, "env-file", "", "read variables from `FILE`, as env_file in Compose does")
 	f.values.Instances, f.lists = 1, map[string]*[]string{}
 	defaults := app.App{Spec: app.Spec{MemoryMB: app.DefaultMemoryMB}, Scale: app.Scale{Instances: 1}}.WithDefaults()
 	defaults.Restart = "always"
-	for _, field := range app.Fields() {
+	for _, field := range appdiff.Fields() {
 		if field.Flag != "" && (len(only) == 0 || slices.Contains(only, field.Flag)) {
 			field.Value(&f.values).Set(field.Value(&defaults))
 			f.registerField(fl, field)
@@ -129,7 +130,7 @@ func (f *AppFlags) Build(name, image string, command []string) (app.App, error) 
 func (f *AppFlags) Spec(name, image string, command []string) (app.App, error) {
 	a := f.values
 	a.Name, a.Image, a.Command = name, image, command
-	for _, field := range app.Fields() {
+	for _, field := range appdiff.Fields() {
 		if texts := f.lists[field.Flag]; texts != nil {
 			if err := parseList(field, &a, *texts); err != nil {
 				return app.App{}, err

@@ -13,11 +13,12 @@ import (
 	"github.com/spf13/pflag"
 
 	"lattice/app"
+	"lattice/app/appdiff"
 	"lattice/apply/compose"
 )
 
 // registerField adds the flag of a field, whose current value is the default.
-func (f *AppFlags) registerField(fl *pflag.FlagSet, field app.Field) {
+func (f *AppFlags) registerField(fl *pflag.FlagSet, field appdiff.Field) {
 	name, short, help := field.Flag, field.Short, field.Help
 	switch p := field.Value(&f.values).Addr().Interface().(type) {
 	case *string:
@@ -36,15 +37,15 @@ func (f *AppFlags) registerField(fl *pflag.FlagSet, field app.Field) {
 		fl.VarP((*portList)(p), name, short, help)
 	case *int:
 		switch field.Unit {
-		case app.MiB:
+		case appdiff.MiB:
 			fl.VarP((*Megabytes)(p), name, short, help)
-		case app.Millicores:
+		case appdiff.Millicores:
 			fl.VarP((*millicores)(p), name, short, help)
 		default:
 			fl.IntVarP(p, name, short, *p, help)
 		}
 	default:
-		if field.Unit == app.CommaList {
+		if field.Unit == appdiff.CommaList {
 			f.lists[name] = fl.StringSliceP(name, short, nil, help)
 		} else {
 			f.lists[name] = fl.StringArrayP(name, short, nil, help)
@@ -53,7 +54,7 @@ func (f *AppFlags) registerField(fl *pflag.FlagSet, field app.Field) {
 }
 
 // parseList sets a field of a from the values of a repeated flag. Empty values are skipped, so that update can clear it.
-func parseList(field app.Field, a *app.App, texts []string) (err error) {
+func parseList(field appdiff.Field, a *app.App, texts []string) (err error) {
 	texts = slices.DeleteFunc(slices.Clone(texts), func(s string) bool { return s == "" })
 	switch p := field.Value(a).Addr().Interface().(type) {
 	case *[]string:
@@ -86,17 +87,17 @@ func parseEach[T any](texts []string, parse func(string) (T, error)) (all []T, e
 }
 
 // parsePairs parses NAME=VALUE, or what the field's unit allows instead.
-func parsePairs[T any](field app.Field, pairs []string, parse func(string) (T, error)) (all map[string]T, err error) {
+func parsePairs[T any](field appdiff.Field, pairs []string, parse func(string) (T, error)) (all map[string]T, err error) {
 	separators, form := "=", "NAME=VALUE"
 	switch field.Unit {
-	case app.Hosts:
+	case appdiff.Hosts:
 		separators, form = ":=", "NAME:VALUE"
-	case app.Labels:
+	case appdiff.Labels:
 		form = "KEY=VALUE or KEY"
 	}
 	all = map[string]T{}
 	for _, pair := range pairs {
-		if field.Unit == app.Labels && !strings.Contains(pair, "=") {
+		if field.Unit == appdiff.Labels && !strings.Contains(pair, "=") {
 			pair += "=" + app.AnyLabelValue
 		}
 		i := strings.IndexAny(pair, separators)

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"lattice/app"
+	"lattice/app/imagetag"
 )
 
 // FollowFlagNames are the flags of FollowFlags.
@@ -98,7 +99,7 @@ func FollowPatternAt(cmd *cobra.Command, args []string) int {
 		return -1
 	}
 	for i, arg := range slices.Backward(args) {
-		if app.IsTagPattern(arg) && (strings.Contains(arg, ".") || i > 0 && i == len(args)-1) { // x alone can be a name
+		if imagetag.IsPattern(arg) && (strings.Contains(arg, ".") || i > 0 && i == len(args)-1) { // x alone can be a name
 			return i
 		}
 	}

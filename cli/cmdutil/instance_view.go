@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/human"
 )
 
 func InstanceTable(instances []app.Instance, now time.Time) *Table {
@@ -127,21 +128,21 @@ func MemoryText(in app.Instance) string {
 	if in.State != app.Running || in.MemoryBytes == 0 { // not measured yet
 		return "-"
 	}
-	return app.SizeText(in.MemoryBytes)
+	return human.Size(in.MemoryBytes)
 }
 
 func DiskText(in app.Instance) string {
 	if in.State != app.Running || in.DiskBytes == 0 { // not measured yet
 		return "-"
 	}
-	return app.SizeText(in.DiskBytes)
+	return human.Size(in.DiskBytes)
 }
 
 func Uptime(in app.Instance, now time.Time) string {
 	if in.State != app.Running || in.Since.IsZero() {
 		return "-"
 	}
-	return app.AgeText(now.Sub(in.Since))
+	return human.Age(now.Sub(in.Since))
 }
 
 func OrDash(s string) string { return cmp.Or(s, "-") }

@@ -8,7 +8,7 @@ import (
 	"os"
 	"strings"
 
-	"lattice/app"
+	"lattice/app/human"
 
 	"golang.org/x/term"
 )
@@ -82,6 +82,6 @@ func (st *Streams) TransferProgress(what string) func(done, total int64) {
 		return nil
 	}
 	return func(done, total int64) {
-		fmt.Fprintf(st.Err, "\r%s %s %s/%s\x1b[K", what, ProgressBar(done, total, 20), app.SizeText(done), app.SizeText(total))
+		fmt.Fprintf(st.Err, "\r%s %s %s/%s\x1b[K", what, ProgressBar(done, total, 20), human.Size(done), human.Size(total))
 	}
 }

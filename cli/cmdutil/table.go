@@ -7,7 +7,7 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"lattice/app"
+	"lattice/app/human"
 )
 
 // A Field is one cell of a table.
@@ -78,7 +78,7 @@ func LimitText(mb int) string {
 	if mb == 0 {
 		return "no limit"
 	}
-	return app.SizeText(int64(mb) << 20)
+	return human.Size(int64(mb) << 20)
 }
 
 // ProgressBar returns a bar of width characters, filled to part/whole.

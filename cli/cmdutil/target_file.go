@@ -16,6 +16,7 @@ import (
 	"strings"
 
 	"lattice/app"
+	"lattice/app/human"
 	"lattice/internal/atomicfile"
 	"lattice/internal/salvage"
 )
@@ -218,7 +219,7 @@ func ReadSmallFile(path string) (string, error) {
 func ReadLimited(r io.Reader) (string, error) {
 	b, err := io.ReadAll(io.LimitReader(bufio.NewReader(r), maxSecretFile+1))
 	if err == nil && len(b) > maxSecretFile {
-		err = fmt.Errorf("is larger than %s", app.SizeText(maxSecretFile))
+		err = fmt.Errorf("is larger than %s", human.Size(maxSecretFile))
 	}
 	return string(b), err
 }

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"lattice/app"
+	"lattice/app/human"
 )
 
 func TestSanitize(t *testing.T) {
@@ -54,11 +54,11 @@ func TestTableAligns(t *testing.T) {
 
 func TestTexts(t *testing.T) {
 	for got, want := range map[string]string{
-		app.SizeText(0): "0", app.SizeText(1023): "1023B", app.SizeText(1024): "1K",
-		app.SizeText(1536 << 10): "1.5M", app.SizeText(1<<20 - 1): "1M", app.SizeText(1 << 62): "4096P",
+		human.Size(0): "0", human.Size(1023): "1023B", human.Size(1024): "1K",
+		human.Size(1536 << 10): "1.5M", human.Size(1<<20 - 1): "1M", human.Size(1 << 62): "4096P",
 		LimitText(0): "no limit", LimitText(128): "128M",
-		app.AgeText(-time.Second): "0s", app.AgeText(59*time.Second + 600*time.Millisecond): "1m0s",
-		app.AgeText(3*time.Hour + 5*time.Minute): "3h5m", app.AgeText(50 * time.Hour): "2d2h",
+		human.Age(-time.Second): "0s", human.Age(59*time.Second + 600*time.Millisecond): "1m0s",
+		human.Age(3*time.Hour + 5*time.Minute): "3h5m", human.Age(50 * time.Hour): "2d2h",
 		ProgressBar(0, 0, 4): "░░░░", ProgressBar(1, 2, 4): "██░░",
 		ProgressBar(9, 2, 4): "████", ProgressBar(-1, 2, 2): "░░",
 	} {

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"lattice/app"
+	"lattice/app/buildpacks"
 	"lattice/apply"
 	"lattice/cli/cmdutil"
 )
@@ -59,7 +60,7 @@ func (f *buildFlags) register(cmd *cobra.Command) {
 // request returns a request to build dir as the flags say, in the project of an app.
 func (f *buildFlags) request(cmd *cobra.Command, name, dir, forApp string) (app.BuildRequest, error) {
 	if f.builder == "" && f.file == "" && f.target == "" && (len(f.packs) > 0 || apply.NeedsBuildpacks(dir)) {
-		f.builder = app.AutoBuilder
+		f.builder = buildpacks.AutoBuilder
 	}
 	if len(f.env) > 0 && f.builder == "" {
 		return app.BuildRequest{}, cmdutil.UsageError(cmd, "--env is for buildpacks: use --build-arg with a Dockerfile")

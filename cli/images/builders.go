@@ -9,6 +9,8 @@ import (
 
 	"lattice/api/client"
 	"lattice/app"
+	"lattice/app/buildpacks"
+	"lattice/app/human"
 	"lattice/cli/cmdutil"
 )
 
@@ -25,7 +27,7 @@ type builder struct {
 
 // knownBuilders returns popular public builders, beginning with those that Lattice chooses from.
 func knownBuilders() (all []builder) {
-	for _, b := range app.Builders() {
+	for _, b := range buildpacks.Builders() {
 		var names []string
 		for _, l := range b.Languages {
 			names = append(names, string(l))
@@ -67,7 +69,7 @@ func builderTable(all []builder) *cmdutil.Table {
 			here = "yes"
 		}
 		auto := strings.ReplaceAll(strings.Join(b.Platforms, ", "), "linux/", "")
-		t.Row(cmdutil.Styled(b.Image, cmdutil.Bold), here, app.CountText(b.Built, "image"), cmdutil.OrDash(auto), cmdutil.OrDash(b.About))
+		t.Row(cmdutil.Styled(b.Image, cmdutil.Bold), here, human.Count(b.Built, "image"), cmdutil.OrDash(auto), cmdutil.OrDash(b.About))
 	}
 	return &t
 }

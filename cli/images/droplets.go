@@ -12,6 +12,8 @@ import (
 
 	"lattice/api/client"
 	"lattice/app"
+	"lattice/app/buildpacks"
+	"lattice/app/human"
 	"lattice/apply"
 	"lattice/cli/cmdutil"
 	"lattice/registry/archive"
@@ -59,7 +61,7 @@ select a Paketo buildpack.`,
 				f.builder, st.Program)
 		}
 		if pack, old := oldBuildpacks()[f.builder]; old {
-			f.builder, f.packs = app.AutoBuilder, append(f.packs, pack)
+			f.builder, f.packs = buildpacks.AutoBuilder, append(f.packs, pack)
 		}
 		r, err := f.request(cmd, args[0], dir, st.FullName("any"))
 		if err != nil {
@@ -101,7 +103,7 @@ func dropletTable(all []app.StoredImage) *cmdutil.Table {
 		}
 		for _, tag := range i.Tags {
 			name := strings.TrimSuffix(strings.TrimPrefix(i.Name, app.ClusterImagePrefix)+":"+tag, ":latest")
-			t.Row(cmdutil.Styled(name, cmdutil.Bold), at, app.SizeText(i.Bytes))
+			t.Row(cmdutil.Styled(name, cmdutil.Bold), at, human.Size(i.Bytes))
 		}
 	}
 	return &t

@@ -15,6 +15,7 @@ import (
 	"lattice/api"
 	"lattice/api/client"
 	"lattice/app"
+	"lattice/app/human"
 	"lattice/apply"
 	"lattice/cli/cmdutil"
 	"lattice/registry/archive"
@@ -47,14 +48,14 @@ func imagesTable(all []app.StoredImage) *cmdutil.Table {
 			from = "built of " + i.BuildInfo.Source
 		}
 		if !i.UsedAt.IsZero() {
-			used = app.AgeText(time.Since(i.UsedAt)) + " ago"
+			used = human.Age(time.Since(i.UsedAt)) + " ago"
 		}
 		users := strings.Join(i.UsedBy, ",")
 		if users == "" && len(i.TaggedIn) > 0 {
 			users = "Compose project " + strings.Join(i.TaggedIn, ",")
 		}
-		t.Row(cmdutil.Styled(i.Name, cmdutil.Bold), cmdutil.OrDash(strings.Join(i.Tags, ",")), app.ShortDigest(i.Digest),
-			app.SizeText(i.Bytes), from, cmdutil.OrDash(someText(i.Cells)), used, cmdutil.OrDash(users))
+		t.Row(cmdutil.Styled(i.Name, cmdutil.Bold), cmdutil.OrDash(strings.Join(i.Tags, ",")), human.ShortDigest(i.Digest),
+			human.Size(i.Bytes), from, cmdutil.OrDash(someText(i.Cells)), used, cmdutil.OrDash(users))
 	}
 	return &t
 }
@@ -119,14 +120,14 @@ and sooner when the disk is fuller than --image-disk (85 %).`,
 		if r.DryRun {
 			verb = "Would delete"
 		}
-		fmt.Fprintf(st.Out, "%s %s, up to %s, on the brain.\n", verb, app.CountText(len(p.Images), "image"), app.SizeText(p.Bytes))
+		fmt.Fprintf(st.Out, "%s %s, up to %s, on the brain.\n", verb, human.Count(len(p.Images), "image"), human.Size(p.Bytes))
 		if n := len(p.Cells); n > 0 && !r.DryRun {
 			what := "unused images"
 			if r.BuildCache {
 				what += " and the build cache"
 			}
 			fmt.Fprintf(st.Out, "%s %s %s in the background.\n",
-				app.CountText(n, "cell"), map[bool]string{true: "deletes", false: "delete"}[n == 1], what)
+				human.Count(n, "cell"), map[bool]string{true: "deletes", false: "delete"}[n == 1], what)
 		}
 		return nil
 	})
@@ -167,7 +168,7 @@ func removeImage(ctx context.Context, c *client.Client, project, ref string) err
 	r := api.PruneRequest{IncludePushed: true}
 	for _, i := range all {
 		tagged := slices.ContainsFunc(i.Tags, func(tag string) bool { return ref == i.Name+":"+tag })
-		if !tagged && !slices.Contains([]string{i.Name, i.Name + "@" + i.Digest, i.Name + "@" + app.ShortDigest(i.Digest)}, ref) {
+		if !tagged && !slices.Contains([]string{i.Name, i.Name + "@" + i.Digest, i.Name + "@" + human.ShortDigest(i.Digest)}, ref) {
 			continue
 		}
 		switch {
@@ -176,7 +177,7 @@ func removeImage(ctx context.Context, c *client.Client, project, ref string) err
 				Err: fmt.Errorf("%s runs %s, or can roll back to it", strings.Join(i.UsedBy, ", "), imageName(i)), Hint: "remove the app first"}
 		case tagged && len(i.Tags) > 1:
 			return &cmdutil.Failure{Code: cmdutil.ExitCommand, Err: fmt.Errorf("%s has several tags: %s", ref, strings.Join(i.Tags, ", ")),
-				Hint: "to delete it with all of them, write " + i.Name + "@" + app.ShortDigest(i.Digest)}
+				Hint: "to delete it with all of them, write " + i.Name + "@" + human.ShortDigest(i.Digest)}
 		}
 		if r.Image = i.Name; ref != i.Name {
 			r.Digest = i.Digest

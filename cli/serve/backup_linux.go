@@ -13,12 +13,13 @@ import (
 	"github.com/spf13/pflag"
 
 	"lattice/app"
+	"lattice/app/human"
 	"lattice/cli/cmdutil"
 	"lattice/internal/atomicfile"
 	"lattice/internal/diskspace"
-	"lattice/node/backup"
 	"lattice/node/config"
-	"lattice/node/install"
+	"lattice/node/host/install"
+	"lattice/node/replica/backup"
 	"lattice/store/volumebackup"
 )
 
@@ -204,7 +205,7 @@ remove it with '` + st.Program + ` brains remove', and let it join again.`,
 			return err
 		}
 		st.Success(done.Host, "Restored the brain of %s from %s with %s.",
-			done.Host, cmdutil.LocalTime(done.CreatedAt), app.CountText(done.Apps, "app"))
+			done.Host, cmdutil.LocalTime(done.CreatedAt), human.Count(done.Apps, "app"))
 		if done.PreviousDir != "" {
 			st.Info("The previous brain is in %s.", done.PreviousDir)
 		}

@@ -10,7 +10,7 @@ import (
 	"lattice/cli/cmdutil"
 	"lattice/diagnose/doctor"
 	"lattice/node/cell"
-	"lattice/node/systemd"
+	"lattice/node/host/systemd"
 )
 
 // newFirewallRules returns the command of the service that install adds beside a brain, which may

@@ -21,8 +21,8 @@ import (
 	"lattice/node/brain"
 	"lattice/node/cell"
 	"lattice/node/config"
-	"lattice/node/firewall"
-	"lattice/node/install"
+	"lattice/node/host/firewall"
+	"lattice/node/host/install"
 	"lattice/node/run"
 )
 

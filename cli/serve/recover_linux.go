@@ -10,10 +10,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"lattice/app"
+	"lattice/app/human"
 	"lattice/cli/cmdutil"
 	"lattice/node/brain"
 	"lattice/node/config"
-	"lattice/node/install"
+	"lattice/node/host/install"
 	"lattice/node/run"
 )
 
@@ -101,7 +102,7 @@ func printRecovery(st *cmdutil.Streams, r brain.Recovery, rotatedKeys bool, dir 
 	st.Success("recovered", "This is now the only brain of its cluster.")
 	if !r.LastChange.IsZero() {
 		st.Warn("it has %s, as of the last change that it stored, at %s: any changes after that are missing; "+
-			"'%s list --strays' shows what they left running", app.CountText(r.Apps, "app"), cmdutil.LocalTime(r.LastChange), st.Program)
+			"'%s list --strays' shows what they left running", human.Count(r.Apps, "app"), cmdutil.LocalTime(r.LastChange), st.Program)
 	}
 	if len(r.MissingImages) > 0 {
 		st.Warn("these images and files are missing, and must be pushed or built again:\n  %s", strings.Join(r.MissingImages, "\n  "))

@@ -14,7 +14,7 @@ import (
 	"lattice/cli/cmdutil"
 	"lattice/node/brain"
 	"lattice/node/cell"
-	"lattice/node/install"
+	"lattice/node/host/install"
 )
 
 func newUninstall(st *cmdutil.Streams) *cobra.Command {

@@ -13,6 +13,7 @@ import (
 
 	"lattice/api/client"
 	"lattice/app"
+	"lattice/app/human"
 	"lattice/cli/cmdutil"
 )
 
@@ -175,7 +176,7 @@ func writeSchedule(w *cmdutil.Screen, s app.Schedule) {
 	line("Next", timeIn(s.NextAt, s.TimeZone))
 	line("Image", scheduleImage(s))
 	if len(s.Task.App.Command) > 0 {
-		line("Command", app.CommandText(s.Task.App.Command))
+		line("Command", human.Command(s.Task.App.Command))
 	}
 	line("Concurrency", s.Concurrency)
 	line("Keeps", fmt.Sprintf("the last %d finished tasks", s.KeepTasks))

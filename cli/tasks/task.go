@@ -11,6 +11,7 @@ import (
 
 	"lattice/api/client"
 	"lattice/app"
+	"lattice/app/human"
 	"lattice/cli/cmdutil"
 )
 
@@ -61,7 +62,7 @@ func writeTask(w *cmdutil.Screen, t app.Task, now time.Time) {
 	}
 	line("Image", t.App.Image)
 	if len(t.App.Command) > 0 {
-		line("Command", app.CommandText(t.App.Command))
+		line("Command", human.Command(t.App.Command))
 	}
 	if t.Cell() != "" {
 		line("Cell", t.Cell())
@@ -86,7 +87,7 @@ func writeTask(w *cmdutil.Screen, t app.Task, now time.Time) {
 	line("Created", t.CreatedAt.Local().Format(time.DateTime))
 	if !t.StartedAt.IsZero() {
 		line("Started", t.StartedAt.Local().Format(time.DateTime))
-		line("Took", app.AgeText(taskDuration(t, now)))
+		line("Took", human.Age(taskDuration(t, now)))
 	}
 	if t.State == app.Completed {
 		line("Kept until", t.ExpiresAt().Local().Format(time.DateTime))
@@ -129,7 +130,7 @@ func attemptTable(t app.Task, now time.Time) *cmdutil.Table {
 		}
 		took := "-"
 		if !a.StartedAt.IsZero() {
-			took = app.AgeText(end.Sub(a.StartedAt))
+			took = human.Age(end.Sub(a.StartedAt))
 		}
 		tb.Row(i+1, a.Cell, a.At.Local().Format(time.DateTime), took, exitText(a.ExitCode), cmdutil.OrDash(a.Reason))
 	}

@@ -10,6 +10,7 @@ import (
 
 	"lattice/api/client"
 	"lattice/app"
+	"lattice/app/human"
 	"lattice/cli/cmdutil"
 )
 
@@ -41,10 +42,10 @@ func taskTable(tasks []app.Task) *cmdutil.Table {
 	for _, t := range tasks {
 		took := "-"
 		if !t.StartedAt.IsZero() {
-			took = app.AgeText(taskDuration(t, now))
+			took = human.Age(taskDuration(t, now))
 		}
 		tb.Row(cmdutil.Styled(t.Name, cmdutil.Bold), taskState(t), exitText(t.ExitCode),
-			cmdutil.OrDash(t.Cell()), t.App.Image, app.AgeText(now.Sub(t.CreatedAt)), took, cmdutil.OrDash(t.Reason))
+			cmdutil.OrDash(t.Cell()), t.App.Image, human.Age(now.Sub(t.CreatedAt)), took, cmdutil.OrDash(t.Reason))
 	}
 	return &tb
 }

@@ -8,6 +8,7 @@ import (
 
 	"lattice/api"
 	"lattice/app"
+	"lattice/app/human"
 )
 
 // A baseView is shared by all views: data from the brain, terminal size, filter and
@@ -139,7 +140,7 @@ func (b *baseView) title(name string, w model) string {
 		}
 	}
 	text := fmt.Sprintf("%s, %s, %d of %d instances running",
-		app.CountText(len(w.cells), "cell"), app.CountText(len(w.apps), "app"), running, wanted)
+		human.Count(len(w.cells), "cell"), human.Count(len(w.apps), "app"), running, wanted)
 	line := b.bold.Render(name) + "  " + text
 	if b.connErr != nil {
 		line = b.bold.Render(name) + "  " + b.warn.Render(truncate("connection lost, data is outdated: "+b.connErr.Error(), b.width-len(name)-2))

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/human"
 )
 
 // ClusterInput is what the API reports about a cluster.
@@ -267,7 +268,7 @@ func AppLimits(program string, st app.Status) (fs []app.Finding) {
 			used, mb := use(in)
 			if limit := int64(mb) << 20; in.State == app.Running && !in.Stopping && limit > 0 && used > limit/10*9 {
 				fs = append(fs, raises(rule, warning(what+" of app "+st.App.Name, fmt.Sprintf("%s update %s %s %dM", program, st.App.Name, flag, 2*mb),
-					"instance %d uses %s, and is killed if it exceeds its limit of %s", in.Index, app.SizeText(used), app.SizeText(limit))))
+					"instance %d uses %s, and is killed if it exceeds its limit of %s", in.Index, human.Size(used), human.Size(limit))))
 				return
 			}
 		}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/human"
 )
 
 // RecentBackup is the age up to which a backup counts as protection. It leaves a nightly one some time to finish.
@@ -160,7 +161,7 @@ func (in ClusterInput) addData(loss *app.MachineLoss, name string, backup time.T
 	case in.BackupsOn == loss.Machine:
 		name += " (backed up to this machine)"
 	case age > RecentBackup:
-		name += " (backed up " + app.AgeText(age) + " ago)"
+		name += " (backed up " + human.Age(age) + " ago)"
 	default:
 		return
 	}

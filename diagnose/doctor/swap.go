@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"lattice/app"
+	"lattice/app/human"
 )
 
 // checkSwap returns a warning for each cell on which frozen apps keep their memory because it has no swap. It raises no alert.
@@ -31,7 +32,7 @@ func (in ClusterInput) checkSwap() (fs []app.Finding) {
 			"fallocate -l %dG /swapfile && chmod 600 /swapfile && mkswap /swapfile && swapon /swapfile "+
 			"&& echo '/swapfile none swap nofail 0 0' >> /etc/fstab", in.Program, targets[c.ID], gib)
 		fs = append(fs, warning("swap of "+c.ID, fix, "there is none, so sleeping apps keep their memory: swap would free up to %s (%s)",
-			app.SizeText(bytes[c.ID]), JoinSome(names[c.ID])))
+			human.Size(bytes[c.ID]), JoinSome(names[c.ID])))
 	}
 	return fs
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/human"
 )
 
 func (in ClusterInput) checkVolumes() (fs []app.Finding) {
@@ -32,12 +33,12 @@ func Volume(program string, v app.VolumeStatus, now time.Time) (fs []app.Finding
 	}
 	if limit := int64(v.Policy.SizeMB) << 20; limit > 0 && v.Bytes > limit/10*9 {
 		fs = append(fs, raises(app.AlertVolume, warning(check, fmt.Sprintf("%s volumes set %s --size %dM", program, key, 2*v.Policy.SizeMB),
-			"it holds %s, and its limit is %s", app.SizeText(v.Bytes), app.SizeText(limit))))
+			"it holds %s, and its limit is %s", human.Size(v.Bytes), human.Size(limit))))
 	}
 	for _, c := range v.CompleteCopies() {
 		if age := now.Sub(c.CurrentAt); age > app.OldCopy && !v.CellUnavailable {
 			fs = append(fs, raises(app.AlertCopyBehind, warning(check, program+" explain "+c.Cell, "its copy on %s is %s old: %s",
-				c.Cell, app.AgeText(age), cmp.Or(c.Problem, "it isn't being updated"))))
+				c.Cell, human.Age(age), cmp.Or(c.Problem, "it isn't being updated"))))
 		}
 	}
 	for _, s := range v.Stranded {

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"lattice/app"
+	"lattice/app/sessions"
 )
 
 // exitCode is unusual, so that it can only come from the test's own program.
@@ -47,8 +48,8 @@ func runTask(ctx context.Context, t *testRun) error {
 
 // execCommand runs a command in an instance, as 'ltc exec' does.
 func execCommand(ctx context.Context, t *testRun) error {
-	link, err := t.brain.Exec(ctx, t.name, app.NoIndex, app.SessionRequest{
-		Kind: app.SessionExec, Command: []string{"/bin/hello", "task", "-exit", fmt.Sprint(exitCode), "-say", t.name},
+	link, err := t.brain.Exec(ctx, t.name, app.NoIndex, sessions.Request{
+		Kind: sessions.KindExec, Command: []string{"/bin/hello", "task", "-exit", fmt.Sprint(exitCode), "-say", t.name},
 	})
 	if err != nil {
 		return err
@@ -62,10 +63,10 @@ func execCommand(ctx context.Context, t *testRun) error {
 			return err
 		}
 		switch ch {
-		case app.ChanStdout:
+		case sessions.ChanStdout:
 			out.Write(data)
-		case app.ChanEnd:
-			var end app.SessionEnd
+		case sessions.ChanEnd:
+			var end sessions.End
 			if err := json.Unmarshal(data, &end); err != nil {
 				return err
 			}

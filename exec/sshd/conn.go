@@ -11,6 +11,7 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"lattice/app"
+	"lattice/app/sessions"
 	"lattice/internal/backoff"
 )
 
@@ -27,7 +28,7 @@ type clientConn struct {
 	running sync.WaitGroup
 
 	mu        sync.Mutex // guards the fields below
-	listeners map[string]app.SessionConn
+	listeners map[string]sessions.Conn
 }
 
 // serve handles channels and requests until the client disconnects or loses access.
@@ -82,7 +83,7 @@ func (c *clientConn) keepAlive(ctx context.Context) {
 
 // openSession starts a session in the container that the target has now; it may have
 // changed since the login.
-func (c *clientConn) openSession(ctx context.Context, r app.SessionRequest) (app.SessionConn, error) {
+func (c *clientConn) openSession(ctx context.Context, r sessions.Request) (sessions.Conn, error) {
 	target, err := c.server.cfg.FindTarget(c.user.Name, c.target, c.index)
 	if err != nil && c.target == "git" { // people try their key with 'ssh git@HOST'
 		return nil, fmt.Errorf("you're logged in as %s and can use 'git push', but there's no shell: %w", c.user.Name, err)
@@ -93,14 +94,14 @@ func (c *clientConn) openSession(ctx context.Context, r app.SessionRequest) (app
 	return c.openSessionAt(ctx, target, r)
 }
 
-func (c *clientConn) openSessionAt(ctx context.Context, target app.Instance, r app.SessionRequest) (app.SessionConn, error) {
+func (c *clientConn) openSessionAt(ctx context.Context, target app.Instance, r sessions.Request) (sessions.Conn, error) {
 	if err := r.Validate(); err != nil {
 		return nil, err
 	}
 	if err := c.user.CheckAccess(); err != nil { // the name may be somebody else's by now
 		return nil, err
 	}
-	return c.server.cfg.Open(ctx, ctx, app.SessionSpec{Actor: c.user.Name, Target: target, Request: r})
+	return c.server.cfg.Open(ctx, ctx, sessions.Spec{Actor: c.user.Name, Target: target, Request: r})
 }
 
 func (c *clientConn) serveChannel(ctx context.Context, n ssh.NewChannel) {

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"lattice/app"
+	"lattice/app/sessions"
 )
 
 // The payloads of forwarding, RFC 4254 section 7.
@@ -37,12 +38,12 @@ type (
 func (c *clientConn) serveLocalForward(ctx context.Context, n ssh.NewChannel) {
 	var d dialRequest
 	err := ssh.Unmarshal(n.ExtraData(), &d)
-	var link app.SessionConn
+	var link sessions.Conn
 	if err == nil {
-		link, err = c.openSession(ctx, app.SessionRequest{Kind: app.SessionDial, Host: d.Host, Port: int(min(d.Port, 65536))})
+		link, err = c.openSession(ctx, sessions.Request{Kind: sessions.KindDial, Host: d.Host, Port: int(min(d.Port, 65536))})
 	}
 	if err == nil {
-		if _, err = app.WaitSessionOpened(link); err != nil {
+		if _, err = sessions.WaitOpened(link); err != nil {
 			link.Abort()
 		}
 	}
@@ -56,7 +57,7 @@ func (c *clientConn) serveLocalForward(ctx context.Context, n ssh.NewChannel) {
 		return
 	}
 	go ssh.DiscardRequests(requests)
-	_ = app.ProxySession(link, ch) // ends when either side disconnects
+	_ = sessions.Proxy(link, ch) // ends when either side disconnects
 }
 
 // serveGlobalRequest handles requests about the whole connection, such as ssh -R.
@@ -103,13 +104,13 @@ func (c *clientConn) startRemoteForward(ctx context.Context, l listenRequest) (p
 		host = "*"
 	}
 	target, err := c.server.cfg.FindTarget(c.user.Name, c.target, c.index)
-	var link app.SessionConn
+	var link sessions.Conn
 	if err == nil {
-		link, err = c.openSessionAt(ctx, target, app.SessionRequest{Kind: app.SessionListen, Host: host, Port: int(min(l.Port, 65536))})
+		link, err = c.openSessionAt(ctx, target, sessions.Request{Kind: sessions.KindListen, Host: host, Port: int(min(l.Port, 65536))})
 	}
-	var opening app.SessionOpened
+	var opening sessions.Opened
 	if err == nil {
-		if opening, err = app.WaitSessionOpened(link); err != nil {
+		if opening, err = sessions.WaitOpened(link); err != nil {
 			link.Abort()
 		}
 	}
@@ -143,15 +144,15 @@ func (c *clientConn) stopRemoteForward(l listenRequest) bool {
 
 // acceptForwarded forwards the connections that a listening session reports, until it
 // ends.
-func (c *clientConn) acceptForwarded(ctx context.Context, link app.SessionConn, target app.Instance, l listenRequest) {
+func (c *clientConn) acceptForwarded(ctx context.Context, link sessions.Conn, target app.Instance, l listenRequest) {
 	defer context.AfterFunc(ctx, link.Abort)()
 	for {
 		ch, data, err := link.Receive()
-		if err != nil || ch == app.ChanEnd {
+		if err != nil || ch == sessions.ChanEnd {
 			return
 		}
-		var m app.SessionControl
-		if ch != app.ChanControl || json.Unmarshal(data, &m) != nil || m.Accepted == nil {
+		var m sessions.Control
+		if ch != sessions.ChanControl || json.Unmarshal(data, &m) != nil || m.Accepted == nil {
 			continue
 		}
 		release, ok := c.server.channels.TryAcquire(c.user.Name)
@@ -169,7 +170,7 @@ func (c *clientConn) acceptForwarded(ctx context.Context, link app.SessionConn, 
 }
 
 // forwardConn forwards one connection from the container to the client.
-func (c *clientConn) forwardConn(ctx context.Context, target app.Instance, l listenRequest, a app.SessionAccepted) error {
+func (c *clientConn) forwardConn(ctx context.Context, target app.Instance, l listenRequest, a sessions.Accepted) error {
 	host, port, err := net.SplitHostPort(a.RemoteAddr)
 	if err != nil {
 		return err
@@ -183,14 +184,14 @@ func (c *clientConn) forwardConn(ctx context.Context, target app.Instance, l lis
 		return err
 	}
 	go ssh.DiscardRequests(requests)
-	link, err := c.openSessionAt(ctx, target, app.SessionRequest{Kind: app.SessionAccept, ConnID: a.ConnID})
+	link, err := c.openSessionAt(ctx, target, sessions.Request{Kind: sessions.KindAccept, ConnID: a.ConnID})
 	if err == nil {
-		if _, err = app.WaitSessionOpened(link); err != nil {
+		if _, err = sessions.WaitOpened(link); err != nil {
 			link.Abort()
 		}
 	}
 	if err != nil {
 		return errors.Join(err, ch.Close())
 	}
-	return app.ProxySession(link, ch)
+	return sessions.Proxy(link, ch)
 }

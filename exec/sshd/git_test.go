@@ -6,11 +6,11 @@ import (
 
 	"golang.org/x/crypto/ssh"
 
-	"lattice/app"
+	"lattice/app/sessions"
 )
 
 func TestGitCommands(t *testing.T) {
-	p := startServer(t, func(_ app.SessionRequest, cell app.SessionConn) { cell.Abort() })
+	p := startServer(t, func(_ sessions.Request, cell sessions.Conn) { cell.Abort() })
 	for _, c := range []struct {
 		user, command, want string
 		ok                  bool

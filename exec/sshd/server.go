@@ -25,6 +25,7 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"lattice/app"
+	"lattice/app/sessions"
 	"lattice/internal/backoff"
 	"lattice/internal/ratelimit"
 )
@@ -50,7 +51,7 @@ type Config struct {
 	FindTarget func(user, name string, index int) (app.Instance, error)
 
 	// Open starts a session that ends when in is done.
-	Open func(ctx, in context.Context, o app.SessionSpec) (app.SessionConn, error)
+	Open func(ctx, in context.Context, o sessions.Spec) (sessions.Conn, error)
 
 	// Git serves a push or a fetch. The client is shown the error.
 	Git func(context.Context, GitSession) error
@@ -117,7 +118,7 @@ func (s *Server) serveConn(ctx context.Context, conn *ratelimit.Conn) {
 	defer conn.Close()
 	stop := context.AfterFunc(ctx, func() { conn.Close() })
 	defer stop()
-	c := &clientConn{server: s, addr: conn.RemoteAddr(), listeners: map[string]app.SessionConn{}}
+	c := &clientConn{server: s, addr: conn.RemoteAddr(), listeners: map[string]sessions.Conn{}}
 	_ = conn.SetDeadline(time.Now().Add(loginTimeout)) // never fails for TCP
 	var requests <-chan *ssh.Request
 	var channels <-chan ssh.NewChannel

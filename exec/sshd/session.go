@@ -10,6 +10,7 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"lattice/app"
+	"lattice/app/sessions"
 )
 
 // The payloads of requests, RFC 4254.
@@ -30,11 +31,11 @@ type session struct {
 	conn *clientConn
 	ch   ssh.Channel
 
-	request app.SessionRequest // collected from the requests before the program starts
+	request sessions.Request // collected from the requests before the program starts
 
-	mu   sync.Mutex      // guards the fields below
-	link app.SessionConn // nil until the program has started
-	size app.TerminalSize
+	mu   sync.Mutex    // guards the fields below
+	link sessions.Conn // nil until the program has started
+	size sessions.TerminalSize
 }
 
 // serveSession serves a channel until its program exits or the client closes it.
@@ -78,7 +79,7 @@ func (s *session) handleRequest(r *ssh.Request) (ok, start bool) {
 		s.resize(s.request.Size)
 	case "env":
 		var e envRequest
-		if begun || ssh.Unmarshal(r.Payload, &e) != nil || len(s.request.Env) >= app.MaxSessionArgs {
+		if begun || ssh.Unmarshal(r.Payload, &e) != nil || len(s.request.Env) >= sessions.MaxArgs {
 			return false, false
 		}
 		s.request.Env = append(s.request.Env, e.Name+"="+e.Value)
@@ -90,7 +91,7 @@ func (s *session) handleRequest(r *ssh.Request) (ok, start bool) {
 		s.resize(terminalSize(w.Cols, w.Rows))
 	case "signal":
 		var t textRequest
-		return link != nil && ssh.Unmarshal(r.Payload, &t) == nil && app.SendControl(link, app.SessionControl{Signal: t.Text}) == nil, false
+		return link != nil && ssh.Unmarshal(r.Payload, &t) == nil && sessions.SendControl(link, sessions.Control{Signal: t.Text}) == nil, false
 	case "shell", "exec", "subsystem":
 		if begun {
 			return false, false
@@ -108,33 +109,33 @@ func (s *session) setProgram(r *ssh.Request) bool {
 	if r.Type != "shell" && ssh.Unmarshal(r.Payload, &t) != nil {
 		return false
 	}
-	s.request.Kind, s.request.ShellLine = app.SessionShell, t.Text
+	s.request.Kind, s.request.ShellLine = sessions.KindShell, t.Text
 	if r.Type == "subsystem" {
 		if t.Text != "sftp" {
 			s.request.Kind = ""
 			return false
 		}
-		s.request.Kind, s.request.ShellLine, s.request.TTY = app.SessionSFTP, "", false
+		s.request.Kind, s.request.ShellLine, s.request.TTY = sessions.KindSFTP, "", false
 	}
 	return true
 }
 
-func terminalSize(cols, rows uint32) app.TerminalSize {
-	return app.TerminalSize{Cols: int(min(cols, app.MaxTerminalSize)), Rows: int(min(rows, app.MaxTerminalSize))}
+func terminalSize(cols, rows uint32) sessions.TerminalSize {
+	return sessions.TerminalSize{Cols: int(min(cols, sessions.MaxTerminalSize)), Rows: int(min(rows, sessions.MaxTerminalSize))}
 }
 
 // resize passes on the size of the terminal, or remembers it until the program runs.
-func (s *session) resize(now app.TerminalSize) {
+func (s *session) resize(now sessions.TerminalSize) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.size = now; s.link != nil {
-		_ = app.SendControl(s.link, app.SessionControl{Resize: &now}) // if it fails, so does Receive
+		_ = sessions.SendControl(s.link, sessions.Control{Resize: &now}) // if it fails, so does Receive
 	}
 }
 
 // setLink sets the connection to the program, and resizes its terminal if the size has
 // changed in the meantime.
-func (s *session) setLink(link app.SessionConn, told app.TerminalSize) {
+func (s *session) setLink(link sessions.Conn, told sessions.TerminalSize) {
 	s.mu.Lock()
 	s.link = link
 	now := s.size
@@ -145,9 +146,9 @@ func (s *session) setLink(link app.SessionConn, told app.TerminalSize) {
 }
 
 // run starts the program and waits until it exits.
-func (s *session) run(ctx context.Context, request app.SessionRequest) {
-	end := app.SessionEnd{Code: app.SessionFailedCode}
-	var link app.SessionConn
+func (s *session) run(ctx context.Context, request sessions.Request) {
+	end := sessions.End{Code: sessions.FailedCode}
+	var link sessions.Conn
 	var err error
 	if service, repository := parseGitCommand(request.ShellLine); service != "" && s.conn.index == app.NoIndex {
 		if err = s.serveGit(ctx, service, repository); err == nil {
@@ -171,28 +172,28 @@ func (s *session) run(ctx context.Context, request app.SessionRequest) {
 }
 
 // proxy copies input and output until the program exits.
-func (s *session) proxy(link app.SessionConn) (app.SessionEnd, error) {
-	go func() { _ = app.SendStream(link, app.ChanStdin, s.ch) }() // ends with the channel
+func (s *session) proxy(link sessions.Conn) (sessions.End, error) {
+	go func() { _ = sessions.SendStream(link, sessions.ChanStdin, s.ch) }() // ends with the channel
 	for {
 		ch, data, err := link.Receive()
 		if err != nil {
-			return app.SessionEnd{Code: app.SessionFailedCode}, err
+			return sessions.End{Code: sessions.FailedCode}, err
 		}
 		switch ch {
-		case app.ChanStdout:
+		case sessions.ChanStdout:
 			_, err = s.ch.Write(data)
-		case app.ChanStderr:
+		case sessions.ChanStderr:
 			_, err = s.ch.Stderr().Write(data)
-		case app.ChanEnd:
-			var end app.SessionEnd
+		case sessions.ChanEnd:
+			var end sessions.End
 			if err := json.Unmarshal(data, &end); err != nil {
-				return app.SessionEnd{Code: app.SessionFailedCode}, err
+				return sessions.End{Code: sessions.FailedCode}, err
 			}
 			return end, nil
 		}
 		if err != nil {
 			link.Abort()
-			return app.SessionEnd{Code: app.SessionFailedCode}, err
+			return sessions.End{Code: sessions.FailedCode}, err
 		}
 	}
 }

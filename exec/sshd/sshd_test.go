@@ -19,6 +19,7 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"lattice/app"
+	"lattice/app/sessions"
 	"lattice/exec/sshd"
 	"lattice/store/storetest"
 	"lattice/test/exectest"
@@ -30,11 +31,11 @@ type testServer struct {
 	host    sshd.HostKey
 	keys    *sshd.AuthorizedKeys
 	revoked atomic.Bool // the user must go
-	play    func(r app.SessionRequest, cell app.SessionConn)
+	play    func(r sessions.Request, cell sessions.Conn)
 }
 
 // startServer runs a server until the end of the test.
-func startServer(t *testing.T, play func(app.SessionRequest, app.SessionConn)) *testServer {
+func startServer(t *testing.T, play func(sessions.Request, sessions.Conn)) *testServer {
 	t.Helper()
 	db := storetest.Open(t)
 	p := &testServer{play: play}
@@ -74,7 +75,7 @@ func startServer(t *testing.T, play func(app.SessionRequest, app.SessionConn)) *
 			_, err := fmt.Fprint(g.Stdout, g.User, " ", g.Push, " ", g.Repository)
 			return err
 		},
-		Open: func(_, in context.Context, o app.SessionSpec) (app.SessionConn, error) {
+		Open: func(_, in context.Context, o sessions.Spec) (sessions.Conn, error) {
 			if o.Actor != "ann" {
 				t.Errorf("actor %q", o.Actor)
 			}
@@ -123,21 +124,21 @@ func (p *testServer) mustDial(t *testing.T) *ssh.Client {
 }
 
 // echoRequest sends back the request of a session, and then its input.
-func echoRequest(r app.SessionRequest, cell app.SessionConn) {
-	_ = app.SendControl(cell, app.SessionControl{Opened: &app.SessionOpened{}})
-	_ = cell.Send(app.ChanStdout, fmt.Appendf(nil, "%s %q %v %q %v %q\n", r.Kind, r.ShellLine, r.TTY, r.Term, r.Size, r.Env))
+func echoRequest(r sessions.Request, cell sessions.Conn) {
+	_ = sessions.SendControl(cell, sessions.Control{Opened: &sessions.Opened{}})
+	_ = cell.Send(sessions.ChanStdout, fmt.Appendf(nil, "%s %q %v %q %v %q\n", r.Kind, r.ShellLine, r.TTY, r.Term, r.Size, r.Env))
 	for {
 		ch, data, err := cell.Receive()
 		switch {
 		case err != nil:
 			return
-		case ch == app.ChanControl:
-			_ = cell.Send(app.ChanStderr, data)
-		case ch == app.ChanStdin && len(data) == 0:
-			_ = app.SendEnd(cell, app.SessionEnd{Code: 7})
+		case ch == sessions.ChanControl:
+			_ = cell.Send(sessions.ChanStderr, data)
+		case ch == sessions.ChanStdin && len(data) == 0:
+			_ = sessions.SendEnd(cell, sessions.End{Code: 7})
 			return
-		case ch == app.ChanStdin:
-			_ = cell.Send(app.ChanStdout, data)
+		case ch == sessions.ChanStdin:
+			_ = cell.Send(sessions.ChanStdout, data)
 		}
 	}
 }
@@ -276,8 +277,8 @@ func TestConcurrentSessions(t *testing.T) {
 }
 
 func TestBrokenSessionIsReported(t *testing.T) {
-	p := startServer(t, func(_ app.SessionRequest, cell app.SessionConn) {
-		_ = app.SendEnd(cell, app.SessionEnd{Code: app.SessionFailedCode, Reason: "the cell c1 is gone"})
+	p := startServer(t, func(_ sessions.Request, cell sessions.Conn) {
+		_ = sessions.SendEnd(cell, sessions.End{Code: sessions.FailedCode, Reason: "the cell c1 is gone"})
 	})
 	s, err := p.mustDial(t).NewSession()
 	if err != nil {
@@ -293,19 +294,19 @@ func TestBrokenSessionIsReported(t *testing.T) {
 
 func TestForwards(t *testing.T) {
 	var mu sync.Mutex
-	var asked []app.SessionRequest
+	var asked []sessions.Request
 	listening := make(chan struct{})
-	p := startServer(t, func(r app.SessionRequest, cell app.SessionConn) {
+	p := startServer(t, func(r sessions.Request, cell sessions.Conn) {
 		mu.Lock()
 		asked = append(asked, r)
 		mu.Unlock()
 		switch {
-		case r.Kind == app.SessionDial && r.Port == 1:
-			_ = app.SendEnd(cell, app.SessionEnd{Code: app.SessionFailedCode, Reason: "nothing answers"})
-		case r.Kind == app.SessionListen:
-			_ = app.SendControl(cell, app.SessionControl{Opened: &app.SessionOpened{Port: 4242}})
+		case r.Kind == sessions.KindDial && r.Port == 1:
+			_ = sessions.SendEnd(cell, sessions.End{Code: sessions.FailedCode, Reason: "nothing answers"})
+		case r.Kind == sessions.KindListen:
+			_ = sessions.SendControl(cell, sessions.Control{Opened: &sessions.Opened{Port: 4242}})
 			<-listening // Go's client takes no connection before it knows that it listens
-			_ = app.SendControl(cell, app.SessionControl{Accepted: &app.SessionAccepted{ConnID: "one", RemoteAddr: "10.0.0.9:5"}})
+			_ = sessions.SendControl(cell, sessions.Control{Accepted: &sessions.Accepted{ConnID: "one", RemoteAddr: "10.0.0.9:5"}})
 			_, _, _ = cell.Receive()
 		default:
 			echoRequest(r, cell)
@@ -352,7 +353,7 @@ func TestForwards(t *testing.T) {
 	}
 	mu.Lock()
 	defer mu.Unlock()
-	if asked[0].Host != "db" || asked[0].Port != 5432 || asked[2].Kind != app.SessionListen || asked[3].ConnID != "one" {
+	if asked[0].Host != "db" || asked[0].Port != 5432 || asked[2].Kind != sessions.KindListen || asked[3].ConnID != "one" {
 		t.Errorf("asked for %+v", asked)
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/redact"
 	"lattice/internal/atomicfile"
 	"lattice/internal/backoff"
 	"lattice/internal/egress"
@@ -256,7 +257,7 @@ func (d *Set) PutLogDrain(ctx context.Context, want app.LogDrain, dryRun bool) (
 		return false, err
 	}
 	if err := d.store.PutLogDrain(ctx,
-		app.StoredLogDrain{LogDrain: app.HideSecrets(want), Encrypted: d.key.Encrypt(secret, logDrainKey(want.Name))}); err != nil {
+		app.StoredLogDrain{LogDrain: redact.HideSecrets(want), Encrypted: d.key.Encrypt(secret, logDrainKey(want.Name))}); err != nil {
 		return false, err
 	}
 	d.mu.Lock()

@@ -6,8 +6,8 @@ import (
 	"strconv"
 
 	"lattice/node/config"
+	"lattice/node/replica/state"
 	"lattice/node/run"
-	"lattice/node/state"
 )
 
 // Access returns what a client needs to connect to the brain of this machine,

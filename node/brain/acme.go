@@ -5,19 +5,20 @@ import (
 	"slices"
 
 	"lattice/app"
+	"lattice/app/wire"
 	"lattice/cluster"
 	"lattice/node/config"
 	"lattice/router/certs/dns01"
 )
 
 // ShareACME implements server.CellRouters. The items are private keys, so only nodes with a router get them.
-func (c routersAPI) ShareACME(ctx context.Context, cell string, r app.ACMERequest) (app.ACMEResponse, error) {
+func (c routersAPI) ShareACME(ctx context.Context, cell string, r wire.ACMERequest) (wire.ACMEResponse, error) {
 	if !slices.ContainsFunc(c.l.members.Members(), func(m cluster.Member) bool {
 		return m.Name == cell && (m.Meta.Router || m.Meta.API != "")
 	}) {
-		return app.ACMEResponse{}, app.Forbidden("%s isn't known to run a router, so it gets no certificates", cell)
+		return wire.ACMEResponse{}, app.Forbidden("%s isn't known to run a router, so it gets no certificates", cell)
 	}
-	if r.Operation == app.ACMEPresent || r.Operation == app.ACMECleanUp {
+	if r.Operation == wire.ACMEPresent || r.Operation == wire.ACMECleanUp {
 		return c.l.dns01.Do(ctx, r)
 	}
 	return c.l.acme.Do(ctx, cell, r)

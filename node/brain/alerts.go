@@ -9,7 +9,7 @@ import (
 	"lattice/diagnose/alertrules"
 	"lattice/diagnose/doctor"
 	"lattice/internal/egress"
-	"lattice/node/alerts"
+	"lattice/node/leader/alerts"
 )
 
 // openAlerts loads the alerts and their receivers.

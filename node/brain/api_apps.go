@@ -5,7 +5,8 @@ import (
 
 	"lattice/api"
 	"lattice/app"
-	"lattice/node/images"
+	"lattice/app/buildpacks"
+	"lattice/node/leader/images"
 	"lattice/router"
 	"lattice/scheduler"
 )
@@ -154,7 +155,7 @@ func (s tasksAPI) CreateTask(ctx context.Context, t app.Task) (app.Task, error) 
 	}
 	pin := s.l.images.Pin
 	if t.Build != nil && t.Build.Builder != "" {
-		if _, usual := app.FindBuilder(t.Build.Builder); usual || t.Build.Builder == s.l.cfg.CFBuilder {
+		if _, usual := buildpacks.FindBuilder(t.Build.Builder); usual || t.Build.Builder == s.l.cfg.CFBuilder {
 			pin = s.l.images.PinTrusted
 		}
 	}

@@ -10,7 +10,7 @@ import (
 	"lattice/api"
 	"lattice/app"
 	"lattice/cluster"
-	"lattice/node/firewall"
+	"lattice/node/host/firewall"
 )
 
 // brainsAPI implements server.Brains.

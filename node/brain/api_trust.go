@@ -9,6 +9,7 @@ import (
 
 	"lattice/api"
 	"lattice/app"
+	"lattice/app/wire"
 	"lattice/auth"
 	"lattice/scheduler"
 )
@@ -29,10 +30,10 @@ func (a cellsAPI) Cells() []app.Cell {
 
 // Report ignores the instances of a revoked cell. Its last report can arrive
 // after the revocation and would otherwise be shown forever.
-func (a cellsAPI) Report(r app.CellReport) error {
+func (a cellsAPI) Report(r wire.CellReport) error {
 	err := a.Scheduler.Report(r)
 	if err == nil && !a.l.allowed(r.Cell) {
-		err = a.Scheduler.Report(app.CellReport{Cell: r.Cell})
+		err = a.Scheduler.Report(wire.CellReport{Cell: r.Cell})
 	}
 	if _, doubted := a.l.inDoubt.LoadAndDelete(r.Cell); doubted {
 		a.l.cellsChanged.Notify()

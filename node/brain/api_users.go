@@ -8,7 +8,7 @@ import (
 	"lattice/api"
 	"lattice/app"
 	"lattice/auth/access"
-	"lattice/node/owners"
+	"lattice/node/leader/owners"
 )
 
 // usersAPI implements server.Users. It adds to the directory what becomes of a user's work.

@@ -11,7 +11,7 @@ import (
 	"lattice/api"
 	"lattice/app"
 	"lattice/cloudfoundry"
-	"lattice/node/peer"
+	"lattice/node/replica/peer"
 )
 
 // changeProject is a cloudfoundry.ProjectChanger.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/sessions"
 	"lattice/cells/network"
 	"lattice/diagnose/doctor"
 	"lattice/exec"
@@ -84,15 +85,15 @@ type cellCheck struct {
 func (c *cellCheck) open(ctx context.Context, broker *exec.Broker) (err error) {
 	setup, cancel := context.WithTimeout(ctx, checkSetupTimeout)
 	defer cancel()
-	c.session, err = broker.Open(setup, ctx, app.SessionSpec{
+	c.session, err = broker.Open(setup, ctx, sessions.Spec{
 		Actor: "doctor on " + c.Cell, Target: app.Instance{Cell: c.Cell}, NoEvents: true,
-		Request: app.SessionRequest{Kind: app.SessionCheckConnections},
+		Request: sessions.Request{Kind: sessions.KindCheckConnections},
 	})
 	if err != nil {
 		return err
 	}
 	defer context.AfterFunc(setup, c.session.Abort)()
-	if _, err = app.WaitSessionOpened(c.session); err != nil {
+	if _, err = sessions.WaitOpened(c.session); err != nil {
 		c.session.Close()
 	}
 	return err
@@ -103,8 +104,8 @@ func (c *cellCheck) try(others map[string]netip.Prefix) error {
 	if err != nil {
 		return err
 	}
-	if err := c.session.Send(app.ChanStdin, request); err != nil {
+	if err := c.session.Send(sessions.ChanStdin, request); err != nil {
 		return err
 	}
-	return json.NewDecoder(app.ReadStream(c.session, app.ChanStdout)).Decode(&c.ConnectionCheck)
+	return json.NewDecoder(sessions.ReadStream(c.session, sessions.ChanStdout)).Decode(&c.ConnectionCheck)
 }

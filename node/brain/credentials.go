@@ -13,8 +13,8 @@ import (
 	"lattice/auth"
 	"lattice/internal/table"
 	"lattice/node/cell"
-	"lattice/node/peer"
-	"lattice/node/state"
+	"lattice/node/replica/peer"
+	"lattice/node/replica/state"
 )
 
 // enrollPath is where the leader issues a certificate to another brain.

@@ -10,7 +10,7 @@ import (
 
 	"lattice/api/server"
 	"lattice/app"
-	"lattice/node/deploys"
+	"lattice/node/leader/deploys"
 )
 
 // openDeploys loads the deploys that the brain has run for users. serveAPI lets new ones run.

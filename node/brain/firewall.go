@@ -8,7 +8,7 @@ import (
 	"sync"
 
 	"lattice/node/cell"
-	"lattice/node/firewall"
+	"lattice/node/host/firewall"
 	"lattice/node/run"
 )
 

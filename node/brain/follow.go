@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"lattice/app"
-	"lattice/node/follow"
+	"lattice/node/leader/follow"
 )
 
 // followTags updates the apps that follow their images until ctx is done.

@@ -21,8 +21,8 @@ import (
 	"lattice/internal/backoff"
 	"lattice/node/cell"
 	"lattice/node/config"
-	"lattice/node/quorum"
-	"lattice/node/state"
+	"lattice/node/replica/quorum"
+	"lattice/node/replica/state"
 )
 
 const (

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/wire"
 	"lattice/cluster"
 )
 
@@ -62,7 +63,7 @@ func (l *leader) cellsForPlans() (all []app.Cell, changed <-chan struct{}) {
 		case !doubted:
 		case c.State != app.CellAlive: // gossip decides
 			l.inDoubt.CompareAndSwap(c.ID, since, time.Now())
-		case time.Since(since.(time.Time)) > 3*app.ReportInterval(len(cells)):
+		case time.Since(since.(time.Time)) > 3*wire.ReportInterval(len(cells)):
 			continue
 		default:
 			c.State = app.CellSuspect

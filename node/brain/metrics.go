@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"lattice/app"
-	"lattice/node/metrics"
+	"lattice/node/leader/metrics"
 	"lattice/router"
 )
 

@@ -15,8 +15,8 @@ import (
 	"lattice/app"
 	"lattice/auth"
 	"lattice/internal/keyfile"
-	"lattice/node/peer"
-	"lattice/node/state"
+	"lattice/node/replica/peer"
+	"lattice/node/replica/state"
 	"lattice/store"
 )
 

@@ -9,9 +9,9 @@ import (
 	"lattice/app"
 	"lattice/cells/containerd"
 	"lattice/node/config"
-	"lattice/node/quorum"
+	"lattice/node/replica/quorum"
+	"lattice/node/replica/state"
 	"lattice/node/run"
-	"lattice/node/state"
 	"lattice/registry"
 	"lattice/store"
 )

@@ -12,9 +12,9 @@ import (
 	"lattice/auth"
 	"lattice/node/cell"
 	"lattice/node/config"
-	"lattice/node/quorum"
+	"lattice/node/host/systemd"
+	"lattice/node/replica/quorum"
 	"lattice/node/run"
-	"lattice/node/systemd"
 	"lattice/store"
 )
 

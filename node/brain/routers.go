@@ -10,11 +10,12 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/wire"
 	"lattice/auth"
 	"lattice/internal/backoff"
 	"lattice/internal/changes"
-	"lattice/node/routesync"
-	"lattice/node/state"
+	"lattice/node/replica/state"
+	"lattice/node/routing/routesync"
 	"lattice/router"
 )
 
@@ -87,7 +88,7 @@ func (b *brain) noteUnreachable(to *app.Backend, times int) {
 }
 
 // standbyReport is routesync.Brain.Report.
-func (b *brain) standbyReport() (r app.BrainReport) {
+func (b *brain) standbyReport() (r wire.BrainReport) {
 	if b.leader.Load() != nil {
 		return r
 	}
@@ -188,14 +189,14 @@ func (b *brain) leading() routesync.Leader {
 // ownLeader serves the router in the leader's process without the API.
 type ownLeader struct{ api routersAPI }
 
-func (o ownLeader) WatchRoutes(ctx context.Context, node string, fn func(app.RouteUpdate) error) error {
+func (o ownLeader) WatchRoutes(ctx context.Context, node string, fn func(wire.RouteUpdate) error) error {
 	ctx, end := context.WithCancel(ctx)
 	defer end()
 	defer context.AfterFunc(o.api.l.store.Term(), end)()
 	return o.api.FollowRoutes(ctx, node, fn)
 }
 
-func (o ownLeader) SendRouterReport(_ context.Context, r app.RouterReport) error {
+func (o ownLeader) SendRouterReport(_ context.Context, r wire.RouterReport) error {
 	return o.api.ReportRouter(r)
 }
 
@@ -223,7 +224,7 @@ const routesReadyTimeout = 20 * time.Second
 // FollowRoutes sends the routes and then all changes to the router of a node.
 // It begins when the routes are complete: until then, the table
 // cached by the router is better.
-func (c routersAPI) FollowRoutes(ctx context.Context, cell string, fn func(app.RouteUpdate) error) error {
+func (c routersAPI) FollowRoutes(ctx context.Context, cell string, fn func(wire.RouteUpdate) error) error {
 	l := c.l
 	select {
 	case <-l.routesReady:
@@ -252,7 +253,7 @@ func (c routersAPI) FollowRoutes(ctx context.Context, cell string, fn func(app.R
 			continue
 		}
 		apps, gone := l.sched.Routable(names[changes.Routes])
-		told := app.RouteUpdate{Version: l.routers.UpdateSent(cell, stream, began), Full: whole, Apps: apps, RemovedApps: gone}
+		told := wire.RouteUpdate{Version: l.routers.UpdateSent(cell, stream, began), Full: whole, Apps: apps, RemovedApps: gone}
 		if whole {
 			told.Domain = l.cfg.Domain
 		}
@@ -270,7 +271,7 @@ func (c routersAPI) FollowRoutes(ctx context.Context, cell string, fn func(app.R
 	}
 }
 
-func (c routersAPI) ReportRouter(r app.RouterReport) error {
+func (c routersAPI) ReportRouter(r wire.RouterReport) error {
 	r = c.l.sched.CheckRouterReport(r)
 	if r.Cell == c.l.node {
 		r.Stats = nil // the leader looks at its own router
@@ -330,7 +331,7 @@ func (l *leader) inheritRoutes() {
 	if l.routes == nil { // a single brain opens its first term before its router
 		return
 	}
-	var routes []app.RouteConfig
+	var routes []wire.RouteConfig
 	if routes, l.inherited = l.routes.Received(); l.inherited {
 		l.sched.Inherit(routes)
 	}

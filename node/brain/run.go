@@ -20,10 +20,10 @@ import (
 	"lattice/logs/debuglog"
 	"lattice/node/cell"
 	"lattice/node/config"
-	"lattice/node/quorum"
-	"lattice/node/routesync"
+	"lattice/node/host/systemd"
+	"lattice/node/replica/quorum"
+	"lattice/node/routing/routesync"
 	"lattice/node/run"
-	"lattice/node/systemd"
 )
 
 // Ready describes a brain that has started.

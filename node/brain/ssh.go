@@ -7,6 +7,7 @@ import (
 
 	"lattice/api"
 	"lattice/app"
+	"lattice/app/sessions"
 	"lattice/exec"
 	"lattice/exec/sshd"
 	"lattice/node/config"
@@ -35,7 +36,7 @@ func (e execAPI) FindTask(name string) (app.Instance, error) {
 	return exec.FindTask(t)
 }
 
-func (e execAPI) Open(ctx, in context.Context, o app.SessionSpec) (app.SessionConn, error) {
+func (e execAPI) Open(ctx, in context.Context, o sessions.Spec) (sessions.Conn, error) {
 	if err := e.l.store.Confirm(ctx); err != nil { // an SSH connection may be older than the next leader's term
 		return nil, err
 	}
@@ -140,7 +141,7 @@ func (l *leader) serveSSH(ctx context.Context) error {
 }
 
 // openSSHSession is sshd.Config.Open.
-func (l *leader) openSSHSession(ctx, in context.Context, o app.SessionSpec) (app.SessionConn, error) {
+func (l *leader) openSSHSession(ctx, in context.Context, o sessions.Spec) (sessions.Conn, error) {
 	who := l.directory.Account(o.Actor).Principal
 	return execAPI{l.broker, l}.Open(app.WithPrincipal(ctx, who), in, o)
 }

@@ -21,9 +21,9 @@ import (
 	"lattice/internal/backoff"
 	"lattice/internal/notify"
 	"lattice/node/config"
-	"lattice/node/peer"
-	"lattice/node/quorum"
-	"lattice/node/state"
+	"lattice/node/replica/peer"
+	"lattice/node/replica/quorum"
+	"lattice/node/replica/state"
 )
 
 const (

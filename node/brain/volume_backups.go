@@ -7,8 +7,8 @@ import (
 	"path/filepath"
 
 	"lattice/app"
-	"lattice/node/backup"
-	"lattice/node/volumetransfer"
+	"lattice/node/leader/volumetransfer"
+	"lattice/node/replica/backup"
 	"lattice/store/volumebackup"
 )
 

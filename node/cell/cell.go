@@ -29,8 +29,8 @@ import (
 	"lattice/internal/sockets"
 	"lattice/logs/failures"
 	"lattice/node/config"
-	"lattice/node/firewall"
-	"lattice/node/routesync"
+	"lattice/node/host/firewall"
+	"lattice/node/routing/routesync"
 	"lattice/node/run"
 )
 

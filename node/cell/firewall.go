@@ -11,11 +11,11 @@ import (
 	"lattice/app"
 	"lattice/cells/network"
 	"lattice/node/config"
-	"lattice/node/firewall"
-	"lattice/node/ingress"
-	"lattice/node/install"
+	"lattice/node/host/firewall"
+	"lattice/node/host/install"
+	"lattice/node/host/systemd"
+	"lattice/node/routing/ingress"
 	"lattice/node/run"
-	"lattice/node/systemd"
 )
 
 // OpenFirewall is NewFirewall, or nil for a node that must leave the firewalls of its machine alone.

@@ -19,7 +19,7 @@ import (
 	"lattice/internal/diskspace"
 	"lattice/internal/sockets"
 	"lattice/node/config"
-	"lattice/node/routesync"
+	"lattice/node/routing/routesync"
 )
 
 // A Host runs the containers of a cell and connects them.

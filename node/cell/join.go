@@ -17,8 +17,8 @@ import (
 	"lattice/cells/network"
 	"lattice/cluster"
 	"lattice/internal/backoff"
-	"lattice/node/address"
 	"lattice/node/config"
+	"lattice/node/host/address"
 )
 
 // joinTimeout is how long a starting cell waits for a response of the brain.

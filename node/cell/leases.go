@@ -11,7 +11,7 @@ import (
 	"lattice/app"
 	"lattice/cells/lease"
 	"lattice/node/config"
-	"lattice/node/systemd"
+	"lattice/node/host/systemd"
 )
 
 // lastRoundTimeout limits the last update of the volumes' copies before the machine goes down.

@@ -11,8 +11,8 @@ import (
 	"lattice/cluster"
 	"lattice/internal/notify"
 	"lattice/node/config"
-	"lattice/node/ports"
-	"lattice/node/routesync"
+	"lattice/node/host/ports"
+	"lattice/node/routing/routesync"
 	"lattice/node/run"
 )
 

@@ -13,12 +13,12 @@ import (
 	"lattice/app"
 	"lattice/internal/diskspace"
 	"lattice/logs/debuglog"
-	"lattice/node/address"
 	"lattice/node/config"
-	"lattice/node/ingress"
-	"lattice/node/routesync"
+	"lattice/node/host/address"
+	"lattice/node/host/systemd"
+	"lattice/node/routing/ingress"
+	"lattice/node/routing/routesync"
 	"lattice/node/run"
-	"lattice/node/systemd"
 )
 
 // Ready describes a cell that has started.

@@ -6,7 +6,7 @@ import (
 
 	"lattice/cells"
 	"lattice/cells/agent"
-	"lattice/node/systemd"
+	"lattice/node/host/systemd"
 )
 
 // StopAppsAtShutdown stops all containers if the machine is shutting down; otherwise they keep running. Left to systemd, they

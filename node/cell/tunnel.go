@@ -9,9 +9,9 @@ import (
 
 	"lattice/cells/containerd"
 	"lattice/cells/netd/control"
-	"lattice/node/address"
 	"lattice/node/config"
-	"lattice/node/routesync"
+	"lattice/node/host/address"
+	"lattice/node/routing/routesync"
 )
 
 // OpenNetd returns the tunnel for a machine without containers. If this process

@@ -64,7 +64,7 @@ type BrainConfig struct {
 	Overcommit       bool // sleeping instances count with the memory that they use now
 
 	CloudFoundry     bool   // also serve Cloud Foundry's API
-	CFBuilder        string // image with the buildpacks for cf push, or app.AutoBuilder
+	CFBuilder        string // image with the buildpacks for cf push, or buildpacks.AutoBuilder
 	CFRunImage       string // image below files that cf pushes as they are
 	Receptor         bool   // serve Diego's Receptor API
 	MaxBuildSourceMB int    // size limit of an uploaded build context, compressed

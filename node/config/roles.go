@@ -20,7 +20,7 @@ import (
 
 	"lattice/app"
 	"lattice/auth"
-	"lattice/node/address"
+	"lattice/node/host/address"
 )
 
 const (

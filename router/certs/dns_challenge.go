@@ -12,6 +12,7 @@ import (
 	"github.com/mholt/acmez/v3/acme"
 
 	"lattice/app"
+	"lattice/app/wire"
 	"lattice/internal/backoff"
 )
 
@@ -104,7 +105,7 @@ type leaderSolver ExchangeFunc
 // Present returns when the name servers have the record.
 func (s leaderSolver) Present(ctx context.Context, c acme.Challenge) error {
 	for answered := time.Now(); ; {
-		resp, err := s(ctx, recordRequest(app.ACMEPresent, c))
+		resp, err := s(ctx, recordRequest(wire.ACMEPresent, c))
 		switch {
 		case err == nil && !resp.Pending:
 			return nil
@@ -125,11 +126,11 @@ func (s leaderSolver) Present(ctx context.Context, c acme.Challenge) error {
 func (s leaderSolver) CleanUp(ctx context.Context, c acme.Challenge) error {
 	ctx, cancel := context.WithTimeout(ctx, exchangeTimeout)
 	defer cancel()
-	_, _ = s(ctx, recordRequest(app.ACMECleanUp, c))
+	_, _ = s(ctx, recordRequest(wire.ACMECleanUp, c))
 	return nil
 }
 
 // recordRequest leaves out the "*." of a wildcard, as the challenge does.
-func recordRequest(op app.ACMEOperation, c acme.Challenge) app.ACMERequest {
-	return app.ACMERequest{Operation: op, Name: c.Identifier.Value, Value: c.DNS01KeyAuthorization()}
+func recordRequest(op wire.ACMEOperation, c acme.Challenge) wire.ACMERequest {
+	return wire.ACMERequest{Operation: op, Name: c.Identifier.Value, Value: c.DNS01KeyAuthorization()}
 }

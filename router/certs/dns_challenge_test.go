@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/wire"
 	"lattice/router/certs/dns01"
 	"lattice/test/acmetest"
 )
@@ -41,9 +42,9 @@ func TestWildcardIsObtainedAndRenewedWithoutVisitors(t *testing.T) {
 	c := New(Config{ACME: &ACME{
 		URL: ca.URL, Roots: ca.Trust, Dir: t.TempDir(), HasRoute: func(string) bool { return false },
 		DNSDomain: func() string { return domain.Load().(string) },
-		Exchange: func(ctx context.Context, r app.ACMERequest) (app.ACMEResponse, error) {
+		Exchange: func(ctx context.Context, r wire.ACMERequest) (wire.ACMEResponse, error) {
 			if r.Value == "" {
-				return app.ACMEResponse{}, app.ErrNoLeader
+				return wire.ACMEResponse{}, app.ErrNoLeader
 			}
 			return records.Do(ctx, r)
 		},

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/wire"
 	"lattice/internal/notify"
 	"lattice/internal/table"
 )
@@ -57,22 +58,22 @@ func OpenExchange(store table.Store) (*Exchange, error) {
 
 // Do carries out the request of a router. The error is app.ErrInvalid for a malformed request or at a limit, or comes
 // from the store.
-func (x *Exchange) Do(ctx context.Context, router string, r app.ACMERequest) (resp app.ACMEResponse, err error) {
-	if r.Operation != app.ACMEList && (len(r.Name) > maxNameBytes || !fs.ValidPath(r.Name) || r.Name == ".") {
+func (x *Exchange) Do(ctx context.Context, router string, r wire.ACMERequest) (resp wire.ACMEResponse, err error) {
+	if r.Operation != wire.ACMEList && (len(r.Name) > maxNameBytes || !fs.ValidPath(r.Name) || r.Name == ".") {
 		return resp, app.Invalid("%.100q is not the name of an ACME item or lock", r.Name)
 	}
 	switch r.Operation {
-	case app.ACMEGet:
+	case wire.ACMEGet:
 		it, _ := x.items.Get(r.Name)
 		resp.Files = it.Files
-	case app.ACMEPut:
+	case wire.ACMEPut:
 		err = x.announce(x.put(r.Name, storedItem{r.Files, r.Expires}))
-	case app.ACMEDelete:
+	case wire.ACMEDelete:
 		err = x.announce(x.items.Delete(r.Name))
-	case app.ACMEList:
+	case wire.ACMEList:
 		resp = x.list(ctx, r.Revision)
-	case app.ACMELock, app.ACMEUnlock:
-		resp.Locked = x.setLock(router, r.Name, r.Operation == app.ACMELock)
+	case wire.ACMELock, wire.ACMEUnlock:
+		resp.Locked = x.setLock(router, r.Name, r.Operation == wire.ACMELock)
 	default:
 		err = app.Invalid("%.20q is not an operation on ACME items", r.Operation)
 	}
@@ -122,7 +123,7 @@ func (x *Exchange) announce(err error) error {
 	return err
 }
 
-func (x *Exchange) list(ctx context.Context, known string) app.ACMEResponse {
+func (x *Exchange) list(ctx context.Context, known string) wire.ACMEResponse {
 	ctx, cancel := context.WithTimeout(ctx, listWait)
 	defer cancel()
 	for {
@@ -134,11 +135,11 @@ func (x *Exchange) list(ctx context.Context, known string) app.ACMEResponse {
 			for name, it := range x.items.All() {
 				digests[name] = it.Files.digest()
 			}
-			return app.ACMEResponse{Items: digests, Revision: revision}
+			return wire.ACMEResponse{Items: digests, Revision: revision}
 		}
 		select {
 		case <-ctx.Done():
-			return app.ACMEResponse{Revision: known}
+			return wire.ACMEResponse{Revision: known}
 		case <-changed:
 		}
 	}
@@ -154,7 +155,7 @@ func (x *Exchange) setLock(router, name string, take bool) bool {
 		return false
 	}
 	if delete(x.locks, name); take {
-		x.locks[name] = lease{router, now.Add(app.ACMELockTime)}
+		x.locks[name] = lease{router, now.Add(wire.ACMELockTime)}
 	}
 	return take
 }

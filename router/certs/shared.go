@@ -14,7 +14,7 @@ import (
 
 	"github.com/caddyserver/certmagic"
 
-	"lattice/app"
+	"lattice/app/wire"
 	"lattice/internal/backoff"
 )
 
@@ -26,7 +26,7 @@ const (
 )
 
 // An ExchangeFunc calls the leader's Exchange.
-type ExchangeFunc func(context.Context, app.ACMERequest) (app.ACMEResponse, error)
+type ExchangeFunc func(context.Context, wire.ACMERequest) (wire.ACMEResponse, error)
 
 // A sharedStorage is certmagic's storage: this router's own files, which it keeps the same as the other routers' through
 // the Exchange. While that can't be reached, the router works alone.
@@ -95,7 +95,7 @@ func compareCopies(name string, own, shared item, now time.Time) (upload, downlo
 	return false, sharedOK && own.digest() != shared.digest()
 }
 
-func (s *sharedStorage) call(ctx context.Context, r app.ACMERequest) (app.ACMEResponse, error) {
+func (s *sharedStorage) call(ctx context.Context, r wire.ACMERequest) (wire.ACMEResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, exchangeTimeout)
 	defer cancel()
 	resp, err := s.exchange(ctx, r)
@@ -122,7 +122,7 @@ func (s *sharedStorage) own(ctx context.Context, name string) item {
 
 func (s *sharedStorage) upload(ctx context.Context, name string, it item) error {
 	expires, _ := it.complete(name)
-	_, err := s.call(ctx, app.ACMERequest{Operation: app.ACMEPut, Name: name, Files: it, Expires: expires})
+	_, err := s.call(ctx, wire.ACMERequest{Operation: wire.ACMEPut, Name: name, Files: it, Expires: expires})
 	return err
 }
 
@@ -131,7 +131,7 @@ func (s *sharedStorage) sync(ctx context.Context, name string) error {
 	if !isCertificate(name) && !isAccount(name) || !fs.ValidPath(name) {
 		return nil
 	}
-	shared, err := s.call(ctx, app.ACMERequest{Operation: app.ACMEGet, Name: name})
+	shared, err := s.call(ctx, wire.ACMERequest{Operation: wire.ACMEGet, Name: name})
 	if err != nil {
 		return err
 	}
@@ -159,7 +159,7 @@ func (s *sharedStorage) Load(ctx context.Context, key string) ([]byte, error) {
 	select {
 	case s.lookups <- struct{}{}:
 		defer func() { <-s.lookups }()
-		if shared, _ := s.call(ctx, app.ACMERequest{Operation: app.ACMEGet, Name: key}); shared.Files[path.Base(key)] != nil {
+		if shared, _ := s.call(ctx, wire.ACMERequest{Operation: wire.ACMEGet, Name: key}); shared.Files[path.Base(key)] != nil {
 			return shared.Files[path.Base(key)], nil
 		}
 	default:
@@ -177,7 +177,7 @@ func (s *sharedStorage) Exists(ctx context.Context, key string) bool {
 func (s *sharedStorage) Store(ctx context.Context, key string, value []byte) error {
 	if isChallenge(key) { // if this fails, only this router can answer, from certmagic's memory
 		files := item{path.Base(key): value}
-		_, _ = s.call(ctx, app.ACMERequest{Operation: app.ACMEPut, Name: key, Files: files, Expires: time.Now().Add(challengeLife)})
+		_, _ = s.call(ctx, wire.ACMERequest{Operation: wire.ACMEPut, Name: key, Files: files, Expires: time.Now().Add(challengeLife)})
 		return nil
 	}
 	name := path.Dir(key)
@@ -198,12 +198,12 @@ func (s *sharedStorage) Store(ctx context.Context, key string, value []byte) err
 // Delete implements certmagic.Storage. A shared certificate stays: certmagic only deletes one that it failed to write.
 func (s *sharedStorage) Delete(ctx context.Context, key string) error {
 	if isChallenge(key) {
-		_, _ = s.call(ctx, app.ACMERequest{Operation: app.ACMEDelete, Name: key}) // it expires otherwise
+		_, _ = s.call(ctx, wire.ACMERequest{Operation: wire.ACMEDelete, Name: key}) // it expires otherwise
 		return nil
 	}
 	for _, name := range []string{key, path.Dir(key)} {
 		if isAccount(name) { // the CA has forgotten it, and will say so again if this fails
-			_, _ = s.call(ctx, app.ACMERequest{Operation: app.ACMEDelete, Name: name})
+			_, _ = s.call(ctx, wire.ACMERequest{Operation: wire.ACMEDelete, Name: name})
 		}
 	}
 	return s.FileStorage.Delete(ctx, key)
@@ -215,7 +215,7 @@ func (s *sharedStorage) Lock(ctx context.Context, name string) error {
 	if err := s.FileStorage.Lock(ctx, name); err != nil {
 		return err
 	}
-	take := app.ACMERequest{Operation: app.ACMELock, Name: certmagic.StorageKeys.Safe(name)}
+	take := wire.ACMERequest{Operation: wire.ACMELock, Name: certmagic.StorageKeys.Safe(name)}
 	for {
 		if resp, err := s.call(ctx, take); err != nil || resp.Locked {
 			break
@@ -227,7 +227,7 @@ func (s *sharedStorage) Lock(ctx context.Context, name string) error {
 	ctx, stop := context.WithCancel(context.WithoutCancel(ctx))
 	var renewing sync.WaitGroup
 	renewing.Go(func() {
-		for backoff.Sleep(ctx, app.ACMELockTime/4) {
+		for backoff.Sleep(ctx, wire.ACMELockTime/4) {
 			_, _ = s.call(ctx, take) // also at a new leader
 		}
 	})
@@ -250,7 +250,7 @@ func (s *sharedStorage) Unlock(ctx context.Context, name string) error {
 	s.mu.Unlock()
 	if stop != nil {
 		stop()
-		_, _ = s.call(ctx, app.ACMERequest{Operation: app.ACMEUnlock, Name: certmagic.StorageKeys.Safe(name)}) // it ends otherwise
+		_, _ = s.call(ctx, wire.ACMERequest{Operation: wire.ACMEUnlock, Name: certmagic.StorageKeys.Safe(name)}) // it ends otherwise
 	}
 	return s.FileStorage.Unlock(ctx, name)
 }
@@ -260,7 +260,7 @@ func (s *sharedStorage) Unlock(ctx context.Context, name string) error {
 func (s *sharedStorage) follow(ctx context.Context) {
 	retry, known := backoff.Backoff{First: 100 * time.Millisecond, Longest: 10 * time.Second}, ""
 	for ctx.Err() == nil {
-		all, err := s.exchange(ctx, app.ACMERequest{Operation: app.ACMEList, Revision: known})
+		all, err := s.exchange(ctx, wire.ACMERequest{Operation: wire.ACMEList, Revision: known})
 		if err == nil && all.Revision != known {
 			if err = s.syncAll(ctx, all.Items); err != nil && ctx.Err() == nil {
 				s.log.Warn("can't share ACME certificates with the other routers, retrying", "err", err)

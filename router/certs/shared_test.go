@@ -17,12 +17,13 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/wire"
 	"lattice/router/certs"
 	"lattice/store/storetest"
 )
 
-func noLeader(context.Context, app.ACMERequest) (app.ACMEResponse, error) {
-	return app.ACMEResponse{}, app.ErrNoLeader
+func noLeader(context.Context, wire.ACMERequest) (wire.ACMEResponse, error) {
+	return wire.ACMEResponse{}, app.ErrNoLeader
 }
 
 // A leader has an Exchange that can be turned off.
@@ -40,7 +41,7 @@ func newLeader(t *testing.T) *leader {
 }
 
 func (l *leader) of(router string) certs.ExchangeFunc {
-	return func(ctx context.Context, r app.ACMERequest) (app.ACMEResponse, error) {
+	return func(ctx context.Context, r wire.ACMERequest) (wire.ACMEResponse, error) {
 		if l.off.Load() {
 			return noLeader(ctx, r)
 		}
@@ -91,8 +92,8 @@ func TestRoutersShareACertificate(t *testing.T) {
 			l, dir := newLeader(t), t.TempDir()
 			var challenges atomic.Int32 // certmagic would also answer from the memory of this process
 			startRouter(t, dir, plain, secure, url, trust, l.of("reached"))
-			startRouter(t, t.TempDir(), listener(t), visited, url, trust, func(ctx context.Context, r app.ACMERequest) (app.ACMEResponse, error) {
-				if r.Operation == app.ACMEPut && strings.Contains(r.Name, "challenge") {
+			startRouter(t, t.TempDir(), listener(t), visited, url, trust, func(ctx context.Context, r wire.ACMERequest) (wire.ACMEResponse, error) {
+				if r.Operation == wire.ACMEPut && strings.Contains(r.Name, "challenge") {
 					challenges.Add(1)
 				}
 				return l.of("visited")(ctx, r)
@@ -128,7 +129,7 @@ func TestRoutersAnswerSharedChallenges(t *testing.T) {
 	plain, l := listener(t), newLeader(t)
 	startRouter(t, t.TempDir(), plain, listener(t), "https://ca.test/dir", nil, l.of("reached"))
 	challenge := `{"type":"http-01","token":"abc","keyAuthorization":"abc.key","identifier":{"type":"dns","value":"www.example.com"}}`
-	_, err := l.Do(t.Context(), "other", app.ACMERequest{Operation: app.ACMEPut,
+	_, err := l.Do(t.Context(), "other", wire.ACMERequest{Operation: wire.ACMEPut,
 		Name: "acme/ca.test-dir/challenge_tokens/www.example.com.json", Files: map[string][]byte{"www.example.com.json": []byte(challenge)}})
 	if err != nil {
 		t.Fatal(err)
@@ -141,17 +142,17 @@ func TestRoutersAnswerSharedChallenges(t *testing.T) {
 func TestExchangeLocks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLeader(t)
-		do := func(router string, op app.ACMEOperation) bool {
-			resp, err := l.Do(t.Context(), router, app.ACMERequest{Operation: op, Name: "issue_cert_shop"})
+		do := func(router string, op wire.ACMEOperation) bool {
+			resp, err := l.Do(t.Context(), router, wire.ACMERequest{Operation: op, Name: "issue_cert_shop"})
 			return err == nil && resp.Locked
 		}
-		if !do("a", app.ACMELock) || do("b", app.ACMELock) || do("b", app.ACMEUnlock) || do("b", app.ACMELock) || !do("a", app.ACMELock) {
+		if !do("a", wire.ACMELock) || do("b", wire.ACMELock) || do("b", wire.ACMEUnlock) || do("b", wire.ACMELock) || !do("a", wire.ACMELock) {
 			t.Error("a lock doesn't belong to the first router alone")
 		}
-		if do("a", app.ACMEUnlock); !do("b", app.ACMELock) {
+		if do("a", wire.ACMEUnlock); !do("b", wire.ACMELock) {
 			t.Error("a released lock can't be taken")
 		}
-		if time.Sleep(app.ACMELockTime + time.Second); !do("a", app.ACMELock) {
+		if time.Sleep(wire.ACMELockTime + time.Second); !do("a", wire.ACMELock) {
 			t.Error("the lock of a dead router doesn't end")
 		}
 	})
@@ -160,7 +161,7 @@ func TestExchangeLocks(t *testing.T) {
 func TestExchangeRefusesBadItemsAndDropsExpiredOnes(t *testing.T) {
 	l, file := newLeader(t), map[string][]byte{"a.json": []byte("{}")}
 	put := func(name string, files map[string][]byte, expires time.Time) error {
-		_, err := l.Do(t.Context(), "a", app.ACMERequest{Operation: app.ACMEPut, Name: name, Files: files, Expires: expires})
+		_, err := l.Do(t.Context(), "a", wire.ACMERequest{Operation: wire.ACMEPut, Name: name, Files: files, Expires: expires})
 		return err
 	}
 	for name, files := range map[string]map[string][]byte{
@@ -174,7 +175,7 @@ func TestExchangeRefusesBadItemsAndDropsExpiredOnes(t *testing.T) {
 	if err := errors.Join(put("old", file, time.Now().Add(-time.Hour)), put("new", file, time.Time{})); err != nil {
 		t.Fatal(err)
 	}
-	all, _ := l.Do(t.Context(), "a", app.ACMERequest{Operation: app.ACMEList})
+	all, _ := l.Do(t.Context(), "a", wire.ACMERequest{Operation: wire.ACMEList})
 	if len(all.Items) != 1 || all.Items["new"] == "" {
 		t.Errorf("got %v, want only the new item", all.Items)
 	}

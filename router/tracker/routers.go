@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/wire"
 )
 
 // Routers tracks the routers on cells. An instance must not be stopped
@@ -119,7 +120,7 @@ func (r *Routers) UnchangedAt(cell string, stream uint64, at time.Time) {
 }
 
 // ApplyReport processes a report from a router.
-func (r *Routers) ApplyReport(report app.RouterReport) {
+func (r *Routers) ApplyReport(report wire.RouterReport) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	x := r.byCell[report.Cell]

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/wire"
 )
 
 // An instance is let go of when each router that is there goes by a table of
@@ -27,11 +28,11 @@ func TestRouterTracker(t *testing.T) {
 	open("one that has heard nothing", true)
 	before := r.UpdateSent("c1", s1, at(9))
 	after := r.UpdateSent("c1", s1, at(10))
-	r.ApplyReport(app.RouterReport{Cell: "c1", Version: before})
+	r.ApplyReport(wire.RouterReport{Cell: "c1", Version: before})
 	open("one that has the table of before", true)
-	r.ApplyReport(app.RouterReport{Cell: "c1", Version: after, Draining: map[string]app.OpenRequests{"g1": {Uploads: 1}}})
+	r.ApplyReport(wire.RouterReport{Cell: "c1", Version: after, Draining: map[string]app.OpenRequests{"g1": {Uploads: 1}}})
 	open("one that has a request open", true)
-	r.ApplyReport(app.RouterReport{Cell: "c1", Version: after, Draining: map[string]app.OpenRequests{"g2": {Uploads: 1}}})
+	r.ApplyReport(wire.RouterReport{Cell: "c1", Version: after, Draining: map[string]app.OpenRequests{"g2": {Uploads: 1}}})
 	open("all have confirmed", false)
 
 	r.StreamEnded("c1", s1)
@@ -43,13 +44,13 @@ func TestRouterTracker(t *testing.T) {
 	if n := r.OpenRequests("g1", at(21)).Unconfirmed; n != 2 {
 		t.Errorf("%d are waited for, want the one with the new stream and the one that has heard nothing since", n)
 	}
-	r.ApplyReport(app.RouterReport{Cell: "c1", Version: v - 1})
+	r.ApplyReport(wire.RouterReport{Cell: "c1", Version: v - 1})
 	r.UnchangedAt("c1", again, at(22))
 	r.UnchangedAt("c2", s2, at(22))
 	if n := r.OpenRequests("g1", at(22)).Unconfirmed; n != 1 {
 		t.Errorf("an old word counts as the newest: %d", n)
 	}
-	r.ApplyReport(app.RouterReport{Cell: "c1", Version: v})
+	r.ApplyReport(wire.RouterReport{Cell: "c1", Version: v})
 	if n := r.OpenRequests("g1", at(22)).Unconfirmed; n != 0 {
 		t.Errorf("what was sent is so later, too: %d", n)
 	}
@@ -67,7 +68,7 @@ func TestConnectionsAreCountedAfterAllHaveConfirmed(t *testing.T) {
 	r.SetAlive([]string{"client", "server"})
 	count := func(want int) {
 		t.Helper()
-		r.ApplyReport(app.RouterReport{Cell: "server", Draining: map[string]app.OpenRequests{"g1": {}}})
+		r.ApplyReport(wire.RouterReport{Cell: "server", Draining: map[string]app.OpenRequests{"g1": {}}})
 		if got := r.OpenRequests("g1", now).Unconfirmed; got != want {
 			t.Errorf("got %d unconfirmed, want %d", got, want)
 		}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/wire"
 )
 
 // hostPortHold is how long host ports stay as they are while it's unclear
@@ -51,7 +52,7 @@ func (t *Tunnels) SetRouters(cells []string, now time.Time) {
 
 // ApplyReport processes the report of a cell, and returns whether it reaches
 // other cells than before.
-func (t *Tunnels) ApplyReport(r app.RouterReport) bool {
+func (t *Tunnels) ApplyReport(r wire.RouterReport) bool {
 	return r.Tunnels != nil && t.SetReached(r.Cell, r.Tunnels)
 }
 

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"lattice/app"
+	"lattice/app/wire"
 )
 
 func TestNeedsHostPorts(t *testing.T) {
@@ -19,7 +19,7 @@ func TestNeedsHostPorts(t *testing.T) {
 		}
 	}
 	reports := func(cell string, reached ...string) {
-		tr.ApplyReport(app.RouterReport{Cell: cell, Tunnels: reached})
+		tr.ApplyReport(wire.RouterReport{Cell: cell, Tunnels: reached})
 	}
 	check("the only machine, just started", "local", 1, "closed?")
 	check("the only machine", "local", 60, "closed")
@@ -31,7 +31,7 @@ func TestNeedsHostPorts(t *testing.T) {
 
 	tr.SetRouters([]string{"gate"}, at(100))
 	check("a new router", "a", 101, "open?")
-	tr.ApplyReport(app.RouterReport{Cell: "gate"})
+	tr.ApplyReport(wire.RouterReport{Cell: "gate"})
 	check("a router that never reports", "a", 120, "open")
 	reports("gate", "local")
 	check("a router reaches another cell only", "a", 121, "open")
@@ -40,7 +40,7 @@ func TestNeedsHostPorts(t *testing.T) {
 	reports("gate", "local", "a")
 	tr.SetRouters([]string{"gate"}, at(150))
 	check("all routers reach it", "a", 151, "closed")
-	tr.ApplyReport(app.RouterReport{Cell: "gate", Tunnels: []string{}})
+	tr.ApplyReport(wire.RouterReport{Cell: "gate", Tunnels: []string{}})
 	check("no longer", "a", 152, "open")
 	tr.SetRouters(nil, at(200))
 	check("the router is gone", "a", 201, "closed")

@@ -12,6 +12,7 @@ import (
 	"slices"
 
 	"lattice/app"
+	"lattice/app/wire"
 )
 
 // Given is what the brain knows about a cell without the report.
@@ -43,7 +44,7 @@ func (o *Objections) add(format string, args ...any) {
 
 // Check returns the part of a whole or partial report that the brain may act on. r.Cell must be the authenticated sender.
 // Check modifies nothing that r refers to, and the result has its own slice of instances.
-func Check(r app.CellReport, given Given) (app.CellReport, Objections) {
+func Check(r wire.CellReport, given Given) (wire.CellReport, Objections) {
 	var o Objections
 	r = bounded(r, &o)
 
@@ -56,7 +57,7 @@ func Check(r app.CellReport, given Given) (app.CellReport, Objections) {
 }
 
 // CheckRouter is Check for the report of a cell's router. Every router serves all apps, so it may count requests for any of them.
-func CheckRouter(r app.RouterReport) (app.RouterReport, Objections) {
+func CheckRouter(r wire.RouterReport) (wire.RouterReport, Objections) {
 	var o Objections
 	r = bounded(r, &o)
 	return r, o

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/wire"
 )
 
 const validKey = "AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA="
@@ -67,7 +68,7 @@ func TestInstances(t *testing.T) {
 			}
 
 			claimed := merged(honest, tt.claim)
-			got, objections := Check(app.CellReport{Cell: "b", Instances: claimed}, givenToB())
+			got, objections := Check(wire.CellReport{Cell: "b", Instances: claimed}, givenToB())
 			if !reflect.DeepEqual(got.Instances, want) || (objections == nil) != (tt.correction == accepted) {
 				t.Errorf("got %+v and %q, want %+v", got.Instances, objections, want)
 			}
@@ -99,7 +100,7 @@ func TestVolumes(t *testing.T) {
 	} {
 		given := Given{Volume: func(string) (Volume, bool) { return Volume{stored, true, tt.inDoubt}, true }}
 		claimed := []app.ReportedVolume{{ID: stored.ID, VolumeKey: stored.VolumeKey, Image: tt.image}}
-		got, objections := Check(app.CellReport{Cell: tt.cell, Volumes: claimed}, given)
+		got, objections := Check(wire.CellReport{Cell: tt.cell, Volumes: claimed}, given)
 		if got.Volumes[0].Disputed != tt.disputed || (objections != nil) != tt.disputed {
 			t.Errorf("%s: got %+v and %q", tt.name, got.Volumes, objections)
 		}
@@ -108,12 +109,12 @@ func TestVolumes(t *testing.T) {
 
 func TestOtherParts(t *testing.T) {
 	status := &app.HostStatus{InodesFree: -1, Warnings: []string{strings.Repeat("ä", maxTextBytes)}}
-	got, objections := Check(app.CellReport{
+	got, objections := Check(wire.CellReport{
 		HostStatus: status,
-		Usage:      app.UsageList{{MemoryBytes: math.MaxInt64, CPUPercent: 2}},
+		Usage:      wire.UsageList{{MemoryBytes: math.MaxInt64, CPUPercent: 2}},
 		Tunnel:     app.Tunnel{PublicKey: validKey + "\n"},
 		Problems:   []app.Problem{{Command: "debug-logs"}, {Command: "remove db --volumes"}},
-		Strays:     []app.Assignment{{App: app.App{Name: "../x"}}},
+		Strays:     []wire.Assignment{{App: app.App{Name: "../x"}}},
 	}, givenToB())
 	if len(objections) != 4 || got.Usage[0] != (app.InstanceUsage{CPUPercent: 2}) || got.Tunnel.PublicKey != "" ||
 		len(got.Problems) != 1 || len(got.Strays) != 0 || got.Volumes != nil {
@@ -125,7 +126,7 @@ func TestOtherParts(t *testing.T) {
 }
 
 func TestRouterCantCancelTheRequestsOfOthers(t *testing.T) {
-	got, objections := CheckRouter(app.RouterReport{Draining: map[string]app.OpenRequests{"x": {Requests: -1, Uploads: 1}}})
+	got, objections := CheckRouter(wire.RouterReport{Draining: map[string]app.OpenRequests{"x": {Requests: -1, Uploads: 1}}})
 	if got.Draining["x"] != (app.OpenRequests{Uploads: 1}) || len(objections) != 1 {
 		t.Errorf("got %+v and %q", got, objections)
 	}
@@ -134,7 +135,7 @@ func TestRouterCantCancelTheRequestsOfOthers(t *testing.T) {
 // decided lists the fields of all that cells report. Check compares those in checked with what the cell was given. Bounds are
 // enough for those in own, which only describe the cell or its own work, and for the structs in them.
 var decided = map[reflect.Type]struct{ checked, own string }{
-	reflect.TypeFor[app.CellReport](): {
+	reflect.TypeFor[wire.CellReport](): {
 		checked: "Cell Instances Strays Volumes Problems Tunnel",
 		own: "Images HostStatus Snapshots NoSnapshots HostResources KeepsContainers Node Checksum Usage " +
 			"Fences Leases Lapses", // only read from the cells that a volume's record names
@@ -148,7 +149,7 @@ var decided = map[reflect.Type]struct{ checked, own string }{
 	reflect.TypeFor[app.VolumeImage]():    {checked: "Epoch Live", own: "Snapshots CurrentAt ImageBytes"},
 	reflect.TypeFor[app.Problem]():        {checked: "Project Rule Command", own: "What Error Since Cell Apps Advice"},
 	reflect.TypeFor[app.Tunnel]():         {checked: "PublicKey", own: "Endpoint Blocked"},
-	reflect.TypeFor[app.RouterReport]():   {own: "Cell Version Draining Stats Tunnels Brain"}, // Brain is only read from brains
+	reflect.TypeFor[wire.RouterReport]():  {own: "Cell Version Draining Stats Tunnels Brain"}, // Brain is only read from brains
 }
 
 func TestEveryReportedFieldIsDecided(t *testing.T) {
@@ -163,7 +164,7 @@ func TestEveryReportedFieldIsDecided(t *testing.T) {
 }
 
 func BenchmarkBounds(b *testing.B) {
-	r := app.CellReport{Instances: slices.Repeat([]app.Instance{{Since: time.Now(), Ports: []app.PortMapping{{Container: 80}}}}, 100)}
+	r := wire.CellReport{Instances: slices.Repeat([]app.Instance{{Since: time.Now(), Ports: []app.PortMapping{{Container: 80}}}}, 100)}
 	for b.Loop() {
 		bounded(r, nil)
 	}

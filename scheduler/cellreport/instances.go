@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"lattice/app"
+	"lattice/app/wire"
 )
 
 // An Instance is an instance or a task attempt as the brain has given it to a cell.
@@ -24,7 +25,7 @@ var cellStates = []app.State{app.Claimed, app.Running, app.Crashed, app.Complete
 
 // checkInstances leaves out instances that contradict their placements. Those that the cell was never given become strays: they
 // still keep their volumes busy, but have no part in any app's routes, network, events or quota.
-func (o *Objections) checkInstances(r app.CellReport, given Given) []app.Instance {
+func (o *Objections) checkInstances(r wire.CellReport, given Given) []app.Instance {
 	kept := make([]app.Instance, 0, len(r.Instances))
 	seen := make(map[string]bool, len(r.Instances))
 	for _, in := range r.Instances {
@@ -97,8 +98,8 @@ func isInvalidPort(p app.PortMapping) bool {
 }
 
 // checkStrays keeps the assignments that could be stored if an admin adopts them.
-func (o *Objections) checkStrays(r app.CellReport) []app.Assignment {
-	return slices.DeleteFunc(slices.Clone(r.Strays), func(as app.Assignment) bool {
+func (o *Objections) checkStrays(r wire.CellReport) []wire.Assignment {
+	return slices.DeleteFunc(slices.Clone(r.Strays), func(as wire.Assignment) bool {
 		_, err := json.Marshal(as)
 		if err == nil && as.Task == nil {
 			err = as.App.Validate()

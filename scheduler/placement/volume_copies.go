@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/wire"
 )
 
 // witnessCount is how many cells grant leases for a volume. One is enough to go on, and a failover needs both.
@@ -231,8 +232,8 @@ func (g VolumeGroup) CheckTarget(cell string) error {
 	return nil
 }
 
-// WhyNoSnapshots returns why the cell of a report without app.CellReport.Snapshots has none.
-func WhyNoSnapshots(r app.CellReport) string {
+// WhyNoSnapshots returns why the cell of a report without wire.CellReport.Snapshots has none.
+func WhyNoSnapshots(r wire.CellReport) string {
 	return cmp.Or(r.NoSnapshots, "its version of Lattice is too old: upgrade it")
 }
 

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/wire"
 )
 
 // A failover has two steps, and each is stored before any cell hears of it. The first is a fence: other cells stop taking the
@@ -85,7 +86,7 @@ func (g VolumeGroup) planFailover(to string, candidates []string) (app.VolumeFai
 	if at, _ := g.leaseEnd(); !at.IsZero() {
 		f.LostAt, f.Stops = at, true
 	} else if at = g.Cells[f.From].ReportedAt; !at.IsZero() && !g.Cells[f.From].isUp() { // it may have worked until its next report was due
-		f.LostAt = at.Add(min(app.ReportInterval(len(g.Cells)), g.Now.Sub(at)))
+		f.LostAt = at.Add(min(wire.ReportInterval(len(g.Cells)), g.Now.Sub(at)))
 	}
 	for _, v := range g.Volumes {
 		f.Volumes = append(f.Volumes, v.VolumeKey)

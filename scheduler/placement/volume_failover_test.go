@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/wire"
 	"lattice/scheduler/placement"
 )
 
@@ -21,7 +22,7 @@ type modelCell struct {
 	image   *app.VolumeImage
 	granted time.Time            // as a witness: the end of its last lease
 	leases  map[string]time.Time // as the primary: their ends, by witness; nil: it has had none in this epoch, and needs none
-	reports []app.CellReport     // all that it has sent
+	reports []wire.CellReport    // all that it has sent
 	deaf    bool                 // to the brain
 }
 

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/wire"
 )
 
 // A VolumeGroup is all that is known about volumes that are used together. Its methods decide where their copies are, who
@@ -37,7 +38,7 @@ type Volume struct {
 // A VolumeCell is a cell with its last report, which is zero if there is none.
 type VolumeCell struct {
 	app.Cell
-	Report     app.CellReport
+	Report     wire.CellReport
 	ReportedAt time.Time // also of a dead cell; zero: not in this term
 	Gone       bool      // it has been dead for so long that its copies are replaced
 }

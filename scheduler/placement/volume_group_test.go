@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/wire"
 	"lattice/scheduler/placement"
 )
 
@@ -25,8 +26,8 @@ func newScene() *scene {
 	return s
 }
 
-func capableReport() app.CellReport {
-	return app.CellReport{Volumes: []app.ReportedVolume{}, Snapshots: true, HostStatus: &app.HostStatus{LayersPort: 1, DiskFreeMB: 1000}}
+func capableReport() wire.CellReport {
+	return wire.CellReport{Volumes: []app.ReportedVolume{}, Snapshots: true, HostStatus: &app.HostStatus{LayersPort: 1, DiskFreeMB: 1000}}
 }
 
 func (s *scene) addVolume() {

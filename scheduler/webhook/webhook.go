@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/redact"
 	"lattice/internal/backoff"
 	"lattice/internal/egress"
 	"lattice/internal/notify"
@@ -138,7 +139,7 @@ func afterAttempt(c app.CallbackStatus, err error, now time.Time) app.CallbackSt
 // secret.
 func (s *Sender) post(ctx context.Context, t app.Task) error {
 	address := t.CallbackURL
-	t = app.HideSecrets(t)
+	t = redact.HideSecrets(t)
 	t.Callback = nil
 	body, err := json.Marshal(t)
 	if err != nil {

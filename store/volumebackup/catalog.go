@@ -18,9 +18,10 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/sessions"
 )
 
-// Tags returns the tags of the snapshot for a backup, except app.BackupBytesTag.
+// Tags returns the tags of the snapshot for a backup, except sessions.BackupBytesTag.
 func Tags(b app.VolumeBackup) []string {
 	what := "volume=" + b.Volume.String()
 	switch {
@@ -52,7 +53,7 @@ func fromTags(project, snapshot string, tags []string) app.VolumeBackup {
 	b := app.VolumeBackup{Snapshot: snapshot, Project: project, Plan: values["plan"], State: project == ""}
 	b.ProjectOwned = values["owner"] == "project"
 	b.Cell, _ = url.QueryUnescape(values["cell"])
-	bytes, _ := strconv.ParseUint(values[strings.TrimSuffix(app.BackupBytesTag, "=")], 10, 62)
+	bytes, _ := strconv.ParseUint(values[strings.TrimSuffix(sessions.BackupBytesTag, "=")], 10, 62)
 	b.Bytes = int64(bytes)
 	var err error
 	if b.At, err = time.Parse(time.RFC3339Nano, values["at"]); err != nil {

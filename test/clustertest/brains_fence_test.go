@@ -20,7 +20,7 @@ import (
 	"lattice/api"
 	"lattice/api/client"
 	"lattice/app"
-	"lattice/node/quorum"
+	"lattice/node/replica/quorum"
 	"lattice/store"
 	"lattice/test/clustertest"
 )

@@ -7,9 +7,9 @@ import (
 	"testing"
 
 	"lattice/app"
-	"lattice/node/backup"
 	"lattice/node/brain"
 	"lattice/node/config"
+	"lattice/node/replica/backup"
 	"lattice/registry"
 	"lattice/store/storetest"
 	"lattice/test/clustertest"

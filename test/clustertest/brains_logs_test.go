@@ -12,6 +12,7 @@ import (
 	"lattice/api"
 	"lattice/api/client"
 	"lattice/app"
+	"lattice/app/wire"
 	"lattice/auth"
 	"lattice/logs"
 	"lattice/logs/drain"
@@ -111,7 +112,7 @@ func TestOnlyRoutersGetSharedCertificates(t *testing.T) {
 		credentials := must(auth.OpenCredentials(filepath.Join(n.DataDir, "cell", "join.json")))(t)
 		cell := must(client.New(client.Config{URL: c.Ready.API, CA: c.Ready.CA, Certificate: credentials.Certificate}))(t)
 		defer cell.Close()
-		_, err := cell.ShareACME(t.Context(), id, app.ACMERequest{Operation: app.ACMEList})
+		_, err := cell.ShareACME(t.Context(), id, wire.ACMERequest{Operation: wire.ACMEList})
 		if id == "router" && err != nil || id == "plain" && !errors.Is(err, app.ErrUnauthorized) {
 			t.Errorf("the cell %s got %v", id, err)
 		}

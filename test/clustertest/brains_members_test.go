@@ -18,10 +18,10 @@ import (
 	"lattice/app"
 	"lattice/auth"
 	"lattice/internal/backoff"
-	"lattice/node/backup"
 	"lattice/node/brain"
 	"lattice/node/config"
-	"lattice/node/quorum"
+	"lattice/node/replica/backup"
+	"lattice/node/replica/quorum"
 	"lattice/store"
 	"lattice/test/clustertest"
 )

@@ -125,7 +125,7 @@ func TestBrainWithoutCellStartsAlone(t *testing.T) {
 // checkUnreachableEvent checks that the leader reports an instance to which the router of a standby can't connect.
 func checkUnreachableEvent(t *testing.T, c *clustertest.Cluster, standby *clustertest.Node) {
 	c.Program("half", func(p *clustertest.Process) int {
-		if err := p.Serve(&http.Server{}, p.Lease.Ports[0].Container); err != nil {
+		if err := p.Serve(&http.Server{}, p.Attachment.Ports[0].Container); err != nil {
 			return 1
 		}
 		<-p.Stopped

@@ -17,10 +17,10 @@ import (
 
 	"lattice/api"
 	"lattice/app"
-	"lattice/node/backup"
 	"lattice/node/brain"
 	"lattice/node/config"
-	"lattice/node/state"
+	"lattice/node/replica/backup"
+	"lattice/node/replica/state"
 	"lattice/test/clustertest"
 )
 

@@ -8,6 +8,7 @@ import (
 
 	"lattice/api"
 	"lattice/app"
+	"lattice/app/sessions"
 	"lattice/test/clustertest"
 )
 
@@ -126,28 +127,28 @@ func TestSessions(t *testing.T) {
 	c.Create("web", 1, app.Spec{})
 	port := c.Status("web").Instances[0].Ports[0].Container
 	for _, tt := range []struct {
-		request     app.SessionRequest
+		request     sessions.Request
 		input, want string
 	}{
-		{app.SessionRequest{Kind: app.SessionExec, Command: []string{"cat"}}, "hello", "hello"},
-		{app.SessionRequest{Kind: app.SessionDial, Host: "localhost", Port: port}, "GET / HTTP/1.0\r\n\r\n", "from web/0"},
+		{sessions.Request{Kind: sessions.KindExec, Command: []string{"cat"}}, "hello", "hello"},
+		{sessions.Request{Kind: sessions.KindDial, Host: "localhost", Port: port}, "GET / HTTP/1.0\r\n\r\n", "from web/0"},
 	} {
 		session, err := c.Exec(t.Context(), "web", 0, tt.request)
 		if err != nil {
 			t.Fatal(err)
 		}
 		for _, data := range []string{tt.input, ""} { // an empty frame closes the stream
-			if err := session.Send(app.ChanStdin, []byte(data)); err != nil {
+			if err := session.Send(sessions.ChanStdin, []byte(data)); err != nil {
 				t.Fatal(err)
 			}
 		}
 		var output strings.Builder
-		for ch := app.ChanStdout; ch != app.ChanEnd; {
+		for ch := sessions.ChanStdout; ch != sessions.ChanEnd; {
 			var data []byte
 			if ch, data, err = session.Receive(); err != nil {
 				t.Fatal(err)
 			}
-			if ch == app.ChanStdout {
+			if ch == sessions.ChanStdout {
 				output.Write(data)
 			}
 		}

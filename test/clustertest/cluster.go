@@ -37,10 +37,10 @@ import (
 	"lattice/api/client"
 	"lattice/app"
 	"lattice/cells/volumes"
-	"lattice/node/backup"
 	"lattice/node/brain"
 	"lattice/node/cell"
 	"lattice/node/config"
+	"lattice/node/replica/backup"
 	"lattice/test/fakehost"
 	"lattice/test/porttest"
 )

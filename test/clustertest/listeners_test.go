@@ -19,7 +19,7 @@ func TestClosedPort(t *testing.T) {
 	c.AddCell("a")
 	open := make(chan struct{})
 	c.Program("half", func(p *clustertest.Process) int {
-		ports := p.Lease.Ports
+		ports := p.Attachment.Ports
 		if err := p.Serve(&http.Server{}, ports[0].Container); err != nil {
 			p.Println(err)
 			return 1

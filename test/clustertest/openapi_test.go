@@ -26,6 +26,7 @@ import (
 	"lattice/api"
 	"lattice/api/client"
 	"lattice/app"
+	"lattice/app/wire"
 	"lattice/auth"
 	"lattice/test/clustertest"
 )
@@ -328,8 +329,8 @@ func (a *apiTour) cellProtocol(node *clustertest.Node) {
 	for _, path := range []string{"work", "membership", "routing", "sessions", "secrets/password?version=" + version} {
 		a.as(cell, 0, "GET /cells/a/"+path)
 	}
-	a.as(cell, 0, `POST /cells/a/report `+encoded(app.CellReport{Cell: "a", Checksum: "sum", Instances: instances}))
-	a.as(cell, 0, `PATCH /cells/a/report `+encoded(app.CellReport{Cell: "a", Checksum: "sum", Usage: make(app.UsageList, 2)}))
+	a.as(cell, 0, `POST /cells/a/report `+encoded(wire.CellReport{Cell: "a", Checksum: "sum", Instances: instances}))
+	a.as(cell, 0, `PATCH /cells/a/report `+encoded(wire.CellReport{Cell: "a", Checksum: "sum", Usage: make(wire.UsageList, 2)}))
 	a.as(cell, 0, `POST /cells/a/router {"cell": "a", "version": 0}`)
 	a.as(cell, 0, `POST /cells/a/ring {"revision": 1}`)
 	a.as(cell, 0, "POST /cells/a/logs web\t0\tguid\t1\t1\tout\tAPP\t\thello\n", "Content-Type", "text/plain")

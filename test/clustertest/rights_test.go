@@ -14,6 +14,7 @@ import (
 	"lattice/api"
 	"lattice/api/client"
 	"lattice/app"
+	"lattice/app/wire"
 	"lattice/auth"
 	"lattice/test/clustertest"
 )
@@ -462,7 +463,7 @@ func TestBodyLimits(t *testing.T) {
 	if !errors.Is(err, api.ErrTooLarge) {
 		t.Errorf("an app of 1 MiB: got %v", err)
 	}
-	report := app.CellReport{Cell: "a", Instances: []app.Instance{{Reason: strings.Repeat("x", 1<<20)}}}
+	report := wire.CellReport{Cell: "a", Instances: []app.Instance{{Reason: strings.Repeat("x", 1<<20)}}}
 	if err := cell.SendReport(t.Context(), report); errors.Is(err, api.ErrTooLarge) {
 		t.Errorf("a report of 1 MiB: got %v", err)
 	}

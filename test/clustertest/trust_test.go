@@ -9,6 +9,7 @@ import (
 	"lattice/api"
 	"lattice/api/client"
 	"lattice/app"
+	"lattice/app/wire"
 	"lattice/auth"
 	"lattice/test/clustertest"
 )
@@ -23,7 +24,7 @@ func TestRevokedCell(t *testing.T) {
 	ended := make(chan error, 1)
 	streaming := make(chan struct{}, 1)
 	go func() {
-		ended <- mallory.WatchDesiredState(t.Context(), "mallory", func(app.CellDesiredState) error {
+		ended <- mallory.WatchDesiredState(t.Context(), "mallory", func(wire.CellDesiredState) error {
 			select {
 			case streaming <- struct{}{}:
 			default:
@@ -40,7 +41,7 @@ func TestRevokedCell(t *testing.T) {
 	if err := <-ended; !errors.Is(err, app.ErrUnauthorized) {
 		t.Errorf("the open stream ended with %v", err)
 	}
-	if err := mallory.SendReport(t.Context(), app.CellReport{Cell: "mallory"}); !errors.Is(err, app.ErrUnauthorized) {
+	if err := mallory.SendReport(t.Context(), wire.CellReport{Cell: "mallory"}); !errors.Is(err, app.ErrUnauthorized) {
 		t.Errorf("a report after the revocation: got %v", err)
 	}
 	c.Wait("the instances run on the other cell", func() bool { return runningOn(c, "web")["a"] == 2 })
@@ -142,7 +143,7 @@ func TestCellReturnsAfterItsCertificateHasExpired(t *testing.T) {
 			return err == nil && found
 		})
 	}
-	if thief.SendReport(t.Context(), app.CellReport{Cell: "stopped"}) == nil {
+	if thief.SendReport(t.Context(), wire.CellReport{Cell: "stopped"}) == nil {
 		t.Error("the expired certificate is good for a report")
 	}
 }

@@ -19,7 +19,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lattice/app"
-	"lattice/node/backup"
+	"lattice/node/replica/backup"
 )
 
 const secretsCompose = `

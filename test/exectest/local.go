@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/sessions"
 	"lattice/cells"
 )
 
@@ -99,10 +100,10 @@ type process struct {
 	once     sync.Once
 }
 
-func (p *process) Stdin() io.WriteCloser       { return p.in }
-func (p *process) Stdout() io.Reader           { return p.out }
-func (p *process) Stderr() io.Reader           { return p.err }
-func (*process) Resize(app.TerminalSize) error { return nil }
+func (p *process) Stdin() io.WriteCloser            { return p.in }
+func (p *process) Stdout() io.Reader                { return p.out }
+func (p *process) Stderr() io.Reader                { return p.err }
+func (*process) Resize(sessions.TerminalSize) error { return nil }
 
 func (p *process) Signal(name string) error {
 	sig, ok := map[string]syscall.Signal{

@@ -7,20 +7,20 @@ import (
 	"slices"
 	"sync"
 
-	"lattice/app"
+	"lattice/app/sessions"
 )
 
 // bufferedFrames limits the frames in transit, like the buffers of a network.
 const bufferedFrames = 16
 
 // Pair returns both ends of an in-memory connection.
-func Pair() (a, b app.SessionConn) {
+func Pair() (a, b sessions.Conn) {
 	x, y, over := make(chan frame, bufferedFrames), make(chan frame, bufferedFrames), &closeSignal{done: make(chan struct{})}
 	return &conn{x, y, over}, &conn{y, x, over}
 }
 
 type frame struct {
-	ch   app.Channel
+	ch   sessions.Channel
 	data []byte
 }
 
@@ -34,8 +34,8 @@ type conn struct {
 	closed  *closeSignal
 }
 
-// Receive implements app.SessionConn.
-func (e *conn) Receive() (app.Channel, []byte, error) {
+// Receive implements sessions.Conn.
+func (e *conn) Receive() (sessions.Channel, []byte, error) {
 	for {
 		var f frame
 		select {
@@ -47,14 +47,14 @@ func (e *conn) Receive() (app.Channel, []byte, error) {
 				return 0, nil, io.ErrUnexpectedEOF
 			}
 		}
-		if f.ch != app.ChanControl || len(f.data) > 0 {
+		if f.ch != sessions.ChanControl || len(f.data) > 0 {
 			return f.ch, f.data, nil
 		}
 	}
 }
 
-// Send implements app.SessionConn.
-func (e *conn) Send(ch app.Channel, data []byte) error {
+// Send implements sessions.Conn.
+func (e *conn) Send(ch sessions.Channel, data []byte) error {
 	select {
 	case <-e.closed.done:
 		return io.ErrClosedPipe
@@ -68,11 +68,11 @@ func (e *conn) Send(ch app.Channel, data []byte) error {
 	}
 }
 
-// Close implements app.SessionConn.
+// Close implements sessions.Conn.
 func (e *conn) Close() error {
 	e.Abort()
 	return nil
 }
 
-// Abort implements app.SessionConn.
+// Abort implements sessions.Conn.
 func (e *conn) Abort() { e.closed.once.Do(func() { close(e.closed.done) }) }

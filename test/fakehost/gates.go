@@ -29,7 +29,7 @@ func (h *Host) Gates(of []netip.Addr) (map[netip.Addr]time.Duration, error) {
 // CutOff reports whether the kernel would now drop the container's packets, because the lease of its volume has ended. Programs
 // have to ask: nothing keeps them from answering.
 func (p *Process) CutOff() bool {
-	left, _ := p.host.Gates([]netip.Addr{p.Spec.Lease.IP})
-	d, gated := left[p.Spec.Lease.IP]
+	left, _ := p.host.Gates([]netip.Addr{p.Spec.Attachment.IP})
+	d, gated := left[p.Spec.Attachment.IP]
 	return gated && d == 0
 }

@@ -261,7 +261,7 @@ func (h *Host) List(context.Context) ([]cells.Container, error) {
 		default:
 		}
 		all = append(all, cells.Container{
-			GUID: guid, App: c.spec.App, Index: c.spec.Index, Lease: c.spec.Lease, Running: running, Started: c.started,
+			GUID: guid, App: c.spec.App, Index: c.spec.Index, Attachment: c.spec.Attachment, Running: running, Started: c.started,
 		})
 	}
 	return all, nil
@@ -336,7 +336,7 @@ func (*Host) OpenLayer(context.Context, string) (io.ReadCloser, int64, error) {
 }
 
 // Reserve implements cells.Network.
-func (h *Host) Reserve(guid, _ string, ports []int) (cells.Lease, error) {
+func (h *Host) Reserve(guid, _ string, ports []int) (cells.Attachment, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	first := h.subnet.Addr()
@@ -347,7 +347,7 @@ func (h *Host) Reserve(guid, _ string, ports []int) (cells.Lease, error) {
 	bytes[3] = byte(10 + h.leases%240)
 	ip := netip.AddrFrom4(bytes)
 	h.leases++
-	l := cells.Lease{GUID: guid, IP: ip}
+	l := cells.Attachment{GUID: guid, IP: ip}
 	for _, port := range ports {
 		l.Ports = append(l.Ports, app.PortMapping{Container: port, Host: h.FreePort()})
 	}
@@ -355,13 +355,13 @@ func (h *Host) Reserve(guid, _ string, ports []int) (cells.Lease, error) {
 }
 
 // Attach implements cells.Network.
-func (*Host) Attach(context.Context, cells.Lease, int) error { return nil }
+func (*Host) Attach(context.Context, cells.Attachment, int) error { return nil }
 
 // Release implements cells.Network.
 func (*Host) Release(context.Context, string) error { return nil }
 
 // Restore implements cells.Network.
-func (*Host) Restore(context.Context, []cells.Lease) error { return nil }
+func (*Host) Restore(context.Context, []cells.Attachment) error { return nil }
 
 // NetNS returns the container's address as the PID.
 func (h *Host) NetNS(_ context.Context, guid string) (cells.NetNS, error) {
@@ -369,7 +369,7 @@ func (h *Host) NetNS(_ context.Context, guid string) (cells.NetNS, error) {
 	if c == nil {
 		return cells.NetNS{}, app.ErrNotFound
 	}
-	ip := c.spec.Lease.IP.As4()
+	ip := c.spec.Attachment.IP.As4()
 	return cells.NetNS{PID: int(binary.BigEndian.Uint32(ip[:]))}, nil
 }
 

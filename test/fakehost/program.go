@@ -79,7 +79,7 @@ func (p *Process) WriteFile(path string, data []byte) { p.files.Store(path, data
 
 // ReceiveBuild does what a builder does first: it waits for its configuration and the source.
 func (p *Process) ReceiveBuild() (config app.BuilderConfig, err error) {
-	ln, err := p.host.Config.Listen(net.JoinHostPort(p.Lease.IP.String(), strconv.Itoa(p.buildPort)))
+	ln, err := p.host.Config.Listen(net.JoinHostPort(p.Attachment.IP.String(), strconv.Itoa(p.buildPort)))
 	if err != nil {
 		return config, err
 	}
@@ -109,11 +109,11 @@ func (p *Process) Serve(srv *http.Server, only ...int) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.closers = append(p.closers, srv.Close)
-	for _, port := range p.Lease.Ports {
+	for _, port := range p.Attachment.Ports {
 		if len(only) > 0 && !slices.Contains(only, port.Container) {
 			continue
 		}
-		local, err := p.host.Config.Listen(net.JoinHostPort(p.Lease.IP.String(), strconv.Itoa(port.Container)))
+		local, err := p.host.Config.Listen(net.JoinHostPort(p.Attachment.IP.String(), strconv.Itoa(port.Container)))
 		if err != nil {
 			return err
 		}

@@ -16,6 +16,7 @@ import (
 	"github.com/libdns/libdns"
 
 	"lattice/app"
+	"lattice/app/wire"
 )
 
 const (
@@ -78,11 +79,11 @@ func (r *Records) Run(ctx context.Context) error {
 
 var digestSyntax = regexp.MustCompile(`^[-_A-Za-z0-9]{43}$`)
 
-// Do carries out app.ACMEPresent or app.ACMECleanUp, which may both be repeated. It waits two seconds at most. The error is
+// Do carries out wire.ACMEPresent or wire.ACMECleanUp, which may both be repeated. It waits two seconds at most. The error is
 // app.ErrInvalid if the record is refused for good, also by the provider. The lack of a route is another error, because the
 // router that asks may have been the first to hear of it.
-func (r *Records) Do(ctx context.Context, req app.ACMERequest) (resp app.ACMEResponse, err error) {
-	rec, present := record{req.Name, req.Value}, req.Operation == app.ACMEPresent
+func (r *Records) Do(ctx context.Context, req wire.ACMERequest) (resp wire.ACMEResponse, err error) {
+	rec, present := record{req.Name, req.Value}, req.Operation == wire.ACMEPresent
 	j, err := r.job(rec, present)
 	if err != nil {
 		return resp, err

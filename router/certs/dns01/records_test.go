@@ -18,6 +18,7 @@ import (
 	"github.com/libdns/libdns"
 
 	"lattice/app"
+	"lattice/app/wire"
 	"lattice/test/acmetest"
 )
 
@@ -35,9 +36,9 @@ func start(t *testing.T, provider, credentials string, resolver acmetest.NameSer
 	return r
 }
 
-func do(r *Records, op app.ACMEOperation, domain, value string) error {
+func do(r *Records, op wire.ACMEOperation, domain, value string) error {
 	for {
-		if resp, err := r.Do(context.Background(), app.ACMERequest{Operation: op, Name: domain, Value: value}); !resp.Pending {
+		if resp, err := r.Do(context.Background(), wire.ACMERequest{Operation: op, Name: domain, Value: value}); !resp.Pending {
 			return err
 		}
 	}
@@ -67,16 +68,16 @@ func TestRecordsAtARealNameServer(t *testing.T) {
 		}
 	}
 	for domain, name := range places {
-		if err := do(r, app.ACMEPresent, domain, value); err != nil || !slices.Contains(knot.TXT(name), value) {
+		if err := do(r, wire.ACMEPresent, domain, value); err != nil || !slices.Contains(knot.TXT(name), value) {
 			t.Errorf("%s: got %v, and %s has %q", domain, err, name, knot.TXT(name))
 		}
 		if domain == "example.com" {
 			r := start(t, provider, "hmac-sha256:lattice:"+acmetest.Secret, knot) // the next leader
-			if err := do(r, app.ACMECleanUp, domain, value); err != nil || !slices.Equal(knot.TXT(name), []string{"other"}) {
+			if err := do(r, wire.ACMECleanUp, domain, value); err != nil || !slices.Equal(knot.TXT(name), []string{"other"}) {
 				t.Errorf("after a failover: got %v and %q, want only the record that was there before", err, knot.TXT(name))
 			}
 		}
-		if err := do(r, app.ACMECleanUp, domain, value); err != nil || slices.Contains(knot.TXT(name), value) {
+		if err := do(r, wire.ACMECleanUp, domain, value); err != nil || slices.Contains(knot.TXT(name), value) {
 			t.Errorf("%s: got %v, or the record is still there", domain, err)
 		}
 	}
@@ -100,7 +101,7 @@ func TestRefusalsSayWhy(t *testing.T) {
 		{"exec:/no/such/program", "", "example.com", value, "no such file"},
 		{"", "", "example.com", value, "--acme-dns"},
 	} {
-		err := do(start(t, c.provider, c.credentials, knot), app.ACMEPresent, c.domain, c.value)
+		err := do(start(t, c.provider, c.credentials, knot), wire.ACMEPresent, c.domain, c.value)
 		final := errors.Is(err, app.ErrInvalid) || c.want == "has no route" && errors.Is(err, app.ErrForbidden)
 		if !final || !strings.Contains(err.Error(), c.want) || strings.Contains(err.Error(), "SECRET00") {
 			t.Errorf("%+v: got %v", c, err)
@@ -117,14 +118,14 @@ echo "$* $TOKEN$LATTICE_TOKEN" >>`+calls+`
 case $2 in *.net.) echo "first" >&2; echo "$TOKEN is wrong" >&2; exit 3; esac`)
 	r := start(t, "exec:"+program, "# comment\nTOKEN='s3 cret'\n", knot)
 	_, err := r.job(record{"shop.example.org", value}, true)
-	if err = errors.Join(err, do(r, app.ACMECleanUp, "shop.example.org", value)); err != nil {
+	if err = errors.Join(err, do(r, wire.ACMECleanUp, "shop.example.org", value)); err != nil {
 		t.Fatal(err)
 	}
 	got, _ := os.ReadFile(calls)
 	if want := fmt.Sprintf("present %[1]s\ncleanup %[1]s\n", "shop.acme.example.com. "+value+" s3 cret"); string(got) != want {
 		t.Errorf("got\n%swant\n%s", got, want)
 	}
-	if err := do(r, app.ACMEPresent, "example.net", value); err == nil || !strings.HasSuffix(err.Error(), "exit status 3: ... is wrong") {
+	if err := do(r, wire.ACMEPresent, "example.net", value); err == nil || !strings.HasSuffix(err.Error(), "exit status 3: ... is wrong") {
 		t.Errorf("got %v, want the last line without the secret", err)
 	}
 }

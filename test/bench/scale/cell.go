@@ -16,6 +16,7 @@ import (
 	"lattice/api"
 	"lattice/api/client"
 	"lattice/app"
+	"lattice/app/wire"
 	"lattice/auth"
 	"lattice/internal/backoff"
 	"lattice/internal/notify"
@@ -186,7 +187,7 @@ func (c *cell) follow(ctx context.Context, stream func() error) {
 }
 
 // applyDesiredState starts new instances and stops those that are no longer desired.
-func (c *cell) applyDesiredState(w app.CellDesiredState) error {
+func (c *cell) applyDesiredState(w wire.CellDesiredState) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.reportInterval.Store(int64(w.ReportInterval))
@@ -255,7 +256,7 @@ func (c *cell) report(ctx context.Context) {
 			c.dirty.Notify()
 		}
 		backoff.Sleep(ctx, reportPause)
-		every := max(app.MinReportInterval, time.Duration(c.reportInterval.Load()))
+		every := max(wire.MinReportInterval, time.Duration(c.reportInterval.Load()))
 		select {
 		case <-ctx.Done():
 		case <-c.dirty:
@@ -265,10 +266,10 @@ func (c *cell) report(ctx context.Context) {
 }
 
 // whole returns a complete report, with resource usage.
-func (c *cell) whole() app.CellReport {
+func (c *cell) whole() wire.CellReport {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	r := app.CellReport{Cell: c.id, Instances: make([]app.Instance, 0, len(c.instances)), Images: []string{"lattice/hello"}}
+	r := wire.CellReport{Cell: c.id, Instances: make([]app.Instance, 0, len(c.instances)), Images: []string{"lattice/hello"}}
 	for _, in := range c.instances {
 		one := *in
 		one.MemoryBytes, one.CPUPercent = 20<<20+rand.Int64N(1<<20), rand.Float64()

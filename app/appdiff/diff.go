@@ -1,0 +1,145 @@
+package appdiff
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"reflect"
+	"slices"
+	"strings"
+
+	"lattice/app"
+	"lattice/app/redact"
+)
+
+// Effects of changes.
+const (
+	NewContainers app.Effect = "new containers" // the field is part of Spec, so the change makes a new revision
+	InPlace       app.Effect = "in place"
+)
+
+// anotherValue is the text of a secret that has changed.
+const anotherValue = "another value"
+
+// SecretChange returns the Change of an app whose secret, named without the project, gets new content.
+func SecretChange(name string) app.Change {
+	return app.Change{secretLabel(name), app.HiddenValue, anotherValue, NewContainers}
+}
+
+// Diff returns the settings in which two apps differ, in the order of Fields. It compares values, not their texts, so it
+// is empty exactly if the apps are equal outside of AppStatus. Nil and empty lists and maps are equal.
+//
+// To find out what an update would change, pass both apps WithDefaults, and the new one through Inherit.
+func Diff(from, to app.App) []app.Change {
+	from.Volumes, to.Volumes = app.WithoutCopyOf(from.Volumes), app.WithoutCopyOf(to.Volumes)
+
+	var all []app.Change
+	for _, f := range Fields() {
+		if f.Label == "" || equalValues(f.values(&from), f.values(&to)) {
+			continue
+		}
+		found := f.diffParts(from, to, f.derived && len(all) > 0)
+		if len(found) == 0 && (!f.derived || len(all) == 0) {
+			found = []app.Change{f.change(f.Label, f.format(redact.HideSecrets(from)), f.format(redact.HideSecrets(to)))}
+		}
+		all = append(all, found...)
+	}
+	return all
+}
+
+// A ComparedRevision is a revision with its changes from the one before it.
+type ComparedRevision struct {
+	app.Revision
+	Changes []app.Change `json:"changes"` // never nil; empty for the oldest
+}
+
+// CompareRevisions compares each of an app's revisions, newest first, with the one before it. The result isn't nil.
+func CompareRevisions(revisions []app.Revision) []ComparedRevision {
+	all := make([]ComparedRevision, len(revisions))
+	for i, r := range revisions {
+		if all[i] = (ComparedRevision{r, []app.Change{}}); i+1 < len(revisions) {
+			from, to := app.App{Spec: revisions[i+1].App.Spec}, app.App{Spec: r.App.Spec}
+			all[i].Changes = append(all[i].Changes, Diff(from.WithDefaults(), to.WithDefaults())...)
+		}
+	}
+	return all
+}
+
+// Value returns the field in a. It can be set.
+func (f Field) Value(a *app.App) reflect.Value {
+	v := reflect.ValueOf(a).Elem()
+	for name := range strings.SplitSeq(f.Name, ".") {
+		v = v.FieldByName(name)
+	}
+	return v
+}
+
+// values returns all fields of a that the row stands for, with nil for empty lists and maps.
+func (f Field) values(a *app.App) (all []any) {
+	for _, name := range append([]string{f.Name}, f.also...) {
+		v := Field{Name: name}.Value(a)
+		if (v.Kind() == reflect.Slice || v.Kind() == reflect.Map) && v.Len() == 0 {
+			v = reflect.Zero(v.Type())
+		}
+		all = append(all, v.Interface())
+	}
+	return all
+}
+
+// equalValues reports whether the brain would store the same for a and b, as Spec.Equal does.
+func equalValues(a, b any) bool {
+	if reflect.DeepEqual(a, b) {
+		return true // the usual case, and much faster
+	}
+	x, errX := json.Marshal(a)
+	y, errY := json.Marshal(b)
+	return errX == nil && errY == nil && bytes.Equal(x, y)
+}
+
+// A part is a piece of a field that has its own label in a diff, such as one variable.
+type part struct {
+	label string
+	value any // what is compared
+	text  string
+}
+
+// diffParts returns the parts of f that differ. With onlyCommon, it leaves out those that one of the apps lacks.
+func (f Field) diffParts(from, to app.App, onlyCommon bool) (all []app.Change) {
+	if f.parts == nil {
+		return nil
+	}
+	var sides [2]map[string]part
+	var labels []string
+	for i, a := range []app.App{from, to} {
+		sides[i] = map[string]part{}
+		shown := f.parts(redact.HideSecrets(a))
+		for k, p := range f.parts(a) {
+			sides[i][p.label], labels = part{p.label, p.value, shown[k].text}, append(labels, p.label)
+		}
+	}
+	slices.Sort(labels)
+	for _, label := range slices.Compact(labels) {
+		was, had := sides[0][label]
+		is, has := sides[1][label]
+		if had && has && !equalValues(was.value, is.value) || had != has && !onlyCommon {
+			all = append(all, f.change(label, cmp.Or(was.text, "none"), cmp.Or(is.text, "none")))
+		}
+	}
+	return all
+}
+
+// change returns a Change of f, whose texts differ even if the values look alike.
+func (f Field) change(label, from, to string) app.Change {
+	c := app.Change{What: label, From: from, To: to, Effect: InPlace}
+	if _, inSpec := reflect.TypeFor[app.Spec]().FieldByName(f.Name); inSpec {
+		c.Effect = NewContainers
+	}
+	switch {
+	case from != to:
+	case to == app.HiddenValue:
+		c.To = anotherValue
+	default:
+		c.To += " (" + cmp.Or(f.unshown, "details") + " changed)"
+	}
+	return c
+}

@@ -1,0 +1,72 @@
+package app
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+)
+
+// DefaultRoutes returns the routes that an app has unless it defines its own: one for the primary port, and then one for
+// each port that the app or its instances have. Ports that are published at loopback only aren't open to others here,
+// either. The caller may modify the result.
+func (s *Status) DefaultRoutes() []Route {
+	ports := slices.Clone(s.App.Ports)
+	for i := range s.Instances {
+		for _, p := range s.Instances[i].Ports { // they may come from the image
+			if !s.Instances[i].Stray && !slices.Contains(ports, p.Container) {
+				ports = append(ports, p.Container)
+			}
+		}
+	}
+	routes := make([]Route, 0, 1+len(ports))
+	for _, port := range append([]int{0}, ports...) {
+		r := Route{Host: s.App.DefaultHost(port), Port: port}
+		if s.App.isLoopbackOnly(port, cmp.Or(ports...)) {
+			r.Options = LoopbackClients()
+		}
+		routes = append(routes, r)
+	}
+	return routes
+}
+
+// LoopbackClients returns the options of a route that is only for clients on the router's machine.
+func LoopbackClients() *RouteOptions {
+	return &RouteOptions{AllowedIPs: []string{"127.0.0.0/8", "::1"}}
+}
+
+// isLoopbackOnly reports whether a port has TCP routes, and all of them are at loopback addresses. 0 is the primary port.
+func (r Routing) isLoopbackOnly(port, primary int) bool {
+	found := false
+	for _, p := range r.PortRoutes {
+		if p.Protocol != TCP || cmp.Or(p.Port, primary) != cmp.Or(port, primary) {
+			continue
+		}
+		if !p.Address.IsLoopback() {
+			return false
+		}
+		found = true
+	}
+	return found
+}
+
+// HasDefaultRoutes reports whether the app is reached at its DefaultHost.
+func (r Routing) HasDefaultRoutes() bool { return len(r.Routes) == 0 && !r.NoRoutes }
+
+// WithDomains returns p with other Domains.
+func (p Project) WithDomains(add, remove []string) Project {
+	all := slices.Concat(p.Domains, add)
+	slices.Sort(all)
+	if p.Domains = slices.DeleteFunc(slices.Compact(all), func(d string) bool { return slices.Contains(remove, d) }); len(p.Domains) == 0 {
+		p.Domains = nil
+	}
+	return p
+}
+
+// ValidateDomain returns an ErrInvalid unless a project can be given the domain. IP addresses are no domains.
+func ValidateDomain(domain string) error {
+	i := strings.LastIndexByte(domain, '.')
+	if !IsHostname(domain) || i < 0 || strings.Trim(domain[i+1:], "0123456789") == "" {
+		return Invalid("invalid domain %s: use a name such as example.com, in lower case; it includes all names below it", quote(domain))
+	}
+	return nil
+}

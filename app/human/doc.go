@@ -1,0 +1,2 @@
+// Package human formats sizes, ages, counts and commands for people.
+package human

@@ -1,0 +1,223 @@
+package sessions
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"net"
+	"net/http"
+	"net/http/httputil"
+	"sync"
+
+	"lattice/app"
+)
+
+// Sessions in which a cell runs restic. It reaches the repository only through the session, see BackupLink.
+const (
+	// KindBackUp saves each of BackupOrder.Sources as one snapshot of restic. The cell
+	//
+	//  1. copies what it can while the instances run, and calls BackupLink.Await;
+	//  2. with Stop, waits until no container uses the volumes; otherwise it pauses their users, if it has to or Together is set;
+	//  3. with Together, calls BackupLink.Await again, for no longer than MaxPause;
+	//  4. takes its snapshots or copies the rest, resumes the instances, and reports Captured;
+	//  5. runs restic for each source.
+	//
+	// The brain adds the snapshots to the repository only when the session has ended without an error.
+	KindBackUp Kind = "back-up"
+
+	// KindRestore makes the new volume Request.Volume from BackupOrder.Snapshot, completely or not at all.
+	KindRestore Kind = "restore"
+)
+
+// BackupBytesTag begins the only tag that a cell adds to a snapshot. The room that a restore needs follows, in bytes.
+const BackupBytesTag = "bytes="
+
+// A BackupOrder tells a cell what to back up or restore.
+type BackupOrder struct {
+	Project  string `json:"project"`                // whose repository it is
+	Password string `json:"password" secret:"true"` // opens that repository, and no other
+
+	Snapshot string `json:"snapshot,omitempty"` // for KindRestore: restic's ID
+	AsImage  bool   `json:"as_image,omitempty"` // for KindRestore: the new volume can have snapshots
+
+	Sources  []BackupSource `json:"sources,omitempty"`   // what to back up, all at one moment
+	MaxPause app.Duration   `json:"max_pause,omitempty"` // as in BackupOptions
+	Stop     bool           `json:"stop,omitempty"`      // the brain stops the users of volumes, but not of directories
+	Together bool           `json:"together,omitempty"`  // other cells back up their volumes at the same moment
+}
+
+// A BackupSource is a volume or a mounted directory to back up.
+type BackupSource struct {
+	ID        string        `json:"id,omitempty"`       // of the volume; empty for a directory
+	Key       app.VolumeKey `json:"key,omitzero"`       // of the volume
+	Directory app.Volume    `json:"directory,omitzero"` // as an app of the project mounts it, with its Grant
+
+	Tags   []string `json:"tags"`             // for restic's --tag
+	Parent string   `json:"parent,omitempty"` // for restic's --parent: the previous snapshot of the source
+}
+
+// A BackupReport is a message in a KindBackUp or KindRestore.
+type BackupReport struct {
+	Waiting  bool `json:"waiting,omitempty"`  // from the cell: it's in BackupLink.Await
+	Proceed  bool `json:"proceed,omitempty"`  // from the brain: all cells are
+	Captured bool `json:"captured,omitempty"` // from the cell: instances may use the volumes again
+
+	Warning string `json:"warning,omitempty"` // from the cell: a sentence for the user about files that were left out
+
+	Done  int64 `json:"done,omitempty"`  // from the cell: bytes that restic has read or restored, of all sources
+	Total int64 `json:"total,omitempty"` // of how many bytes; 0: unknown
+}
+
+// A BackupLink is one end of a KindBackUp or KindRestore. It carries BackupReports on ChanStderr, and an HTTP/2 connection
+// from the cell to the repository on ChanStdout and ChanStdin. HTTP/2 has flow control, so both ends keep reading the
+// session while the storage stalls. Its methods may be called concurrently.
+type BackupLink struct {
+	session Conn
+	conn    net.Conn
+	proceed chan struct{}
+	ctx     context.Context
+}
+
+// errSessionComplete ends a BackupLink whose cell has succeeded.
+var errSessionComplete = errors.New("the session is complete")
+
+// CellBackupLink returns the cell's end. From now on, only the link may receive from the session. The context that it returns
+// ends with ctx, or when the session breaks; cancel ctx when the work is done.
+func CellBackupLink(ctx context.Context, session Conn) (*BackupLink, context.Context) {
+	l := newBackupLink(ctx, session, ChanStdout, ChanStdin, nil)
+	return l, l.ctx
+}
+
+// ServeBackupLink is the brain's end. It serves the cell's requests with repository, and passes its reports to report, which must
+// not block. When the session has ended and no request is being served, it returns why the session failed, or nil.
+func ServeBackupLink(ctx context.Context, session Conn, repository http.Handler, report func(BackupReport)) error {
+	l := newBackupLink(ctx, session, ChanStdin, ChanStdout, report)
+	var serving sync.RWMutex
+	srv := &http.Server{
+		Protocols: unencryptedHTTP2(), BaseContext: func(net.Listener) context.Context { return l.ctx },
+		HTTP2: &http.HTTP2Config{MaxConcurrentStreams: 16, MaxReceiveBufferPerConnection: 4<<20 - 1, MaxReceiveBufferPerStream: 512 << 10},
+		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			serving.RLock()
+			defer serving.RUnlock()
+			if l.ctx.Err() == nil {
+				repository.ServeHTTP(w, r)
+			}
+		}),
+	}
+	_ = srv.Serve(&linkListener{link: l}) // fails when the link ends
+	serving.Lock()
+	defer serving.Unlock()
+	if err := context.Cause(l.ctx); !errors.Is(err, errSessionComplete) {
+		return err
+	}
+	return nil
+}
+
+func newBackupLink(ctx context.Context, session Conn, out, in Channel, report func(BackupReport)) *BackupLink {
+	ctx, end := context.WithCancelCause(ctx)
+	ours, theirs := net.Pipe()
+	l := &BackupLink{session: session, conn: ours, proceed: make(chan struct{}, 2), ctx: ctx}
+	context.AfterFunc(ctx, func() { theirs.Close() })
+	go func() { _ = SendStream(session, out, theirs) }() // if it fails, receiving does too, and knows why
+	go func() { end(l.receive(in, theirs, report)) }()
+	return l
+}
+
+// receive handles the other end's frames until the session ends, and returns why it has.
+func (l *BackupLink) receive(in Channel, to io.WriteCloser, report func(BackupReport)) error {
+	for {
+		ch, data, err := l.session.Receive()
+		var r BackupReport
+		switch {
+		case err != nil:
+			return err
+		case ch == ChanEnd:
+			return cmp.Or(endError(data), errSessionComplete)
+		case ch == in && len(data) == 0:
+			to.Close()
+		case ch == in:
+			_, _ = to.Write(data) // fails if HTTP is done; the end of the session is still to come
+		case ch != ChanStderr || json.Unmarshal(data, &r) != nil:
+		case report != nil:
+			report(r)
+		case r.Proceed && len(l.proceed) < cap(l.proceed):
+			l.proceed <- struct{}{}
+		}
+	}
+}
+
+// SendBackupReport sends a message to the other end of a BackupLink.
+func SendBackupReport(session Conn, r BackupReport) error {
+	data, err := json.Marshal(r)
+	if err != nil {
+		return err
+	}
+	return session.Send(ChanStderr, data)
+}
+
+// Report sends a message to the brain.
+func (l *BackupLink) Report(r BackupReport) error { return SendBackupReport(l.session, r) }
+
+// Await waits until all cells that take part in the backup have called it as often as this one, or have failed.
+func (l *BackupLink) Await(ctx context.Context) error {
+	if err := l.Report(BackupReport{Waiting: true}); err != nil {
+		return err
+	}
+	select {
+	case <-l.proceed:
+		return nil
+	case <-l.ctx.Done():
+		return context.Cause(l.ctx)
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
+
+// Repository returns a handler that passes the requests of restic's REST protocol on to the brain. Call it once.
+func (l *BackupLink) Repository() http.Handler {
+	conns := make(chan net.Conn, 1)
+	conns <- l.conn
+	close(conns)
+	return &httputil.ReverseProxy{
+		Rewrite: func(r *httputil.ProxyRequest) { r.Out.URL.Scheme, r.Out.URL.Host = "http", "brain" },
+		ErrorHandler: func(w http.ResponseWriter, _ *http.Request, err error) {
+			http.Error(w, err.Error(), http.StatusBadGateway)
+		},
+		Transport: &http.Transport{
+			Protocols: unencryptedHTTP2(), MaxConnsPerHost: 1, DisableCompression: true,
+			HTTP2: &http.HTTP2Config{StrictMaxConcurrentRequests: true},
+			DialContext: func(context.Context, string, string) (net.Conn, error) {
+				if c, ok := <-conns; ok {
+					return c, nil
+				}
+				return nil, errors.New("lost the connection to the brain")
+			},
+		},
+	}
+}
+
+func unencryptedHTTP2() *http.Protocols {
+	var p http.Protocols
+	p.SetUnencryptedHTTP2(true)
+	return &p
+}
+
+// A linkListener accepts the connection of a link, and then waits for its end.
+type linkListener struct {
+	link     *BackupLink
+	accepted bool
+}
+
+func (l *linkListener) Accept() (net.Conn, error) {
+	if !l.accepted {
+		l.accepted = true
+		return l.link.conn, nil
+	}
+	<-l.link.ctx.Done()
+	return nil, net.ErrClosed
+}
+
+func (l *linkListener) Close() error   { return nil }
+func (l *linkListener) Addr() net.Addr { return l.link.conn.LocalAddr() }

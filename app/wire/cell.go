@@ -1,0 +1,116 @@
+package wire
+
+import (
+	"net/netip"
+	"time"
+
+	"lattice/app"
+)
+
+// An Assignment is a Placement as the cell receives it, with the complete
+// App.
+type Assignment struct {
+	ID    string  `json:"id"` // Placement.ID
+	Index int     `json:"index"`
+	App   app.App `json:"app"`
+
+	Task *app.TaskAssignment `json:"task,omitempty"` // set if this is an attempt of the task named App.Name
+
+	Volumes []app.AssignedVolume `json:"volumes,omitempty"` // the named volumes of App.Volumes
+
+	Update app.UpdateSnapshot `json:"update,omitzero"`
+
+	Ended *app.Instance `json:"ended,omitempty"` // Placement.Ended: the container is kept, but must not be started
+
+	// Suspended says why a kept container must not run for now, such as that its volume is being backed up. Its process is
+	// stopped, and started again when this is empty.
+	Suspended string `json:"suspended,omitempty"`
+
+	Sleep *app.SleepOrder `json:"sleep,omitempty"` // nil: it never sleeps
+}
+
+// CellDesiredState is everything that a cell should run. The cell reconciles
+// its containers with it. It is always complete, so losing or repeating one
+// does no harm.
+type CellDesiredState struct {
+	StoreID       string       `json:"store"`             // ID of the brain's store; the cell only stops instances assigned by the same store
+	Domain        string       `json:"domain"`            // of the cluster, for VCAP_APPLICATION
+	Assignments   []Assignment `json:"assigned"`          // instances of apps
+	Tasks         []Assignment `json:"tasks,omitempty"`   // task attempts
+	DiscardStrays []string     `json:"discard,omitempty"` // IDs of strays that a user wants to stop
+
+	// Stopped are the containers of Compose services that are kept, but don't run.
+	Stopped []Assignment `json:"stopped,omitempty"`
+
+	DeleteVolumes []string `json:"drop_volumes,omitempty"` // IDs of volumes to delete
+
+	Volumes []app.DesiredVolume `json:"volumes,omitempty"` // by ID; what isn't listed stays as it is
+
+	// StandbyImages are the images of the apps whose volumes have a copy on the cell. It keeps them, so that they start quickly.
+	StandbyImages []string `json:"standby_images,omitempty"`
+
+	Draining bool `json:"draining,omitempty"` // the cell is draining, so its router hands over its floating addresses
+
+	PruneImages *ImagePrune `json:"prune,omitempty"` // the latest request; nil: none recently
+
+	Network *CellNetwork `json:"network,omitempty"` // nil: the cell is in no private network
+
+	ReportInterval app.Duration `json:"report_interval,omitempty"` // while only usage changes; 0: MinReportInterval
+}
+
+// A CellNetwork is a cell's part of the private network.
+type CellNetwork struct {
+	Range  netip.Prefix `json:"range"`  // of the cluster
+	Subnet netip.Prefix `json:"subnet"` // for the containers of the cell
+
+	NoHostPorts bool `json:"no_host_ports,omitempty"` // as in NetworkCell
+
+	Domains []string `json:"domains,omitempty"` // see ClusterNetwork
+
+	Egress map[string]app.Egress `json:"egress,omitempty"` // by project; others may connect to everything outside
+
+	Nodes   app.Node             `json:"nodes,omitzero"`   // all of the cluster, merged: closed to containers
+	Sources app.ContainerSources `json:"sources,omitzero"` // for the cell's router
+}
+
+// ImagePrune tells cells to delete unused images. Cells act on each request
+// once.
+type ImagePrune struct {
+	At        time.Time    `json:"at"`
+	UnusedFor app.Duration `json:"unused"` // only images unused for at least this long
+
+	BuildCache bool `json:"build_cache,omitempty"` // also empty the cache of Dockerfile builds
+}
+
+// A CellReport is everything that runs on a cell. Like CellDesiredState it
+// is always complete, so the latest one replaces all others.
+type CellReport struct {
+	Cell       string          `json:"cell"`
+	Instances  []app.Instance  `json:"instances"`
+	Strays     []Assignment    `json:"strays,omitempty"` // assignments of its strays, so that the brain can adopt them
+	Images     []string        `json:"images,omitempty"` // names of some images that don't need to be pulled
+	HostStatus *app.HostStatus `json:"vitals,omitempty"` // nil: the cell's version doesn't report it
+
+	Problems []app.Problem `json:"problems,omitempty"` // what keeps failing on the cell; the brain sets their Cell
+
+	Volumes []app.ReportedVolume `json:"volumes"` // on the cell's disk; null: unknown
+
+	Fences []app.VolumeFence `json:"fences,omitempty"` // that it has carried out, as a copy or a witness
+	Leases []app.VolumeLease `json:"leases,omitempty"` // that it enforces, as the primary; a missing one revokes nothing
+	Lapses []app.VolumeLapse `json:"lapses,omitempty"` // as a witness
+
+	Snapshots   bool   `json:"snapshots,omitempty"`    // it follows CellDesiredState.Volumes
+	NoSnapshots string `json:"no_snapshots,omitempty"` // why it can't, and what to do
+
+	HostResources app.HostResources `json:"host,omitzero"`
+
+	KeepsContainers bool `json:"keeps_containers,omitempty"` // always true; only brains of Protocol2 read it
+
+	Tunnel app.Tunnel `json:"tunnel,omitzero"`
+	Node   app.Node   `json:"node,omitzero"`
+
+	// Checksum identifies Instances apart from their usage. While it stays the same, a cell may send
+	// Usage instead of Instances, in the same order. The API's client sets both.
+	Checksum string    `json:"checksum,omitempty"`
+	Usage    UsageList `json:"usage,omitempty"` // replaces Instances if only their usage has changed
+}

@@ -1,0 +1,241 @@
+package wire
+
+import (
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	"lattice/app"
+)
+
+// A RouteUpdate is a change of the route table that the brain sends to the
+// router of a cell. The first update of a stream is Full.
+type RouteUpdate struct {
+	Version     uint64        `json:"version"`          // increases; routers report the version they use
+	Full        bool          `json:"whole,omitempty"`  // Apps is the complete table, not just changes
+	Domain      string        `json:"domain,omitempty"` // the cluster's domain; only if Full
+	Apps        []RouteConfig `json:"apps,omitempty"`   // new or changed apps
+	RemovedApps []string      `json:"gone,omitempty"`   // names
+
+	Peers []app.NetworkPeer `json:"peers,omitempty"` // of the private network; all of them, or none if unchanged
+
+	Network *CellNetwork `json:"network,omitempty"` // for brains, along with Peers, and in the copy that a node keeps
+}
+
+// RouteConfig is what routers need to know of an app. Its only secrets are
+// the password hashes for basic authentication.
+type RouteConfig struct {
+	Name      string          `json:"name"`
+	Ports     []int           `json:"ports,omitempty"`
+	Routes    []app.Route     `json:"routes,omitempty"`
+	NoRoutes  bool            `json:"no_routes,omitempty"`
+	HostLabel string          `json:"host_label,omitempty"`
+	Address   netip.Addr      `json:"address,omitzero"` // App.Address
+	Aliases   []string        `json:"aliases,omitempty"`
+	Addresses []string        `json:"addresses,omitempty"`
+	Clients   []string        `json:"clients,omitempty"`
+	ProcessOf string          `json:"process_of,omitempty"`
+	Networks  []string        `json:"networks,omitempty"`
+	Isolated  bool            `json:"isolated,omitempty"`
+	NoEgress  bool            `json:"no_egress,omitempty"`
+	Instances []RouteInstance `json:"instances,omitempty"`
+	Awaited   bool            `json:"awaited,omitempty"` // Status.Awaited
+	Stopped   bool            `json:"stopped,omitempty"`
+
+	Compose   bool         `json:"compose,omitempty"`    // Spec.Compose
+	Names     ServiceNames `json:"names,omitzero"`       // only with Compose
+	NoAddress bool         `json:"no_address,omitempty"` // it uses the network of its cell or of another app, or none
+
+	PortRoutes []app.PortRoute `json:"port_routes,omitempty"`
+
+	PortsClosed bool `json:"ports_closed,omitempty"` // Status.PortsClosed
+
+	Access     app.AccessRules `json:"access,omitzero"`
+	SleepPaths []string        `json:"sleep_paths,omitempty"`
+
+	RouterPorts  map[int]time.Time `json:"router_ports,omitempty"`  // see AppStatus
+	ChosenPorts  []app.PortRoute   `json:"chosen_ports,omitempty"`  // see AppStatus
+	ProjectHosts []string          `json:"project_hosts,omitempty"` // see AppStatus
+}
+
+// A RouteInstance is what routers need to know of an Instance. Every node keeps one for each instance of the cluster,
+// and it has a third of the size.
+type RouteInstance struct {
+	ID       string `json:"id,omitempty"`
+	App      string `json:"app"`
+	Index    int    `json:"index"`
+	Revision uint64 `json:"revision"`
+	GUID     string `json:"guid,omitempty"`
+	Cell     string `json:"cell,omitempty"`
+
+	State        app.State        `json:"state"`
+	Since        time.Time        `json:"since"`
+	Health       app.HealthStatus `json:"health,omitempty"`
+	Unready      bool             `json:"unready,omitempty"`
+	Draining     bool             `json:"draining,omitempty"`
+	Stopping     bool             `json:"stopping,omitempty"`
+	Stray        bool             `json:"stray,omitempty"`
+	NotListening bool             `json:"not_listening,omitempty"`
+
+	StopsWhenIdle bool `json:"stops_when_idle,omitempty"` // see Instance.StopsWhenIdle
+
+	IP    string            `json:"ip,omitempty"`
+	Host  string            `json:"host,omitempty"`
+	Ports []app.PortMapping `json:"ports,omitempty"`
+}
+
+// NewRouteInstance returns the part of in that routers need.
+func NewRouteInstance(in *app.Instance) RouteInstance {
+	return RouteInstance{
+		ID: in.ID, App: in.App, Index: in.Index, Revision: in.Revision, GUID: in.GUID, Cell: in.Cell,
+		State: in.State, Since: in.Since, Unready: in.Unready, Draining: in.Draining, Stopping: in.Stopping, Stray: in.Stray,
+		Health: in.Health, NotListening: in.NotListening, IP: in.IP, Host: in.Host, Ports: in.Ports, StopsWhenIdle: in.StopsWhenIdle(),
+	}
+}
+
+// Instance is the inverse of NewRouteInstance.
+func (in RouteInstance) Instance() app.Instance {
+	var sleep *app.SleepStatus
+	if in.StopsWhenIdle {
+		sleep = &app.SleepStatus{SleepPolicy: app.SleepPolicy{Stop: true}}
+	}
+	return app.Instance{
+		ID: in.ID, App: in.App, Index: in.Index, Revision: in.Revision, GUID: in.GUID, Cell: in.Cell,
+		State: in.State, Since: in.Since, Unready: in.Unready, Draining: in.Draining, Stopping: in.Stopping, Stray: in.Stray,
+		Health: in.Health, NotListening: in.NotListening, IP: in.IP, Host: in.Host, Ports: in.Ports, Sleep: sleep,
+	}
+}
+
+// NewRouteConfig returns the part of s that routers need.
+func NewRouteConfig(s app.Status) RouteConfig {
+	r := RouteConfig{
+		Name: s.App.Name, Ports: s.App.Ports, Routes: s.App.Routes, NoRoutes: s.App.NoRoutes,
+		HostLabel: s.App.HostLabel, RouterPorts: s.App.RouterPorts, Address: s.App.Address, Aliases: s.App.Aliases,
+		Addresses: s.App.Addresses, Clients: s.App.Clients, Networks: s.App.Networks, Awaited: s.Awaited, Stopped: s.App.Stopped,
+	}
+	r.Isolated, r.NoEgress, r.Access = s.App.Isolated, s.App.NoEgress, s.App.Access
+	r.Compose, r.Names, r.NoAddress = s.App.Compose, serviceNames(s), s.App.HostNetwork || s.App.NetworkOf != "" || s.App.NoNetwork
+	r.ProjectHosts, r.PortRoutes, r.ProcessOf = s.App.ProjectHosts, s.App.PortRoutes, s.App.ProcessOf
+	r.ChosenPorts, r.PortsClosed, r.SleepPaths = s.App.ChosenPorts, s.PortsClosed, s.App.SleepPaths
+	r.Instances = slices.Grow(r.Instances, len(s.Instances))
+	for _, in := range s.Instances {
+		if in.Cell != "" {
+			r.Instances = append(r.Instances, NewRouteInstance(&in))
+		}
+	}
+	return r
+}
+
+// Status is the inverse of NewRouteConfig. Its instances use the memory of buffer, which may be nil, if they fit.
+func (r RouteConfig) Status(buffer []app.Instance) app.Status {
+	instances := slices.Grow(buffer[:0], len(r.Instances))
+	for _, in := range r.Instances {
+		instances = append(instances, in.Instance())
+	}
+	return app.Status{
+		App: app.App{
+			Name: r.Name, Spec: app.Spec{Ports: r.Ports, Access: r.Access, Compose: r.Compose},
+			Routing: app.Routing{
+				Routes: r.Routes, NoRoutes: r.NoRoutes, PortRoutes: r.PortRoutes, Aliases: r.Aliases,
+				Addresses: r.Addresses, Clients: r.Clients, Networks: r.Networks, Isolated: r.Isolated, NoEgress: r.NoEgress,
+				ProcessOf: r.ProcessOf, SleepPaths: r.SleepPaths,
+			},
+			AppStatus: app.AppStatus{
+				Stopped: r.Stopped, HostLabel: r.HostLabel, ProjectHosts: r.ProjectHosts, RouterPorts: r.RouterPorts, Address: r.Address,
+				ChosenPorts: r.ChosenPorts,
+			},
+		},
+		Instances: instances, Awaited: r.Awaited, PortsClosed: r.PortsClosed,
+	}
+}
+
+// WithLocalInstances returns r with the instances of the given cell replaced
+// by their local state, which is newer than the brain's. Instances missing
+// in local state are dropped. Draining and Stray are the brain's decisions
+// and stay unchanged, and an instance that the brain is stopping stays
+// Stopping.
+func (r RouteConfig) WithLocalInstances(cell string, has map[string]app.Instance) RouteConfig {
+	all := make([]RouteInstance, 0, len(r.Instances))
+	for _, in := range r.Instances {
+		if in.Cell != cell {
+			all = append(all, in)
+			continue
+		}
+		now, ok := has[in.ID]
+		if !ok {
+			continue
+		}
+		now.Draining, now.Stopping, now.Stray = in.Draining, now.Stopping || in.Stopping, in.Stray
+		all = append(all, NewRouteInstance(&now))
+	}
+	r.Instances = all
+	return r
+}
+
+// A RouterReport is the state of a cell's router.
+type RouterReport struct {
+	Cell    string `json:"cell"`
+	Version uint64 `json:"version"` // latest RouteUpdate.Version applied; 0: none since the router started
+
+	// Draining has the open requests of instances that get no new ones, by container GUID: those
+	// through the cell's router, and those that other apps have sent to instances on the cell.
+	Draining map[string]app.OpenRequests `json:"draining,omitempty"`
+
+	Stats *app.RouterStats `json:"counts,omitempty"` // nil: unchanged
+
+	// Tunnels has the other cells whose containers this one reaches through the
+	// private network. Its router uses no host ports of these. Nil: not known yet.
+	Tunnels []string `json:"tunnels"`
+
+	Brain *BrainReport `json:"brain,omitempty"` // only from a brain
+}
+
+// A BrainReport is what a brain says about itself, as far as the leader has no other way to know it.
+type BrainReport struct {
+	// These two are only set by a brain without a cell. A cell has them in its CellReport.
+	Tunnel app.Tunnel `json:"tunnel,omitzero"` // zero: it has none
+	Node   app.Node   `json:"node,omitzero"`
+
+	// These two are only set by a brain that doesn't lead.
+	Problems    []app.Problem `json:"problems,omitempty"`    // work that keeps failing there
+	Unreachable []app.Backend `json:"unreachable,omitempty"` // to which its router has repeatedly failed to connect since the last report
+}
+
+// RoutedHosts returns the hosts of r's routes that are in one of the domains.
+func (r RouteConfig) RoutedHosts(domains []string) []string {
+	var hosts []string
+	for _, route := range r.Routes {
+		if slices.ContainsFunc(domains, func(d string) bool { return route.Host == d || strings.HasSuffix(route.Host, "."+d) }) {
+			hosts = append(hosts, route.Host)
+		}
+	}
+	return hosts
+}
+
+// ServiceNames is what name servers must know of a Compose service, besides what they know of every app.
+type ServiceNames struct {
+	Origin        app.ComposeOrigin   `json:"origin,omitzero"`          // only the names of the service and its container
+	AliasNetworks map[string][]string `json:"alias_networks,omitempty"` // see Routing
+	Links         map[string]string   `json:"links,omitempty"`          // see Routing
+
+	Replicas int  `json:"replicas,omitempty"` // App.DesiredInstances
+	Down     bool `json:"down,omitempty"`     // no container is going to start: it is stopped, or all of them have ended
+}
+
+// serviceNames returns the names of a Compose service. They are zero for other apps.
+func serviceNames(s app.Status) ServiceNames {
+	a, ended := s.App, 0
+	if !a.Compose {
+		return ServiceNames{}
+	}
+	for _, in := range s.Instances {
+		if in.State == app.Completed {
+			ended++
+		}
+	}
+	return ServiceNames{
+		Origin:        app.ComposeOrigin{Service: a.Origin.Service, ContainerName: a.Origin.ContainerName},
+		AliasNetworks: a.AliasNetworks, Links: a.Links, Replicas: a.DesiredInstances(), Down: ended >= a.DesiredInstances(),
+	}
+}

@@ -1,0 +1,41 @@
+package images
+
+import (
+	"cmp"
+	"context"
+	"strings"
+
+	"lattice/app"
+	"lattice/app/imagetag"
+)
+
+// Newest is registry.Registry.Newest, if the cluster's features allow the image.
+func (im *Images) Newest(ctx context.Context, project, image, pattern string) (app.ImageVersion, error) {
+	if err := im.checkImageAllowed(image); err != nil {
+		return app.ImageVersion{}, err
+	}
+	return im.Registry.Newest(ctx, project, image, pattern)
+}
+
+// WithVersion returns a with exactly that version of an image, wherever its tag is by now.
+func (im *Images) WithVersion(ctx context.Context, a app.App, v app.ImageVersion) (_ app.App, err error) {
+	repository, _ := imagetag.Split(v.Image)
+	a.Image = v.Image
+	if a.Digest, a.ImagePlatforms, err = im.resolve(ctx, im.Registry.Resolve, OwnerApp+a.Name, repository+"@"+v.Digest); err != nil {
+		return a, err
+	}
+	return im.WithConfig(ctx, a)
+}
+
+// WithFollowedTag returns a new Compose service with the tag to which its pattern has led the project earlier. After 'compose down'
+// and 'up', the older version in its file would otherwise start on the data of a newer one.
+func (im *Images) WithFollowedTag(a app.App) app.App {
+	project := app.ProjectOf(a.Name)
+	if f := cmp.Or(a.Follow, im.sched.Project(project).Follow); a.Compose && f.HasPattern() && !f.Notify && !a.Origin.OneOff {
+		repository, tag := imagetag.Split(a.Image)
+		if newest := imagetag.Newest(f.Tags, tag, im.Registry.PulledTags(project, a.Image)); newest != "" && !strings.Contains(a.Image, "@") {
+			a.Image = repository + ":" + newest
+		}
+	}
+	return a
+}

@@ -1,0 +1,228 @@
+// Package push deploys what users send with 'git push'. Git's own receive-pack speaks the protocol, and its pre-receive hook
+// waits for the deploy, so that a failed deploy fails the push.
+//
+// A repository is only a cache, which saves sending the whole history each time. The store says which commit is deployed, and a
+// repository that disagrees is dropped, so a failover needs no copy of it. Start reading at Server.Serve.
+package push
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"time"
+
+	"lattice/app"
+	"lattice/exec/sshd"
+	"lattice/internal/diskspace"
+	"lattice/internal/git"
+	"lattice/internal/ratelimit"
+	"lattice/node/leader/deploys"
+)
+
+const (
+	maxPushBytes    = 1 << 30
+	maxPerUser      = 4 // runs of git at a time; more wait
+	transferTimeout = 15 * time.Minute
+)
+
+// Config of a Server. All fields are required.
+type Config struct {
+	Dir     string // for the repositories; it's created by the first push
+	Deploys *deploys.Runner
+	Disk    *diskspace.Keeper
+
+	HasApps   func(project, name string) bool // whether a project has an app, or a set of apps, with this name
+	IsProject func(name string) bool          // whether a project is in use
+
+	Emit func(app.Event)
+	Log  *slog.Logger
+}
+
+// A Server serves Git clients. All methods may be called concurrently.
+type Server struct {
+	cfg     Config
+	locks   ratelimit.Slots[target]
+	perUser ratelimit.Slots[string]
+	empty   sync.Mutex // held while the empty repository is created
+}
+
+// New returns a Server.
+func New(cfg Config) *Server {
+	return &Server{cfg: cfg, locks: ratelimit.Slots[target]{PerKey: 1}, perUser: ratelimit.Slots[string]{PerKey: maxPerUser}}
+}
+
+// A call is a session whose repository the user has access to.
+type call struct {
+	sshd.GitSession
+	target
+	allowed []string // those of the target's projects to which the user may deploy; at least one
+}
+
+// Serve serves a push or a fetch. If ctx ends during a deploy, the deploy is cancelled. The error is for the user. A push that is
+// refused through Git's protocol, such as for a failed deploy, returns none.
+func (s *Server) Serve(ctx context.Context, session sshd.GitSession) error {
+	t, err := parseTarget(session.Repository)
+	if err != nil {
+		return err
+	}
+	c := call{GitSession: session, target: t}
+	for _, project := range t.projects() {
+		if refusal := s.cfg.Deploys.Check(c.User, project); refusal == nil {
+			c.allowed = append(c.allowed, project)
+		} else {
+			err = cmp.Or(err, refusal)
+		}
+	}
+	if len(c.allowed) == 0 {
+		return fmt.Errorf("%w\nTo deploy to one of your projects, end the remote's URL with /PROJECT or /PROJECT/NAME", err)
+	}
+	if err := git.Installed(); err != nil {
+		return err
+	}
+	release, err := s.perUser.Acquire(ctx, c.User)
+	if err != nil {
+		return err
+	}
+	defer release()
+	if c.Push {
+		return s.push(ctx, c)
+	}
+	return s.fetch(ctx, c)
+}
+
+// fetch serves 'git fetch', 'git clone' and 'git ls-remote'.
+func (s *Server) fetch(ctx context.Context, c call) (err error) {
+	ctx, cancel := context.WithTimeoutCause(ctx, transferTimeout, fmt.Errorf("the fetch took more than %v", transferTimeout))
+	defer cancel()
+	repo := git.Repo{Dir: s.dir(c.target)}
+	if last := s.deployed(c.target, c.allowed); !s.isCurrent(ctx, c.target, last.Commit) {
+		if last.Commit != "" {
+			fmt.Fprintf(c.Stderr, "Commit %s is deployed, but this brain has no copy of it until the next push.\n", app.ShortCommit(last.Commit))
+		}
+		if repo, err = s.emptyRepository(ctx); err != nil {
+			return err
+		}
+	}
+	return runGit(ctx, repo, git.Command{Args: []string{"upload-pack", "."}, Stdin: c.Stdin, Stdout: c.Stdout})
+}
+
+// emptyRepository returns the repository that stands in for those that this brain doesn't have.
+func (s *Server) emptyRepository(ctx context.Context) (git.Repo, error) {
+	s.empty.Lock()
+	defer s.empty.Unlock()
+	return git.Init(ctx, filepath.Join(s.cfg.Dir, ".empty"))
+}
+
+// push serves 'git push'. It holds the lock from before the client learns the branches, so that of two pushes the second sees the first.
+func (s *Server) push(ctx context.Context, c call) error {
+	unlock, ok := s.locks.TryAcquire(c.target)
+	if !ok {
+		fmt.Fprintf(c.Stderr, "Waiting for another push to %s\n", c.target)
+		var err error
+		if unlock, err = s.locks.Acquire(ctx, c.target); err != nil {
+			return err
+		}
+	}
+	defer unlock()
+	defer s.tidy(c.target)
+	if err := s.cfg.Disk.Need(ctx, s.cfg.Dir, 1<<20); err != nil {
+		return err
+	}
+	last := s.deployed(c.target, c.allowed)
+	repo, kept, err := s.open(ctx, c.target, last.Commit)
+	if err != nil {
+		return fmt.Errorf("open the repository on the brain: %w", err)
+	}
+	c.Stdin = s.cfg.Disk.Reader(ctx, c.Stdin, s.cfg.Dir)
+	var branch string
+	err = receive(ctx, repo, c.GitSession, func(ctx context.Context, incoming git.Repo, updates []string, out io.Writer) error {
+		pushed, commit, err := chooseUpdate(updates, func() bool {
+			_, err := repo.Output(ctx, "rev-parse", "--verify", mainBranch)
+			return err == nil
+		})
+		if err != nil {
+			return err
+		}
+		if !kept && last.Commit != "" { // the client couldn't check this
+			if _, missing := incoming.Output(ctx, "cat-file", "-e", last.Commit); missing != nil {
+				fmt.Fprintf(out, "Warning: this push replaces commit %s, which %s has deployed, and doesn't include it.\n",
+					app.ShortCommit(last.Commit), last.User)
+			}
+		}
+		if err = s.deploy(ctx, c, incoming, commit, last.Project, out); err == nil {
+			branch = pushed
+		}
+		return err
+	})
+	if err != nil || branch == "" {
+		return err
+	}
+	return repo.WriteFile("HEAD", []byte("ref: "+branch+"\n"), 0o600)
+}
+
+// deploy deploys a commit. lastProject is where the target is deployed, if it is.
+func (s *Server) deploy(ctx context.Context, c call, repo git.Repo, hash, lastProject string, out io.Writer) error {
+	commit, err := repo.Commit(ctx, hash)
+	if err != nil {
+		return err
+	}
+	if commit.ID != hash {
+		return app.Invalid("a tag can't be a branch: add ^{commit} to its name, as in 'git push lattice v1^{commit}:refs/heads/main'")
+	}
+	files, err := repo.Output(ctx, "ls-tree", "--name-only", "-z", hash)
+	if err != nil {
+		return err
+	}
+	for _, project := range c.allowed {
+		if lastProject == "" && s.cfg.HasApps(project, c.name) { // from ltc, or from a deploy that is no longer listed
+			lastProject = project
+		}
+	}
+	project := c.chooseProject(c.allowed, lastProject, deploys.IsCompose(strings.Split(string(files), "\x00")), s.cfg.IsProject(c.name))
+	for _, warning := range commit.Warnings {
+		fmt.Fprintln(out, "Warning:", warning)
+	}
+	request := deploys.Request{
+		Project: project, Name: c.name, User: c.User, Trigger: app.TriggerPush, Prune: true,
+		Repository: c.target.String(), Commit: hash, Subject: commit.Subject,
+		Tar: func(ctx context.Context, w io.Writer) error { return repo.Archive(ctx, hash, w) },
+	}
+	s.cfg.Emit(app.RequestEvent(c.User, "git push", fmt.Sprintf("of the commit %s to %s/%s", app.ShortCommit(hash), project, c.name)))
+
+	ended := make(chan error, 1)
+	go func() { // ends with the term at the latest
+		_, err := s.cfg.Deploys.Run(ctx, request, out)
+		ended <- err
+	}()
+	select {
+	case err := <-ended:
+		return err
+	case <-ctx.Done(): // reverting can take minutes, and a brain that is stopping must not wait for that
+		return context.Cause(ctx)
+	}
+}
+
+// runGit runs a command without waiting for its input to end. If reading that fails, so does the command.
+func runGit(ctx context.Context, repo git.Repo, c git.Command) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	r, w, err := os.Pipe()
+	if err != nil {
+		return err
+	}
+	defer r.Close()
+	go func(in io.Reader) { // ends with the SSH channel
+		defer w.Close()
+		if _, err := io.Copy(struct{ io.Writer }{w}, in); err != nil {
+			cancel(err)
+		}
+	}(c.Stdin)
+	c.Stdin = r
+	return repo.Run(ctx, c)
+}

@@ -1,0 +1,401 @@
+// Package volumesnapshots is the brain's side of the snapshots that users see: it takes them on request and on a schedule, deletes
+// those that are too many, rolls volumes back, and opens snapshots as new volumes.
+//
+// The cells are the truth about snapshots, and the store has none. So nothing here needs to be remembered: an order that is
+// interrupted leaves at most a snapshot too many, and a rollback is one write to the store.
+//
+// Start reading at Keeper.TakeSnapshots. Snapshots before updates are in scheduler/update_data.go.
+package volumesnapshots
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"lattice/app"
+	"lattice/app/sessions"
+	"lattice/exec"
+	"lattice/internal/notify"
+	"lattice/scheduler"
+)
+
+// A Keeper implements server.Snapshots. It is safe for concurrent use.
+type Keeper struct {
+	sched  *scheduler.Scheduler
+	broker *exec.Broker
+	emit   func(app.Event)
+	log    *slog.Logger
+
+	unlocked notify.Broadcast
+
+	mu     sync.Mutex      // guards the fields below
+	locked map[string]bool // by volume ID
+	named  time.Time       // what the last snapshot was named after
+}
+
+// New returns a Keeper that reaches cells through broker.
+func New(s *scheduler.Scheduler, broker *exec.Broker, emit func(app.Event), log *slog.Logger) *Keeper {
+	return &Keeper{sched: s, broker: broker, emit: emit, log: log, locked: map[string]bool{}}
+}
+
+// lock waits until nothing else is done with the snapshots of any of the volumes. So none is deleted while a volume goes back to it.
+func (k *Keeper) lock(ctx context.Context, volumes ...app.StoredVolume) (unlock func(), err error) {
+	for {
+		unlocked := k.unlocked.Changed()
+		if k.tryLock(volumes) {
+			return func() { k.unlock(volumes) }, nil
+		}
+		select {
+		case <-unlocked:
+		case <-ctx.Done():
+			return nil, context.Cause(ctx)
+		}
+	}
+}
+
+func (k *Keeper) tryLock(volumes []app.StoredVolume) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if slices.ContainsFunc(volumes, func(v app.StoredVolume) bool { return k.locked[v.ID] }) {
+		return false
+	}
+	for _, v := range volumes {
+		k.locked[v.ID] = true
+	}
+	return true
+}
+
+func (k *Keeper) unlock(volumes []app.StoredVolume) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	for _, v := range volumes {
+		delete(k.locked, v.ID)
+	}
+	k.unlocked.Notify()
+}
+
+// newName returns a name that no snapshot of this term has.
+func (k *Keeper) newName(kind app.SnapshotKind) string {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	now := time.Now().Truncate(time.Millisecond)
+	if k.named = k.named.Add(time.Millisecond); now.After(k.named) {
+		k.named = now
+	}
+	return app.KeptSnapshotName(k.named, kind)
+}
+
+// withGroups returns the volumes with these IDs and the images that are used together with them, in order. The error says why one
+// of ids can't have snapshots now.
+func (k *Keeper) withGroups(ids []string) (all []app.StoredVolume, err error) {
+	images, chosen := k.sched.SnapshotVolumes(), map[string]bool{}
+	for _, id := range ids {
+		v, err := k.sched.FindVolume(id, app.VolumeKey{})
+		if err != nil {
+			return nil, err
+		}
+		if !slices.ContainsFunc(images, func(o scheduler.SnapshotVolume) bool { return o.ID == id }) {
+			return nil, k.notAnImage(v)
+		}
+		if !chosen[id] {
+			for _, member := range append(k.sched.VolumeGroup(id), v) {
+				chosen[member.ID] = true
+			}
+		}
+	}
+	for _, v := range images {
+		if chosen[v.ID] {
+			all = append(all, v.StoredVolume)
+		}
+	}
+	return all, nil
+}
+
+// notAnImage returns why no snapshots can be taken of a volume.
+func (k *Keeper) notAnImage(v app.StoredVolume) error {
+	for _, st := range k.sched.Volumes() {
+		switch {
+		case st.ID != v.ID || st.Cell != v.Cell:
+		case st.CellUnavailable:
+			return fmt.Errorf("volume %s is on cell %s, which doesn't answer: %w", v.VolumeKey, v.Cell, app.ErrUnavailable)
+		case st.Problem != "":
+			return app.Invalid("volume %s has no snapshots: %s", v.VolumeKey, st.Problem)
+		case st.Policy.Snapshots:
+			return app.Invalid("volume %s isn't ready for snapshots yet: try again when 'ltc volumes' shows them", v.VolumeKey)
+		}
+	}
+	return app.Invalid("volume %s is a plain directory, which has no snapshots: 'ltc volumes set %s --snapshots on' converts it, "+
+		"with a short pause", v.VolumeKey, v.VolumeKey)
+}
+
+// checkLimit returns an error if one of the volumes can't have another snapshot of a kind.
+func (k *Keeper) checkLimit(volumes []app.StoredVolume, kind app.SnapshotKind) error {
+	for _, v := range k.sched.SnapshotVolumes() {
+		if its := ofKind(v.Snapshots, kind); len(its) >= app.MaxSnapshots && slices.Contains(idsOf(volumes), v.ID) {
+			return app.Invalid("volume %s has %d %s snapshots, which is the limit: 'ltc volumes snapshots remove %s %s' deletes the oldest",
+				v.VolumeKey, len(its), kind, v.VolumeKey, its[0].Name)
+		}
+	}
+	return nil
+}
+
+// TakeSnapshots takes a snapshot of volumes at one moment, and of those that are used together with them if may accepts their owner.
+// If it fails, it deletes those that were taken, as far as their cells answer.
+func (k *Keeper) TakeSnapshots(ctx context.Context, ids []string, may func(owner string) bool) (app.SnapshotSet, error) {
+	volumes, err := k.withGroups(ids)
+	if err != nil {
+		return app.SnapshotSet{}, err
+	}
+	volumes = slices.DeleteFunc(volumes, func(v app.StoredVolume) bool { return !may(v.Owner()) })
+	unlock, err := k.lock(ctx, volumes...)
+	if err != nil {
+		return app.SnapshotSet{}, err
+	}
+	defer unlock()
+	if err := k.checkLimit(volumes, app.SnapshotManual); err != nil {
+		return app.SnapshotSet{}, err
+	}
+	name, err := k.takeSet(ctx, volumes, app.SnapshotManual)
+	if err != nil {
+		return app.SnapshotSet{}, err
+	}
+	k.emitEach(ctx, app.EventVolumeSnapshot, volumes, "has the new snapshot "+name)
+	return setOf(name, volumes), nil
+}
+
+// takeSet takes snapshots of locked volumes at one moment, and returns their name.
+func (k *Keeper) takeSet(ctx context.Context, volumes []app.StoredVolume, kind app.SnapshotKind) (string, error) {
+	s := app.Snapshot{Name: k.newName(kind), Kind: kind}
+	together := slices.ContainsFunc(volumes, func(v app.StoredVolume) bool { return v.Cell != volumes[0].Cell })
+	_, err := k.order(ctx, volumes, sessions.SnapshotOrder{Action: sessions.TakeSnapshot, Snapshot: s, Together: together})
+	if err != nil && together { // a part of a set would pass for a whole one
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), reportTimeout)
+		defer cancel()
+		_, _ = k.order(ctx, volumes, sessions.SnapshotOrder{Action: sessions.DeleteSnapshot, Snapshot: s}) // err says what is wrong with the cell
+	}
+	if err == nil {
+		k.awaitReports(ctx, volumes, s.Name, true)
+	}
+	return s.Name, err
+}
+
+// RemoveSnapshot deletes a snapshot of a volume. Its copies follow.
+func (k *Keeper) RemoveSnapshot(ctx context.Context, id, name string) error {
+	v, err := k.sched.FindVolume(id, app.VolumeKey{})
+	if err != nil {
+		return err
+	}
+	unlock, err := k.lock(ctx, v)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	var places []app.StoredVolume
+	for cell, s := range k.sched.ReportedSnapshot(id, name) {
+		if cell == v.Cell || s.Kind == app.SnapshotStranded {
+			places = append(places, onCell(v, cell))
+		}
+	}
+	if len(places) == 0 {
+		return notFound(v, name)
+	}
+	if err := k.remove(ctx, places, name); err != nil {
+		return err
+	}
+	k.emitEach(ctx, app.EventVolumeSnapshot, places, "no longer has the snapshot "+name)
+	return nil
+}
+
+// remove deletes a snapshot of locked volumes, unless something needs it.
+func (k *Keeper) remove(ctx context.Context, volumes []app.StoredVolume, name string) error {
+	if user := k.sched.NeededSnapshots()[name]; user != "" {
+		return app.Invalid("the snapshot %s is from before an update of %s that hasn't succeeded yet: it can be deleted when "+
+			"the app runs again", name, user)
+	}
+	for _, v := range k.sched.SnapshotVolumes() {
+		if v.Busy && v.Base == name && slices.Contains(idsOf(volumes), v.ID) {
+			return fmt.Errorf("volume %s is going back to the snapshot %s: %w", v.VolumeKey, name, app.ErrUnavailable)
+		}
+	}
+	_, err := k.order(ctx, volumes, sessions.SnapshotOrder{Action: sessions.DeleteSnapshot, Snapshot: app.Snapshot{Name: name}})
+	if err == nil {
+		k.awaitReports(ctx, volumes, name, false)
+	}
+	return err
+}
+
+// CloneSnapshot makes a new volume from a snapshot, on a cell that has it. It never replaces one.
+func (k *Keeper) CloneSnapshot(ctx context.Context, id, name string, key app.VolumeKey) (app.SnapshotSet, error) {
+	v, err := k.sched.FindVolume(id, app.VolumeKey{})
+	if err != nil {
+		return app.SnapshotSet{}, err
+	}
+	found := k.sched.ReportedSnapshot(id, name)
+	if len(found) == 0 {
+		return app.SnapshotSet{}, notFound(v, name)
+	}
+	if _, ok := found[v.Cell]; !ok {
+		v.Cell = slices.Min(slices.Collect(maps.Keys(found)))
+	}
+	if _, err := k.sched.FindVolume("", key); err == nil {
+		return app.SnapshotSet{}, fmt.Errorf("volume %s %w: choose another name", key, app.ErrExists)
+	}
+	made := app.StoredVolume{ID: app.NewGUID(), VolumeKey: key, Cell: v.Cell, Settings: app.VolumeSettings{SizeMB: v.Settings.SizeMB}}
+	unreserve, err := k.sched.ReserveVolume(made)
+	if err != nil {
+		return app.SnapshotSet{}, err
+	}
+	defer unreserve()
+	_, err = k.order(ctx, []app.StoredVolume{v}, sessions.SnapshotOrder{
+		Action: sessions.CloneSnapshot, Snapshot: app.Snapshot{Name: name}, New: &app.VolumeTransfer{ID: made.ID, Key: key},
+	})
+	if err == nil {
+		err = k.sched.ReplaceVolume(ctx, "", made, "volume %s was made on cell %s from the snapshot %s of %s", key, v.Cell, name, v.VolumeKey)
+	}
+	return setOf(name, []app.StoredVolume{made}), err
+}
+
+// RollBackVolumes returns volumes to a snapshot, along with those that are used together with them and have it, too. Their
+// instances are stopped meanwhile. What it replaces is kept as another snapshot. It changes all of them or none, and fails
+// unless may accepts all their owners.
+func (k *Keeper) RollBackVolumes(ctx context.Context, ids []string, name string, may func(owner string) bool) (app.SnapshotSet, error) {
+	volumes, err := k.withGroups(ids)
+	if err != nil {
+		return app.SnapshotSet{}, err
+	}
+	for _, v := range volumes {
+		if !slices.Contains(ids, v.ID) {
+			continue
+		}
+		found := k.sched.ReportedSnapshot(v.ID, name)
+		if _, ok := found[v.Cell]; !ok && len(found) > 0 {
+			return app.SnapshotSet{}, app.Invalid("the snapshot %s isn't on cell %s, which has volume %s now: "+
+				"'ltc volumes rollback %s %s --as NEW' opens it as a new volume", name, v.Cell, v.VolumeKey, v.VolumeKey, name)
+		} else if !ok {
+			return app.SnapshotSet{}, notFound(v, name)
+		}
+	}
+	return k.rollBack(ctx, volumes, name, may, func(set []app.StoredVolume) error {
+		if slices.ContainsFunc(ids, func(id string) bool { return !slices.Contains(idsOf(set), id) }) {
+			return fmt.Errorf("the snapshot %s was %w", name, app.ErrConflict)
+		}
+		message := fmt.Sprintf("volume %s was rolled back to the snapshot %s", namesOf(set), name)
+		return k.sched.BeginEpoch(ctx, scheduler.EpochsFrom(set, name), app.EventVolumeRolledBack, message)
+	})
+}
+
+// RestoreData returns an app to its revision before the last update, and its volumes to their snapshots from then.
+func (k *Keeper) RestoreData(ctx context.Context, name string, may func(owner string) bool) (a app.App, err error) {
+	snapshot, volumes, err := k.sched.UpdateVolumes(name)
+	if err != nil {
+		return a, err
+	}
+	_, err = k.rollBack(ctx, volumes, snapshot, may, func(set []app.StoredVolume) (err error) {
+		a, err = k.sched.RestoreData(ctx, name, snapshot, set)
+		return err
+	})
+	return a, err
+}
+
+// KeepData lets the instances of an app start on the data that a failed update has left.
+func (k *Keeper) KeepData(ctx context.Context, name string) (app.App, error) {
+	return k.sched.KeepData(ctx, name)
+}
+
+// rollBack stops the users of those candidates that have a snapshot, calls commit with them, and waits for their cells.
+func (k *Keeper) rollBack(
+	ctx context.Context, candidates []app.StoredVolume, name string, may func(string) bool, commit func([]app.StoredVolume) error,
+) (app.SnapshotSet, error) {
+	unlock, err := k.lock(ctx, candidates...)
+	if err != nil {
+		return app.SnapshotSet{}, err
+	}
+	defer unlock()
+	// Reports may be out of date, and a volume whose next epoch has no base would be stuck.
+	have, err := k.order(ctx, candidates, sessions.SnapshotOrder{Action: sessions.FindSnapshot, Snapshot: app.Snapshot{Name: name}})
+	set := slices.DeleteFunc(slices.Clone(candidates), func(v app.StoredVolume) bool { return !slices.Contains(have, v.ID) })
+	switch {
+	case err != nil:
+	case len(set) == 0:
+		err = fmt.Errorf("snapshot %q %w: it was never taken, or has been deleted", name, app.ErrNotFound)
+	case slices.ContainsFunc(set, func(v app.StoredVolume) bool { return !may(v.Owner()) }):
+		err = fmt.Errorf("a volume of another project would be rolled back, too: ask an admin: %w", app.ErrForbidden)
+	default:
+		err = k.checkLimit(set, app.SnapshotReplaced)
+	}
+	if err == nil {
+		err = k.whileHeld(ctx, set, func() error { return commit(set) })
+	}
+	if err != nil {
+		return app.SnapshotSet{}, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, orderTimeout)
+	defer cancel()
+	if err := k.sched.WaitEpoch(ctx, idsOf(set)...); err != nil {
+		return app.SnapshotSet{}, fmt.Errorf("the rollback is saved, but its cell hasn't carried it out yet; 'ltc volumes' says why: %w", err)
+	}
+	return setOf(name, set), nil
+}
+
+// whileHeld calls do when no instance uses the volumes, and lets none until it returns.
+func (k *Keeper) whileHeld(ctx context.Context, volumes []app.StoredVolume, do func() error) error {
+	for _, v := range volumes {
+		release, err := k.sched.HoldVolume(v.ID, "is being rolled back")
+		if err != nil {
+			return err
+		}
+		defer release()
+	}
+	for _, v := range volumes {
+		if err := k.sched.WaitVolumeFree(ctx, v.ID); err != nil {
+			return err
+		}
+	}
+	return do()
+}
+
+func (k *Keeper) emitEach(ctx context.Context, kind string, volumes []app.StoredVolume, text string) {
+	for _, v := range volumes {
+		k.emit(app.Event{
+			Kind: kind, App: v.Owner(), Index: app.NoIndex, Cell: v.Cell, Actor: app.ActorFromContext(ctx),
+			Message: fmt.Sprintf("volume %s %s", v.VolumeKey, text),
+		})
+	}
+}
+
+func notFound(v app.StoredVolume, name string) error {
+	return fmt.Errorf("snapshot %.80q of volume %s %w: 'ltc volumes snapshots %s' lists them", name, v.VolumeKey, app.ErrNotFound, v.VolumeKey)
+}
+
+func onCell(v app.StoredVolume, cell string) app.StoredVolume {
+	v.Cell = cell
+	return v
+}
+
+func idsOf(volumes []app.StoredVolume) (ids []string) {
+	for _, v := range volumes {
+		ids = append(ids, v.ID)
+	}
+	return ids
+}
+
+func setOf(name string, volumes []app.StoredVolume) app.SnapshotSet {
+	set := app.SnapshotSet{Name: name}
+	for _, v := range volumes {
+		set.Volumes = append(set.Volumes, v.VolumeKey.String())
+	}
+	return set
+}
+
+func namesOf(volumes []app.StoredVolume) string {
+	return strings.Join(setOf("", volumes).Volumes, ", ")
+}
+
+func ofKind(all []app.Snapshot, kind app.SnapshotKind) []app.Snapshot {
+	return slices.DeleteFunc(slices.Clone(all), func(s app.Snapshot) bool { return s.Kind != kind })
+}

@@ -1,0 +1,270 @@
+package volumetransfer
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"lattice/app"
+	"lattice/app/sessions"
+	"lattice/exec"
+	"lattice/internal/backoff"
+	"lattice/scheduler"
+)
+
+const (
+	maxCatchUpRounds = 8
+	smallRound       = 1 << 20         // bytes; a round like this is about as quick as any
+	appImageTimeout  = 2 * time.Minute // after it, the instances pull their images themselves, and say what goes wrong
+	epochTimeout     = time.Minute
+)
+
+// MoveVolume moves a volume to another cell, with all that are used together with it. Their instances are stopped, and start there.
+// Volumes with snapshots are copied before that, so only the last changes add to the pause; the others are copied during it.
+func (vc Copier) MoveVolume(ctx context.Context, id, cell string, progress func(app.VolumeProgress)) error {
+	if err := vc.checkCell(cell); err != nil {
+		return err
+	}
+	m, err := vc.BeginMove(id, cell)
+	if err != nil {
+		return err
+	}
+	defer m.End()
+	moving, cancel := context.WithCancel(ctx)
+	failure := make(chan error)
+	go func() {
+		err := m.WaitForFailure(moving)
+		cancel()
+		failure <- err
+	}()
+	err = vc.move(moving, m, cell, progress)
+	cancel()
+	if why := <-failure; why != nil && err != nil && !errors.Is(err, errMayBeStored) {
+		return why
+	} else if err != nil {
+		return err
+	}
+	var ids []string
+	for _, v := range m.Images {
+		ids = append(ids, v.ID)
+	}
+	ctx, stop := context.WithTimeout(ctx, epochTimeout)
+	defer stop()
+	if err := vc.WaitEpoch(ctx, ids...); err != nil {
+		return fmt.Errorf("the data is on cell %s now, but %w", cell, err)
+	}
+	return nil
+}
+
+// move copies the volumes of m, and stores that they are on their new cell.
+func (vc Copier) move(ctx context.Context, m *scheduler.VolumeMove, cell string, progress func(app.VolumeProgress)) error {
+	var next []scheduler.NewEpoch
+	var plainBytes int64
+	for _, v := range m.Plain {
+		moved := v
+		moved.ID, moved.Cell = app.NewGUID(), cell
+		plainBytes += vc.measure(ctx, v)
+		if err := vc.makeRoom(ctx, moved, plainBytes); err != nil { // before its instances are stopped
+			return err
+		}
+		next = append(next, scheduler.NewEpoch{Volume: v, Cell: cell, Replacement: moved.ID})
+	}
+	if len(m.Images) > 0 {
+		if err := vc.catchUp(ctx, m, cell, progress); err != nil {
+			return err
+		}
+	}
+	return vc.handOver(ctx, m, next, cell, progress)
+}
+
+// catchUp copies the images of a move while they are in use, until a round is no longer much smaller than the one before.
+func (vc Copier) catchUp(ctx context.Context, m *scheduler.VolumeMove, cell string, progress func(app.VolumeProgress)) error {
+	var before int64
+	for round := range maxCatchUpRounds {
+		_, sent, err := vc.syncCopy(ctx, m.Images, sessions.VolumeSync{Cell: cell}, progress)
+		if err != nil {
+			return err
+		}
+		if round == 0 {
+			pulling, cancel := context.WithTimeout(ctx, appImageTimeout)
+			_ = m.WaitForAppImages(pulling) // if it's ctx that has ended, the next round fails
+			cancel()
+		} else if sent < smallRound || sent > before*3/4 {
+			break
+		}
+		before = sent
+	}
+	return nil
+}
+
+// handOver stops the users of a move's volumes, copies what the target lacks, and makes it their cell. next has the plain volumes.
+func (vc Copier) handOver(
+	ctx context.Context, m *scheduler.VolumeMove, next []scheduler.NewEpoch, cell string, progress func(app.VolumeProgress),
+) (err error) {
+	all := slices.Concat(m.Images, m.Plain)
+	var names []string
+	for _, v := range all {
+		release, err := vc.HoldVolume(v.ID, "is being moved")
+		if err != nil {
+			return err
+		}
+		defer release()
+		names = append(names, v.VolumeKey.String())
+	}
+	for _, v := range all {
+		if err := vc.WaitVolumeFree(ctx, v.ID); err != nil {
+			return err
+		}
+	}
+	for _, e := range next {
+		moved := e.Volume
+		moved.ID, moved.Cell = e.Replacement, cell
+		if err := vc.send(ctx, e.Volume, false, progress, func(r io.Reader) error { return vc.receive(ctx, moved, r) }); err != nil {
+			return err
+		}
+		defer func() {
+			if err != nil && !errors.Is(err, errMayBeStored) {
+				_ = vc.RemoveVolume(context.WithoutCancel(ctx), moved.ID) // if that fails, it's listed as a spare
+			}
+		}()
+	}
+	if len(m.Images) > 0 {
+		base, _, err := vc.syncCopy(ctx, m.Images, sessions.VolumeSync{Cell: cell, Final: true}, progress)
+		if err != nil {
+			return err
+		}
+		for _, v := range m.Images {
+			next = append(next, scheduler.NewEpoch{Volume: v, Cell: cell, Base: base})
+		}
+	}
+	message := fmt.Sprintf("volume %s was moved from cell %s to cell %s", names[0], all[0].Cell, cell)
+	if len(names) > 1 {
+		message += ", with " + strings.Join(names[1:], ", ")
+	}
+	if err = vc.BeginEpoch(ctx, next, app.EventVolumeMoved, message); err != nil && !errors.Is(err, app.ErrConflict) {
+		return fmt.Errorf("%w: %w", errMayBeStored, err)
+	}
+	return err
+}
+
+// errMayBeStored is returned when a write to the store has failed, which doesn't prove that it's not there.
+var errMayBeStored = errors.New("'ltc volumes' shows whether it has moved")
+
+// syncCopy brings the copies of a group on a cell up to date, and returns the snapshot that it has of all of them.
+func (vc Copier) syncCopy(
+	ctx context.Context, group []app.StoredVolume, order sessions.VolumeSync, progress func(app.VolumeProgress),
+) (snapshot string, sent int64, err error) {
+	v := group[0]
+	order.ID = v.ID
+	var total int64
+	for _, o := range group {
+		total += vc.size(o.ID)
+	}
+	link, err := vc.broker.Open(ctx, ctx, sessions.Spec{
+		Actor: app.ActorFromContext(ctx), NoEvents: true,
+		Target:  app.Instance{App: "volume " + v.VolumeKey.String(), Cell: v.Cell, Index: app.NoIndex},
+		Request: sessions.Request{Kind: sessions.KindSyncVolumes, Sync: &order},
+	})
+	if err != nil {
+		return "", 0, err
+	}
+	defer link.Close()
+	err = sessions.WaitEnd(controlConn{link, func(c sessions.Control) {
+		if c.Synced != "" {
+			snapshot = c.Synced
+		}
+		if c.Progress > 0 {
+			sent = c.Progress
+			progress(app.VolumeProgress{Done: sent, Total: total})
+		}
+	}})
+	if err == nil && snapshot == "" {
+		err = fmt.Errorf("cell %s didn't say which snapshot it has sent", v.Cell)
+	}
+	if err != nil {
+		return "", sent, fmt.Errorf("copy volume %s to cell %s: %w", v.VolumeKey, order.Cell, err)
+	}
+	return snapshot, sent, nil
+}
+
+// A controlConn passes on the control messages of a session.
+type controlConn struct {
+	*exec.Session
+	told func(sessions.Control)
+}
+
+func (c controlConn) Receive() (sessions.Channel, []byte, error) {
+	ch, data, err := c.Session.Receive()
+	if control := (sessions.Control{}); ch == sessions.ChanControl && json.Unmarshal(data, &control) == nil {
+		c.told(control)
+	}
+	return ch, data, err
+}
+
+const (
+	drainInterval   = 250 * time.Millisecond // the least time between two looks
+	drainRetryDelay = 5 * time.Second
+)
+
+// A drainMove is a move that DrainCells has started.
+type drainMove struct {
+	id     string
+	cancel context.CancelFunc
+	done   chan struct{}
+}
+
+// DrainCells moves volumes with snapshots off draining cells, one group at a time from each, until ctx is done.
+func (vc Copier) DrainCells(ctx context.Context, log *slog.Logger) error {
+	var running sync.WaitGroup
+	defer running.Wait()
+	moves := map[string]drainMove{} // by the cell that is draining
+	tried := map[string]time.Time{} // by ID
+	for {
+		changed, due := vc.Changed(), vc.VolumeDrains()
+		for from, m := range moves {
+			if !slices.ContainsFunc(due, func(d scheduler.VolumeDrain) bool { return d.ID == m.id && d.From == from }) {
+				m.cancel() // it has moved, or the drain was cancelled
+			}
+			select {
+			case <-m.done:
+				delete(moves, from)
+			default:
+			}
+		}
+		// One that keeps failing must not hold up the others.
+		slices.SortStableFunc(due, func(a, b scheduler.VolumeDrain) int { return tried[a.ID].Compare(tried[b.ID]) })
+		for _, d := range due {
+			if _, busy := moves[d.From]; busy || d.Err != nil {
+				continue
+			}
+			moving, cancel := context.WithCancel(ctx)
+			m := drainMove{d.ID, cancel, make(chan struct{})}
+			moves[d.From], tried[d.ID] = m, time.Now()
+			running.Go(func() {
+				defer close(m.done)
+				defer cancel()
+				if err := vc.MoveVolume(moving, d.ID, d.To, func(app.VolumeProgress) {}); err != nil && moving.Err() == nil {
+					log.Warn("can't move a volume off a draining cell", "cell", d.From, "err", err)
+					backoff.Sleep(moving, drainRetryDelay)
+				}
+			})
+		}
+		if len(due) == 0 && len(moves) == 0 {
+			clear(tried)
+			select {
+			case <-changed:
+			case <-ctx.Done():
+			}
+		}
+		if !backoff.Sleep(ctx, drainInterval) {
+			return nil
+		}
+	}
+}

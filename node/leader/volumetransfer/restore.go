@@ -1,0 +1,198 @@
+package volumetransfer
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"time"
+
+	"lattice/api"
+	"lattice/app"
+	"lattice/app/sessions"
+	"lattice/scheduler"
+)
+
+// Restore makes volumes from backups that List has returned. They replace the existing ones all at once, when all are complete.
+// Those are kept unless req says otherwise. It returns the last line of the progress.
+func (b *Backups) Restore(
+	ctx context.Context, backups []app.VolumeBackup, req api.VolumeRestoreRequest, progress func(app.VolumeProgress),
+) (result app.VolumeProgress, err error) {
+	var all []scheduler.RestoredVolume
+	var replaced []string
+	for _, backup := range backups {
+		v, err := b.planRestore(backup, req)
+		if err != nil {
+			return result, err
+		}
+		if slices.ContainsFunc(all, func(o scheduler.RestoredVolume) bool { return o.VolumeKey == v.VolumeKey }) {
+			return result, app.Invalid("two of the backups would become the volume %s: choose one", v.VolumeKey)
+		}
+		unreserve, err := b.reserve(v)
+		if err != nil {
+			return result, err
+		}
+		defer unreserve()
+		if all = append(all, v); v.Replaces != "" {
+			replaced = append(replaced, v.Replaces)
+		}
+	}
+	received := 0
+	defer func() {
+		for _, v := range all[:received] {
+			if _, stored := b.vc.FindVolume(v.ID, app.VolumeKey{}); err != nil && stored != nil {
+				_ = b.vc.RemoveVolume(context.WithoutCancel(ctx), v.ID) // if its cell hasn't reported it yet, it's listed as a spare
+			}
+		}
+	}()
+	for i, v := range all {
+		err := b.receive(ctx, backups[i], v.StoredVolume, progress)
+		if old, exists := b.currentData(v); exists && old.Cell == v.Cell && errors.Is(err, app.ErrDiskFull) {
+			return result, fmt.Errorf("%w; as a last resort, and only if 'ltc volumes' shows that the current data is large enough to make "+
+				"that room, delete it for good: stop its apps, run 'ltc volumes remove %s', and restore again", err, v.VolumeKey)
+		}
+		if err != nil {
+			return result, err
+		}
+		received++
+	}
+	for _, backup := range backups { // that has taken a while
+		if v, err := b.planRestore(backup, req); err != nil && slices.Contains(replaced, v.Replaces) {
+			return result, err
+		}
+	}
+	release, err := b.holdAll(ctx, replaced, "is being restored")
+	if err != nil {
+		return result, err
+	}
+	defer release()
+
+	if err := b.vc.AddRestoredVolumes(ctx, all); err != nil {
+		return result, err
+	}
+	b.renameOnCells(ctx, replaced)
+	return app.VolumeProgress{Cell: all[0].Cell, Kept: b.keptNames(replaced)}, nil
+}
+
+// currentData returns the volume that v replaces, unless there is none or it's lost.
+func (b *Backups) currentData(v scheduler.RestoredVolume) (old app.StoredVolume, exists bool) {
+	for _, old := range b.vc.Volumes() {
+		if old.ID == v.Replaces && old.State != app.VolumeSpare {
+			return old.StoredVolume, !old.IsLost()
+		}
+	}
+	return app.StoredVolume{}, false
+}
+
+// reserve counts v against its project's quota until release is called, and also the volume that it's going to set aside.
+func (b *Backups) reserve(v scheduler.RestoredVolume) (release func(), err error) {
+	releaseNew, err := b.vc.ReserveVolume(v.StoredVolume)
+	old, exists := b.currentData(v)
+	if err != nil || !exists || v.DeleteReplaced {
+		return releaseNew, err
+	}
+
+	releaseOld, err := b.vc.ReserveVolume(old.SetAside(time.Now()))
+	if err != nil {
+		releaseNew()
+		return nil, fmt.Errorf("there is no room to keep the current data of volume %s: %w", v.VolumeKey, err)
+	}
+	return func() {
+		releaseNew()
+		releaseOld()
+	}, nil
+}
+
+// planRestore returns the volume to make from a backup.
+func (b *Backups) planRestore(backup app.VolumeBackup, req api.VolumeRestoreRequest) (v scheduler.RestoredVolume, err error) {
+	v = scheduler.RestoredVolume{Backup: backup.Name, OnlyLost: req.OnlyLost, DeleteReplaced: req.DeleteCurrent}
+	v.ID, v.VolumeKey, v.Cell = app.NewGUID(), backup.Volume, backup.Cell
+	switch {
+	case backup.Problem != "":
+		return v, app.Invalid("%s can't be restored: %s", backup.Name, backup.Problem)
+	case backup.State:
+		return v, app.Invalid("%s has the cluster's state: restore it on a brain's machine, as 'lattice restore --help' says", backup.Name)
+	case req.Volume != "":
+		if v.VolumeKey, err = app.ParseVolumeKey(req.Volume); err != nil {
+			return v, err
+		}
+	case backup.Directory != "":
+		return v, app.Invalid("%s is of a mounted directory, which Lattice doesn't overwrite: make a volume of it with --as, or use restic",
+			backup.Name)
+	}
+	for _, old := range b.vc.Volumes() {
+		if old.VolumeKey != v.VolumeKey || old.State == app.VolumeRemoving || old.State == app.VolumeSpare {
+			continue
+		}
+		v.Replaces, v.Cell = old.ID, old.Cell
+		v.StoredVolume = v.InPlaceOf(old.StoredVolume)
+		v.Settings, v.AppSettings = old.Settings, old.AppSettings
+		stranded := len(old.Stranded) > 0 ||
+			old.Image != nil && slices.ContainsFunc(old.Image.Snapshots, func(s app.Snapshot) bool { return s.Kind == app.SnapshotStranded })
+		switch {
+		case old.IsLost():
+		case req.OnlyLost:
+			return v, app.Conflict("volume %s is back on cell %s, so it stays as it is", v.VolumeKey, old.Cell)
+		case stranded && req.DeleteCurrent:
+			return v, app.Conflict("volume %s has stranded snapshots, which would be deleted with it: remove them first, or use --as", v.VolumeKey)
+		}
+	}
+	v.Cell = cmp.Or(req.Cell, v.Cell)
+	return v, b.vc.checkCell(v.Cell)
+}
+
+// receive makes a volume on its cell.
+func (b *Backups) receive(ctx context.Context, backup app.VolumeBackup, v app.StoredVolume, progress func(app.VolumeProgress)) error {
+	if err := b.vc.makeRoom(ctx, v, backup.Bytes); err != nil {
+		return err
+	}
+	if backup.Snapshot == "" {
+		_, archive, err := b.repos.OpenArchive(ctx, backup.Name)
+		if err != nil {
+			return err
+		}
+		defer archive.Close()
+		return b.vc.receive(ctx, v, &progressReader{archive, progress, 0, backup.ArchiveBytes})
+	}
+	access, err := b.repos.Read(ctx, backup.Project)
+	if err != nil {
+		return err
+	}
+	defer access.Close()
+	link, err := b.openSession(access.Context(), v.Cell, sessions.Request{
+		Kind: sessions.KindRestore, Volume: &app.VolumeTransfer{ID: v.ID, Key: v.VolumeKey, Bytes: backup.Bytes},
+		Backup: &sessions.BackupOrder{
+			Project: backup.Project, Password: access.Password, Snapshot: backup.Snapshot, AsImage: b.vc.RestoresAsImage(v),
+		},
+	})
+	if err != nil {
+		return err
+	}
+	defer link.Close()
+	err = sessions.ServeBackupLink(access.Context(), link, access, func(r sessions.BackupReport) {
+		progress(app.VolumeProgress{Done: r.Done, Total: cmp.Or(r.Total, backup.Bytes)})
+	})
+	if err != nil {
+		return access.Explain(b.explainVersion(v.Cell, err))
+	}
+	return nil
+}
+
+// A progressReader calls progress for every few megabytes that are read.
+type progressReader struct {
+	io.Reader
+	progress    func(app.VolumeProgress)
+	done, total int64
+}
+
+func (r *progressReader) Read(p []byte) (int, error) {
+	n, err := r.Reader.Read(p)
+	if before := r.done; n > 0 {
+		if r.done += int64(n); r.done>>22 != before>>22 {
+			r.progress(app.VolumeProgress{Done: r.done, Total: r.total})
+		}
+	}
+	return n, err
+}

@@ -1,0 +1,67 @@
+package volumetransfer
+
+import (
+	"context"
+	"time"
+
+	"lattice/app"
+	"lattice/app/sessions"
+)
+
+// renameTimeout is how long instances may have to wait for cells to rename the volumes that were set aside.
+const renameTimeout = 5 * time.Second
+
+// UndoRestore puts volumes that a restore has set aside back in their places, all at once. It returns the last line of the progress.
+func (b *Backups) UndoRestore(ctx context.Context, ids []string) (app.VolumeProgress, error) {
+	swaps, err := b.vc.PlanUndoRestore(ids)
+	if err != nil {
+		return app.VolumeProgress{}, err
+	}
+
+	var both []string
+	for _, swap := range swaps {
+		both = append(both, swap.Kept.ID)
+		if swap.Current.ID != "" {
+			both = append(both, swap.Current.ID)
+		}
+	}
+	release, err := b.holdAll(ctx, both, "is being restored")
+	if err != nil {
+		return app.VolumeProgress{}, err
+	}
+	defer release()
+
+	if err := b.vc.UndoRestore(ctx, swaps); err != nil {
+		return app.VolumeProgress{}, err
+	}
+	b.renameOnCells(ctx, both)
+	return app.VolumeProgress{Cell: swaps[0].Kept.Cell, Kept: b.keptNames(both)}, nil
+}
+
+// renameOnCells gives the directories of held volumes the names that the store has now. Cells find volumes by ID, so a failure does no
+// harm. The names are for people, and for a brain that has lost its store and must tell the current volume from the replaced one.
+func (b *Backups) renameOnCells(ctx context.Context, ids []string) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), renameTimeout)
+	defer cancel()
+
+	for _, id := range ids {
+		v, err := b.vc.FindVolume(id, app.VolumeKey{})
+		if err != nil {
+			continue // it was lost or deleted
+		}
+		if link, err := b.vc.open(ctx, v, sessions.KindRenameVolume, app.VolumeTransfer{}); err == nil {
+			_ = sessions.WaitEnd(link) // cells of 0.2.0 refuse it
+			link.Close()
+		}
+	}
+}
+
+// keptNames returns the names of those volumes that are set aside.
+func (b *Backups) keptNames(ids []string) (names []string) {
+	for _, id := range ids {
+		if v, err := b.vc.FindVolume(id, app.VolumeKey{}); err == nil && v.Replaced != nil {
+			names = append(names, v.VolumeKey.String())
+		}
+	}
+	return names
+}

@@ -1,0 +1,87 @@
+package routesync
+
+import (
+	"context"
+
+	"lattice/app"
+	"lattice/app/wire"
+)
+
+// followInstances applies changes of the cell's own instances until ctx is
+// done. This is faster than through the brain, and works while the brain is
+// down.
+func (rs *Sync) followInstances(ctx context.Context) error {
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-rs.InstancesChanged:
+		}
+		rs.readInstances()
+	}
+}
+
+// readInstances applies the current state of the cell's instances.
+func (rs *Sync) readInstances() {
+	rs.cellMu.Lock()
+	defer rs.cellMu.Unlock()
+	rs.applyInstances(rs.cellInstances())
+}
+
+// mayBeBehind reports whether r has a running instance of this cell that looked different when it was last read. On a busy
+// machine, news can get here through the brain before followInstances has it. The older state would then override it, and
+// requests that wait for the instance would fail.
+func (rs *Sync) mayBeBehind(r wire.RouteUpdate) bool {
+	rs.cellMu.Lock() // the first reading may be under way
+	defer rs.cellMu.Unlock()
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	if !rs.localKnown {
+		return false
+	}
+	for _, a := range r.Apps {
+		for i := range a.Instances {
+			sent := &a.Instances[i]
+			if sent.Cell != rs.id || sent.State != app.Running {
+				continue
+			}
+			if in := rs.local[sent.ID]; in.State != app.Running || in.GUID != sent.GUID || in.Unready != sent.Unready ||
+				in.NotListening != sent.NotListening {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// applyInstances updates the apps whose local instances have changed.
+func (rs *Sync) applyInstances(all []app.Instance) {
+	here, changed := make(map[string]app.Instance, len(all)), map[string]bool{}
+	for _, in := range all {
+		here[in.ID] = in
+	}
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	for id, in := range here {
+		if was := rs.local[id]; !in.SameRoutes(&was) {
+			changed[in.App] = true
+		}
+	}
+	for id, in := range rs.local {
+		if _, ok := here[id]; !ok {
+			changed[in.App] = true
+		}
+	}
+	first := !rs.localKnown
+	rs.local, rs.localKnown = here, true
+	for name, a := range rs.apps {
+		if first || changed[name] {
+			rs.setApp(a)
+		}
+	}
+	if len(rs.apps) > 0 && rs.Ingress != nil {
+		rs.swapTable()
+	} else {
+		rs.Network.changed.Notify()
+	}
+}

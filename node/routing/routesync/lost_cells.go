@@ -1,0 +1,68 @@
+package routesync
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"lattice/app"
+	"lattice/app/wire"
+)
+
+// Without a leader, nobody takes the instances of a dead machine out of the routes. Each would keep delaying requests until
+// their connection times out. So meanwhile a node goes by gossip. It doesn't with a single brain, whose process is often
+// down while its containers work.
+
+// setFollowing says whether the leader's routes are arriving.
+func (rs *Sync) setFollowing(following bool) {
+	if rs.following.Swap(following) != following {
+		rs.followingChanged.Notify()
+	}
+}
+
+// followGossip keeps rs.present up to date until ctx is done.
+func (rs *Sync) followGossip(ctx context.Context) error {
+	for members := rs.Network.members; ; {
+		var gossiped <-chan struct{}
+		var present map[string]bool
+		if !rs.following.Load() && len(rs.client.Addresses()) > 1 {
+			gossiped, present = members.Changed(), map[string]bool{rs.id: true}
+			for _, m := range slices.Concat(members.Members(), members.Gone()) {
+				if m.State != app.CellDead || m.Left { // the containers of one that has left keep running
+					present[m.Meta.Cell] = true
+				}
+			}
+		}
+		rs.setPresent(present)
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-gossiped:
+		case <-rs.followingChanged:
+		}
+	}
+}
+
+func (rs *Sync) setPresent(present map[string]bool) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	if !maps.Equal(present, rs.present) {
+		rs.present = present
+		rs.setAllApps()
+	}
+}
+
+// avoidLostCells returns instances in which those on cells that aren't present get no new connections, provided
+// that another one is ready for them.
+func avoidLostCells(instances []wire.RouteInstance, present map[string]bool) []wire.RouteInstance {
+	if !slices.ContainsFunc(instances, func(in wire.RouteInstance) bool {
+		return present[in.Cell] && isHealthy(in) && !in.NotListening
+	}) {
+		return instances
+	}
+	instances = slices.Clone(instances)
+	for i, in := range instances {
+		instances[i].Draining = in.Draining || !present[in.Cell]
+	}
+	return instances
+}

@@ -1,0 +1,224 @@
+package routesync
+
+import (
+	"cmp"
+	"maps"
+	"net/netip"
+	"slices"
+	"time"
+
+	"lattice/app"
+	"lattice/app/wire"
+	"lattice/cells"
+	"lattice/cells/netd/control"
+)
+
+// config returns the current state of the private network, with member as the
+// cell's part of it. It also updates the addresses that are kept for Compose services.
+func (p *PrivateNetwork) config(member wire.CellNetwork) control.Config {
+	routes := p.routes
+	routes.mu.Lock()
+	defer routes.mu.Unlock()
+	n := cells.PrivateNetwork{
+		Range: member.Range, Subnet: member.Subnet, Nodes: p.nodes(routes), NoHostPorts: member.NoHostPorts, Egress: member.Egress,
+	}
+	closed := app.MergeNodes(member.Nodes, p.Node(), app.Node{Addresses: n.Nodes, ControlPorts: p.knownPorts(routes)})
+	n.ControlPorts, n.Machines = closed.ControlPorts, closed.Addresses
+	subnets := map[string]netip.Prefix{}
+	for _, c := range routes.peers {
+		if c.Cell != p.id {
+			n.Peers = append(n.Peers, cells.Peer{Cell: c.Cell, Subnet: c.Subnet, Endpoint: c.Endpoint, PublicKey: c.PublicKey})
+			subnets[c.Cell] = c.Subnet
+		}
+	}
+	hosts := map[string][]string{} // by the project in which they resolve to the router; "": all
+	members := withSeparateServices(routes.networkMembers())
+	shared := sharedNetworks(members)
+	confine(&n, members)
+	processes := processesOf(routes.apps)
+	here := slices.AppendSeq(make([]app.Instance, 0, len(routes.local)), maps.Values(routes.local))
+	users, listed := map[netip.Addr]string{}, map[string]bool{}  // apps by the addresses of their containers; IDs of instances
+	chosen := map[string]string{}                                // virtual addresses by PROJECT and one that the user has chosen
+	for _, name := range slices.Sorted(maps.Keys(routes.apps)) { // so that no difference appears where there is none
+		a := routes.withLocal(routes.apps[name])
+		for _, in := range a.Instances {
+			if !routes.localKnown && in.Cell == p.id { // after a restart, the containers still have questions
+				here = append(here, in.Instance())
+			}
+			if ip, err := netip.ParseAddr(in.IP); err == nil && !a.NoAddress {
+				users[ip] = name
+			}
+			listed[in.ID] = true
+		}
+		for _, host := range a.RoutedHosts(member.Domains) {
+			project := ""
+			if slices.Contains(a.ProjectHosts, host) {
+				_, project = app.SplitName(name)
+			}
+			hosts[project] = append(hosts[project], host)
+		}
+		if n.Range.Contains(a.Address) { // it may not be known yet, or be from an earlier range
+			a.Clients = clientsOf(a, routes.apps, processes)
+			s := p.serviceOf(a, subnets)
+			s.Networks = shared[name]
+			for _, at := range s.Addresses {
+				chosen[app.ProjectOf(name)+" "+at.String()] = a.Address.String()
+			}
+			n.Services = append(n.Services, s)
+		}
+	}
+	local, servers, ownSearch := map[netip.Addr]string{}, map[netip.Addr][]string{}, map[netip.Addr]bool{}
+	unlisted := map[netip.Addr]time.Time{}
+	for _, in := range here {
+		if ip, err := netip.ParseAddr(in.IP); err == nil && !in.SharesNetwork {
+			local[ip], users[ip] = app.ClientName(in.App), in.App
+			if !listed[in.ID] && in.Task == nil {
+				unlisted[ip] = in.Since
+			}
+			if in.DNS != nil && len(in.DNS.Search) > 0 {
+				ownSearch[ip] = true
+			}
+			if in.DNS != nil {
+				project := app.ProjectOf(in.App)
+				for _, server := range in.DNS.Servers {
+					servers[ip] = append(servers[ip], cmp.Or(chosen[project+" "+server], server))
+				}
+			}
+		}
+	}
+	if n.Kept = keepAddresses(routes.kept, n.Services, users); !slices.Equal(n.Kept, routes.kept) {
+		routes.kept = n.Kept
+		routes.tableChanged.Notify()
+	}
+	for project, list := range hosts {
+		hosts[project] = slices.Compact(slices.Sorted(slices.Values(list)))
+	}
+	forAll := hosts[""]
+	delete(hosts, "")
+	return control.Config{
+		PrivateNetwork: n, Containers: local, Servers: servers, Domains: []string{routes.domain}, Hosts: forAll, ProjectHosts: hosts,
+		Router: p.routerAddress(routes), OwnSearch: ownSearch, Unlisted: unlisted,
+		Interface: p.tunnelName, Port: app.TunnelPort,
+	}
+}
+
+// networkMembers returns all apps, and what else runs on this cell with fewer rights than its project: tasks,
+// and apps that the routes don't have yet. The caller must hold rs.mu.
+func (rs *Sync) networkMembers() map[string]wire.RouteConfig {
+	more := map[string]wire.RouteConfig{}
+	for _, in := range rs.local {
+		_, known := rs.apps[in.App]
+		if r := in.Routing; !known && r != nil && (r.Isolated || r.NoEgress) {
+			more[in.App] = wire.RouteConfig{Networks: r.Networks, Isolated: r.Isolated, NoEgress: r.NoEgress}
+		}
+	}
+	if len(more) == 0 {
+		return rs.apps
+	}
+	maps.Copy(more, rs.apps)
+	return more
+}
+
+// processesOf returns each app's other processes, see app.Routing.ProcessOf. All names come from app.ClientName.
+func processesOf(apps map[string]wire.RouteConfig) map[string][]string {
+	all := map[string][]string{}
+	for name, a := range apps {
+		if a.ProcessOf != "" {
+			of := app.ClientName(a.ProcessOf)
+			all[of] = append(all[of], app.ClientName(name))
+		}
+	}
+	for _, list := range all {
+		slices.Sort(list)
+	}
+	return all
+}
+
+// clientsOf returns the clients of an app and of the one that it is a process of, and their own processes, each with the same ports.
+func clientsOf(a wire.RouteConfig, apps map[string]wire.RouteConfig, processes map[string][]string) []string {
+	if len(processes) == 0 {
+		return a.Clients
+	}
+	clients := slices.Concat(a.Clients, apps[a.ProcessOf].Clients)
+	for _, c := range app.ParseClients(clients) {
+		for _, name := range processes[c.Name] {
+			clients = append(clients, app.Client{Name: name, Protocol: c.Protocol, Ports: c.Ports}.String())
+		}
+	}
+	return clients
+}
+
+// confine adds the limits set on individual apps and tasks to n.
+func confine(n *cells.PrivateNetwork, members map[string]wire.RouteConfig) {
+	n.Isolated, n.NoEgress = map[string][]string{}, map[string]bool{}
+	for name, a := range members {
+		if a.NoEgress {
+			n.NoEgress[name] = true
+		}
+		if a.Isolated {
+			n.Isolated[name] = app.JoinedNetworks(name, a.Networks)
+		}
+	}
+}
+
+// sharedNetworks returns the networks of each app that apps of other projects, or isolated ones, are in, too.
+func sharedNetworks(apps map[string]wire.RouteConfig) map[string][]string {
+	projects := map[string]string{} // by network; "": there are several, or an isolated app
+	for name, a := range apps {
+		project := app.ProjectOf(name)
+		for _, network := range app.JoinedNetworks(name, a.Networks) {
+			if other, ok := projects[network]; ok && other != project || a.Isolated {
+				projects[network] = ""
+			} else {
+				projects[network] = project
+			}
+		}
+	}
+	shared := map[string][]string{}
+	for name, a := range apps {
+		for _, network := range app.JoinedNetworks(name, a.Networks) {
+			if projects[network] == "" {
+				shared[name] = append(shared[name], network)
+			}
+		}
+	}
+	return shared
+}
+
+// serviceOf returns an app as others reach it. subnets holds the subnets of the other
+// cells. An instance there with another address was started before its cell had
+// the subnet, and a container elsewhere may have the same address.
+//
+// If none is healthy, those that are starting count as ready: the members of a database cluster, for
+// example, must find each other before any of them can pass its health check.
+func (p *PrivateNetwork) serviceOf(a wire.RouteConfig, subnets map[string]netip.Prefix) cells.Service {
+	s := cells.Service{App: a.Name, Address: a.Address, Aliases: a.Aliases}
+	for _, c := range app.ParseClients(a.Clients) {
+		if c.Protocol == "" {
+			s.Clients = append(s.Clients, c.Name)
+		} else {
+			s.PortClients = append(s.PortClients, c)
+		}
+	}
+	for _, text := range a.Addresses {
+		if ip, err := netip.ParseAddr(text); err == nil {
+			s.Addresses = append(s.Addresses, ip)
+		}
+	}
+	address := func(in wire.RouteInstance) (netip.Addr, bool) {
+		ip, err := netip.ParseAddr(in.IP)
+		return ip, err == nil && !in.Stray && (in.Cell == p.id || subnets[in.Cell].Contains(ip))
+	}
+	if a.Compose {
+		s.Instances, s.Compose = composeInstances(a, address), composeNames(a)
+		return s
+	}
+	healthy := slices.ContainsFunc(a.Instances, isHealthy)
+	for _, in := range a.Instances {
+		started := in.State == app.Running || !healthy && in.State == app.Claimed && in.GUID != ""
+		if ip, ok := address(in); ok && started {
+			s.Instances = append(s.Instances, cells.ServiceInstance{Index: in.Index, IP: ip, Unready: healthy && in.Unready || isLeaving(in)})
+		}
+	}
+	return s
+}
