@@ -38,7 +38,8 @@ var layers = []string{
 // The same goes for the packages inside a component, which may only import their parents, their children and sharedInComponent.
 const (
 	components        = "api cells cluster events exec logs registry router scheduler store web"
-	sharedInComponent = "api/server api/wsconn cells/buildcontext cells/logship router/connlimit router/httpproxy scheduler/cron scheduler/placement"
+	sharedInComponent = "api/server api/wsconn cells/buildcontext cells/logship router/connlimit router/httpproxy " +
+		"scheduler/cellreport scheduler/cron scheduler/placement"
 )
 
 func TestDirectoriesImportOnlyThoseBelow(t *testing.T) {

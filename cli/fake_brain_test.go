@@ -434,7 +434,7 @@ func (b *fakeBrain) Remove(_ context.Context, name string, _ bool) error {
 	return nil
 }
 
-func (b *fakeBrain) Volumes() []app.VolumeStatus {
+func (b *fakeBrain) List() []app.VolumeStatus {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return slices.Clone(b.volumes)

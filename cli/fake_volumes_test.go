@@ -20,7 +20,7 @@ type fakeCopies struct {
 }
 
 func (c *fakeCopies) volume(id string) (app.VolumeStatus, error) {
-	for _, v := range c.brain.Volumes() {
+	for _, v := range c.brain.List() {
 		if v.ID == id {
 			return v, nil
 		}

@@ -3,11 +3,11 @@ package scheduler
 import (
 	"context"
 	"fmt"
-	"slices"
 	"time"
 
 	"lattice/app"
 	"lattice/scheduler/placement"
+	"lattice/scheduler/volumes"
 )
 
 // maxRevisions is how many revisions of an app are kept, in addition to those in use.
@@ -49,7 +49,7 @@ func (s *Scheduler) newApp(ctx context.Context, a app.App) (app.App, app.StoreCh
 		a, err = withFollow(ctx, app.App{}, a)
 	}
 	if err == nil {
-		err = s.checkKeepsData(ctx, a)
+		err = s.volumeController.CheckKeepsData(ctx, a)
 	}
 	c := app.StoreChange{PutRevisions: []app.Revision{{App: a, At: a.CreatedAt, Cause: "create", Commit: app.CommitFromContext(ctx)}}}
 	s.mu.Lock()
@@ -80,11 +80,11 @@ func (s *Scheduler) commitApp(a app.App, c app.StoreChange) (app.App, error) {
 
 // withApp returns c with what it takes to write an app.
 func (s *Scheduler) withApp(c app.StoreChange, a app.App) app.StoreChange {
-	c.PutApps, c.PutVolumes = []app.App{a}, append(c.PutVolumes, s.volumesToShare(&a)...)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	c.PutVolumes = s.withMountsRecorded(c.PutVolumes, s.apps[a.Name], a)
-	c.PutVolumes = s.withAppSettings(c.PutVolumes, &a)
+
+	c.PutApps = []app.App{a}
+	c.PutVolumes = s.volumes.ForApp(c.PutVolumes, a)
 	return c
 }
 
@@ -237,7 +237,7 @@ func (s *Scheduler) prepareUpdate(ctx context.Context, a app.App, o app.RolloutO
 		if a.Digest == now.Digest && a.ImageVolumes == nil {
 			a.ImageVolumes, a.ImagePlatforms, a.ImageCheck = now.ImageVolumes, now.ImagePlatforms, now.ImageCheck
 		}
-		if err := s.checkKeepsData(ctx, a); err != nil {
+		if err := s.volumeController.CheckKeepsData(ctx, a); err != nil {
 			return now, app.StoreChange{}, err
 		}
 		same, switches := a.Spec.Equal(now.Spec), a.Rollout.SwitchesToRecreate(o)
@@ -250,7 +250,7 @@ func (s *Scheduler) prepareUpdate(ctx context.Context, a app.App, o app.RolloutO
 			a, c, err := s.newRevision(now, a, o, "update")
 			s.mu.Lock()
 			defer s.mu.Unlock()
-			c.PutVolumes = s.detachVolumes(a.Name, anyIndex)
+			c.PutVolumes = s.volumes.Detach(a.Name, anyIndex)
 			return a, c, err
 		}
 		if same {
@@ -408,7 +408,7 @@ func (s *Scheduler) applyRolloutChange(t placement.RolloutChange) app.App {
 // Remove deletes an app, and its named volumes if volumes is set. Its instances stop after
 // Remove has returned. Its further processes are deleted, too, but never their volumes.
 // The error is app.ErrNotFound if there is no such app.
-func (s *Scheduler) Remove(ctx context.Context, name string, volumes bool) error {
+func (s *Scheduler) Remove(ctx context.Context, name string, withVolumes bool) error {
 	s.writeMu.Lock()
 	defer s.writeMu.Unlock()
 	for _, process := range s.processesOf(name) {
@@ -416,7 +416,7 @@ func (s *Scheduler) Remove(ctx context.Context, name string, volumes bool) error
 			return err
 		}
 	}
-	if volumes {
+	if withVolumes {
 		return s.remove(ctx, name, func(app.VolumeKey) bool { return true })
 	}
 	return s.remove(ctx, name, nil)
@@ -456,13 +456,7 @@ func (s *Scheduler) remove(ctx context.Context, name string, chosen func(app.Vol
 		}
 	}
 	var removed []app.StoredVolume
-	if chosen != nil {
-		removed = markRemoving(slices.DeleteFunc(s.volumesOf(name), func(v app.StoredVolume) bool { return !chosen(v.VolumeKey) }))
-		c.PutVolumes = removed
-	} else {
-		c.PutVolumes = s.detachVolumes(name, anyIndex)
-	}
-	c.PutVolumes = s.withMountsRecorded(slices.Clone(c.PutVolumes), s.apps[name])
+	c.PutVolumes, removed = s.volumes.ForRemovedApp(name, chosen)
 	s.mu.Unlock()
 	if err := s.commit(c); err != nil {
 		return err
@@ -473,9 +467,7 @@ func (s *Scheduler) remove(ctx context.Context, name string, chosen func(app.Vol
 		s.cfg.EmitEvent(e)
 	}
 	for _, v := range removed {
-		e := volumeEvent(app.EventVolumeRemoved, v.VolumeKey, v.Cell, "volume %s was deleted from cell %s", v.VolumeKey, v.Cell)
-		e.Actor = app.ActorFromContext(ctx)
-		s.cfg.EmitEvent(e)
+		s.cfg.EmitEvent(volumes.RemovedEvent(ctx, v))
 	}
 	s.planRequested.Notify()
 	return nil

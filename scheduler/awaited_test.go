@@ -36,7 +36,7 @@ func TestRoutersKnowWhetherToWait(t *testing.T) {
 	if awaited() {
 		t.Error("requests wait for an instance that fits nowhere")
 	}
-	members.set(aliveCell("a", 4000))
+	members.Set(aliveCell("a", 4000))
 	until(t, s, "it is placed", func() bool { return placedOn(s, "web") == "a" })
 	placed := s.Statuses()[0].Instances[0]
 	for _, step := range []struct {
@@ -65,7 +65,7 @@ func TestRoutersKnowWhetherToWait(t *testing.T) {
 // Between the end of an old instance and the next plan, or before the first plan, there is no placement.
 func TestRequestsWaitForThePlan(t *testing.T) {
 	s, err := scheduler.New(scheduler.Config{
-		Store: storetest.Open(t), Members: newFakeMembers(aliveCell("a", 1000)).get, Domain: "d.test", Log: slog.New(slog.DiscardHandler),
+		Store: storetest.Open(t), Members: newFakeMembers(aliveCell("a", 1000)).Get, Domain: "d.test", Log: slog.New(slog.DiscardHandler),
 	})
 	if err != nil {
 		t.Fatal(err)

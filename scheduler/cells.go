@@ -48,7 +48,8 @@ func (s *Scheduler) Report(r wire.CellReport) error {
 		s.changes.Publish(changes.Cell, r.Cell)
 	}
 	s.removeStoppedStrays(r)
-	s.noticeVolumes(before, r)
+	s.reportedAt[r.Cell] = time.Now()
+	s.volumes.ApplyReport(before, r)
 	s.changed.Notify()
 	matters = matters || len(s.index.withheld) > 0 // any report may show that a writer has ended
 	if matters || r.Tunnel != before.Tunnel || !r.Node.Equal(before.Node) || !r.HostResources.Equal(before.HostResources) {
@@ -312,4 +313,16 @@ func (s *Scheduler) IsDraining(cell string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.drains[cell].Draining
+}
+
+func (s *Scheduler) cellUnavailable(cell string) bool {
+	c, seen := s.knownCells[cell]
+	return !seen || c.State == app.CellDead
+}
+
+// hasSnapshots reports whether a cell can have volumes with snapshots.
+func (s *Scheduler) hasSnapshots(cell string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.reports[cell].Snapshots
 }

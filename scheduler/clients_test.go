@@ -13,7 +13,7 @@ import (
 )
 
 func TestClientsConnectAtTheSameTime(t *testing.T) {
-	s := startWith(t, scheduler.Config{Store: storetest.Open(t), Members: newFakeMembers().get})
+	s := startWith(t, scheduler.Config{Store: storetest.Open(t), Members: newFakeMembers().Get})
 	create := func(name string) {
 		t.Helper()
 		a := app.App{Name: name, Spec: app.Spec{Image: "lattice/hello"}}

@@ -30,11 +30,10 @@ func (s *Scheduler) write(c app.StoreChange) error {
 	c = s.withServiceDrains(c)
 	s.mu.Lock()
 	c = s.withHandovers(s.withHostPaths(c))
-	s.markCreatedVolumes(c.PutVolumes)
+	s.volumes.Prepare(c.PutVolumes)
 	s.mu.Unlock()
 	c = s.withDirectoriesRecorded(c)
 	s.applyFeatures(c)
-	s.addFirstSettings(c.PutVolumes)
 	s.addAddresses(c.PutApps)
 	if err := s.cfg.Store.Commit(c); err != nil {
 		return err
@@ -48,10 +47,6 @@ func (s *Scheduler) applyCommitted(c app.StoreChange) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.records.apply(c)
-	if len(c.PutApps)+len(c.DeleteApps)+len(c.PutVolumes)+len(c.DeleteVolumes)+len(c.PutSchedules)+len(c.DeleteSchedules)+
-		len(c.PutProjects) > 0 || c.PutVolumeSettings != nil {
-		defer s.regroup()
-	}
 	if c.PutNetwork != nil {
 		s.applyNetwork(*c.PutNetwork)
 	}
@@ -103,10 +98,9 @@ func (s *Scheduler) applyCommitted(c app.StoreChange) {
 	}
 	s.applyPlacements(c)
 	s.applyTasks(c)
-	s.applyVolumes(c)
+	s.volumes.Apply(c)
 	s.applyHostPaths(c)
 	s.applyWriters(c)
-	s.applyVolumeSettings(c)
 	s.applySecrets(c)
 	s.applyLogDrains(c)
 	for _, cell := range c.DeleteDrains {

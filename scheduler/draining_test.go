@@ -15,7 +15,7 @@ func TestOpenRequestsAreShownAndCutsReported(t *testing.T) {
 	cut := make(chan app.Event, 10)
 	g := newFakeMembers(aliveCell("a", 2048))
 	s := startWith(t, scheduler.Config{
-		Store: storetest.Open(t), Members: g.get,
+		Store: storetest.Open(t), Members: g.Get,
 		OpenRequests: func(app.Instance, time.Time) app.OpenRequests { return app.OpenRequests{Uploads: 1, WebSockets: 2} },
 		EmitEvent: func(e app.Event) {
 			if e.Kind == app.EventInstanceCut {

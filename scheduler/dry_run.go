@@ -83,7 +83,10 @@ func (s *Scheduler) dryRunInput(change func() (app.App, app.StoreChange, error))
 	for _, r := range c.PutRevisions {
 		f.Revisions[app.RevisionKey{App: a.Name, Number: r.App.Revision}] = &r.App
 	}
-	for _, v := range s.volumesToShare(&a) {
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, v := range s.volumes.ToShare(&a) {
 		f.VolumeCells[v.VolumeKey] = v.Cell
 	}
 	return a, f, nil

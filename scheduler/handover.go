@@ -40,7 +40,7 @@ func (s *Scheduler) checkDataConflicts(a *app.App) error {
 
 			_, sharedBefore := before.CommonData(&other)
 			if !sharedBefore || before.DesiredInstances() == 0 || len(s.writingRevisions(a.Name)) == 0 {
-				return conflictError{app.DataConflictText(a.Name, name, d)}
+				return app.Conflict("%s", app.DataConflictText(a.Name, name, d))
 			}
 		}
 	}
@@ -79,8 +79,8 @@ func (s *Scheduler) takeoverSnapshot(a *app.App) string {
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, v := range s.writtenVolumes(a) {
-		if v.Provisioned && s.volumePolicy(v).Snapshots {
+	for _, v := range s.volumes.WrittenBy(a) {
+		if v.Provisioned && s.volumes.Policy(v).Snapshots {
 			return app.KeptSnapshotName(time.Now(), app.SnapshotUpdate)
 		}
 	}
@@ -230,7 +230,7 @@ func (s *Scheduler) hasEnded(w stoppingWriter, cells []app.Cell) bool {
 
 	_, heard := s.reports[w.Cell]
 	isListed := s.index.reportedByApp[w.App][reportKey{w.Cell, w.ID}] != nil
-	return heard && !isListed && s.copies.reportedAt[w.Cell].After(w.trustedFrom)
+	return heard && !isListed && s.reportedAt[w.Cell].After(w.trustedFrom)
 }
 
 // handoverReason says which writer a withheld placement waits for, or "" if there is none. The caller holds s.mu.

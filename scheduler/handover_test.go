@@ -64,7 +64,7 @@ func TestHandoverWaitsWhileTheOldMachineRuns(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			members := newFakeMembers(aliveCell("a", 512), aliveCell("b", 512))
 			s := startWith(t, scheduler.Config{
-				Store: storetest.Open(t), Members: members.get, MachineRuns: func(string) bool { return machineRuns },
+				Store: storetest.Open(t), Members: members.Get, MachineRuns: func(string) bool { return machineRuns },
 			})
 			a := webApp(1)
 			a.Volumes = []app.Volume{{Source: "nfs://nas/db", Path: "/data"}}
@@ -72,7 +72,7 @@ func TestHandoverWaitsWhileTheOldMachineRuns(t *testing.T) {
 			until(t, s, "placed", func() bool { return placedOn(s, "web") == "a" })
 			reportRunning(t, s, "a")
 
-			members.set(aliveCell("b", 512))
+			members.Set(aliveCell("b", 512))
 			if got := assignedCount(t, s, "b"); got != want {
 				t.Errorf("the machine runs: %v; got %d new instances, want %d", machineRuns, got, want)
 			}

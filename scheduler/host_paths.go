@@ -106,7 +106,7 @@ func (s *Scheduler) applyHostPaths(c app.StoreChange) {
 		changed[h.Project] = true
 	}
 
-	s.index.volumesChanged = true
+	s.index.hostPathsChanged = true
 	for name := range s.apps {
 		if changed[app.ProjectOf(name)] && len(s.apps[name].Volumes) > 0 {
 			s.markAppChanged(name)

@@ -12,7 +12,7 @@ import (
 
 // A host name belongs to one project: others are refused it, unless it is only their default.
 func TestHostsBelongToOneProject(t *testing.T) {
-	s := startWith(t, scheduler.Config{Store: storetest.Open(t), Members: newFakeMembers().get})
+	s := startWith(t, scheduler.Config{Store: storetest.Open(t), Members: newFakeMembers().Get})
 	create := func(name string, hosts ...string) (app.App, error) {
 		a := app.App{Name: name, Spec: app.Spec{Image: "x"}}
 		for _, h := range hosts {
@@ -52,7 +52,7 @@ func TestHostsBelongToOneProject(t *testing.T) {
 // Tasks, schedules and rollbacks pass the same check as apps.
 func TestEveryWayInChecksNames(t *testing.T) {
 	s := startWith(t, scheduler.Config{
-		Store: storetest.Open(t), Members: newFakeMembers().get, EditedProjects: func() []string { return []string{"shop", "shop-2"} },
+		Store: storetest.Open(t), Members: newFakeMembers().Get, EditedProjects: func() []string { return []string{"shop", "shop-2"} },
 	})
 	ann := app.WithPrincipal(t.Context(), app.ProjectPrincipal("shop"))
 	task := app.Task{Name: "job.shop", App: app.App{Spec: app.Spec{Image: "x"}, Routing: app.Routing{Networks: []string{"bank_default"}}}}

@@ -35,12 +35,10 @@ type index struct {
 
 	// Not yet known to the planner:
 
-	changedApps    map[string]bool // apps with a new spec, placements or reports
-	changedCells   map[string]bool // cells with new reports or placements
-	imagesChanged  bool            // which cells have which images
-	volumesChanged bool            // which cells have which volumes
-
-	volumeReportsPending bool // reports about volumes may differ from the store
+	changedApps      map[string]bool // apps with a new spec, placements or reports
+	changedCells     map[string]bool // cells with new reports or placements
+	imagesChanged    bool            // which cells have which images
+	hostPathsChanged bool            // which cells have data in which host paths
 
 	// completedApps have had an instance complete since recordEnded. A plan can have taken them from changedApps meanwhile.
 	completedApps []string

@@ -2,6 +2,7 @@ package scheduler
 
 import (
 	"fmt"
+	"maps"
 	"testing"
 	"time"
 
@@ -65,7 +66,8 @@ func TestInventedVolumesAreLimited(t *testing.T) {
 	}
 	for i := range cellreport.MaxFoundVolumes - 2 {
 		id := fmt.Sprint("earlier-", i)
-		r.volumes[id] = app.StoredVolume{ID: id, VolumeKey: app.VolumeKey{App: "x", Name: id}, Cell: "b", Provisioned: true}
+		v := app.StoredVolume{ID: id, VolumeKey: app.VolumeKey{App: "x", Name: id}, Cell: "b", Provisioned: true}
+		r.volumes.Apply(app.StoreChange{PutVolumes: []app.StoredVolume{v}})
 	}
 
 	for _, step := range []struct {
@@ -78,12 +80,13 @@ func TestInventedVolumesAreLimited(t *testing.T) {
 		{"b", &app.VolumeImage{Snapshots: []app.Snapshot{{Name: "s"}}}, 0},
 		{"a", nil, 3},
 	} {
-		before := len(r.volumes)
+		before := len(maps.Collect(r.volumes.All()))
 		report := r.honest(step.cell)
 		report.Volumes = append(report.Volumes, invent(step.image), invent(step.image), invent(step.image))
 		r.must(r.Report(report))
-		r.must(r.updateVolumes())
-		if got := len(r.volumes) - before; got != step.want {
+		_, err := r.Volumes().Reconcile()
+		r.must(err)
+		if got := len(maps.Collect(r.volumes.All())) - before; got != step.want {
 			t.Errorf("%+v: got %d new records", step, got)
 		}
 	}

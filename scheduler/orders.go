@@ -2,11 +2,10 @@ package scheduler
 
 import (
 	"context"
-	"fmt"
 	"time"
 
 	"lattice/app"
-	"lattice/app/wire"
+	"lattice/scheduler/volumes"
 )
 
 // Order starts, stops, restarts, signals or pauses the containers of a Compose service, after it has returned. o must be valid.
@@ -51,8 +50,8 @@ func (s *Scheduler) withoutOldContainers(name string, o app.Order) (c app.StoreC
 		switch {
 		case !s.isOldContainer(p):
 		case !o.Stops():
-			return c, conflictError{fmt.Sprintf("can't %s %s: an earlier version of Lattice has made its container: "+
-				"run 'ltc compose restart' first", o.Action, name)}
+			return c, app.Conflict("can't %s %s: an earlier version of Lattice has made its container: "+
+				"run 'ltc compose restart' first", o.Action, name)
 		default:
 			p.Replace = true
 			c.PutPlacements = append(c.PutPlacements, p)
@@ -72,7 +71,7 @@ func (s *Scheduler) isOldContainer(p app.Placement) bool {
 func (s *Scheduler) wake(a *app.App, restart bool) (c app.StoreChange, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	volumes, added, room := s.volumeCells(), map[string]app.Resources{}, s.headroomOf(a.Name)
+	locations, added, room := s.volumes.Locations(), map[string]app.Resources{}, s.headroomOf(a.Name)
 	for p := range s.placementsOf(a.Name) {
 		spec := s.specOf(p)
 		switch {
@@ -90,17 +89,17 @@ func (s *Scheduler) wake(a *app.App, restart bool) (c app.StoreChange, err error
 			need := added[p.Cell]
 			need.Add(spec.Resources(), 1)
 			if added[p.Cell] = need; !s.hasRoomToRun(p.Cell, need) {
-				return c, conflictError{fmt.Sprintf("can't start %s: cell %s has its container, but not enough free memory or CPU: "+
-					"stop something there, or let 'ltc compose up -d --force-recreate' make a new container", a.Name, p.Cell)}
+				return c, app.Conflict("can't start %s: cell %s has its container, but not enough free memory or CPU: "+
+					"stop something there, or let 'ltc compose up -d --force-recreate' make a new container", a.Name, p.Cell)
 			}
 			room.MemoryMB, room.Instances = room.MemoryMB-spec.MemoryMB, room.Instances-1
 			if room.MemoryMB < 0 || room.Instances < 0 {
-				return c, conflictError{fmt.Sprintf("can't start %s: with containers that are still stopping, its project would have "+
-					"more than twice its quota: wait for them, or end them with 'ltc compose kill'", a.Name)}
+				return c, app.Conflict("can't start %s: with containers that are still stopping, its project would have "+
+					"more than twice its quota: wait for them, or end them with 'ltc compose kill'", a.Name)
 			}
 			p.Ended = nil
 			c.PutPlacements = append(c.PutPlacements, p)
-			createVolumes(&c, volumes, &spec, p.Index, p.Cell) // those that were removed in the meantime
+			volumes.Create(&c, locations, &spec, p.Index, p.Cell) // those that were removed in the meantime
 		}
 	}
 	return c, nil
@@ -114,25 +113,6 @@ func (s *Scheduler) isOverWithCell(p app.Placement) bool {
 		return false
 	}
 	return len(a.NamedVolumes())+len(a.BoundPaths()) == 0
-}
-
-// suspension returns why the kept container of an assignment on a cell can't use its volumes now, or "". The caller holds s.mu.
-func (s *Scheduler) suspension(cell string, as wire.Assignment) string {
-	for _, assigned := range as.Volumes {
-		switch v, why := s.volumes[assigned.ID], s.heldVolumes[assigned.ID]; {
-		case why != "":
-			return fmt.Sprintf("its volume %s %s: it starts when that's done", v.VolumeKey, why)
-		case v.Cell != cell:
-			return fmt.Sprintf("its volume %s is on cell %s now", v.VolumeKey, v.Cell)
-		}
-	}
-	return ""
-}
-
-// isSuspended reports whether the process of a placement has ended because a volume is held. The caller holds s.mu.
-func (s *Scheduler) isSuspended(p app.Placement, volume string) bool {
-	in, _ := s.reportedInstance(p)
-	return s.heldVolumes[volume] != "" && in.IsKept() && in.GUID == "" && in.Cause == app.CauseVolume
 }
 
 // hasRoomToRun reports whether a cell has the memory and CPU of need. If it's gone, the next plan decides. The caller holds s.mu.
@@ -163,32 +143,6 @@ func (s *Scheduler) withOrders(a *app.App, in app.Instance, reported bool) app.I
 		in.Crashes, in.Cause, in.Reason, in.Stopping = 0, "", "", false
 	}
 	return in
-}
-
-// detachVolumes returns the anonymous volumes of a Compose service for which the index is chosen, as volumes that no app has.
-// Docker keeps them, too, until a user deletes them. The caller holds s.mu.
-func (s *Scheduler) detachVolumes(name string, chosen func(index int) bool) (detached []app.StoredVolume) {
-	if !s.apps[name].Compose {
-		return nil
-	}
-	for _, v := range s.volumes {
-		if v.App == name && v.IsAnonymous() && !v.Removing && chosen(v.Index) {
-			detached = append(detached, v.Detached())
-		}
-	}
-	return detached
-}
-
-// detachScaledDown calls detachVolumes for the placements that are deleted because their service has fewer instances now.
-func (s *Scheduler) detachScaledDown(deleted []app.Placement) (detached []app.StoredVolume) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for _, p := range deleted {
-		if a := s.apps[p.App]; p.Index >= a.Instances && !a.Global {
-			detached = append(detached, s.detachVolumes(p.App, func(index int) bool { return index == p.Index })...)
-		}
-	}
-	return detached
 }
 
 func anyIndex(int) bool { return true }

@@ -18,7 +18,7 @@ func TestRoomBesideASleepingApp(t *testing.T) {
 	}{"limit": {400, false}, "no limit": {0, false}, "limit, overcommit": {400, true}, "no limit, overcommit": {0, true}} {
 		t.Run(name, func(t *testing.T) {
 			s := startWith(t, scheduler.Config{
-				Store: storetest.Open(t), Members: newFakeMembers(aliveCell("a", 512)).get, RestartGrace: time.Minute, Overcommit: tt.overcommit,
+				Store: storetest.Open(t), Members: newFakeMembers(aliveCell("a", 512)).Get, RestartGrace: time.Minute, Overcommit: tt.overcommit,
 			})
 			create := func(name string, mb int) {
 				a := webApp(1)

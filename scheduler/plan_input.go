@@ -20,7 +20,7 @@ func (s *Scheduler) updatePlanner(cells []app.Cell, now time.Time) ([]app.Cell, 
 	s.planCells = s.completeCells(append(s.planCells[:0], cells...))
 	cells = s.planCells
 	s.planner.SetCells(cells, s.drains)
-	s.planner.SetSnapshotCells(s.hasSnapshots, s.needsSnapshots)
+	s.planner.SetSnapshotCells(s.hasSnapshots, s.volumeController.NeedsSnapshots)
 	s.updateDraining()
 	s.watchEnds = time.Time{}
 	for name := range s.index.changedApps {
@@ -42,11 +42,11 @@ func (s *Scheduler) updatePlanner(cells []app.Cell, now time.Time) ([]app.Cell, 
 		s.planner.SetImages(images)
 		s.index.imagesChanged = false
 	}
-	if s.index.volumesChanged {
-		s.planner.SetVolumeCells(s.volumeCells())
+	if s.volumes.TakeChanged() || s.index.hostPathsChanged {
+		s.planner.SetVolumeCells(s.volumes.Locations())
 		s.planner.SetHostPaths(s.hostPaths)
-		s.planner.SetHeldVolumes(s.heldVolumeKeys())
-		s.index.volumesChanged = false
+		s.planner.SetHeldVolumes(s.volumes.Held())
+		s.index.hostPathsChanged = false
 	}
 	tasks, attempts := s.taskInput(now)
 	for cell := range s.index.changedCells {
@@ -215,10 +215,9 @@ func (s *Scheduler) updateCells(cells []app.Cell) {
 		if c.State == app.CellDead && before[id].State != app.CellDead {
 			s.keepUnsupervised(id)
 			s.applyReport(s.reports[id], wire.CellReport{Cell: id})
-			s.indexVolumes(s.reports[id], wire.CellReport{Cell: id})
+			s.volumes.ForgetReport(id, s.reports[id])
 			delete(s.reports, id)
 			s.index.imagesChanged = true
-			s.index.volumeReportsPending = s.index.volumeReportsPending || len(s.volumes) > 0
 			delete(s.discardStrays, id)
 		}
 		if before[id].Address != c.Address {
@@ -232,7 +231,7 @@ func (s *Scheduler) updateCells(cells []app.Cell) {
 		}
 		if c.State == app.CellDead && !needed[id] {
 			delete(s.knownCells, id)
-			delete(s.copies.reportedAt, id)
+			delete(s.reportedAt, id)
 			s.changes.Publish(changes.Cell, id)
 		}
 		if !sameCell(before[id], c) {

@@ -17,7 +17,7 @@ const tunnelKey = "AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA="
 func TestPrivateNetwork(t *testing.T) {
 	st := storetest.Open(t)
 	members := newFakeMembers(aliveCell("a", 1000))
-	s := startWith(t, scheduler.Config{Store: st, Members: members.get, NetworkRange: netip.MustParsePrefix("10.192.0.0/11")})
+	s := startWith(t, scheduler.Config{Store: st, Members: members.Get, NetworkRange: netip.MustParsePrefix("10.192.0.0/11")})
 	subnet := func(cell string) netip.Prefix {
 		w, err := s.DesiredState(cell)
 		if err != nil || w.Network == nil {
@@ -40,7 +40,7 @@ func TestPrivateNetwork(t *testing.T) {
 		t.Errorf("db got the address %v, %v; web has %v", db.Address, err, web.App.Address)
 	}
 	first := subnet("a")
-	members.set(aliveCell("a", 1000), aliveCell("b", 1000))
+	members.Set(aliveCell("a", 1000), aliveCell("b", 1000))
 	until(t, s, "the second cell has a subnet", func() bool { return subnet("b").IsValid() })
 	if subnet("a") != first || subnet("b").Overlaps(first) {
 		t.Errorf("the subnets are %v and %v, the first was %v", subnet("a"), subnet("b"), first)
@@ -59,11 +59,11 @@ func TestPrivateNetwork(t *testing.T) {
 // subnet.
 func TestTunnelsFollowCells(t *testing.T) {
 	members := newFakeMembers(aliveCell("a", 1000), aliveCell("b", 1000))
-	s := startWith(t, scheduler.Config{Store: storetest.Open(t), Members: members.get, NetworkRange: netip.MustParsePrefix("10.192.0.0/11")})
+	s := startWith(t, scheduler.Config{Store: storetest.Open(t), Members: members.Get, NetworkRange: netip.MustParsePrefix("10.192.0.0/11")})
 	var subnet netip.Prefix
 	for _, ip := range []string{"192.0.2.1", "192.0.2.2"} {
 		at := netip.AddrPortFrom(netip.MustParseAddr(ip), 51820)
-		members.set(aliveCell("a", 1000), aliveCell("b", 1000))
+		members.Set(aliveCell("a", 1000), aliveCell("b", 1000))
 		if err := s.Report(wire.CellReport{Cell: "b", Tunnel: app.Tunnel{Endpoint: at, PublicKey: tunnelKey}}); err != nil {
 			t.Fatal(err)
 		}
@@ -75,7 +75,7 @@ func TestTunnelsFollowCells(t *testing.T) {
 			t.Errorf("the subnet changed from %v to %v", subnet, now)
 		}
 		subnet = s.NetworkPeers()[0].Subnet
-		members.set(aliveCell("a", 1000))
+		members.Set(aliveCell("a", 1000))
 		until(t, s, "b is no peer", func() bool { return len(s.NetworkPeers()) == 0 })
 	}
 }
@@ -83,14 +83,14 @@ func TestTunnelsFollowCells(t *testing.T) {
 // The router of a brain without a cell is a peer of all cells, also while it isn't alive as a cell.
 func TestBrainJoinsPrivateNetwork(t *testing.T) {
 	members := newFakeMembers(aliveCell("a", 1000))
-	s := startWith(t, scheduler.Config{Store: storetest.Open(t), Members: members.get, NetworkRange: netip.MustParsePrefix("10.192.0.0/11")})
+	s := startWith(t, scheduler.Config{Store: storetest.Open(t), Members: members.Get, NetworkRange: netip.MustParsePrefix("10.192.0.0/11")})
 	tunnel := app.Tunnel{Endpoint: netip.MustParseAddrPort("192.0.2.9:51820"), PublicKey: tunnelKey}
 	s.ReportBrain("brain-x", wire.BrainReport{Tunnel: tunnel})
 	until(t, s, "the brain is a peer", func() bool { return len(s.NetworkPeers()) == 1 && s.NetworkPeers()[0].Tunnel == tunnel })
 	if n := s.BrainNetwork("brain-x"); n.Subnet != s.NetworkPeers()[0].Subnet {
 		t.Errorf("the brain's part of the network is %+v", n)
 	}
-	members.set(aliveCell("a", 1000), aliveCell("b", 1000))
+	members.Set(aliveCell("a", 1000), aliveCell("b", 1000))
 	until(t, s, "another cell has joined", func() bool { return s.NodeNetwork("b") != nil })
 	if len(s.NetworkPeers()) != 1 || len(s.Cells()) != 2 {
 		t.Errorf("the peers are %+v, the cells %+v", s.NetworkPeers(), s.Cells())
@@ -99,7 +99,7 @@ func TestBrainJoinsPrivateNetwork(t *testing.T) {
 
 func TestTunnelKeyBelongsToOneCell(t *testing.T) {
 	members := newFakeMembers(aliveCell("a", 1000), aliveCell("b", 1000))
-	s := startWith(t, scheduler.Config{Store: storetest.Open(t), Members: members.get, NetworkRange: netip.MustParsePrefix("10.192.0.0/11")})
+	s := startWith(t, scheduler.Config{Store: storetest.Open(t), Members: members.Get, NetworkRange: netip.MustParsePrefix("10.192.0.0/11")})
 	tunnel := app.Tunnel{Endpoint: netip.MustParseAddrPort("192.0.2.1:51820"), PublicKey: tunnelKey}
 	for _, cell := range []string{"a", "b"} {
 		if err := s.Report(wire.CellReport{Cell: cell, Tunnel: tunnel}); err != nil {
@@ -107,7 +107,7 @@ func TestTunnelKeyBelongsToOneCell(t *testing.T) {
 		}
 		until(t, s, "there is a peer", func() bool { return len(s.NetworkPeers()) > 0 })
 	}
-	members.set(aliveCell("a", 1000), aliveCell("b", 1000), aliveCell("c", 1000))
+	members.Set(aliveCell("a", 1000), aliveCell("b", 1000), aliveCell("c", 1000))
 	until(t, s, "a later change is done", func() bool {
 		w, err := s.DesiredState("c")
 		return err == nil && w.Network != nil
@@ -119,7 +119,7 @@ func TestTunnelKeyBelongsToOneCell(t *testing.T) {
 
 func TestCellsLearnWhatProjectsMayConnectTo(t *testing.T) {
 	members := newFakeMembers(aliveCell("a", 1000))
-	s := startWith(t, scheduler.Config{Store: storetest.Open(t), Members: members.get, NetworkRange: netip.MustParsePrefix("10.192.0.0/11")})
+	s := startWith(t, scheduler.Config{Store: storetest.Open(t), Members: members.Get, NetworkRange: netip.MustParsePrefix("10.192.0.0/11")})
 	network := func() wire.CellNetwork {
 		w, err := s.DesiredState("a")
 		if err != nil || w.Network == nil {
@@ -162,7 +162,7 @@ func TestCellsLearnOfAllNodes(t *testing.T) {
 		return app.Node{Addresses: []netip.Addr{netip.MustParseAddr(address)}, ControlPorts: []uint16{port}}
 	}
 	st, members := storetest.Open(t), newFakeMembers(aliveCell("a", 1000), aliveCell("b", 1000))
-	s := startWith(t, scheduler.Config{Store: st, Members: members.get, NetworkRange: netip.MustParsePrefix("10.192.0.0/11")})
+	s := startWith(t, scheduler.Config{Store: st, Members: members.Get, NetworkRange: netip.MustParsePrefix("10.192.0.0/11")})
 	brain, b := node("192.0.2.9", 2222), node("192.0.2.2", 9100)
 	s.ReportBrain("brain-x", wire.BrainReport{Node: brain})
 	until(t, s, "a knows the brain and b", func() bool {
@@ -177,7 +177,7 @@ func TestCellsLearnOfAllNodes(t *testing.T) {
 
 func TestDefaultEgressReachesTheCell(t *testing.T) {
 	s := startWith(t, scheduler.Config{
-		Store: storetest.Open(t), Members: newFakeMembers(aliveCell("a", 1000)).get, NetworkRange: netip.MustParsePrefix("10.192.0.0/11"),
+		Store: storetest.Open(t), Members: newFakeMembers(aliveCell("a", 1000)).Get, NetworkRange: netip.MustParsePrefix("10.192.0.0/11"),
 		DefaultEgress: func(string) *app.Egress { return &app.Egress{} },
 	})
 	limited := func() bool {

@@ -24,7 +24,7 @@ func (s *Scheduler) Problems() []app.Problem {
 			all = append(all, p)
 		}
 	}
-	for _, v := range s.Volumes() {
+	for _, v := range s.Volumes().List() {
 		if p, failing := v.Failure(); failing {
 			all = append(all, p)
 		}

@@ -21,7 +21,7 @@ func TestNewFeaturesWaitForAllCells(t *testing.T) {
 	members := newFakeMembers(cellWith("a", app.Protocol2))
 	s := start(t, storetest.Open(t), members, time.Minute)
 	change := func(p app.PeerProtocol) {
-		members.set(cellWith("a", p))
+		members.Set(cellWith("a", p))
 		until(t, s, "the protocol is known", func() bool { return len(s.Cells()) == 1 && s.Cells()[0].Protocol == p })
 	}
 	web := app.App{Name: "web", Spec: app.Spec{Image: "lattice/hello"}}.WithDefaults()

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/human"
 	"lattice/scheduler/placement"
 )
 
@@ -18,7 +19,7 @@ import (
 func (s *Scheduler) admit(c app.StoreChange) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return cmp.Or(s.checkProtocol(c), s.records.check(c), s.checkVolumeSettings(c), s.checkQuotas(c), s.checkInstanceLimit(c))
+	return cmp.Or(s.checkProtocol(c), s.records.check(c), s.volumes.CheckSettings(c), s.checkQuotas(c), s.checkInstanceLimit(c))
 }
 
 // checkQuotas returns an app.ErrQuota if c needs more than a quota allows. The caller holds s.mu.
@@ -112,7 +113,7 @@ func (s *Scheduler) quotaUsage(c app.StoreChange, wanted func(app.Project) bool)
 		projects[p.Name] = before
 	}
 	counter := app.NewQuotaCounter(projects)
-	counter.ClusterSettings = *cmp.Or(c.PutVolumeSettings, &s.volumeSettings)
+	counter.ClusterSettings = s.volumes.ClusterSettingsAfter(c)
 	for name, a := range afterChange(s.apps, c.PutApps, func(a *app.App) string { return a.Name }, c.DeleteApps) {
 		from := s.fallbackOf(&a)
 		if wanted(s.projectOf(name)) || len(a.Volumes) > 0 || from != nil { // shared volumes may be another project's
@@ -126,16 +127,7 @@ func (s *Scheduler) quotaUsage(c app.StoreChange, wanted func(app.Project) bool)
 	for _, t := range afterChange(active, c.PutTasks, func(t *app.Task) string { return t.Name }, c.DeleteTasks) {
 		counter.AddTask(&t)
 	}
-	for _, v := range afterChange(s.volumes, c.PutVolumes, func(v *app.StoredVolume) string { return v.ID }, c.DeleteVolumes) {
-		// A restore or a snapshot can bring far more than the limit. A little more may only be another way of measuring.
-		if mb, limit := int(s.reportOf(v).Bytes>>20), s.volumePolicy(v).SizeMB; limit > 0 && mb > 2*limit {
-			v.Settings.SizeMB = &mb
-		}
-		counter.AddVolume(s.withFirstSettings(v))
-	}
-	for _, v := range s.reservedVolumes {
-		counter.AddVolume(s.withFirstSettings(v))
-	}
+	s.volumes.Count(counter, c)
 	return counter.Usage()
 }
 
@@ -232,20 +224,20 @@ func (s *Scheduler) withSafeFallback(before, a app.App) app.App {
 	return a
 }
 
-// ReserveVolume counts a volume against its project's quota until release is called, while a cell
-// receives it. The error is app.ErrQuota if there's no room for it.
-func (s *Scheduler) ReserveVolume(v app.StoredVolume) (release func(), err error) {
-	s.writeMu.Lock()
-	defer s.writeMu.Unlock()
+// withVolumeLimit prepares a project that gets a quota for the sizes of its volumes: later volumes get a default limit.
+// Existing ones may hold more than that, so it's an app.ErrInvalid if any has none.
+func (s *Scheduler) withVolumeLimit(p app.Project) (app.Project, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if err := s.checkQuotas(app.StoreChange{PutVolumes: []app.StoredVolume{v}}); err != nil {
-		return nil, err
+	if p.Quota.VolumeMB == nil || s.projects[p.Name].Quota.VolumeMB != nil {
+		return p, nil
 	}
-	s.reservedVolumes[v.ID] = v
-	return func() {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		delete(s.reservedVolumes, v.ID)
-	}, nil
+	if n := s.quotaUsage(app.StoreChange{}, func(app.Project) bool { return true })[p.Name].UnlimitedVolumes; n > 0 {
+		return p, app.Invalid("the project %s has %s without a size limit, and this quota counts the limits: "+
+			"set one first, with 'ltc volumes set --project %[1]s --size SIZE'", p.Name, human.Count(n, "volume"))
+	}
+	if app.ResolveVolumeSettings(p.VolumeSettings, s.volumes.ClusterSettingsAfter(app.StoreChange{})).SizeMB == 0 {
+		p.VolumeSettings.SizeMB = new(max(app.MinVolumeMB, min(app.DefaultVolumeMB, *p.Quota.VolumeMB)))
+	}
+	return p, nil
 }

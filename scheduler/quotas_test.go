@@ -308,7 +308,7 @@ func TestGlobalAppsGrowUpToTheQuota(t *testing.T) {
 			return a
 		}
 		s.ok(s.Create(asAdmin(s.t), global("agent")))
-		s.cells.set(aliveCell("a", 512), aliveCell("b", 512), aliveCell("c", 512))
+		s.cells.Set(aliveCell("a", 512), aliveCell("b", 512), aliveCell("c", 512))
 		s.settle()
 		if n := s.app("agent").Instances; n != 2 {
 			s.t.Errorf("got %d instances on three cells, want the 2 of the quota", n)
@@ -339,10 +339,10 @@ func TestVolumeQuota(t *testing.T) {
 		restored := func(name string, index int) app.StoredVolume {
 			return app.StoredVolume{ID: app.NewGUID(), VolumeKey: app.VolumeKey{App: name, Name: "data", Index: index}, Cell: "a"}
 		}
-		release, err := s.ReserveVolume(restored("copy", 0))
+		release, err := s.Volumes().Reserve(restored("copy", 0))
 		s.ok(nil, err)
-		s.refused(s.ReserveVolume(restored("copy", 1)))
-		s.ok(s.ReserveVolume(restored("db", 1))) // in place of one that exists
+		s.refused(s.Volumes().Reserve(restored("copy", 1)))
+		s.ok(s.Volumes().Reserve(restored("db", 1))) // in place of one that exists
 		release()
 		s.ok(s.Create(ctx, sized("db", 3, 16, "data")))
 	})
@@ -390,8 +390,8 @@ func testRandomChanges(t *testing.T, seed uint64) {
 					s.t.Fatalf("seed %d: %s has no limit", seed, key)
 				}
 			}
-			if memory > 1024 || len(indices) > 6 || len(s.Volumes()) > 8 {
-				s.t.Fatalf("seed %d: got %d MiB in %v, and %d volumes", seed, memory, indices, len(s.Volumes()))
+			if memory > 1024 || len(indices) > 6 || len(s.Volumes().List()) > 8 {
+				s.t.Fatalf("seed %d: got %d MiB in %v, and %d volumes", seed, memory, indices, len(s.Volumes().List()))
 			}
 		}
 	})

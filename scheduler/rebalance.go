@@ -126,7 +126,7 @@ func (s *Scheduler) planInput(cells []app.Cell, now time.Time) placement.Input {
 	defer s.mu.Unlock()
 	f := placement.Input{
 		Apps: slices.Collect(maps.Values(s.apps)), Revisions: maps.Clone(s.specs), Drains: maps.Clone(s.drains),
-		Cells: s.allCells(cells), Images: map[string][]string{}, VolumeCells: s.volumeCells(), Options: s.cfg.Placement,
+		Cells: s.allCells(cells), Images: map[string][]string{}, VolumeCells: s.volumes.Locations(), Options: s.cfg.Placement,
 		HostPaths: maps.Clone(s.hostPaths),
 	}
 	for name := range s.index.placementsByApp {

@@ -48,7 +48,7 @@ func TestRebalanceStartsNewBeforeOld(t *testing.T) {
 // With Config.RebalanceNewCells, instances move to a cell that joins.
 func TestNewCellIsRebalanced(t *testing.T) {
 	g := newFakeMembers(aliveCell("a", 2048))
-	s := startWith(t, scheduler.Config{Store: storetest.Open(t), Members: g.get, RebalanceNewCells: true})
+	s := startWith(t, scheduler.Config{Store: storetest.Open(t), Members: g.Get, RebalanceNewCells: true})
 	o := &fakeCells{crashing: map[string]bool{}}
 	for _, id := range []string{"a", "b"} {
 		o.follow(t, s, id)
@@ -57,7 +57,7 @@ func TestNewCellIsRebalanced(t *testing.T) {
 		t.Fatal(err)
 	}
 	until(t, s, "four run", func() bool { return revisions(s, "web") == "1 1 1 1" })
-	g.set(aliveCell("a", 2048), aliveCell("b", 2048))
+	g.Set(aliveCell("a", 2048), aliveCell("b", 2048))
 	until(t, s, "two are on the new cell", func() bool {
 		on := placedOn(s, "web")
 		return len(strings.Fields(on)) == 4 && strings.Count(on, "b") == 2

@@ -17,9 +17,6 @@ const (
 	// objectionTime is how long objections must last to be a problem, and the least time between their events. An honest cell
 	// can cause brief ones, for example while its address changes.
 	objectionTime = time.Minute
-
-	// catchUpTime is how long into a term any cell may correct the record of a volume that the store hasn't created.
-	catchUpTime = 24 * time.Hour
 )
 
 // reportChecks is what the scheduler remembers to validate the reports of one cell. It's guarded by Scheduler.mu, and outlasts the
@@ -145,7 +142,7 @@ func (s *Scheduler) givenTo(cell string) cellreport.Given {
 		Subnet:      s.network.Cells[cell].Subnet,
 		FirstReport: !s.checksOf(cell).heard,
 		Instance:    func(id, name string) (cellreport.Instance, bool) { return s.givenInstance(cell, id, name) },
-		Volume:      s.givenVolume,
+		Volume:      s.volumes.Given,
 	}
 }
 
@@ -168,47 +165,4 @@ func (s *Scheduler) givenInstance(cell, id, name string) (cellreport.Instance, b
 
 	removed, ok := s.checksOf(cell).removed[id]
 	return removed.Instance, ok
-}
-
-func (s *Scheduler) givenVolume(id string) (cellreport.Volume, bool) {
-	v, ok := s.volumes[id]
-	if !ok {
-		return cellreport.Volume{}, false
-	}
-
-	isLost := v.Provisioned && s.reports[v.Cell].Volumes != nil && !s.observedVolume(v).IsOnPrimary()
-	inDoubt := isLost || v.Cell == app.UnknownCell || v.Handover.Store != s.cfg.Store.ID()
-	return cellreport.Volume{StoredVolume: v, HasSnapshots: s.volumePolicy(v).Snapshots, InDoubt: inDoubt}, true
-}
-
-// markCreatedVolumes sets app.VolumeHandover.Store in the volumes that the brain creates, as opposed to those that cells have found.
-// The caller holds s.mu.
-func (s *Scheduler) markCreatedVolumes(volumes []app.StoredVolume) {
-	for i, v := range volumes {
-		_, exists := s.volumes[v.ID]
-		_, isReceived := s.reservedVolumes[v.ID]
-		if isReceived || (!exists && !v.Provisioned) {
-			volumes[i].Handover.Store = s.cfg.Store.ID()
-		}
-	}
-}
-
-// confirmVolumes sets app.VolumeHandover.Store in the other volumes, once cells have had catchUpTime to correct their records and
-// the primary agrees. The caller holds s.writeMu.
-func (s *Scheduler) confirmVolumes() error {
-	if time.Since(s.started) < catchUpTime {
-		return nil
-	}
-
-	var c app.StoreChange
-	store := s.cfg.Store.ID()
-	s.mu.Lock()
-	for _, v := range s.volumes {
-		if v.Handover.Store != store && !v.Removing && s.observedVolume(v).HasBegun() {
-			v.Handover.Store = store
-			c.PutVolumes = append(c.PutVolumes, v)
-		}
-	}
-	s.mu.Unlock()
-	return s.writeEach(c)
 }

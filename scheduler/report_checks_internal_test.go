@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"log/slog"
+	"maps"
 	"math"
 	"math/rand/v2"
 	"net/netip"
@@ -16,6 +17,7 @@ import (
 	"lattice/app"
 	"lattice/app/wire"
 	"lattice/router"
+	"lattice/scheduler/volumes"
 	"lattice/store"
 	"lattice/store/storetest"
 )
@@ -197,9 +199,9 @@ func FuzzReports(f *testing.F) {
 			r.send(report)
 
 			byApp, _ := r.Usage()
-			_, err := json.Marshal([]any{r.Statuses(), r.Cells(), r.Volumes(), r.Tasks(), r.Strays(), r.CellProblems(), byApp, r.events})
+			_, err := json.Marshal([]any{r.Statuses(), r.Cells(), r.Volumes().List(), r.Tasks(), r.Strays(), r.CellProblems(), byApp, r.events})
 			r.must(err)
-			if v := r.volumes[bankVolume]; v.Cell != "a" || v.Epoch != 1 || !reflect.DeepEqual(r.instances("db.bank"), bank) {
+			if v := maps.Collect(r.volumes.All())[bankVolume]; v.Cell != "a" || v.Epoch != 1 || !reflect.DeepEqual(r.instances("db.bank"), bank) {
 				t.Fatalf("db.bank has %+v and %+v", v, r.instances("db.bank"))
 			}
 
@@ -227,7 +229,7 @@ func TestOnlyAnOlderStoreFollowsAFormerCell(t *testing.T) {
 	}{
 		{"restarted", false, 0, "a"},
 		{"restored", true, 0, "b"},
-		{"restored long ago", true, catchUpTime, "a"},
+		{"restored long ago", true, volumes.CatchUpTime, "a"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			r := newReportRig(t)
@@ -243,7 +245,7 @@ func TestOnlyAnOlderStoreFollowsAFormerCell(t *testing.T) {
 			claim := r.honest("b")
 			claim.Volumes[0].Image = &app.VolumeImage{Epoch: 2, Live: true}
 			r.send(claim)
-			if got := r.volumes[bankVolume].Cell; got != tt.want {
+			if got := maps.Collect(r.volumes.All())[bankVolume].Cell; got != tt.want {
 				t.Fatalf("the volume is on %s, want %s", got, tt.want)
 			}
 			if tt.want == "b" {

@@ -84,7 +84,7 @@ func revisions(s *scheduler.Scheduler, name string) string {
 func cluster(t *testing.T, open func(app.Instance, time.Time) app.OpenRequests) (*scheduler.Scheduler, *fakeCells) {
 	t.Helper()
 	g := newFakeMembers(aliveCell("a", 2048), aliveCell("b", 2048))
-	s := startWith(t, scheduler.Config{Store: storetest.Open(t), Members: g.get, RestartGrace: time.Minute, OpenRequests: open})
+	s := startWith(t, scheduler.Config{Store: storetest.Open(t), Members: g.Get, RestartGrace: time.Minute, OpenRequests: open})
 	o := &fakeCells{crashing: map[string]bool{}}
 	for _, id := range []string{"a", "b"} {
 		o.follow(t, s, id)

@@ -16,6 +16,7 @@ import (
 	"lattice/internal/changes"
 	"lattice/internal/notify"
 	"lattice/scheduler/placement"
+	"lattice/scheduler/volumes"
 )
 
 // Store persists the desired state. Commit is atomic and returns once the change is on
@@ -112,6 +113,8 @@ type Scheduler struct {
 	followChanged notify.Broadcast // see FollowingApps
 	changes       changes.Publisher
 
+	volumeController *volumes.Controller
+
 	writeMu   sync.Mutex         // held while planning and while a change is written and applied; locked before mu
 	planner   *placement.Planner // guarded by writeMu
 	heldBack  map[string]int     // the same; global apps that a quota keeps from growing, with the number of their cells
@@ -135,33 +138,27 @@ type Scheduler struct {
 	projects      map[string]app.Project // by name, only those that were changed
 	imagePrune    *wire.ImagePrune       // last request to delete unused images; nil: none since the start
 	rebalancing   rebalancing
-	volumes       map[string]app.StoredVolume   // by ID
+	volumes       *volumes.State
 	secrets       map[string]secretVersions     // by name; never empty
 	logDrains     map[string]app.StoredLogDrain // by name
-	heldVolumes   map[string]string             // volumes that no instance may use now, by ID: why
-	copies        copyState
-	incomplete    bool // some records of the store can't be read
+	incomplete    bool                          // some records of the store can't be read
 	network       app.ClusterNetwork
 	peers         []app.NetworkPeer           // network.Peers()
 	brains        map[string]wire.BrainReport // by name; zero unless it has called ReportBrain
 	addresses     map[netip.Addr]string       // apps by their address
 	reports       map[string]wire.CellReport  // by cell, instances in order
+	reportedAt    map[string]time.Time        // by cell, even if the cell has died since
 	checks        map[string]*reportChecks    // by cell
 	discardStrays map[string]map[string]bool  // strays that cells should stop, by cell and ID
 	knownCells    map[string]app.Cell         // as last seen, including dead ones that are still needed
 
-	unsupervised    map[string][]app.Instance   // by app; see unsupervised.go
-	reservedVolumes map[string]app.StoredVolume // see ReserveVolume; by ID
+	unsupervised map[string][]app.Instance // by app; see unsupervised.go
 
 	hostPaths map[string]app.HostPaths  // by project
 	writers   map[string]stoppingWriter // by ID
 
-	lastBackups map[string]time.Time // by app.VolumeBackup.Source
-
 	records   recordCounter
 	watchEnds time.Time // the earliest of all new instances, see watchLeft; zero: none is watched
-
-	volumeSettings app.VolumeSettings // of the cluster
 
 	unplaceableEvents map[string]unplaceableEvent // by app
 	reportDiffer      reportDiffer
@@ -218,11 +215,11 @@ func New(cfg Config) (*Scheduler, error) {
 		apps: map[string]app.App{}, revisions: map[app.RevisionKey]app.Revision{}, specs: map[app.RevisionKey]*app.App{},
 		drains: map[string]app.CellDrain{}, placements: placementSet{}, draining: map[string]drainingInstance{},
 		unplaceable: map[instanceKey]unplacedInstance{}, reports: map[string]wire.CellReport{}, discardStrays: map[string]map[string]bool{},
-		volumes: map[string]app.StoredVolume{}, heldVolumes: map[string]string{}, secrets: map[string]secretVersions{},
+		secrets: map[string]secretVersions{}, reportedAt: map[string]time.Time{},
 		logDrains: map[string]app.StoredLogDrain{}, addresses: map[netip.Addr]string{}, knownCells: map[string]app.Cell{},
 		projects: map[string]app.Project{}, unplaceableEvents: map[string]unplaceableEvent{}, reportDiffer: reportDiffer{map[string]time.Time{}},
-		reservedVolumes: map[string]app.StoredVolume{}, records: newRecordCounter(), heldBack: map[string]int{},
-		incomplete: len(desired.Damaged) > 0, unsupervised: map[string][]app.Instance{}, copies: newCopyState(),
+		records: newRecordCounter(), heldBack: map[string]int{},
+		incomplete: len(desired.Damaged) > 0, unsupervised: map[string][]app.Instance{},
 		hostPaths: map[string]app.HostPaths{}, writers: map[string]stoppingWriter{}, checks: map[string]*reportChecks{},
 		tasks: newTaskIndex(), index: newIndex(), rebalancing: rebalancing{moving: map[string]bool{}}, features: app.DefaultFeatures(),
 	}
@@ -231,7 +228,7 @@ func New(cfg Config) (*Scheduler, error) {
 	} else {
 		s.network.Range = cfg.NetworkRange
 	}
-	s.volumeSettings = desired.VolumeSettings
+	s.volumes, s.volumeController = newVolumes(s, desired.VolumeSettings)
 	s.planner = placement.NewPlanner(cfg.Placement, s.specs)
 	s.applyCommitted(app.StoreChange{PutApps: desired.Apps, PutPlacements: desired.Placements,
 		PutRevisions: desired.Revisions, PutDrains: desired.Drains, PutHostPaths: desired.HostPaths, PutWriters: desired.Writers,
@@ -359,18 +356,11 @@ func (s *Scheduler) planAndCommit(cells []app.Cell) error {
 	if err := s.completeHandovers(cells); err != nil {
 		return err
 	}
-	if err := s.updateVolumes(); err != nil {
+	notes, err := s.volumeController.Reconcile()
+	if err != nil {
 		return err
 	}
-	if err := s.confirmVolumes(); err != nil {
-		return err
-	}
-	if err := s.recordPlainVolumes(); err != nil {
-		return err
-	}
-	if err := s.updateCopies(); err != nil {
-		return err
-	}
+	s.planner.SetVolumeNotes(notes)
 	if err := s.updateGlobalApps(cells); err != nil {
 		return err
 	}
@@ -383,7 +373,7 @@ func (s *Scheduler) planAndCommit(cells []app.Cell) error {
 	if len(d.Start) > maxBatch { // so that each cell hears of its instances at once, and not of a few after every commit
 		slices.SortStableFunc(d.Start, func(a, b app.Placement) int { return cmp.Compare(a.Cell, b.Cell) })
 	}
-	err := inBatches(func(limit int) (bool, error) {
+	err = inBatches(func(limit int) (bool, error) {
 		part, rest, more := splitPlan(d, limit)
 		err := s.commitPlan(part, cells, now)
 		if err == nil {
@@ -404,8 +394,11 @@ func (s *Scheduler) planAndCommit(cells []app.Cell) error {
 func (s *Scheduler) commitPlan(d placement.Decision, cells, all []app.Cell) error {
 	c := app.StoreChange{PutNetwork: s.updateNetwork(cells)}
 	placed := s.assignTasks(&c, d.Tasks, time.Now())
-	placed = append(placed, s.createVolumesFor(&c, d.Start)...)
-	c.PutVolumes = append(c.PutVolumes, s.detachScaledDown(d.Stop)...)
+
+	s.mu.Lock()
+	placed = append(placed, s.volumes.ForPlan(&c, d)...)
+	s.mu.Unlock()
+
 	for _, p := range d.Stop {
 		c.DeletePlacements = append(c.DeletePlacements, p.ID)
 	}

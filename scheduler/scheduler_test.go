@@ -1,124 +1,16 @@
 package scheduler_test
 
 import (
-	"context"
 	"errors"
-	"log/slog"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
 	"lattice/app"
 	"lattice/app/wire"
-	"lattice/scheduler"
 	"lattice/store"
 	"lattice/store/storetest"
 )
-
-// webApp returns an app with n instances of 256 MiB each.
-func webApp(n int) app.App {
-	return app.App{
-		Name: "web", Spec: app.Spec{Image: "img", MemoryMB: 256}, Scale: app.Scale{Instances: n}, AppStatus: app.AppStatus{Revision: 1},
-	}.WithDefaults()
-}
-
-func aliveCell(id string, memoryMB int) app.Cell {
-	return app.Cell{ID: id, Zone: "z1", State: app.CellAlive, Capacity: app.Resources{MemoryMB: memoryMB, DiskMB: 1000, Containers: 100}}
-}
-
-// fakeMembers is a list of cells that a test can change, instead of gossip.
-type fakeMembers struct {
-	mu      sync.Mutex
-	cells   []app.Cell
-	changed chan struct{}
-}
-
-func newFakeMembers(cs ...app.Cell) *fakeMembers {
-	return &fakeMembers{cells: cs, changed: make(chan struct{})}
-}
-
-func (g *fakeMembers) get() ([]app.Cell, <-chan struct{}) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	return g.cells, g.changed
-}
-
-func (g *fakeMembers) set(cs ...app.Cell) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.cells = cs
-	close(g.changed)
-	g.changed = make(chan struct{})
-}
-
-// start runs a Scheduler until the test ends.
-func start(t *testing.T, s scheduler.Store, g *fakeMembers, grace time.Duration) *scheduler.Scheduler {
-	t.Helper()
-	return startWith(t, scheduler.Config{Store: s, Members: g.get, RestartGrace: grace})
-}
-
-func startWith(t *testing.T, cfg scheduler.Config) *scheduler.Scheduler {
-	t.Helper()
-	cfg.Domain, cfg.Log = "d.test", slog.New(slog.DiscardHandler)
-	sch, err := scheduler.New(cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
-	checkFeed(t, sch)
-	ctx, cancel := context.WithCancel(context.Background())
-	done := make(chan error, 1)
-	go func() { done <- sch.Run(ctx) }()
-	t.Cleanup(func() { cancel(); <-done })
-	return sch
-}
-
-// until waits up to 10 s for a condition on the state of the scheduler.
-func until(t *testing.T, s *scheduler.Scheduler, what string, ok func() bool) {
-	t.Helper()
-	limit := time.After(time.Minute)
-	for {
-		changed := s.Changed()
-		if ok() {
-			return
-		}
-		select {
-		case <-changed:
-		case <-limit:
-			t.Fatalf("not within 10 s: %s; now %+v", what, s.Statuses())
-		}
-	}
-}
-
-func placedOn(s *scheduler.Scheduler, name string) string {
-	st, err := s.Status(name)
-	if err != nil {
-		return err.Error()
-	}
-	var on []string
-	for _, in := range st.Instances {
-		on = append(on, in.Cell)
-	}
-	return strings.Join(on, " ")
-}
-
-// reportRunning reports all assigned instances of a cell as running, and returns its desired
-// state.
-func reportRunning(t *testing.T, s *scheduler.Scheduler, cell string) wire.CellDesiredState {
-	t.Helper()
-	w, err := s.DesiredState(cell)
-	if err != nil {
-		t.Fatal(err)
-	}
-	r := wire.CellReport{Cell: cell}
-	for _, as := range w.Assignments {
-		r.Instances = append(r.Instances, app.Instance{ID: as.ID, App: as.App.Name, Index: as.Index, Cell: cell, State: app.Running})
-	}
-	if err := s.Report(r); err != nil {
-		t.Fatal(err)
-	}
-	return w
-}
 
 // An app that has run keeps its name when it fails later, however long it fails.
 func TestProvenAppIsNotReplaced(t *testing.T) {
@@ -201,16 +93,16 @@ func TestDeadCellIsReplacedAndItsReportIgnored(t *testing.T) {
 	reportRunning(t, s, "a")
 	suspect := aliveCell("a", 512)
 	suspect.State = app.CellSuspect
-	g.set(suspect, aliveCell("b", 512))
+	g.Set(suspect, aliveCell("b", 512))
 	until(t, s, "suspect seen", func() bool { return s.Cells()[0].State == app.CellSuspect })
 	if on := placedOn(s, "web"); on != "a" {
 		t.Errorf("on a suspect cell: placed on %q, want a", on)
 	}
 	old, _ := s.Status("web")
-	g.set(aliveCell("b", 512))
+	g.Set(aliveCell("b", 512))
 	until(t, s, "moved", func() bool { return placedOn(s, "web") == "b" })
 
-	g.set(aliveCell("a", 512), aliveCell("b", 512))
+	g.Set(aliveCell("a", 512), aliveCell("b", 512))
 	until(t, s, "a is back", func() bool { return s.Cells()[0].State == app.CellAlive })
 	if err := s.Report(wire.CellReport{Cell: "a", Instances: old.Instances}); err != nil {
 		t.Fatal(err)
@@ -239,7 +131,7 @@ func TestRestartMovesNothing(t *testing.T) {
 	if err := again.Report(wire.CellReport{Cell: "a"}); err != nil {
 		t.Fatal(err)
 	}
-	late.set(aliveCell("a", 512), aliveCell("b", 512))
+	late.Set(aliveCell("a", 512), aliveCell("b", 512))
 	until(t, again, "b seen", func() bool { return len(again.Cells()) == 2 })
 	after, _ := again.DesiredState("b")
 	if len(after.Assignments) != 1 || after.Assignments[0].ID != before.Assignments[0].ID || after.StoreID != before.StoreID {

@@ -231,9 +231,8 @@ func (s *Scheduler) RemoveSecret(_ context.Context, name string) error {
 		return fmt.Errorf("%s %q %w", kind, shown, app.ErrNotFound)
 	}
 	if len(users) > 0 {
-		return conflictError{
-			fmt.Sprintf("the %s %s is in use by %s: remove it there first, for example with '%s'", kind, shown, strings.Join(users, ", "), remove),
-		}
+		return app.Conflict("the %s %s is in use by %s: remove it there first, for example with '%s'",
+			kind, shown, strings.Join(users, ", "), remove)
 	}
 	c := app.StoreChange{DeleteLogDrains: s.serviceDrain(name)}
 	for _, v := range versions {
@@ -278,7 +277,8 @@ func (s *Scheduler) checkSecrets(a *app.App) error {
 			return app.Invalid("the version of %s %s that this revision used was deleted: update the app instead to use the newest one",
 				kind, shown)
 		default:
-			return app.Invalid("there is no %s %s: add it with '%s'", kind, shown, add)
+			return app.Invalid("there is no %s %s: add it with '%s'",
+				kind, shown, add)
 		}
 	}
 	return nil

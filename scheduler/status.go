@@ -326,11 +326,8 @@ func (s *Scheduler) DesiredState(cell string) (wire.CellDesiredState, error) {
 	w := wire.CellDesiredState{StoreID: s.cfg.Store.ID(), Domain: s.cfg.Domain, Assignments: []wire.Assignment{},
 		Tasks: s.taskAssignments(cell), ReportInterval: app.Duration(wire.ReportInterval(len(s.knownCells))),
 		DiscardStrays: slices.Sorted(maps.Keys(s.discardStrays[cell])),
-		DeleteVolumes: s.volumesToDelete(cell), PruneImages: s.imagePrune, Network: s.cellNetwork(cell), Draining: s.drains[cell].Draining}
-	if cell != "" {
-		its := s.desiredVolumesOf(cell)[cell]
-		w.Volumes, w.StandbyImages = its.volumes, its.images
-	}
+		DeleteVolumes: s.volumes.ToDelete(cell), PruneImages: s.imagePrune, Network: s.cellNetwork(cell), Draining: s.drains[cell].Draining}
+	w.Volumes, w.StandbyImages = s.volumes.Desired(cell)
 	placed := s.index.placementsByCell[cell].sorted()
 	w.Assignments = slices.Grow(w.Assignments, len(placed))
 	for _, p := range placed {
@@ -338,12 +335,12 @@ func (s *Scheduler) DesiredState(cell string) (wire.CellDesiredState, error) {
 			continue
 		}
 		a := forCells(s.specOf(*p))
-		as := wire.Assignment{ID: p.ID, Index: p.Index, App: a, Volumes: s.assignedVolumes(&a, p.Index), Ended: p.Ended}
+		as := wire.Assignment{ID: p.ID, Index: p.Index, App: a, Volumes: s.volumes.Assigned(&a, p.Index), Ended: p.Ended}
 		if len(as.Volumes) > 0 {
 			as.Update = updateSnapshot(s.apps[p.App], *p)
 		}
 		if a.Compose {
-			as.Suspended = s.suspension(cell, as)
+			as.Suspended = s.volumes.Suspension(cell, as)
 		}
 		switch {
 		case a.Compose && (a.Stopped || p.Ended != nil):

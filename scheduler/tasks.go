@@ -13,6 +13,7 @@ import (
 	"lattice/internal/changes"
 	"lattice/scheduler/cellreport"
 	"lattice/scheduler/placement"
+	"lattice/scheduler/volumes"
 )
 
 // taskIndex is the state of tasks and schedules. It is guarded by Scheduler.mu.
@@ -100,7 +101,7 @@ func (s *Scheduler) cellsInUse() iter.Seq[string] {
 				return
 			}
 		}
-		for _, v := range s.volumes {
+		for _, v := range s.volumes.All() {
 			if v.Removing {
 				continue
 			}
@@ -237,11 +238,11 @@ func (s *Scheduler) attemptMemoryMB(task string, a *app.Attempt) int {
 func (s *Scheduler) assignTasks(c *app.StoreChange, placed []placement.Task, now time.Time) (events []app.Event) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	at := s.volumeCells()
+	at := s.volumes.Locations()
 	for _, p := range placed {
 		t := assignTask(s.tasks.byName[p.Name], p.Cell, now.UTC())
 		c.PutTasks = append(c.PutTasks, t)
-		events = append(events, createVolumes(c, at, &t.App, 0, p.Cell)...)
+		events = append(events, volumes.Create(c, at, &t.App, 0, p.Cell)...)
 		events = append(events,
 			taskEvent(app.EventTaskPlaced, t, fmt.Sprintf("attempt %d of %d goes to cell %s", len(t.Attempts), t.Retries+1, p.Cell)))
 	}
@@ -263,7 +264,7 @@ func (s *Scheduler) taskAssignments(cell string) []wire.Assignment {
 	for name := range s.tasks.active {
 		t := s.tasks.byName[name]
 		if cur := t.CurrentAttempt(); cur != nil && cur.Cell == cell {
-			all = append(all, wire.Assignment{ID: cur.ID, App: t.App, Volumes: s.assignedVolumes(&t.App, 0),
+			all = append(all, wire.Assignment{ID: cur.ID, App: t.App, Volumes: s.volumes.Assigned(&t.App, 0),
 				Task: &app.TaskAssignment{TaskOptions: t.TaskOptions, AlreadyStarted: !cur.StartedAt.IsZero()}})
 		}
 	}

@@ -183,11 +183,11 @@ func TestTaskOnLostCellFails(t *testing.T) {
 				reportAttempt(t, s, "a", as, app.Running, nil)
 				waitTaskState(t, s, "job", app.Running)
 			}
-			g.set(aliveCell("b", 512))
+			g.Set(aliveCell("b", 512))
 			switch {
 			case tt.back:
 				until(t, s, "it is in doubt", func() bool { x, _ := s.Task("job"); return strings.Contains(x.Reason, "does not answer") })
-				g.set(aliveCell("a", 512), aliveCell("b", 512))
+				g.Set(aliveCell("a", 512), aliveCell("b", 512))
 				reportAttempt(t, s, "a", as, app.Completed, exits(0))
 				if x := waitTaskState(t, s, "job", app.Completed); x.Failed || len(x.Attempts) != 1 {
 					t.Errorf("%+v", x)

@@ -41,7 +41,7 @@ func TestPlansThatExceedACommit(t *testing.T) {
 	s, members := storeWith(t, webApp(instances), app.StoreChange{}), newFakeMembers()
 	sch := start(t, smallStore{s}, members, 0)
 	for _, cell := range []string{"a", "b"} { // for b, as many stop as start
-		members.set(aliveCell(cell, 1<<20))
+		members.Set(aliveCell(cell, 1<<20))
 		until(t, sch, "all are on "+cell, func() bool { return strings.Count(placedOn(sch, "web"), cell) == instances })
 	}
 	if st, err := s.Load(); err != nil || len(st.Placements) != instances {
@@ -81,7 +81,7 @@ func storeWithWeb(t *testing.T) *store.Store {
 func TestCellThatWasSeenDyingGetsNoGrace(t *testing.T) {
 	t.Parallel()
 	sch := startWith(t, scheduler.Config{
-		Store: storeWithWeb(t), Members: newFakeMembers(aliveCell("c", 1000)).get, RestartGrace: time.Hour,
+		Store: storeWithWeb(t), Members: newFakeMembers(aliveCell("c", 1000)).Get, RestartGrace: time.Hour,
 		SeenDead: func(cell string) bool { return cell == "a" },
 	})
 	until(t, sch, "only the instance on a has moved", func() bool { return placedOn(sch, "web") == "c b" })
@@ -127,7 +127,7 @@ func TestDrainGoesOnInTheNextTerm(t *testing.T) {
 		t.Fatal(err)
 	}
 	sch := startWith(t, scheduler.Config{
-		Store: s, Members: newFakeMembers(aliveCell("a", 1000), aliveCell("b", 1000)).get,
+		Store: s, Members: newFakeMembers(aliveCell("a", 1000), aliveCell("b", 1000)).Get,
 		OpenRequests: func(in app.Instance, _ time.Time) app.OpenRequests {
 			return app.OpenRequests{Uploads: min(1, len(in.ID))}
 		},

@@ -29,13 +29,13 @@ func withKilledCell(t *testing.T, a app.App) (s *scheduler.Scheduler, g *fakeMem
 	t.Helper()
 	g, runs = newFakeMembers(aliveCell("a", 512)), new(atomic.Bool)
 	runs.Store(true)
-	s = startWith(t, scheduler.Config{Store: storetest.Open(t), Members: g.get, MachineRuns: func(string) bool { return runs.Load() }})
+	s = startWith(t, scheduler.Config{Store: storetest.Open(t), Members: g.Get, MachineRuns: func(string) bool { return runs.Load() }})
 	if _, err := s.Create(asAdmin(t), a); err != nil {
 		t.Fatal(err)
 	}
 	until(t, s, "placed", func() bool { return placedOn(s, "web") == "a" })
 	reportRunning(t, s, "a")
-	g.set(aliveCell("b", 512))
+	g.Set(aliveCell("b", 512))
 	until(t, s, "the plan has given it up", func() bool { return placedOn(s, "web") == "b" || placedOn(s, "web") == "" })
 	if got := routedTo(s, "web"); got != "a" || !s.Knows("a") {
 		t.Fatalf("requests go to %q, want the old instance", got)
@@ -55,7 +55,7 @@ func TestUnsupervisedInstanceWithAVolume(t *testing.T) {
 	db.Volumes = []app.Volume{{Source: "data", Path: "/data"}}
 	t.Run("its cell returns", func(t *testing.T) {
 		s, g, _ := withKilledCell(t, db)
-		g.set(aliveCell("a", 512), aliveCell("b", 512))
+		g.Set(aliveCell("a", 512), aliveCell("b", 512))
 		until(t, s, "a is back", func() bool { return placedOn(s, "web") == "a" })
 		before := routedTo(s, "web")
 		reportRunning(t, s, "a")
@@ -66,7 +66,7 @@ func TestUnsupervisedInstanceWithAVolume(t *testing.T) {
 	t.Run("its machine goes", func(t *testing.T) {
 		s, g, runs := withKilledCell(t, db)
 		runs.Store(false)
-		g.set(aliveCell("b", 512))
+		g.Set(aliveCell("b", 512))
 		until(t, s, "it gets no requests", func() bool { return routedTo(s, "web") == "" })
 	})
 	t.Run("it is stopped", func(t *testing.T) {

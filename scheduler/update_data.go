@@ -8,44 +8,16 @@ import (
 
 	"lattice/app"
 	"lattice/scheduler/placement"
+	"lattice/scheduler/volumes"
 )
 
 // An update must not cost an app its data. Before the new revision first uses a volume, the cell takes a snapshot. If the
 // update fails, the app is back at its old revision, but the cell only starts that on volumes that still equal their snapshots.
 // app.RolloutData has all the state, and cells get it with each assignment, so any restart is safe at any moment.
 
-// writtenVolumes returns the volumes that instances of any of the revisions can write to. The caller holds s.mu.
-func (s *Scheduler) writtenVolumes(revisions ...*app.App) (all []app.StoredVolume) {
-	keys := map[app.VolumeKey]bool{}
-	for _, a := range revisions {
-		if a != nil {
-			for _, d := range a.WrittenData(0) {
-				if d.Kind == app.DataVolume {
-					keys[d.Volume] = true
-				}
-			}
-		}
-	}
-	if len(keys) == 0 {
-		return nil
-	}
-	for _, v := range s.volumes {
-		key, before := v.VolumeKey, v.Before
-		if key.Index, before.Index = 0, 0; !v.Removing && (keys[key] || keys[before]) {
-			all = append(all, v)
-		}
-	}
-	slices.SortFunc(all, func(a, b app.StoredVolume) int { return a.Compare(b.VolumeKey) })
-	return all
-}
-
 // protectedIndexes returns the indexes of the instances of a, or nil if it writes to no volume with snapshots. The caller holds s.mu.
 func (s *Scheduler) protectedIndexes(a *app.App) (all []int) {
-	if !slices.ContainsFunc(s.writtenVolumes(a), func(v app.StoredVolume) bool {
-		next := v
-		next.AppSettings = s.appSettingsFor(v, a) // the same update may turn them on
-		return s.volumePolicy(v).Snapshots || s.volumePolicy(next).Snapshots
-	}) {
+	if !s.volumes.ProtectsUpdates(a) {
 		return nil
 	}
 	for i := range max(a.Instances, 1) {
@@ -95,11 +67,11 @@ func (s *Scheduler) dataAfterFailure(a app.App) app.RolloutData {
 		}
 	}
 	lacksSnapshot := func(v app.StoredVolume) bool {
-		image := s.imageOf(v)
+		image := s.volumes.ImageOf(v)
 		return (v.IsShared() || ran[v.Index]) &&
 			(image == nil || !slices.ContainsFunc(image.Snapshots, func(o app.Snapshot) bool { return o.Name == d.Snapshot }))
 	}
-	d.Unprotected = len(ran) > 0 && (slices.ContainsFunc(s.writtenVolumes(&a), lacksSnapshot) ||
+	d.Unprotected = len(ran) > 0 && (slices.ContainsFunc(s.volumes.WrittenBy(&a), lacksSnapshot) ||
 		slices.ContainsFunc(a.WrittenData(0), func(d app.Data) bool { return d.Kind != app.DataVolume }))
 	return d
 }
@@ -185,18 +157,18 @@ func (s *Scheduler) UpdateVolumes(name string) (snapshot string, all []app.Store
 			return "", nil, err
 		}
 	}
-	all = s.writtenVolumes(&a, s.specs[app.RevisionKey{App: name, Number: r.From}], s.specs[app.RevisionKey{App: name, Number: r.To}])
+	all = s.volumes.WrittenBy(&a, s.specs[app.RevisionKey{App: name, Number: r.From}], s.specs[app.RevisionKey{App: name, Number: r.To}])
 	return r.Data.Snapshot, slices.DeleteFunc(all, func(v app.StoredVolume) bool {
-		return !s.volumePolicy(v).Snapshots || a.GuardsData() && !v.IsShared() && !slices.Contains(r.Data.Pending, v.Index)
+		return !s.volumes.Policy(v).Snapshots || a.GuardsData() && !v.IsShared() && !slices.Contains(r.Data.Pending, v.Index)
 	}), nil
 }
 
 // RestoreData rolls held volumes of an app back to the snapshot from before its last update, and the app to the revision that
 // belongs to it. Both happen together or not at all. The error is app.ErrConflict if either has changed in the meantime.
-func (s *Scheduler) RestoreData(ctx context.Context, name, snapshot string, volumes []app.StoredVolume) (app.App, error) {
+func (s *Scheduler) RestoreData(ctx context.Context, name, snapshot string, held []app.StoredVolume) (app.App, error) {
 	return s.changeApp(name, func(now app.App) (a app.App, c app.StoreChange, err error) {
 		if now.Rollout == nil || now.Rollout.Data.Snapshot != snapshot {
-			return now, c, conflictError{name + " was updated in the meantime: nothing was rolled back"}
+			return now, c, app.Conflict("%s was updated in the meantime: nothing was rolled back", name)
 		}
 		if a = now; !now.Rollout.Data.Guarded {
 			if a, err = s.rolledBack(ctx, now, now.Rollout.From); err != nil {
@@ -213,9 +185,9 @@ func (s *Scheduler) RestoreData(ctx context.Context, name, snapshot string, volu
 		a.Rollout = new(*a.Rollout)
 		a.Rollout.Data = d
 		a = withoutPending(a, func(i int) bool {
-			return slices.ContainsFunc(volumes, func(v app.StoredVolume) bool { return v.IsShared() || v.Index == i })
+			return slices.ContainsFunc(held, func(v app.StoredVolume) bool { return v.IsShared() || v.Index == i })
 		})
-		err = s.addEpochs(&c, EpochsFrom(volumes, snapshot))
+		err = s.volumes.AddEpochs(&c, volumes.EpochsFrom(held, snapshot))
 		return a, c, err
 	}, func(before, after app.App) {
 		s.emitAppEvent(ctx, app.EventVolumeRolledBack, name, "its volumes are back at the snapshot %s, for revision %d", snapshot, after.Revision)
@@ -223,4 +195,32 @@ func (s *Scheduler) RestoreData(ctx context.Context, name, snapshot string, volu
 			s.emitRolloutStarted(ctx, after)
 		}
 	})
+}
+
+// NeededSnapshots returns the names of the snapshots that instances would be compared with if an update failed, or have yet to be
+// compared with, each with its app.
+func (s *Scheduler) NeededSnapshots() map[string]string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	needed := map[string]string{}
+	for name, a := range s.apps {
+		if r := a.Rollout; r != nil && r.Data.Snapshot != "" && (!r.Ended() || a.GuardsData()) {
+			needed[r.Data.Snapshot] = name
+		}
+	}
+	return needed
+}
+
+// AppsToRestore returns the apps that wait because a failed update has changed their data, and want it restored automatically.
+func (s *Scheduler) AppsToRestore() (names []string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, name := range slices.Sorted(maps.Keys(s.apps)) {
+		if a := s.apps[name]; a.RestoresData(time.Now()) {
+			if _, waits := s.status(a, name).WaitsForData(); waits {
+				names = append(names, name)
+			}
+		}
+	}
+	return names
 }

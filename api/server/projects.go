@@ -21,6 +21,9 @@ type Projects interface {
 	// ChangeProject stores what change returns for the settings of a project. It returns
 	// ErrInvalid if they are invalid.
 	ChangeProject(ctx context.Context, name string, change func(app.Project) app.Project) (app.Project, error)
+
+	// ForgetHostPath deletes the record that a project has data in a path of a cell. It returns ErrNotFound if there is none.
+	ForgetHostPath(ctx context.Context, project, path, cell string) error
 }
 
 func (s *server) listProjects(c *gin.Context) ([]app.Project, error) {

@@ -119,7 +119,7 @@ func (s *server) checkVolumes(who app.Principal, ids ...string) error {
 		return nil
 	}
 
-	seen := seenVolumes(who, s.cfg.Volumes.Volumes())
+	seen := seenVolumes(who, s.cfg.Volumes.List())
 	for _, id := range ids {
 		if !seen[id] {
 			return fmt.Errorf("volume %.200q %w", id, app.ErrNotFound)
@@ -146,7 +146,7 @@ func seenVolumes(who app.Principal, all []app.VolumeStatus) map[string]bool {
 
 // checkVolumeGroup returns an ErrForbidden if a volume is used together with one that who doesn't see.
 func (s *server) checkVolumeGroup(who app.Principal, id string) error {
-	all := s.cfg.Volumes.Volumes()
+	all := s.cfg.Volumes.List()
 	i := slices.IndexFunc(all, func(v app.VolumeStatus) bool { return v.ID == id && v.Group != "" })
 	if i >= 0 && slices.ContainsFunc(all, func(v app.VolumeStatus) bool { return v.Group == all[i].Group && !who.Sees(v.Owner()) }) {
 		return app.Forbidden("volume %s is used together with a volume of another project: ask an admin", all[i].VolumeKey)

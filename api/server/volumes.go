@@ -11,15 +11,12 @@ import (
 
 // Volumes manages named volumes. All methods can be called concurrently.
 type Volumes interface {
-	// Volumes is sorted by app, name and index.
-	Volumes() []app.VolumeStatus
+	// List is sorted by app, name and index.
+	List() []app.VolumeStatus
 
 	// RemoveVolume schedules the deletion of a volume. It returns
 	// ErrConflict while an instance uses the volume.
 	RemoveVolume(ctx context.Context, id string) error
-
-	// ForgetHostPath deletes the record that a project has data in a path of a cell. It returns ErrNotFound if there is none.
-	ForgetHostPath(ctx context.Context, project, path, cell string) error
 
 	ClusterVolumeSettings() app.VolumeSettings
 
@@ -28,7 +25,7 @@ type Volumes interface {
 }
 
 func (s *server) listVolumes(*gin.Context) ([]app.VolumeStatus, error) {
-	return s.cfg.Volumes.Volumes(), nil
+	return s.cfg.Volumes.List(), nil
 }
 
 func (s *server) removeVolume(c *gin.Context) error {
@@ -42,7 +39,7 @@ func (s *server) forgetHostPath(c *gin.Context, r api.ForgetPathRequest) error {
 			return err
 		}
 	}
-	return s.cfg.Volumes.ForgetHostPath(c.Request.Context(), project, r.Path, r.Cell)
+	return s.cfg.Projects.ForgetHostPath(c.Request.Context(), project, r.Path, r.Cell)
 }
 
 func (s *server) showVolumeSettings(*gin.Context) (app.VolumeSettings, error) {

@@ -24,7 +24,7 @@ func (l *leader) openAlerts() (err error) {
 // observe returns what 'ltc doctor' and 'ltc explain' would get from the API, without what takes a connection to find out.
 func (l *leader) observe() alertrules.Input {
 	in := alertrules.Input{
-		Now: time.Now(), Cells: l.sched.Cells(), Apps: l.sched.Statuses(), Tasks: l.sched.Tasks(), Volumes: l.sched.Volumes(),
+		Now: time.Now(), Cells: l.sched.Cells(), Apps: l.sched.Statuses(), Tasks: l.sched.Tasks(), Volumes: l.sched.Volumes().List(),
 		Deploys: l.deploys.Deploys(""), Problems: doctorAPI{l}.Problems(),
 		Findings: map[string][]app.Finding{l.node: append(doctor.BrainHost(l.cfg.DataDir), l.checkCertificates()...)},
 	}

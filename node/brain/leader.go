@@ -295,7 +295,8 @@ func (l *leader) serveAPI(ctx context.Context) error {
 	log := l.log.With("part", "api")
 	handler := server.New(server.Config{
 		Snapshots: l.snapshots, Alerts: l.alerts, Repositories: l.repositories, WriteMetrics: l.writeMetricsFor,
-		Apps: appsAPI{l.sched, l}, Cells: cellsAPI{l.sched, l}, Tasks: tasksAPI{l.sched, l}, Volumes: l.sched, VolumeTransfers: l.volumes,
+		Apps: appsAPI{l.sched, l}, Cells: cellsAPI{l.sched, l}, Tasks: tasksAPI{l.sched, l},
+		Volumes: l.sched.Volumes(), VolumeTransfers: l.volumes,
 		Projects: projectsAPI{l.sched, l.images.Registry},
 		Secrets:  secretsAPI{l.sched, l.store.SecretsKey(), l}, Images: l.images, Tags: l.images,
 		Builds: buildsAPI{l}, Registry: l.images.Registry, Logs: logsAPI{l.logs, l.sched}, LogDrains: l.drains,
@@ -308,7 +309,7 @@ func (l *leader) serveAPI(ctx context.Context) error {
 		ExecSessions: execAPI{l.broker, l}, SSHKeys: access.SSHKeys{Keys: l.ssh.keys},
 		Events: l.journal, Routes: routesAPI{l}, CellRouters: routersAPI{l}, Doctor: doctorAPI{l}, Log: log, Done: streams,
 		Brains: brainsAPI{l}, Users: usersAPI{l.directory, l}, Logins: l.logins, MetricsHistory: l.history, Web: web.Handler(),
-		Deploys: l.deploys, VolumeFailovers: l.sched, Backups: l.backups,
+		Deploys: l.deploys, VolumeFailovers: l.sched.Volumes(), Backups: l.backups,
 	})
 	defer l.serveDeploys(ctx, handler)()
 	if l.cfg.CloudFoundry || l.cfg.Receptor {

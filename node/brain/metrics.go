@@ -13,7 +13,7 @@ import (
 func (b *brain) metricsState() (s metrics.State) {
 	s.Brains, _ = b.quorum.Brains()
 	if l := b.leader.Load(); l != nil {
-		s.Apps, s.Cells, s.Volumes = l.sched.Statuses(), l.sched.Cells(), l.sched.Volumes()
+		s.Apps, s.Cells, s.Volumes = l.sched.Statuses(), l.sched.Cells(), l.sched.Volumes().List()
 		s.Alerts = l.alerts.Alerts()
 	}
 	return s

@@ -32,7 +32,7 @@ func (l *leader) openBackups() error {
 
 // checkVolumeBackups warns if backups of volumes stay on the disk of whichever brain leads when they are made.
 func (l *leader) checkVolumeBackups() []app.Finding {
-	if brains, _ := l.quorum.Brains(); len(brains) < 2 || len(l.sched.Volumes()) == 0 || volumebackup.IsShared(l.cfg.VolumeBackups) {
+	if brains, _ := l.quorum.Brains(); len(brains) < 2 || len(l.sched.Volumes().List()) == 0 || volumebackup.IsShared(l.cfg.VolumeBackups) {
 		return nil
 	}
 	return []app.Finding{{

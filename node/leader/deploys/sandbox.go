@@ -25,7 +25,7 @@ import (
 	"lattice/api/server"
 	"lattice/app"
 	"lattice/internal/safefs"
-	"lattice/scheduler"
+	"lattice/scheduler/volumes"
 )
 
 const (
@@ -77,7 +77,7 @@ func (r *Runner) runChild(ctx context.Context, d app.Deploy, req Request, out io
 		return result{}, fmt.Errorf("create the directory of the deploy: %w", err)
 	}
 	link := &childLink{api: r.api, begin: begin}
-	requests := server.WithInternalCaller(scheduler.KeepingData(r.term), func() (app.Principal, error) { return r.caller(d) })
+	requests := server.WithInternalCaller(volumes.KeepingData(r.term), func() (app.Principal, error) { return r.caller(d) })
 	srv := &http.Server{
 		Handler: link, BaseContext: func(net.Listener) context.Context { return requests },
 		ReadHeaderTimeout: time.Minute, ErrorLog: slog.NewLogLogger(r.cfg.Log.Handler(), slog.LevelDebug),

@@ -89,7 +89,7 @@ func (im *Images) Pull(ctx context.Context, r api.PullRequest) (app.ImageTag, er
 // wasDownBeforeTags reports whether a project has volumes that version 0.1.0 has left behind. There was no service to adopt
 // tags from, but their data depends on the version all the same.
 func (im *Images) wasDownBeforeTags(project string) bool {
-	return project != app.DefaultProject && slices.ContainsFunc(im.sched.Volumes(), func(v app.VolumeStatus) bool {
+	return project != app.DefaultProject && slices.ContainsFunc(im.sched.Volumes().List(), func(v app.VolumeStatus) bool {
 		return v.Project == project && v.State == app.VolumeOrphan && v.ComposeName == "" && !v.Directory && v.Replaced == nil
 	})
 }

@@ -11,8 +11,8 @@ import (
 	"lattice/app"
 	"lattice/app/sessions"
 	"lattice/internal/backoff"
-	"lattice/scheduler"
 	"lattice/scheduler/cron"
+	"lattice/scheduler/volumes"
 )
 
 const (
@@ -40,7 +40,7 @@ func (k *Keeper) Run(ctx context.Context) error {
 	}
 	var checked sync.Map // by volume ID: when its schedule was last carried out in this term
 	for backoff.Tick(ctx, checkInterval) {
-		images := k.sched.SnapshotVolumes()
+		images := k.volumes.WithSnapshots()
 		if len(images) == 0 {
 			continue
 		}
@@ -65,7 +65,7 @@ func (k *Keeper) Run(ctx context.Context) error {
 }
 
 // isDue reports whether the schedule of a volume has been due since it was last checked, or else since its last scheduled snapshot.
-func isDue(v scheduler.SnapshotVolume, checked, now time.Time) bool {
+func isDue(v volumes.SnapshotVolume, checked, now time.Time) bool {
 	if v.Policy.SnapshotSchedule == "" || v.Busy {
 		return false
 	}
@@ -82,31 +82,31 @@ func isDue(v scheduler.SnapshotVolume, checked, now time.Time) bool {
 
 // takeScheduled takes a snapshot of a volume, of the others of its app that have the same schedule, and of their groups, unless
 // none of them has changed.
-func (k *Keeper) takeScheduled(ctx context.Context, due scheduler.SnapshotVolume, checked *sync.Map) error {
+func (k *Keeper) takeScheduled(ctx context.Context, due volumes.SnapshotVolume, checked *sync.Map) error {
 	var ids []string
-	for _, v := range k.sched.SnapshotVolumes() {
+	for _, v := range k.volumes.WithSnapshots() {
 		if v.Owner() == due.Owner() && v.Policy.SnapshotSchedule == due.Policy.SnapshotSchedule && !v.Busy {
 			ids = append(ids, v.ID)
 		}
 	}
-	volumes, err := k.withGroups(ids)
-	if err != nil || !k.tryLock(volumes) { // another volume of the group may be due, too
+	group, err := k.withGroups(ids)
+	if err != nil || !k.tryLock(group) { // another volume of the group may be due, too
 		return err
 	}
-	defer k.unlock(volumes)
+	defer k.unlock(group)
 	now := time.Now()
 	if last, _ := checked.Load(due.ID); last != nil && !isDue(due, last.(time.Time), now) {
 		return nil
 	}
 	kind := app.SnapshotScheduled
-	changed, err := k.order(ctx, volumes, sessions.SnapshotOrder{Action: sessions.FindChanged, Snapshot: app.Snapshot{Kind: kind}})
+	changed, err := k.order(ctx, group, sessions.SnapshotOrder{Action: sessions.FindChanged, Snapshot: app.Snapshot{Kind: kind}})
 	if err == nil && len(changed) > 0 {
-		_, err = k.takeSet(ctx, volumes, kind)
+		_, err = k.takeSet(ctx, group, kind)
 	}
 	if err != nil {
 		return err
 	}
-	for _, v := range volumes {
+	for _, v := range group {
 		checked.Store(v.ID, now)
 	}
 	return nil
@@ -132,13 +132,13 @@ func surplus(oldestFirst []app.Snapshot, keep int, needed map[string]string) (na
 }
 
 func (k *Keeper) prune(ctx context.Context, v app.StoredVolume, names []string) (err error) {
-	volumes := []app.StoredVolume{v}
-	if !k.tryLock(volumes) {
+	group := []app.StoredVolume{v}
+	if !k.tryLock(group) {
 		return nil
 	}
-	defer k.unlock(volumes)
+	defer k.unlock(group)
 	for _, name := range names {
-		if failure := k.remove(ctx, volumes, name); failure != nil {
+		if failure := k.remove(ctx, group, name); failure != nil {
 			err = errors.Join(err, fmt.Errorf("%s: %w", name, failure))
 		}
 	}

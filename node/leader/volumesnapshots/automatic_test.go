@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"lattice/app"
-	"lattice/scheduler"
+	"lattice/scheduler/volumes"
 )
 
 func TestSurplus(t *testing.T) {
@@ -61,7 +61,7 @@ func TestIsDue(t *testing.T) {
 		"nothing had changed":   {schedule: "@hourly", created: at(999), last: at(210), checked: at(30)},
 		"a clock was wrong":     {schedule: "@hourly", created: at(999), last: at(-9999), want: true},
 	} {
-		v := scheduler.SnapshotVolume{Policy: app.VolumePolicy{SnapshotSchedule: c.schedule}}
+		v := volumes.SnapshotVolume{Policy: app.VolumePolicy{SnapshotSchedule: c.schedule}}
 		v.CreatedAt = c.created
 		if !c.last.IsZero() {
 			v.Snapshots = []app.Snapshot{{Kind: app.SnapshotScheduled, At: c.last}, {Kind: app.SnapshotManual, At: now}}

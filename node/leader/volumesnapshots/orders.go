@@ -120,7 +120,7 @@ func (k *Keeper) awaitReports(ctx context.Context, volumes []app.StoredVolume, n
 	defer cancel()
 	for len(volumes) > 0 && ctx.Err() == nil {
 		changed := k.sched.Changed()
-		if _, ok := k.sched.ReportedSnapshot(volumes[0].ID, name)[volumes[0].Cell]; ok == exists {
+		if _, ok := k.volumes.ReportedSnapshot(volumes[0].ID, name)[volumes[0].Cell]; ok == exists {
 			volumes = volumes[1:]
 			continue
 		}

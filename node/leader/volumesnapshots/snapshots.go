@@ -22,14 +22,16 @@ import (
 	"lattice/exec"
 	"lattice/internal/notify"
 	"lattice/scheduler"
+	"lattice/scheduler/volumes"
 )
 
 // A Keeper implements server.Snapshots. It is safe for concurrent use.
 type Keeper struct {
-	sched  *scheduler.Scheduler
-	broker *exec.Broker
-	emit   func(app.Event)
-	log    *slog.Logger
+	sched   *scheduler.Scheduler
+	volumes *volumes.Controller
+	broker  *exec.Broker
+	emit    func(app.Event)
+	log     *slog.Logger
 
 	unlocked notify.Broadcast
 
@@ -40,15 +42,15 @@ type Keeper struct {
 
 // New returns a Keeper that reaches cells through broker.
 func New(s *scheduler.Scheduler, broker *exec.Broker, emit func(app.Event), log *slog.Logger) *Keeper {
-	return &Keeper{sched: s, broker: broker, emit: emit, log: log, locked: map[string]bool{}}
+	return &Keeper{sched: s, volumes: s.Volumes(), broker: broker, emit: emit, log: log, locked: map[string]bool{}}
 }
 
 // lock waits until nothing else is done with the snapshots of any of the volumes. So none is deleted while a volume goes back to it.
-func (k *Keeper) lock(ctx context.Context, volumes ...app.StoredVolume) (unlock func(), err error) {
+func (k *Keeper) lock(ctx context.Context, group ...app.StoredVolume) (unlock func(), err error) {
 	for {
 		unlocked := k.unlocked.Changed()
-		if k.tryLock(volumes) {
-			return func() { k.unlock(volumes) }, nil
+		if k.tryLock(group) {
+			return func() { k.unlock(group) }, nil
 		}
 		select {
 		case <-unlocked:
@@ -58,22 +60,22 @@ func (k *Keeper) lock(ctx context.Context, volumes ...app.StoredVolume) (unlock 
 	}
 }
 
-func (k *Keeper) tryLock(volumes []app.StoredVolume) bool {
+func (k *Keeper) tryLock(group []app.StoredVolume) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if slices.ContainsFunc(volumes, func(v app.StoredVolume) bool { return k.locked[v.ID] }) {
+	if slices.ContainsFunc(group, func(v app.StoredVolume) bool { return k.locked[v.ID] }) {
 		return false
 	}
-	for _, v := range volumes {
+	for _, v := range group {
 		k.locked[v.ID] = true
 	}
 	return true
 }
 
-func (k *Keeper) unlock(volumes []app.StoredVolume) {
+func (k *Keeper) unlock(group []app.StoredVolume) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	for _, v := range volumes {
+	for _, v := range group {
 		delete(k.locked, v.ID)
 	}
 	k.unlocked.Notify()
@@ -93,17 +95,17 @@ func (k *Keeper) newName(kind app.SnapshotKind) string {
 // withGroups returns the volumes with these IDs and the images that are used together with them, in order. The error says why one
 // of ids can't have snapshots now.
 func (k *Keeper) withGroups(ids []string) (all []app.StoredVolume, err error) {
-	images, chosen := k.sched.SnapshotVolumes(), map[string]bool{}
+	images, chosen := k.volumes.WithSnapshots(), map[string]bool{}
 	for _, id := range ids {
-		v, err := k.sched.FindVolume(id, app.VolumeKey{})
+		v, err := k.volumes.Find(id, app.VolumeKey{})
 		if err != nil {
 			return nil, err
 		}
-		if !slices.ContainsFunc(images, func(o scheduler.SnapshotVolume) bool { return o.ID == id }) {
+		if !slices.ContainsFunc(images, func(o volumes.SnapshotVolume) bool { return o.ID == id }) {
 			return nil, k.notAnImage(v)
 		}
 		if !chosen[id] {
-			for _, member := range append(k.sched.VolumeGroup(id), v) {
+			for _, member := range append(k.volumes.Group(id), v) {
 				chosen[member.ID] = true
 			}
 		}
@@ -118,7 +120,7 @@ func (k *Keeper) withGroups(ids []string) (all []app.StoredVolume, err error) {
 
 // notAnImage returns why no snapshots can be taken of a volume.
 func (k *Keeper) notAnImage(v app.StoredVolume) error {
-	for _, st := range k.sched.Volumes() {
+	for _, st := range k.volumes.List() {
 		switch {
 		case st.ID != v.ID || st.Cell != v.Cell:
 		case st.CellUnavailable:
@@ -134,9 +136,9 @@ func (k *Keeper) notAnImage(v app.StoredVolume) error {
 }
 
 // checkLimit returns an error if one of the volumes can't have another snapshot of a kind.
-func (k *Keeper) checkLimit(volumes []app.StoredVolume, kind app.SnapshotKind) error {
-	for _, v := range k.sched.SnapshotVolumes() {
-		if its := ofKind(v.Snapshots, kind); len(its) >= app.MaxSnapshots && slices.Contains(idsOf(volumes), v.ID) {
+func (k *Keeper) checkLimit(group []app.StoredVolume, kind app.SnapshotKind) error {
+	for _, v := range k.volumes.WithSnapshots() {
+		if its := ofKind(v.Snapshots, kind); len(its) >= app.MaxSnapshots && slices.Contains(idsOf(group), v.ID) {
 			return app.Invalid("volume %s has %d %s snapshots, which is the limit: 'ltc volumes snapshots remove %s %s' deletes the oldest",
 				v.VolumeKey, len(its), kind, v.VolumeKey, its[0].Name)
 		}
@@ -147,46 +149,46 @@ func (k *Keeper) checkLimit(volumes []app.StoredVolume, kind app.SnapshotKind) e
 // TakeSnapshots takes a snapshot of volumes at one moment, and of those that are used together with them if may accepts their owner.
 // If it fails, it deletes those that were taken, as far as their cells answer.
 func (k *Keeper) TakeSnapshots(ctx context.Context, ids []string, may func(owner string) bool) (app.SnapshotSet, error) {
-	volumes, err := k.withGroups(ids)
+	group, err := k.withGroups(ids)
 	if err != nil {
 		return app.SnapshotSet{}, err
 	}
-	volumes = slices.DeleteFunc(volumes, func(v app.StoredVolume) bool { return !may(v.Owner()) })
-	unlock, err := k.lock(ctx, volumes...)
+	group = slices.DeleteFunc(group, func(v app.StoredVolume) bool { return !may(v.Owner()) })
+	unlock, err := k.lock(ctx, group...)
 	if err != nil {
 		return app.SnapshotSet{}, err
 	}
 	defer unlock()
-	if err := k.checkLimit(volumes, app.SnapshotManual); err != nil {
+	if err := k.checkLimit(group, app.SnapshotManual); err != nil {
 		return app.SnapshotSet{}, err
 	}
-	name, err := k.takeSet(ctx, volumes, app.SnapshotManual)
+	name, err := k.takeSet(ctx, group, app.SnapshotManual)
 	if err != nil {
 		return app.SnapshotSet{}, err
 	}
-	k.emitEach(ctx, app.EventVolumeSnapshot, volumes, "has the new snapshot "+name)
-	return setOf(name, volumes), nil
+	k.emitEach(ctx, app.EventVolumeSnapshot, group, "has the new snapshot "+name)
+	return setOf(name, group), nil
 }
 
 // takeSet takes snapshots of locked volumes at one moment, and returns their name.
-func (k *Keeper) takeSet(ctx context.Context, volumes []app.StoredVolume, kind app.SnapshotKind) (string, error) {
+func (k *Keeper) takeSet(ctx context.Context, group []app.StoredVolume, kind app.SnapshotKind) (string, error) {
 	s := app.Snapshot{Name: k.newName(kind), Kind: kind}
-	together := slices.ContainsFunc(volumes, func(v app.StoredVolume) bool { return v.Cell != volumes[0].Cell })
-	_, err := k.order(ctx, volumes, sessions.SnapshotOrder{Action: sessions.TakeSnapshot, Snapshot: s, Together: together})
+	together := slices.ContainsFunc(group, func(v app.StoredVolume) bool { return v.Cell != group[0].Cell })
+	_, err := k.order(ctx, group, sessions.SnapshotOrder{Action: sessions.TakeSnapshot, Snapshot: s, Together: together})
 	if err != nil && together { // a part of a set would pass for a whole one
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), reportTimeout)
 		defer cancel()
-		_, _ = k.order(ctx, volumes, sessions.SnapshotOrder{Action: sessions.DeleteSnapshot, Snapshot: s}) // err says what is wrong with the cell
+		_, _ = k.order(ctx, group, sessions.SnapshotOrder{Action: sessions.DeleteSnapshot, Snapshot: s}) // err says what is wrong with the cell
 	}
 	if err == nil {
-		k.awaitReports(ctx, volumes, s.Name, true)
+		k.awaitReports(ctx, group, s.Name, true)
 	}
 	return s.Name, err
 }
 
 // RemoveSnapshot deletes a snapshot of a volume. Its copies follow.
 func (k *Keeper) RemoveSnapshot(ctx context.Context, id, name string) error {
-	v, err := k.sched.FindVolume(id, app.VolumeKey{})
+	v, err := k.volumes.Find(id, app.VolumeKey{})
 	if err != nil {
 		return err
 	}
@@ -196,7 +198,7 @@ func (k *Keeper) RemoveSnapshot(ctx context.Context, id, name string) error {
 	}
 	defer unlock()
 	var places []app.StoredVolume
-	for cell, s := range k.sched.ReportedSnapshot(id, name) {
+	for cell, s := range k.volumes.ReportedSnapshot(id, name) {
 		if cell == v.Cell || s.Kind == app.SnapshotStranded {
 			places = append(places, onCell(v, cell))
 		}
@@ -212,41 +214,41 @@ func (k *Keeper) RemoveSnapshot(ctx context.Context, id, name string) error {
 }
 
 // remove deletes a snapshot of locked volumes, unless something needs it.
-func (k *Keeper) remove(ctx context.Context, volumes []app.StoredVolume, name string) error {
+func (k *Keeper) remove(ctx context.Context, group []app.StoredVolume, name string) error {
 	if user := k.sched.NeededSnapshots()[name]; user != "" {
 		return app.Invalid("the snapshot %s is from before an update of %s that hasn't succeeded yet: it can be deleted when "+
 			"the app runs again", name, user)
 	}
-	for _, v := range k.sched.SnapshotVolumes() {
-		if v.Busy && v.Base == name && slices.Contains(idsOf(volumes), v.ID) {
+	for _, v := range k.volumes.WithSnapshots() {
+		if v.Busy && v.Base == name && slices.Contains(idsOf(group), v.ID) {
 			return fmt.Errorf("volume %s is going back to the snapshot %s: %w", v.VolumeKey, name, app.ErrUnavailable)
 		}
 	}
-	_, err := k.order(ctx, volumes, sessions.SnapshotOrder{Action: sessions.DeleteSnapshot, Snapshot: app.Snapshot{Name: name}})
+	_, err := k.order(ctx, group, sessions.SnapshotOrder{Action: sessions.DeleteSnapshot, Snapshot: app.Snapshot{Name: name}})
 	if err == nil {
-		k.awaitReports(ctx, volumes, name, false)
+		k.awaitReports(ctx, group, name, false)
 	}
 	return err
 }
 
 // CloneSnapshot makes a new volume from a snapshot, on a cell that has it. It never replaces one.
 func (k *Keeper) CloneSnapshot(ctx context.Context, id, name string, key app.VolumeKey) (app.SnapshotSet, error) {
-	v, err := k.sched.FindVolume(id, app.VolumeKey{})
+	v, err := k.volumes.Find(id, app.VolumeKey{})
 	if err != nil {
 		return app.SnapshotSet{}, err
 	}
-	found := k.sched.ReportedSnapshot(id, name)
+	found := k.volumes.ReportedSnapshot(id, name)
 	if len(found) == 0 {
 		return app.SnapshotSet{}, notFound(v, name)
 	}
 	if _, ok := found[v.Cell]; !ok {
 		v.Cell = slices.Min(slices.Collect(maps.Keys(found)))
 	}
-	if _, err := k.sched.FindVolume("", key); err == nil {
+	if _, err := k.volumes.Find("", key); err == nil {
 		return app.SnapshotSet{}, fmt.Errorf("volume %s %w: choose another name", key, app.ErrExists)
 	}
 	made := app.StoredVolume{ID: app.NewGUID(), VolumeKey: key, Cell: v.Cell, Settings: app.VolumeSettings{SizeMB: v.Settings.SizeMB}}
-	unreserve, err := k.sched.ReserveVolume(made)
+	unreserve, err := k.volumes.Reserve(made)
 	if err != nil {
 		return app.SnapshotSet{}, err
 	}
@@ -255,7 +257,7 @@ func (k *Keeper) CloneSnapshot(ctx context.Context, id, name string, key app.Vol
 		Action: sessions.CloneSnapshot, Snapshot: app.Snapshot{Name: name}, New: &app.VolumeTransfer{ID: made.ID, Key: key},
 	})
 	if err == nil {
-		err = k.sched.ReplaceVolume(ctx, "", made, "volume %s was made on cell %s from the snapshot %s of %s", key, v.Cell, name, v.VolumeKey)
+		err = k.volumes.Replace(ctx, "", made, "volume %s was made on cell %s from the snapshot %s of %s", key, v.Cell, name, v.VolumeKey)
 	}
 	return setOf(name, []app.StoredVolume{made}), err
 }
@@ -264,15 +266,15 @@ func (k *Keeper) CloneSnapshot(ctx context.Context, id, name string, key app.Vol
 // instances are stopped meanwhile. What it replaces is kept as another snapshot. It changes all of them or none, and fails
 // unless may accepts all their owners.
 func (k *Keeper) RollBackVolumes(ctx context.Context, ids []string, name string, may func(owner string) bool) (app.SnapshotSet, error) {
-	volumes, err := k.withGroups(ids)
+	group, err := k.withGroups(ids)
 	if err != nil {
 		return app.SnapshotSet{}, err
 	}
-	for _, v := range volumes {
+	for _, v := range group {
 		if !slices.Contains(ids, v.ID) {
 			continue
 		}
-		found := k.sched.ReportedSnapshot(v.ID, name)
+		found := k.volumes.ReportedSnapshot(v.ID, name)
 		if _, ok := found[v.Cell]; !ok && len(found) > 0 {
 			return app.SnapshotSet{}, app.Invalid("the snapshot %s isn't on cell %s, which has volume %s now: "+
 				"'ltc volumes rollback %s %s --as NEW' opens it as a new volume", name, v.Cell, v.VolumeKey, v.VolumeKey, name)
@@ -280,22 +282,22 @@ func (k *Keeper) RollBackVolumes(ctx context.Context, ids []string, name string,
 			return app.SnapshotSet{}, notFound(v, name)
 		}
 	}
-	return k.rollBack(ctx, volumes, name, may, func(set []app.StoredVolume) error {
+	return k.rollBack(ctx, group, name, may, func(set []app.StoredVolume) error {
 		if slices.ContainsFunc(ids, func(id string) bool { return !slices.Contains(idsOf(set), id) }) {
 			return fmt.Errorf("the snapshot %s was %w", name, app.ErrConflict)
 		}
 		message := fmt.Sprintf("volume %s was rolled back to the snapshot %s", namesOf(set), name)
-		return k.sched.BeginEpoch(ctx, scheduler.EpochsFrom(set, name), app.EventVolumeRolledBack, message)
+		return k.volumes.BeginEpoch(ctx, volumes.EpochsFrom(set, name), app.EventVolumeRolledBack, message)
 	})
 }
 
 // RestoreData returns an app to its revision before the last update, and its volumes to their snapshots from then.
 func (k *Keeper) RestoreData(ctx context.Context, name string, may func(owner string) bool) (a app.App, err error) {
-	snapshot, volumes, err := k.sched.UpdateVolumes(name)
+	snapshot, group, err := k.sched.UpdateVolumes(name)
 	if err != nil {
 		return a, err
 	}
-	_, err = k.rollBack(ctx, volumes, snapshot, may, func(set []app.StoredVolume) (err error) {
+	_, err = k.rollBack(ctx, group, snapshot, may, func(set []app.StoredVolume) (err error) {
 		a, err = k.sched.RestoreData(ctx, name, snapshot, set)
 		return err
 	})
@@ -336,31 +338,31 @@ func (k *Keeper) rollBack(
 	}
 	ctx, cancel := context.WithTimeout(ctx, orderTimeout)
 	defer cancel()
-	if err := k.sched.WaitEpoch(ctx, idsOf(set)...); err != nil {
+	if err := k.volumes.WaitEpoch(ctx, idsOf(set)...); err != nil {
 		return app.SnapshotSet{}, fmt.Errorf("the rollback is saved, but its cell hasn't carried it out yet; 'ltc volumes' says why: %w", err)
 	}
 	return setOf(name, set), nil
 }
 
 // whileHeld calls do when no instance uses the volumes, and lets none until it returns.
-func (k *Keeper) whileHeld(ctx context.Context, volumes []app.StoredVolume, do func() error) error {
-	for _, v := range volumes {
-		release, err := k.sched.HoldVolume(v.ID, "is being rolled back")
+func (k *Keeper) whileHeld(ctx context.Context, group []app.StoredVolume, do func() error) error {
+	for _, v := range group {
+		release, err := k.volumes.Hold(v.ID, "is being rolled back")
 		if err != nil {
 			return err
 		}
 		defer release()
 	}
-	for _, v := range volumes {
-		if err := k.sched.WaitVolumeFree(ctx, v.ID); err != nil {
+	for _, v := range group {
+		if err := k.volumes.WaitFree(ctx, v.ID); err != nil {
 			return err
 		}
 	}
 	return do()
 }
 
-func (k *Keeper) emitEach(ctx context.Context, kind string, volumes []app.StoredVolume, text string) {
-	for _, v := range volumes {
+func (k *Keeper) emitEach(ctx context.Context, kind string, group []app.StoredVolume, text string) {
+	for _, v := range group {
 		k.emit(app.Event{
 			Kind: kind, App: v.Owner(), Index: app.NoIndex, Cell: v.Cell, Actor: app.ActorFromContext(ctx),
 			Message: fmt.Sprintf("volume %s %s", v.VolumeKey, text),
@@ -377,23 +379,23 @@ func onCell(v app.StoredVolume, cell string) app.StoredVolume {
 	return v
 }
 
-func idsOf(volumes []app.StoredVolume) (ids []string) {
-	for _, v := range volumes {
+func idsOf(group []app.StoredVolume) (ids []string) {
+	for _, v := range group {
 		ids = append(ids, v.ID)
 	}
 	return ids
 }
 
-func setOf(name string, volumes []app.StoredVolume) app.SnapshotSet {
+func setOf(name string, group []app.StoredVolume) app.SnapshotSet {
 	set := app.SnapshotSet{Name: name}
-	for _, v := range volumes {
+	for _, v := range group {
 		set.Volumes = append(set.Volumes, v.VolumeKey.String())
 	}
 	return set
 }
 
-func namesOf(volumes []app.StoredVolume) string {
-	return strings.Join(setOf("", volumes).Volumes, ", ")
+func namesOf(group []app.StoredVolume) string {
+	return strings.Join(setOf("", group).Volumes, ", ")
 }
 
 func ofKind(all []app.Snapshot, kind app.SnapshotKind) []app.Snapshot {

@@ -25,7 +25,7 @@ func (b *Backups) Archive(ctx context.Context, id string) (app.VolumeBackup, err
 
 // archive pauses or stops the users of a volume for as long as it takes.
 func (b *Backups) archive(ctx context.Context, id string, p app.VolumeBackupPlan) (backup app.VolumeBackup, err error) {
-	v, err := b.vc.FindVolume(id, app.VolumeKey{})
+	v, err := b.vc.volumes.Find(id, app.VolumeKey{})
 	if err != nil {
 		return backup, err
 	}

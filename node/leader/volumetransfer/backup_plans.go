@@ -12,8 +12,8 @@ import (
 	"lattice/api"
 	"lattice/app"
 	"lattice/internal/backoff"
-	"lattice/scheduler"
 	"lattice/scheduler/cron"
+	"lattice/scheduler/volumes"
 )
 
 const (
@@ -26,13 +26,13 @@ func (b *Backups) PlanVolume(ctx context.Context, id string, p app.VolumeBackupP
 	if err := b.repos.Ready(); err != nil && p.Cron != "" {
 		return err
 	}
-	return b.vc.PlanVolumeBackups(ctx, id, p)
+	return b.vc.volumes.PlanBackups(ctx, id, p)
 }
 
 // Plan sets when a project or the cluster is backed up; an empty Cron ends that. See app.ReplaceBackupPlan for who may.
 func (b *Backups) Plan(ctx context.Context, scope app.BackupScope, p app.VolumeBackupPlan) (err error) {
 	if p.Cron != "" {
-		p, err = scheduler.NewBackupPlan(p, time.Now())
+		p, err = volumes.NewBackupPlan(p, time.Now())
 		if err = cmp.Or(err, b.repos.Ready()); err != nil {
 			return err
 		}
@@ -68,7 +68,7 @@ func (b *Backups) changePlan(scope app.BackupScope, change func(app.VolumeBackup
 // Status returns the plans, and the state of the repositories.
 func (b *Backups) Status() app.BackupStatus {
 	st := app.BackupStatus{Passphrase: b.repos.HasPassphrase(), Plans: b.scopePlans(), Repositories: b.repos.Repositories()}
-	for _, v := range b.vc.Volumes() {
+	for _, v := range b.vc.volumes.List() {
 		if v.Backups != nil && v.State != app.VolumeRemoving {
 			scope := app.BackupScope{Project: app.ProjectOf(v.Owner())}
 			st.Plans = append(st.Plans, app.BackupPlan{BackupScope: scope, Volume: v.VolumeKey, VolumeBackupPlan: *v.Backups})
@@ -122,7 +122,7 @@ func (b *Backups) Problems() []app.Problem {
 			Command: "volumes backup " + name + " --every @daily", Advice: "replaces it", Rule: app.AlertBackup,
 		})
 	}
-	if !b.repos.HasPassphrase() && b.vc.HasBackupPlans() { // they are from version 0.1.0
+	if !b.repos.HasPassphrase() && b.vc.volumes.HasBackupPlans() { // they are from version 0.1.0
 		all = append(all, app.Problem{
 			What: "can't encrypt planned backups", Since: b.opened,
 			Error:   "there is no passphrase yet, so they are whole archives, and pause apps until they are written",
@@ -148,14 +148,14 @@ func (b *Backups) Run(ctx context.Context) error {
 			})
 		}
 	}
-	if b.repos.HasPassphrase() || b.vc.HasBackupPlans() {
+	if b.repos.HasPassphrase() || b.vc.volumes.HasBackupPlans() {
 		running.Go(func() { b.learnLastBackups(ctx) })
 	}
 	var round int       // of the cluster's plan
 	var began time.Time // of that round
 	for backoff.Tick(ctx, backupInterval) {
 		now := time.Now()
-		for _, set := range b.vc.DueVolumeBackups(now) {
+		for _, set := range b.vc.volumes.DueBackups(now) {
 			start("volumes of "+app.ProjectOf(set[0].Owner()), func() error { return b.backUpVolumes(ctx, app.ProjectOf(set[0].Owner())) })
 		}
 		for _, p := range b.scopePlans() {
@@ -183,7 +183,7 @@ func (b *Backups) Run(ctx context.Context) error {
 // overtakes reports whether the cluster's plan begins another round beside one that hasn't ended. Otherwise one project with a huge
 // sparse file, which takes restic a day, would keep all others from being backed up.
 func overtakes(p app.VolumeBackupPlan, began, now time.Time) bool {
-	return now.Sub(began) > patience && cron.IsDue(scheduler.AfterPlannedBackup(p, nil, began).NextAt, now)
+	return now.Sub(began) > patience && cron.IsDue(volumes.AfterPlannedBackup(p, nil, began).NextAt, now)
 }
 
 // awaitsCells reports whether a backup that was due when this brain began to lead should wait, because a cell has yet to report. After
@@ -192,7 +192,7 @@ func (b *Backups) awaitsCells(due time.Time, sources []*source) bool {
 	if due.After(b.opened) || time.Since(b.opened) > patience {
 		return false
 	}
-	cells := b.vc.Cells()
+	cells := b.vc.sched.Cells()
 	return slices.ContainsFunc(sources, func(s *source) bool {
 		return !s.State && !slices.ContainsFunc(cells, func(c app.Cell) bool { return c.ID == s.Cell && c.HostStatus != nil })
 	})
@@ -221,7 +221,7 @@ func (b *Backups) learnLastBackups(ctx context.Context) {
 
 // backUpVolumes makes the backups that the plans of single volumes of a project ask for.
 func (b *Backups) backUpVolumes(ctx context.Context, project string) (err error) {
-	for _, set := range b.vc.DueVolumeBackups(time.Now()) {
+	for _, set := range b.vc.volumes.DueBackups(time.Now()) {
 		if app.ProjectOf(set[0].Owner()) != project {
 			continue
 		}
@@ -244,8 +244,8 @@ func (b *Backups) backUpVolumes(ctx context.Context, project string) (err error)
 		for _, s := range sources {
 			keys, results[s.Volume] = append(keys, s.Volume), s.err
 		}
-		err = cmp.Or(err, b.vc.ChangeBackupPlans(keys, func(k app.VolumeKey, p app.VolumeBackupPlan) app.VolumeBackupPlan {
-			return scheduler.AfterPlannedBackup(p, results[k], time.Now())
+		err = cmp.Or(err, b.vc.volumes.ChangeBackupPlans(keys, func(k app.VolumeKey, p app.VolumeBackupPlan) app.VolumeBackupPlan {
+			return volumes.AfterPlannedBackup(p, results[k], time.Now())
 		}))
 	}
 	return err
@@ -272,7 +272,7 @@ func (b *Backups) backUpScope(ctx context.Context, scope app.BackupScope) error 
 		return nil
 	}
 	return b.changePlan(scope, func(p app.VolumeBackupPlan) app.VolumeBackupPlan {
-		return scheduler.AfterPlannedBackup(p, failure, time.Now())
+		return volumes.AfterPlannedBackup(p, failure, time.Now())
 	})
 }
 

@@ -184,7 +184,7 @@ func (b *Backups) holdAll(ctx context.Context, ids []string, why string) (releas
 		}
 	}
 	for _, id := range ids {
-		r, err := b.vc.HoldVolume(id, why)
+		r, err := b.vc.volumes.Hold(id, why)
 		if err != nil {
 			release()
 			return nil, err
@@ -192,7 +192,7 @@ func (b *Backups) holdAll(ctx context.Context, ids []string, why string) (releas
 		releases = append(releases, r)
 	}
 	for _, id := range ids {
-		if err := b.vc.WaitVolumeFree(ctx, id); err != nil {
+		if err := b.vc.volumes.WaitFree(ctx, id); err != nil {
 			release()
 			return nil, err
 		}
@@ -209,7 +209,7 @@ func (b *Backups) openSession(ctx context.Context, cell string, r sessions.Reque
 
 // explainVersion adds advice to the error of a cell that may not know the session.
 func (b *Backups) explainVersion(cell string, err error) error {
-	if slices.ContainsFunc(b.vc.Cells(), func(c app.Cell) bool { return c.ID == cell && strings.TrimPrefix(c.Version, "v") == "0.1.0" }) {
+	if slices.ContainsFunc(b.vc.sched.Cells(), func(c app.Cell) bool { return c.ID == cell && strings.TrimPrefix(c.Version, "v") == "0.1.0" }) {
 		return fmt.Errorf("%w; cell %s has version 0.1.0, so upgrade Lattice there", err, cell)
 	}
 	return err

@@ -68,7 +68,7 @@ func OpenBackups(cfg BackupConfig) (*Backups, error) {
 func (b *Backups) publish() {
 	b.publishing.Lock()
 	defer b.publishing.Unlock()
-	b.vc.SetLastBackups(b.repos.Newest())
+	b.vc.volumes.SetLastBackups(b.repos.Newest())
 }
 
 // List returns all backups by what they are of, the newest first.
@@ -179,7 +179,7 @@ func (b *Backups) BackUp(ctx context.Context, req api.BackupRequest, progress fu
 	if err == nil {
 		err = b.changePlan(req.BackupScope, func(p app.VolumeBackupPlan) app.VolumeBackupPlan { return p.WithResult(nil, time.Now()) })
 	}
-	return errors.Join(err, b.vc.ChangeBackupPlans(saved, func(_ app.VolumeKey, p app.VolumeBackupPlan) app.VolumeBackupPlan {
+	return errors.Join(err, b.vc.volumes.ChangeBackupPlans(saved, func(_ app.VolumeKey, p app.VolumeBackupPlan) app.VolumeBackupPlan {
 		return p.WithResult(nil, time.Now())
 	}))
 }
@@ -187,7 +187,7 @@ func (b *Backups) BackUp(ctx context.Context, req api.BackupRequest, progress fu
 // sources returns what a request is about.
 func (b *Backups) sources(req api.BackupRequest) (all []*source) {
 	covers := func(name string) bool { return req.Cluster || req.Project == app.ProjectOf(name) }
-	for _, v := range b.vc.Volumes() {
+	for _, v := range b.vc.volumes.List() {
 		exists := v.State != app.VolumeRemoving && v.State != app.VolumeSpare
 		inScope := covers(v.Owner()) && v.Provisioned && !v.IsSetAside()
 		if exists && (slices.Contains(req.Volumes, v.ID) || inScope) {
@@ -200,7 +200,7 @@ func (b *Backups) sources(req api.BackupRequest) (all []*source) {
 		}
 	}
 	seen := map[string]bool{}
-	for _, st := range b.vc.Statuses() {
+	for _, st := range b.vc.sched.Statuses() {
 		for _, d := range st.App.WrittenData(0) {
 			m := d.Mount
 			s := &source{directory: m}
@@ -244,7 +244,7 @@ func (r run) backUp(ctx context.Context, sources []*source) error {
 }
 
 func (r run) checkAlive(cell string) error {
-	if !slices.ContainsFunc(r.vc.Cells(), func(c app.Cell) bool { return c.ID == cell && c.State != app.CellDead }) {
+	if !slices.ContainsFunc(r.vc.sched.Cells(), func(c app.Cell) bool { return c.ID == cell && c.State != app.CellDead }) {
 		return app.Conflict("cell %s doesn't answer", cell)
 	}
 	return nil

@@ -13,22 +13,24 @@ import (
 	"lattice/app/sessions"
 	"lattice/exec"
 	"lattice/scheduler"
+	"lattice/scheduler/volumes"
 )
 
 // A Copier implements server.VolumeTransfers. It is safe for concurrent use.
 type Copier struct {
-	*scheduler.Scheduler
-	broker *exec.Broker
+	sched   *scheduler.Scheduler
+	volumes *volumes.Controller
+	broker  *exec.Broker
 }
 
 // New returns a Copier that reaches cells through broker.
 func New(s *scheduler.Scheduler, broker *exec.Broker) Copier {
-	return Copier{s, broker}
+	return Copier{sched: s, volumes: s.Volumes(), broker: broker}
 }
 
 // size returns the approximate size of a volume, 0 if it is unknown.
 func (vc Copier) size(id string) int64 {
-	for _, v := range vc.Volumes() {
+	for _, v := range vc.volumes.List() {
 		if v.ID == id {
 			return v.Bytes
 		}
@@ -38,7 +40,7 @@ func (vc Copier) size(id string) int64 {
 
 // checkCell returns an error unless a cell can get a volume.
 func (vc Copier) checkCell(id string) error {
-	all := vc.Cells()
+	all := vc.sched.Cells()
 	i := slices.IndexFunc(all, func(c app.Cell) bool { return c.ID == id })
 	switch {
 	case i < 0:

@@ -16,7 +16,7 @@ import (
 	"lattice/app/sessions"
 	"lattice/exec"
 	"lattice/internal/backoff"
-	"lattice/scheduler"
+	"lattice/scheduler/volumes"
 )
 
 const (
@@ -32,7 +32,7 @@ func (vc Copier) MoveVolume(ctx context.Context, id, cell string, progress func(
 	if err := vc.checkCell(cell); err != nil {
 		return err
 	}
-	m, err := vc.BeginMove(id, cell)
+	m, err := vc.volumes.BeginMove(id, cell)
 	if err != nil {
 		return err
 	}
@@ -57,15 +57,15 @@ func (vc Copier) MoveVolume(ctx context.Context, id, cell string, progress func(
 	}
 	ctx, stop := context.WithTimeout(ctx, epochTimeout)
 	defer stop()
-	if err := vc.WaitEpoch(ctx, ids...); err != nil {
+	if err := vc.volumes.WaitEpoch(ctx, ids...); err != nil {
 		return fmt.Errorf("the data is on cell %s now, but %w", cell, err)
 	}
 	return nil
 }
 
 // move copies the volumes of m, and stores that they are on their new cell.
-func (vc Copier) move(ctx context.Context, m *scheduler.VolumeMove, cell string, progress func(app.VolumeProgress)) error {
-	var next []scheduler.NewEpoch
+func (vc Copier) move(ctx context.Context, m *volumes.Move, cell string, progress func(app.VolumeProgress)) error {
+	var next []volumes.NewEpoch
 	var plainBytes int64
 	for _, v := range m.Plain {
 		moved := v
@@ -74,7 +74,7 @@ func (vc Copier) move(ctx context.Context, m *scheduler.VolumeMove, cell string,
 		if err := vc.makeRoom(ctx, moved, plainBytes); err != nil { // before its instances are stopped
 			return err
 		}
-		next = append(next, scheduler.NewEpoch{Volume: v, Cell: cell, Replacement: moved.ID})
+		next = append(next, volumes.NewEpoch{Volume: v, Cell: cell, Replacement: moved.ID})
 	}
 	if len(m.Images) > 0 {
 		if err := vc.catchUp(ctx, m, cell, progress); err != nil {
@@ -85,7 +85,7 @@ func (vc Copier) move(ctx context.Context, m *scheduler.VolumeMove, cell string,
 }
 
 // catchUp copies the images of a move while they are in use, until a round is no longer much smaller than the one before.
-func (vc Copier) catchUp(ctx context.Context, m *scheduler.VolumeMove, cell string, progress func(app.VolumeProgress)) error {
+func (vc Copier) catchUp(ctx context.Context, m *volumes.Move, cell string, progress func(app.VolumeProgress)) error {
 	var before int64
 	for round := range maxCatchUpRounds {
 		_, sent, err := vc.syncCopy(ctx, m.Images, sessions.VolumeSync{Cell: cell}, progress)
@@ -106,12 +106,12 @@ func (vc Copier) catchUp(ctx context.Context, m *scheduler.VolumeMove, cell stri
 
 // handOver stops the users of a move's volumes, copies what the target lacks, and makes it their cell. next has the plain volumes.
 func (vc Copier) handOver(
-	ctx context.Context, m *scheduler.VolumeMove, next []scheduler.NewEpoch, cell string, progress func(app.VolumeProgress),
+	ctx context.Context, m *volumes.Move, next []volumes.NewEpoch, cell string, progress func(app.VolumeProgress),
 ) (err error) {
 	all := slices.Concat(m.Images, m.Plain)
 	var names []string
 	for _, v := range all {
-		release, err := vc.HoldVolume(v.ID, "is being moved")
+		release, err := vc.volumes.Hold(v.ID, "is being moved")
 		if err != nil {
 			return err
 		}
@@ -119,7 +119,7 @@ func (vc Copier) handOver(
 		names = append(names, v.VolumeKey.String())
 	}
 	for _, v := range all {
-		if err := vc.WaitVolumeFree(ctx, v.ID); err != nil {
+		if err := vc.volumes.WaitFree(ctx, v.ID); err != nil {
 			return err
 		}
 	}
@@ -131,7 +131,7 @@ func (vc Copier) handOver(
 		}
 		defer func() {
 			if err != nil && !errors.Is(err, errMayBeStored) {
-				_ = vc.RemoveVolume(context.WithoutCancel(ctx), moved.ID) // if that fails, it's listed as a spare
+				_ = vc.volumes.RemoveVolume(context.WithoutCancel(ctx), moved.ID) // if that fails, it's listed as a spare
 			}
 		}()
 	}
@@ -141,14 +141,14 @@ func (vc Copier) handOver(
 			return err
 		}
 		for _, v := range m.Images {
-			next = append(next, scheduler.NewEpoch{Volume: v, Cell: cell, Base: base})
+			next = append(next, volumes.NewEpoch{Volume: v, Cell: cell, Base: base})
 		}
 	}
 	message := fmt.Sprintf("volume %s was moved from cell %s to cell %s", names[0], all[0].Cell, cell)
 	if len(names) > 1 {
 		message += ", with " + strings.Join(names[1:], ", ")
 	}
-	if err = vc.BeginEpoch(ctx, next, app.EventVolumeMoved, message); err != nil && !errors.Is(err, app.ErrConflict) {
+	if err = vc.volumes.BeginEpoch(ctx, next, app.EventVolumeMoved, message); err != nil && !errors.Is(err, app.ErrConflict) {
 		return fmt.Errorf("%w: %w", errMayBeStored, err)
 	}
 	return err
@@ -227,9 +227,9 @@ func (vc Copier) DrainCells(ctx context.Context, log *slog.Logger) error {
 	moves := map[string]drainMove{} // by the cell that is draining
 	tried := map[string]time.Time{} // by ID
 	for {
-		changed, due := vc.Changed(), vc.VolumeDrains()
+		changed, due := vc.sched.Changed(), vc.volumes.Drains()
 		for from, m := range moves {
-			if !slices.ContainsFunc(due, func(d scheduler.VolumeDrain) bool { return d.ID == m.id && d.From == from }) {
+			if !slices.ContainsFunc(due, func(d volumes.Drain) bool { return d.ID == m.id && d.From == from }) {
 				m.cancel() // it has moved, or the drain was cancelled
 			}
 			select {
@@ -239,7 +239,7 @@ func (vc Copier) DrainCells(ctx context.Context, log *slog.Logger) error {
 			}
 		}
 		// One that keeps failing must not hold up the others.
-		slices.SortStableFunc(due, func(a, b scheduler.VolumeDrain) int { return tried[a.ID].Compare(tried[b.ID]) })
+		slices.SortStableFunc(due, func(a, b volumes.Drain) int { return tried[a.ID].Compare(tried[b.ID]) })
 		for _, d := range due {
 			if _, busy := moves[d.From]; busy || d.Err != nil {
 				continue

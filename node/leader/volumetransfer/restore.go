@@ -12,7 +12,7 @@ import (
 	"lattice/api"
 	"lattice/app"
 	"lattice/app/sessions"
-	"lattice/scheduler"
+	"lattice/scheduler/volumes"
 )
 
 // Restore makes volumes from backups that List has returned. They replace the existing ones all at once, when all are complete.
@@ -20,14 +20,14 @@ import (
 func (b *Backups) Restore(
 	ctx context.Context, backups []app.VolumeBackup, req api.VolumeRestoreRequest, progress func(app.VolumeProgress),
 ) (result app.VolumeProgress, err error) {
-	var all []scheduler.RestoredVolume
+	var all []volumes.Restored
 	var replaced []string
 	for _, backup := range backups {
 		v, err := b.planRestore(backup, req)
 		if err != nil {
 			return result, err
 		}
-		if slices.ContainsFunc(all, func(o scheduler.RestoredVolume) bool { return o.VolumeKey == v.VolumeKey }) {
+		if slices.ContainsFunc(all, func(o volumes.Restored) bool { return o.VolumeKey == v.VolumeKey }) {
 			return result, app.Invalid("two of the backups would become the volume %s: choose one", v.VolumeKey)
 		}
 		unreserve, err := b.reserve(v)
@@ -42,8 +42,8 @@ func (b *Backups) Restore(
 	received := 0
 	defer func() {
 		for _, v := range all[:received] {
-			if _, stored := b.vc.FindVolume(v.ID, app.VolumeKey{}); err != nil && stored != nil {
-				_ = b.vc.RemoveVolume(context.WithoutCancel(ctx), v.ID) // if its cell hasn't reported it yet, it's listed as a spare
+			if _, stored := b.vc.volumes.Find(v.ID, app.VolumeKey{}); err != nil && stored != nil {
+				_ = b.vc.volumes.RemoveVolume(context.WithoutCancel(ctx), v.ID) // if its cell hasn't reported it yet, it's listed as a spare
 			}
 		}
 	}()
@@ -69,7 +69,7 @@ func (b *Backups) Restore(
 	}
 	defer release()
 
-	if err := b.vc.AddRestoredVolumes(ctx, all); err != nil {
+	if err := b.vc.volumes.AddRestored(ctx, all); err != nil {
 		return result, err
 	}
 	b.renameOnCells(ctx, replaced)
@@ -77,8 +77,8 @@ func (b *Backups) Restore(
 }
 
 // currentData returns the volume that v replaces, unless there is none or it's lost.
-func (b *Backups) currentData(v scheduler.RestoredVolume) (old app.StoredVolume, exists bool) {
-	for _, old := range b.vc.Volumes() {
+func (b *Backups) currentData(v volumes.Restored) (old app.StoredVolume, exists bool) {
+	for _, old := range b.vc.volumes.List() {
 		if old.ID == v.Replaces && old.State != app.VolumeSpare {
 			return old.StoredVolume, !old.IsLost()
 		}
@@ -87,14 +87,14 @@ func (b *Backups) currentData(v scheduler.RestoredVolume) (old app.StoredVolume,
 }
 
 // reserve counts v against its project's quota until release is called, and also the volume that it's going to set aside.
-func (b *Backups) reserve(v scheduler.RestoredVolume) (release func(), err error) {
-	releaseNew, err := b.vc.ReserveVolume(v.StoredVolume)
+func (b *Backups) reserve(v volumes.Restored) (release func(), err error) {
+	releaseNew, err := b.vc.volumes.Reserve(v.StoredVolume)
 	old, exists := b.currentData(v)
 	if err != nil || !exists || v.DeleteReplaced {
 		return releaseNew, err
 	}
 
-	releaseOld, err := b.vc.ReserveVolume(old.SetAside(time.Now()))
+	releaseOld, err := b.vc.volumes.Reserve(old.SetAside(time.Now()))
 	if err != nil {
 		releaseNew()
 		return nil, fmt.Errorf("there is no room to keep the current data of volume %s: %w", v.VolumeKey, err)
@@ -106,8 +106,8 @@ func (b *Backups) reserve(v scheduler.RestoredVolume) (release func(), err error
 }
 
 // planRestore returns the volume to make from a backup.
-func (b *Backups) planRestore(backup app.VolumeBackup, req api.VolumeRestoreRequest) (v scheduler.RestoredVolume, err error) {
-	v = scheduler.RestoredVolume{Backup: backup.Name, OnlyLost: req.OnlyLost, DeleteReplaced: req.DeleteCurrent}
+func (b *Backups) planRestore(backup app.VolumeBackup, req api.VolumeRestoreRequest) (v volumes.Restored, err error) {
+	v = volumes.Restored{Backup: backup.Name, OnlyLost: req.OnlyLost, DeleteReplaced: req.DeleteCurrent}
 	v.ID, v.VolumeKey, v.Cell = app.NewGUID(), backup.Volume, backup.Cell
 	switch {
 	case backup.Problem != "":
@@ -122,7 +122,7 @@ func (b *Backups) planRestore(backup app.VolumeBackup, req api.VolumeRestoreRequ
 		return v, app.Invalid("%s is of a mounted directory, which Lattice doesn't overwrite: make a volume of it with --as, or use restic",
 			backup.Name)
 	}
-	for _, old := range b.vc.Volumes() {
+	for _, old := range b.vc.volumes.List() {
 		if old.VolumeKey != v.VolumeKey || old.State == app.VolumeRemoving || old.State == app.VolumeSpare {
 			continue
 		}
@@ -164,7 +164,7 @@ func (b *Backups) receive(ctx context.Context, backup app.VolumeBackup, v app.St
 	link, err := b.openSession(access.Context(), v.Cell, sessions.Request{
 		Kind: sessions.KindRestore, Volume: &app.VolumeTransfer{ID: v.ID, Key: v.VolumeKey, Bytes: backup.Bytes},
 		Backup: &sessions.BackupOrder{
-			Project: backup.Project, Password: access.Password, Snapshot: backup.Snapshot, AsImage: b.vc.RestoresAsImage(v),
+			Project: backup.Project, Password: access.Password, Snapshot: backup.Snapshot, AsImage: b.vc.volumes.RestoresAsImage(v),
 		},
 	})
 	if err != nil {

@@ -13,7 +13,7 @@ const renameTimeout = 5 * time.Second
 
 // UndoRestore puts volumes that a restore has set aside back in their places, all at once. It returns the last line of the progress.
 func (b *Backups) UndoRestore(ctx context.Context, ids []string) (app.VolumeProgress, error) {
-	swaps, err := b.vc.PlanUndoRestore(ids)
+	swaps, err := b.vc.volumes.PlanUndoRestore(ids)
 	if err != nil {
 		return app.VolumeProgress{}, err
 	}
@@ -31,7 +31,7 @@ func (b *Backups) UndoRestore(ctx context.Context, ids []string) (app.VolumeProg
 	}
 	defer release()
 
-	if err := b.vc.UndoRestore(ctx, swaps); err != nil {
+	if err := b.vc.volumes.UndoRestore(ctx, swaps); err != nil {
 		return app.VolumeProgress{}, err
 	}
 	b.renameOnCells(ctx, both)
@@ -45,7 +45,7 @@ func (b *Backups) renameOnCells(ctx context.Context, ids []string) {
 	defer cancel()
 
 	for _, id := range ids {
-		v, err := b.vc.FindVolume(id, app.VolumeKey{})
+		v, err := b.vc.volumes.Find(id, app.VolumeKey{})
 		if err != nil {
 			continue // it was lost or deleted
 		}
@@ -59,7 +59,7 @@ func (b *Backups) renameOnCells(ctx context.Context, ids []string) {
 // keptNames returns the names of those volumes that are set aside.
 func (b *Backups) keptNames(ids []string) (names []string) {
 	for _, id := range ids {
-		if v, err := b.vc.FindVolume(id, app.VolumeKey{}); err == nil && v.Replaced != nil {
+		if v, err := b.vc.volumes.Find(id, app.VolumeKey{}); err == nil && v.Replaced != nil {
 			names = append(names, v.VolumeKey.String())
 		}
 	}

@@ -1,32 +1,64 @@
-package scheduler_test
+package volumes_test
 
 import (
 	"errors"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"lattice/app"
 	"lattice/app/wire"
 	"lattice/scheduler"
+	"lattice/scheduler/volumes"
 	"lattice/store/storetest"
 )
 
 // A settingsTest is a scheduler with the cell a, and the app web with one volume.
 type settingsTest struct {
-	quotaTest
+	*scheduler.Scheduler
+	t  *testing.T
 	id string
 }
 
+// withCell runs a test in a bubble, with the cell but no app yet.
+func withCell(t *testing.T, test func(settingsTest)) {
+	synctest.Test(t, func(t *testing.T) {
+		s := settingsTest{Scheduler: start(t, storetest.Open(t), newFakeMembers(aliveCell("a", 1<<20)), time.Minute), t: t}
+		time.Sleep(2 * time.Minute)
+		test(s)
+	})
+}
+
 func withVolume(t *testing.T, settings map[string]app.VolumeSettings, test func(settingsTest)) {
-	withQuota(t, app.Quota{}, func(q quotaTest) {
-		q.ok(nil, q.Report(wire.CellReport{Cell: "a", Snapshots: true}))
-		q.ok(q.Create(asAdmin(q.t), appWithVolume("web", settings)))
+	withCell(t, func(s settingsTest) {
+		s.ok(nil, s.Report(wire.CellReport{Cell: "a", Snapshots: true}))
+		s.ok(s.Create(asAdmin(s.t), appWithVolume("web", settings)))
 		time.Sleep(time.Minute)
-		s := settingsTest{q, q.Volumes()[0].ID}
+
+		s.id = s.Volumes().List()[0].ID
 		s.has(nil, 0)
 		test(s)
 	})
+}
+
+func (s settingsTest) setQuota(q app.Quota) {
+	s.t.Helper()
+	s.ok(s.ChangeProject(asAdmin(s.t), app.DefaultProject, func(p app.Project) app.Project { p.Quota = q; return p }))
+}
+
+func (s settingsTest) ok(_ any, err error) {
+	s.t.Helper()
+	if err != nil {
+		s.t.Fatal(err)
+	}
+}
+
+func (s settingsTest) refused(_ any, err error) {
+	s.t.Helper()
+	if !errors.Is(err, app.ErrQuota) {
+		s.t.Fatalf("got %v, want a refusal because of the quota; the usage is %+v", err, s.Projects()[0].Usage)
+	}
 }
 
 func appWithVolume(name string, settings map[string]app.VolumeSettings) app.App {
@@ -54,7 +86,7 @@ func (s settingsTest) change(r app.VolumeSettingsChange) error {
 	if !r.Cluster && r.Project == "" {
 		r.Volumes = []string{s.id}
 	}
-	return s.ChangeVolumeSettings(asAdmin(s.t), r)
+	return s.Volumes().ChangeVolumeSettings(asAdmin(s.t), r)
 }
 
 func (s settingsTest) edit(settings map[string]app.VolumeSettings) error {
@@ -70,7 +102,7 @@ func (s settingsTest) edit(settings map[string]app.VolumeSettings) error {
 
 func (s settingsTest) expect(want string) {
 	s.t.Helper()
-	if got := s.Volumes()[0].Policy.String(); got != want {
+	if got := s.Volumes().List()[0].Policy.String(); got != want {
 		s.t.Fatalf("the volume has %s, want %s", got, want)
 	}
 }
@@ -110,13 +142,13 @@ func TestVolumeSettingsSurviveARestart(t *testing.T) {
 	st, cells := storetest.Open(t), newFakeMembers()
 	s, end := run(t, st, cells)
 	set := app.VolumeSettings{Copies: new(0), SizeMB: new(64)}
-	err := s.ChangeVolumeSettings(asAdmin(t), app.VolumeSettingsChange{Cluster: true, Set: set})
+	err := s.Volumes().ChangeVolumeSettings(asAdmin(t), app.VolumeSettingsChange{Cluster: true, Set: set})
 	if end(); err != nil {
 		t.Fatal(err)
 	}
 	s, end = run(t, st, cells)
 	defer end()
-	if got := s.ClusterVolumeSettings().String(); got != "copies 0, size 64M" {
+	if got := s.Volumes().ClusterVolumeSettings().String(); got != "copies 0, size 64M" {
 		t.Errorf("got %q", got)
 	}
 }
@@ -126,7 +158,7 @@ func TestKeepingData(t *testing.T) {
 		return map[string]app.VolumeSettings{"data": {KeepSnapshots: &keep, Copies: &copies}}
 	}
 	withVolume(t, nil, func(s settingsTest) {
-		ctx := scheduler.KeepingData(asAdmin(s.t))
+		ctx := volumes.KeepingData(asAdmin(s.t))
 		deploy := func(settings map[string]app.VolumeSettings) error {
 			st, err := s.Status("web")
 			s.ok(nil, err)
@@ -159,8 +191,8 @@ func TestSnapshotsAreOnlyDeletedOnRequest(t *testing.T) {
 
 		s.ok(nil, s.edit(map[string]app.VolumeSettings{"data": off.Set}))
 		s.ok(nil, s.change(app.VolumeSettingsChange{Cluster: true, Inherit: []string{"snapshots"}}))
-		if s.expect("snapshots"); s.Volumes()[0].Policy.KeepSnapshots != 20 {
-			t.Errorf("an edited file has lowered the number of snapshots: %+v", s.Volumes()[0].Policy)
+		if s.expect("snapshots"); s.Volumes().List()[0].Policy.KeepSnapshots != 20 {
+			t.Errorf("an edited file has lowered the number of snapshots: %+v", s.Volumes().List()[0].Policy)
 		}
 		s.fails(s.change(app.VolumeSettingsChange{Set: app.VolumeSettings{KeepSnapshots: new(1)}}), app.ErrConflict, "1 snapshot of web/data/0")
 		s.fails(s.change(off), app.ErrConflict, "3 snapshots of web/data/0")
@@ -182,13 +214,13 @@ func TestSnapshotsAreOnlyDeletedOnRequest(t *testing.T) {
 }
 
 func TestAVolumeKeepsItsSnapshotsWhileItsGroupHasCopies(t *testing.T) {
-	withQuota(t, app.Quota{}, func(q quotaTest) {
+	withCell(t, func(s settingsTest) {
 		a := appWithVolume("web", map[string]app.VolumeSettings{"log": {Copies: new(1)}})
 		a.Volumes = append(a.Volumes, app.Volume{Source: "log", Path: "/log"})
-		q.ok(q.Create(asAdmin(q.t), a))
-		q.ok(nil, q.Report(wire.CellReport{Cell: "a", Snapshots: true}))
+		s.ok(s.Create(asAdmin(s.t), a))
+		s.ok(nil, s.Report(wire.CellReport{Cell: "a", Snapshots: true}))
 		time.Sleep(time.Minute)
-		s := settingsTest{q, q.Volumes()[0].ID}
+		s.id = s.Volumes().List()[0].ID
 		off := app.VolumeSettingsChange{Set: app.VolumeSettings{Snapshots: new(false)}, DeleteSnapshots: true}
 		s.fails(s.change(off), app.ErrInvalid, "used together with a volume that has copies")
 	})

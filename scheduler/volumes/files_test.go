@@ -1,4 +1,4 @@
-package scheduler_test
+package volumes_test
 
 import (
 	"path/filepath"

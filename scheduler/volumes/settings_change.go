@@ -1,4 +1,4 @@
-package scheduler
+package volumes
 
 import (
 	"cmp"
@@ -16,25 +16,25 @@ import (
 )
 
 // ClusterVolumeSettings returns the settings for all volumes.
-func (s *Scheduler) ClusterVolumeSettings() app.VolumeSettings {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.volumeSettings
+func (vc *Controller) ClusterVolumeSettings() app.VolumeSettings {
+	vc.cfg.Mu.Lock()
+	defer vc.cfg.Mu.Unlock()
+	return vc.state.clusterSettings
 }
 
 // ChangeVolumeSettings carries out all of r or nothing. The error is app.ErrConflict if that would delete snapshots
 // and r.DeleteSnapshots isn't set.
-func (s *Scheduler) ChangeVolumeSettings(ctx context.Context, r app.VolumeSettingsChange) error {
+func (vc *Controller) ChangeVolumeSettings(ctx context.Context, r app.VolumeSettingsChange) error {
 	if err := r.Validate(); err != nil {
 		return err
 	}
-	s.writeMu.Lock()
-	defer s.writeMu.Unlock()
-	s.mu.Lock()
-	c, err := s.planVolumeSettings(r)
-	s.mu.Unlock()
+	vc.cfg.WriteMu.Lock()
+	defer vc.cfg.WriteMu.Unlock()
+	vc.cfg.Mu.Lock()
+	c, err := vc.state.planVolumeSettings(r)
+	vc.cfg.Mu.Unlock()
 	if err == nil {
-		err = s.commit(c)
+		err = vc.cfg.Writer.Commit(c)
 	}
 	if err != nil {
 		return err
@@ -42,7 +42,7 @@ func (s *Scheduler) ChangeVolumeSettings(ctx context.Context, r app.VolumeSettin
 	emit := func(key app.VolumeKey, cell, whose string, to app.VolumeSettings) {
 		e := volumeEvent(app.EventVolumeChanged, key, cell, "%s: %s", whose, cmp.Or(to.String(), "all settings are inherited"))
 		e.Actor = app.ActorFromContext(ctx)
-		s.cfg.EmitEvent(e)
+		vc.cfg.EmitEvent(e)
 	}
 	switch none := (app.VolumeKey{Index: app.NoIndex}); {
 	case r.Cluster:
@@ -54,32 +54,32 @@ func (s *Scheduler) ChangeVolumeSettings(ctx context.Context, r app.VolumeSettin
 			emit(v.VolumeKey, v.Cell, "volume "+v.VolumeKey.String(), v.Settings)
 		}
 	}
-	s.planRequested.Notify()
+	vc.state.cluster.RequestPlan()
 	return nil
 }
 
-// planVolumeSettings returns the writes for r. The caller holds s.mu.
-func (s *Scheduler) planVolumeSettings(r app.VolumeSettingsChange) (c app.StoreChange, err error) {
+// planVolumeSettings returns the writes for r.
+func (s *State) planVolumeSettings(r app.VolumeSettingsChange) (c app.StoreChange, err error) {
 	for _, id := range r.Volumes {
-		if v, ok := s.volumes[id]; !ok || v.Removing {
+		if v, ok := s.records[id]; !ok || v.Removing {
 			return c, fmt.Errorf("volume %q %w", id, app.ErrNotFound)
 		}
 	}
 	if r.Cluster {
-		c.PutVolumeSettings = new(r.Apply(s.volumeSettings))
+		c.PutVolumeSettings = new(r.Apply(s.clusterSettings))
 		err = r.CheckWayBack("the cluster", app.ResolveVolumeSettings(*c.PutVolumeSettings))
 	} else if r.Project != "" {
 		p := s.project(r.Project)
 		p.VolumeSettings = r.Apply(p.VolumeSettings)
 		c.PutProjects = []app.Project{p}
-		err = cmp.Or(p.Validate(), r.CheckWayBack("the project "+p.Name, app.ResolveVolumeSettings(p.VolumeSettings, s.volumeSettings)))
+		err = cmp.Or(p.Validate(), r.CheckWayBack("the project "+p.Name, app.ResolveVolumeSettings(p.VolumeSettings, s.clusterSettings)))
 	}
 	if app.ResolveVolumeSettings(r.Set).Snapshots {
 		err = cmp.Or(err, s.checkSnapshotCells(r.Volumes))
 	}
 	var losses []string
-	for _, id := range slices.Sorted(maps.Keys(s.volumes)) {
-		v := s.volumes[id]
+	for _, id := range slices.Sorted(maps.Keys(s.records)) {
+		v := s.records[id]
 		if v.Removing || !r.Covers(v) {
 			continue
 		}
@@ -90,24 +90,24 @@ func (s *Scheduler) planVolumeSettings(r app.VolumeSettingsChange) (c app.StoreC
 		wanted := s.policyAfter(c, v, false).Snapshots
 		v.DropSnapshots = !wanted && (v.DropSnapshots || r.TurnsSnapshotsOff() && s.mayBeImage(v))
 		err = cmp.Or(err, s.checkSettingsOf(v, r))
-		if len(r.Volumes) > 0 || !reflect.DeepEqual(v, s.volumes[id]) {
+		if len(r.Volumes) > 0 || !reflect.DeepEqual(v, s.records[id]) {
 			c.PutVolumes = append(c.PutVolumes, v)
 		}
-		if lost := s.snapshotsLost(s.volumes[id], v.DropSnapshots, s.policyAfter(c, v, s.imageOf(v) != nil)); lost != "" {
+		if lost := s.snapshotsLost(s.records[id], v.DropSnapshots, s.policyAfter(c, v, s.ImageOf(v) != nil)); lost != "" {
 			losses = append(losses, lost+" of "+v.VolumeKey.String())
 		}
 	}
 	err = cmp.Or(err, s.checkGroupsAllowWayBack(c))
 	if slices.Sort(losses); err == nil && len(losses) > 0 && !r.DeleteSnapshots {
-		err = conflictError{"this would delete " + strings.Join(losses, ", ")}
+		err = app.Conflict("this would delete %s", strings.Join(losses, ", "))
 	}
 	return c, err
 }
 
-// checkGroupsAllowWayBack returns an app.ErrInvalid if a volume is to become a plain directory, although it's copied along
-// with another one. The caller holds s.mu.
-func (s *Scheduler) checkGroupsAllowWayBack(c app.StoreChange) error {
-	after := maps.Collect(afterChange(s.volumes, c.PutVolumes, func(v *app.StoredVolume) string { return v.ID }, nil))
+// checkGroupsAllowWayBack returns an app.ErrInvalid if a volume is to become a plain directory, although it's copied along with
+// another one.
+func (s *State) checkGroupsAllowWayBack(c app.StoreChange) error {
+	after := maps.Collect(afterChange(s.records, c.PutVolumes, nil))
 	for _, v := range c.PutVolumes {
 		if g := s.groups()[v.ID]; v.DropSnapshots && g != nil {
 			for _, id := range g.ids {
@@ -121,16 +121,16 @@ func (s *Scheduler) checkGroupsAllowWayBack(c app.StoreChange) error {
 	return nil
 }
 
-// checkSettingsOf returns an app.ErrInvalid if r asks for something that can't be done for v. The caller holds s.mu.
-func (s *Scheduler) checkSettingsOf(v app.StoredVolume, r app.VolumeSettingsChange) error {
+// checkSettingsOf returns an app.ErrInvalid if r asks for something that can't be done for v.
+func (s *State) checkSettingsOf(v app.StoredVolume, r app.VolumeSettingsChange) error {
 	stranded := func(snap app.Snapshot) bool { return snap.Kind == app.SnapshotStranded }
-	if image := s.imageOf(v); v.DropSnapshots && r.TurnsSnapshotsOff() && image != nil && slices.ContainsFunc(image.Snapshots, stranded) {
+	if image := s.ImageOf(v); v.DropSnapshots && r.TurnsSnapshotsOff() && image != nil && slices.ContainsFunc(image.Snapshots, stranded) {
 		return app.Invalid("volume %s has a stranded snapshot, with data that exists nowhere else: open it as a new volume or remove it first",
 			v.VolumeKey)
 	}
 	if len(r.Volumes) > 0 && app.ResolveVolumeSettings(r.Set).AutoFailover {
 		for _, name := range usersOf(v, s.volumeUsers()) {
-			if s.apps[name].HostNetwork {
+			if s.view().Apps[name].HostNetwork {
 				return app.Invalid("automatic failover can't cut off %s, because it uses the network of its cell: use manual failover", name)
 			}
 		}
@@ -138,23 +138,22 @@ func (s *Scheduler) checkSettingsOf(v app.StoredVolume, r app.VolumeSettingsChan
 	return nil
 }
 
-// mayBeImage reports whether a volume is an image, or may become one or be one without the brain knowing yet. The caller holds s.mu.
-func (s *Scheduler) mayBeImage(v app.StoredVolume) bool {
+// mayBeImage reports whether a volume is an image, or may become one or be one without the brain knowing yet.
+func (s *State) mayBeImage(v app.StoredVolume) bool {
 	return s.groupPolicy(v).Snapshots || s.cellUnavailable(v.Cell)
 }
 
 // snapshotsLost says which snapshots a volume loses if it drops all, or else gets another policy. It's empty if there are none.
-// The caller holds s.mu.
-func (s *Scheduler) snapshotsLost(v app.StoredVolume, drop bool, after app.VolumePolicy) string {
-	fewer := after.Snapshots && after.KeepSnapshots < s.volumePolicy(v).KeepSnapshots
+func (s *State) snapshotsLost(v app.StoredVolume, drop bool, after app.VolumePolicy) string {
+	fewer := after.Snapshots && after.KeepSnapshots < s.Policy(v).KeepSnapshots
 	if v.DropSnapshots || !drop && !fewer {
 		return ""
 	}
-	if _, heard := s.reports[v.Cell]; !heard || s.cellUnavailable(v.Cell) {
+	if _, heard := s.view().Reports[v.Cell]; !heard || s.cellUnavailable(v.Cell) {
 		return "an unknown number of snapshots"
 	}
 	lost, seen := 0, map[app.SnapshotKind]int{}
-	for _, snap := range cmp.Or(s.imageOf(v), &app.VolumeImage{}).Snapshots {
+	for _, snap := range cmp.Or(s.ImageOf(v), &app.VolumeImage{}).Snapshots {
 		seen[snap.Kind]++
 		automatic := snap.Kind == app.SnapshotScheduled || snap.Kind == app.SnapshotUpdate
 		if drop && snap.Kind != app.SnapshotTransient || automatic && seen[snap.Kind] > after.KeepSnapshots {
@@ -167,10 +166,10 @@ func (s *Scheduler) snapshotsLost(v app.StoredVolume, drop bool, after app.Volum
 	return human.Count(lost, "snapshot")
 }
 
-// checkSnapshotCells returns an error if the cell of one of the volumes can't take snapshots, or if no cell can. The caller holds s.mu.
-func (s *Scheduler) checkSnapshotCells(ids []string) error {
+// checkSnapshotCells returns an error if the cell of one of the volumes can't take snapshots, or if no cell can.
+func (s *State) checkSnapshotCells(ids []string) error {
 	unable := func(cell string) error {
-		if r, heard := s.reports[cell]; heard && !r.Snapshots {
+		if r, heard := s.view().Reports[cell]; heard && !r.Snapshots {
 			return app.Invalid("cell %s can't keep volumes with snapshots, copies or a size limit: %s",
 				cell, cmp.Or(r.NoSnapshots, "its version of Lattice is too old, so upgrade it"))
 		}
@@ -178,12 +177,12 @@ func (s *Scheduler) checkSnapshotCells(ids []string) error {
 	}
 	var first error
 	for _, id := range ids {
-		first = cmp.Or(first, unable(s.volumes[id].Cell))
+		first = cmp.Or(first, unable(s.records[id].Cell))
 	}
 	if len(ids) > 0 {
 		return first
 	}
-	for _, cell := range slices.Sorted(maps.Keys(s.reports)) {
+	for _, cell := range slices.Sorted(maps.Keys(s.view().Reports)) {
 		err := unable(cell)
 		if first = cmp.Or(first, err); err == nil {
 			return nil
@@ -192,18 +191,18 @@ func (s *Scheduler) checkSnapshotCells(ids []string) error {
 	return first
 }
 
-// policyAfter returns the policy that v has with the settings of projects and the cluster in c. The caller holds s.mu.
-func (s *Scheduler) policyAfter(c app.StoreChange, v app.StoredVolume, isImage bool) app.VolumePolicy {
+// policyAfter returns the policy that v has with the settings of projects and the cluster in c.
+func (s *State) policyAfter(c app.StoreChange, v app.StoredVolume, isImage bool) app.VolumePolicy {
 	p := s.projectOf(v.Owner())
 	if i := slices.IndexFunc(c.PutProjects, func(o app.Project) bool { return o.Name == p.Name }); i >= 0 {
 		p = c.PutProjects[i]
 	}
-	return p.VolumePolicy(v, *cmp.Or(c.PutVolumeSettings, &s.volumeSettings), isImage)
+	return p.VolumePolicy(v, s.ClusterSettingsAfter(c), isImage)
 }
 
-// checkVolumeSettings returns an app.ErrInvalid if c has a schedule of snapshots that isn't valid, or gives a volume a
-// limit that it's already beyond. The caller holds s.mu.
-func (s *Scheduler) checkVolumeSettings(c app.StoreChange) error {
+// CheckSettings returns an app.ErrInvalid if c has a schedule of snapshots that isn't valid, or gives a volume a limit that it's
+// already beyond.
+func (s *State) CheckSettings(c app.StoreChange) error {
 	all := []app.VolumeSettings{*cmp.Or(c.PutVolumeSettings, &app.VolumeSettings{})}
 	for i := range c.PutApps {
 		all = slices.AppendSeq(all, maps.Values(c.PutApps[i].VolumeSettings))
@@ -219,14 +218,14 @@ func (s *Scheduler) checkVolumeSettings(c app.StoreChange) error {
 			return err
 		}
 	}
-	changed := s.volumes
+	changed := s.records
 	if len(c.PutProjects) == 0 && c.PutVolumeSettings == nil {
 		changed = nil
 	}
-	for id, v := range afterChange(changed, c.PutVolumes, func(v *app.StoredVolume) string { return v.ID }, nil) {
-		before, exists := s.volumes[id]
+	for id, v := range afterChange(changed, c.PutVolumes, nil) {
+		before, exists := s.records[id]
 		mb := s.policyAfter(c, v, false).SizeMB
-		if had := s.volumePolicy(before).SizeMB; !exists || v.Removing || mb == 0 || had != 0 && mb >= had {
+		if had := s.Policy(before).SizeMB; !exists || v.Removing || mb == 0 || had != 0 && mb >= had {
 			continue
 		}
 		if bytes := s.reportOf(before).Bytes; bytes > int64(mb)<<20 {

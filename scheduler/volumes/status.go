@@ -1,19 +1,97 @@
-package scheduler
+package volumes
 
 import (
 	"cmp"
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"lattice/app"
 	"lattice/scheduler/placement"
 )
 
-// describeCopies adds what is known about snapshots and copies to the statuses of stored volumes. The caller holds s.mu.
-func (s *Scheduler) describeCopies(all []app.VolumeStatus) {
+// List returns all named volumes, sorted by app, name and index.
+func (vc *Controller) List() []app.VolumeStatus {
+	edited := vc.cfg.EditedProjects()
+	vc.cfg.Mu.Lock()
+	defer vc.cfg.Mu.Unlock()
+	told := map[string]map[string]app.ReportedVolume{} // by ID and cell
+	for cell, r := range vc.state.view().Reports {
+		for _, v := range r.Volumes {
+			if v.Disputed {
+				continue
+			}
+			if told[v.ID] == nil {
+				told[v.ID] = map[string]app.ReportedVolume{}
+			}
+			told[v.ID][cell] = v
+		}
+	}
+	all, users := make([]app.VolumeStatus, 0, len(vc.state.records)), vc.state.volumeUsers()
+	for id, v := range vc.state.records {
+		apps := usersOf(v, users)
+		st := app.VolumeStatus{StoredVolume: v, Apps: apps, State: vc.state.volumeState(v, len(apps) > 0), Bytes: told[id][v.Cell].Bytes,
+			Conflicts: told[id][v.Cell].Conflicts, CellUnavailable: vc.state.cellUnavailable(v.Cell),
+			Dir: volumeDir(v.ID, cmp.Or(told[id][v.Cell].VolumeKey, v.VolumeKey), told[id][v.Cell].Image)} // a detached one keeps its directory
+		st.LastBackup = vc.state.lastBackups[v.VolumeKey.String()]
+		st.Restricted = slices.Contains(edited, app.ProjectOf(v.Owner()))
+		if told[id][v.Cell].Image != nil {
+			st.Dir = "cell/volumes/" + id + ".image/mnt/live/data"
+		}
+		delete(told[id], v.Cell)
+		all = append(all, st)
+	}
+	vc.state.describeCopies(all)
+	for id, cells := range told {
+		for cell, v := range cells {
+			if _, known := vc.state.records[id]; known && v.Image != nil { // a copy
+				continue
+			}
+			all = append(all, app.VolumeStatus{StoredVolume: app.StoredVolume{ID: id, VolumeKey: v.VolumeKey, Cell: cell, Provisioned: true},
+				State: app.VolumeSpare, Bytes: v.Bytes, Dir: volumeDir(id, v.VolumeKey, v.Image)})
+		}
+	}
+	slices.SortFunc(all, func(a, b app.VolumeStatus) int {
+		if c := a.Compare(b.VolumeKey); c != 0 {
+			return c
+		}
+		return strings.Compare(a.Cell+a.ID, b.Cell+b.ID)
+	})
+	return all
+}
+
+// volumeDir returns where a cell has the files of a volume, or the image of a copy. image is nil for a plain directory.
+func volumeDir(id string, k app.VolumeKey, image *app.VolumeImage) string {
+	switch {
+	case image == nil:
+		return "cell/volumes/" + app.VolumeDir(id, k)
+	case image.Live:
+		return "cell/volumes/" + id + ".image/mnt/live/data"
+	}
+	return "cell/volumes/" + id + ".image"
+}
+
+// volumeState returns the state of a volume in the store. hasApp is whether an app or task has it.
+func (s *State) volumeState(v app.StoredVolume, hasApp bool) app.VolumeState {
+	_, heard := s.view().Reports[v.Cell]
+	switch {
+	case v.Removing:
+		return app.VolumeRemoving
+	case v.Provisioned && heard && !s.mayHaveVolume(v):
+		return app.VolumeLost
+	case s.volumeUser(v) != "":
+		return app.VolumeInUse
+	case hasApp:
+		return app.VolumeKept
+	}
+	return app.VolumeOrphan
+}
+
+// describeCopies adds what is known about snapshots and copies to the statuses of stored volumes.
+func (s *State) describeCopies(all []app.VolumeStatus) {
 	var cells map[string]placement.VolumeCell
-	drains := map[string]VolumeDrain{}
+	drains := map[string]Drain{}
 	for _, d := range s.volumeDrains() {
 		drains[d.ID] = d
 	}
@@ -24,7 +102,7 @@ func (s *Scheduler) describeCopies(all []app.VolumeStatus) {
 			continue
 		}
 		st.Policy, st.Group = s.groupPolicy(st.StoredVolume), g.ids[0]
-		if r := s.copies.reported[st.ID][st.Cell]; r != nil {
+		if r := s.reported[st.ID][st.Cell]; r != nil {
 			st.Image, st.Problem = withoutTransient(r.Image), r.Problem
 		}
 		if !st.Policy.Snapshots && !s.isManaged(st.StoredVolume) {
@@ -50,10 +128,10 @@ func withoutTransient(image *app.VolumeImage) *app.VolumeImage {
 	return &shown
 }
 
-// copyStatus returns the state of the copies of v, followed by those that no setting asks for. The caller holds s.mu.
-func (s *Scheduler) copyStatus(v placement.Volume, cells map[string]placement.VolumeCell) (all []app.CopyStatus) {
+// copyStatus returns the state of the copies of v, followed by those that no setting asks for.
+func (s *State) copyStatus(v placement.Volume, cells map[string]placement.VolumeCell) (all []app.CopyStatus) {
 	for _, cell := range v.Copies {
-		c := app.CopyStatus{Cell: cell, CurrentAt: cells[cell].BrainTime(s.copies.currentAt[v.ID][cell])}
+		c := app.CopyStatus{Cell: cell, CurrentAt: cells[cell].BrainTime(s.currentAt[v.ID][cell])}
 		switch own, primary := v.On[cell], v.On[v.Cell]; {
 		case cells[cell].State != app.CellAlive:
 			c.Problem = fmt.Sprintf("cell %s doesn't answer", cell)
@@ -74,8 +152,8 @@ func (s *Scheduler) copyStatus(v placement.Volume, cells map[string]placement.Vo
 	return all
 }
 
-// volumeProblem returns why a volume isn't protected as its policy says, or "". The caller holds s.mu.
-func (s *Scheduler) volumeProblem(v placement.Volume, g *volumeGroup, cells map[string]placement.VolumeCell) string {
+// volumeProblem returns why a volume isn't protected as its policy says, or "".
+func (s *State) volumeProblem(v placement.Volume, g *group, cells map[string]placement.VolumeCell) string {
 	for _, cell := range slices.Sorted(maps.Keys(v.On)) {
 		if v.IsRival(cell) && v.ImageOn(cell) != nil {
 			return fmt.Sprintf("cell %s has another version of it, in %s, which is kept as it is", cell,
@@ -108,9 +186,9 @@ func (s *Scheduler) volumeProblem(v placement.Volume, g *volumeGroup, cells map[
 	return ""
 }
 
-// needsItsMachine reports whether an instance mounts files that only one machine has. The caller holds s.mu.
-func (s *Scheduler) needsItsMachine(u groupUser) bool {
-	return u.spec.HasGrants() || slices.ContainsFunc(s.hostPaths[app.ProjectOf(u.spec.Name)], func(h app.HostPath) bool {
+// needsItsMachine reports whether an instance mounts files that only one machine has.
+func (s *State) needsItsMachine(u groupUser) bool {
+	return u.spec.HasGrants() || slices.ContainsFunc(s.view().HostPaths[app.ProjectOf(u.spec.Name)], func(h app.HostPath) bool {
 		return !h.Shared && slices.Contains(u.spec.BoundPaths(), h.Path)
 	})
 }

@@ -1,4 +1,4 @@
-package scheduler_test
+package volumes_test
 
 import (
 	"context"
@@ -49,10 +49,10 @@ func TestVolumesPersist(t *testing.T) {
 		w, _ := s.DesiredState("a")
 		return len(w.Assignments) == 1 && w.Assignments[0].Volumes[0].MustExist
 	})
-	if v := s.Volumes(); len(v) != 2 || v[0].State != app.VolumeInUse || v[0].Bytes != 7 || v[0].Cell != "a" || v[1].Provisioned {
+	if v := s.Volumes().List(); len(v) != 2 || v[0].State != app.VolumeInUse || v[0].Bytes != 7 || v[0].Cell != "a" || v[1].Provisioned {
 		t.Errorf("got %+v", v)
 	}
-	if err := s.RemoveVolume(ctx, id); !errors.Is(err, app.ErrConflict) ||
+	if err := s.Volumes().RemoveVolume(ctx, id); !errors.Is(err, app.ErrConflict) ||
 		!strings.Contains(err.Error(), "web/data/0 is in use by instance 0 of app web") {
 		t.Errorf("remove one in use: %v", err)
 	}
@@ -63,14 +63,14 @@ func TestVolumesPersist(t *testing.T) {
 	}
 	st = open()
 	defer st.Close()
-	g.set(aliveCell("b", 1024)) // a is gone
+	g.Set(aliveCell("b", 1024)) // a is gone
 	s, end = run(t, st, g)
 	defer end()
 	until(t, s, "the first waits for its volume", func() bool {
 		x, _ := s.Status("web")
 		return x.Instances[0].State == app.Unclaimed && strings.Contains(x.Instances[0].Reason, "volume web/data/0 is on cell a, which is gone")
 	})
-	g.set(aliveCell("a", 1024), aliveCell("b", 1024))
+	g.Set(aliveCell("a", 1024), aliveCell("b", 1024))
 	until(t, s, "it is where it was, with the same placement", func() bool {
 		now, _ := s.DesiredState("a")
 		return placedOn(s, "web") == "a b" && len(now.Assignments) == 1 && now.Assignments[0].ID == w.Assignments[0].ID
@@ -84,7 +84,7 @@ func TestVolumesPersist(t *testing.T) {
 	report(t, s, "b", mine)
 	report(t, s, "a")
 	until(t, s, "it has moved", func() bool {
-		return len(s.Volumes()) == 2 && s.Volumes()[0].Cell == "b" && s.Volumes()[0].State == app.VolumeKept
+		return len(s.Volumes().List()) == 2 && s.Volumes().List()[0].Cell == "b" && s.Volumes().List()[0].State == app.VolumeKept
 	})
 
 	// Cell a has a volume that the store doesn't know, and a duplicate of one it does.
@@ -93,11 +93,11 @@ func TestVolumesPersist(t *testing.T) {
 	twin.ID = "9876543210"
 	report(t, s, "a", old, twin)
 	until(t, s, "the one is an orphan, the other a spare", func() bool {
-		v := s.Volumes()
+		v := s.Volumes().List()
 		return len(v) == 4 && v[0].App == "gone" && v[0].State == app.VolumeOrphan && v[1].Cell == "a" && v[1].State == app.VolumeSpare
 	})
 	for _, id := range []string{old.ID, twin.ID} {
-		if err := s.RemoveVolume(ctx, id); err != nil {
+		if err := s.Volumes().RemoveVolume(ctx, id); err != nil {
 			t.Error(err)
 		}
 	}
@@ -105,24 +105,24 @@ func TestVolumesPersist(t *testing.T) {
 		t.Errorf("work %+v, want two volumes to be deleted", w)
 	}
 	report(t, s, "a")
-	until(t, s, "they are gone", func() bool { return len(s.Volumes()) == 2 })
-	if err := s.RemoveVolume(ctx, old.ID); !errors.Is(err, app.ErrNotFound) {
+	until(t, s, "they are gone", func() bool { return len(s.Volumes().List()) == 2 })
+	if err := s.Volumes().RemoveVolume(ctx, old.ID); !errors.Is(err, app.ErrNotFound) {
 		t.Errorf("remove one that isn't there: %v", err)
 	}
 	report(t, s, "b")
-	until(t, s, "what was there is lost", func() bool { return s.Volumes()[0].State == app.VolumeLost })
+	until(t, s, "what was there is lost", func() bool { return s.Volumes().List()[0].State == app.VolumeLost })
 	if err := s.Remove(ctx, "web", true); err != nil {
 		t.Fatal(err)
 	}
 	report(t, s, "b")
-	until(t, s, "all are gone with the app", func() bool { return len(s.Volumes()) == 0 })
+	until(t, s, "all are gone with the app", func() bool { return len(s.Volumes().List()) == 0 })
 }
 
 // run is like start, but returns a function that stops the Scheduler.
 func run(t *testing.T, st scheduler.Store, g *fakeMembers) (s *scheduler.Scheduler, end func()) {
 	t.Helper()
 	s, err := scheduler.New(scheduler.Config{
-		Store: st, Members: g.get, Domain: "d.test", RestartGrace: 10 * time.Millisecond, Log: slog.New(slog.DiscardHandler),
+		Store: st, Members: g.Get, Domain: "d.test", RestartGrace: 10 * time.Millisecond, Log: slog.New(slog.DiscardHandler),
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -159,7 +159,7 @@ func TestVolumesBecomeShared(t *testing.T) {
 		t.Fatal(err)
 	}
 	until(t, s, "it is placed", func() bool { return placedOn(s, "web") != "" })
-	old := s.Volumes()[0]
+	old := s.Volumes().List()[0]
 
 	web.Volumes = []app.Volume{{Source: "data.shop", Path: "/data", Shared: true}}
 	if web, err = s.Update(ctx, web, app.RolloutOptions{Strategy: app.Recreate}); err != nil {
@@ -173,7 +173,7 @@ func TestVolumesBecomeShared(t *testing.T) {
 	until(t, s, "all are on one cell", func() bool {
 		return placedOn(s, "web") == old.Cell && placedOn(s, "other.shop") == old.Cell+" "+old.Cell
 	})
-	all := s.Volumes()
+	all := s.Volumes().List()
 	if len(all) != 1 || all[0].ID != old.ID || all[0].VolumeKey.String() != "data.shop" ||
 		strings.Join(all[0].Apps, " ") != "other.shop web" || all[0].State != app.VolumeInUse {
 		t.Errorf("got %+v, want %s as the only volume, of both apps", all, old.ID)
@@ -193,7 +193,7 @@ func TestVolumesBecomeShared(t *testing.T) {
 	}
 	until(t, s, "the earlier revision has the volume", func() bool {
 		w, _ := s.DesiredState(old.Cell)
-		return len(s.Volumes()) == 1 && slices.ContainsFunc(w.Assignments, func(as wire.Assignment) bool {
+		return len(s.Volumes().List()) == 1 && slices.ContainsFunc(w.Assignments, func(as wire.Assignment) bool {
 			return as.App.Name == "web" && as.App.Revision == 1 && len(as.Volumes) == 1 && as.Volumes[0].ID == old.ID
 		})
 	})
@@ -201,29 +201,30 @@ func TestVolumesBecomeShared(t *testing.T) {
 	// A copy that was begun before that can't take its place.
 	moved := old.StoredVolume
 	moved.ID = "moved"
-	if err := s.ReplaceVolume(ctx, old.ID, moved, "moved"); !errors.Is(err, app.ErrConflict) {
+	if err := s.Volumes().Replace(ctx, old.ID, moved, "moved"); !errors.Is(err, app.ErrConflict) {
 		t.Errorf("replaced by a copy with its earlier name: %v", err)
 	}
 
 	// It is deleted with the last app or schedule that has it.
-	if err := s.Remove(ctx, "web", true); err != nil || s.Volumes()[0].State != app.VolumeInUse {
-		t.Errorf("one of two apps removed: %v, %+v", err, s.Volumes())
+	if err := s.Remove(ctx, "web", true); err != nil || s.Volumes().List()[0].State != app.VolumeInUse {
+		t.Errorf("one of two apps removed: %v, %+v", err, s.Volumes().List())
 	}
+	task := app.Task{Name: "x", App: app.App{Spec: app.Spec{Image: "i", MemoryMB: 128, Volumes: other.Volumes}}}
 	nightly := app.Schedule{
-		Name: "nightly.shop", Cron: "0 0 1 1 *", Task: job("x", func(x *app.Task) { x.App.Volumes = other.Volumes }),
+		Name: "nightly.shop", Cron: "0 0 1 1 *", Task: task.WithDefaults(),
 	}.WithDefaults()
 	if _, err := s.CreateSchedule(ctx, nightly); err != nil {
 		t.Fatal(err)
 	}
-	if err := s.Remove(ctx, "other.shop", true); err != nil || s.Volumes()[0].State != app.VolumeKept {
-		t.Errorf("removed while a schedule has it: %v, %+v", err, s.Volumes())
+	if err := s.Remove(ctx, "other.shop", true); err != nil || s.Volumes().List()[0].State != app.VolumeKept {
+		t.Errorf("removed while a schedule has it: %v, %+v", err, s.Volumes().List())
 	}
 	if _, err := s.Create(ctx, other); err != nil {
 		t.Fatal(err)
 	}
 	if err := errors.Join(s.RemoveSchedule(ctx, nightly.Name), s.Remove(ctx, "other.shop", true)); err != nil ||
-		s.Volumes()[0].State != app.VolumeRemoving {
-		t.Errorf("the last app removed: %v, %+v", err, s.Volumes())
+		s.Volumes().List()[0].State != app.VolumeRemoving {
+		t.Errorf("the last app removed: %v, %+v", err, s.Volumes().List())
 	}
 }
 
@@ -246,7 +247,8 @@ func TestImageVolumes(t *testing.T) {
 	}
 	until(t, s, "it is placed", func() bool { return placedOn(s, "web") != "" })
 	home := placedOn(s, "web")
-	if v := s.Volumes(); len(v) != 1 || v[0].VolumeKey.String() != "web/path_data/0" || v[0].Cell != home || v[0].State != app.VolumeInUse {
+	if v := s.Volumes().List(); len(v) != 1 || v[0].VolumeKey.String() != "web/path_data/0" ||
+		v[0].Cell != home || v[0].State != app.VolumeInUse {
 		t.Errorf("got %+v, want one on %s", v, home)
 	}
 	w, err := s.DesiredState(home)
@@ -254,7 +256,7 @@ func TestImageVolumes(t *testing.T) {
 		t.Errorf("got %+v %v", w.Assignments, err)
 	}
 	other := map[string]string{"a": "b", "b": "a"}[home]
-	g.set(aliveCell(other, 1024))
+	g.Set(aliveCell(other, 1024))
 	until(t, s, "it waits for its cell", func() bool {
 		x, _ := s.Status("web")
 		return strings.Contains(x.Instances[0].Reason, "volume web/path_data/0 is on cell "+home+", which is gone")

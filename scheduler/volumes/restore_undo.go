@@ -1,4 +1,4 @@
-package scheduler
+package volumes
 
 import (
 	"context"
@@ -9,18 +9,18 @@ import (
 	"lattice/app"
 )
 
-// A VolumeSwap undoes the restore of one volume.
-type VolumeSwap struct {
+// A Swap undoes the restore of one volume.
+type Swap struct {
 	Kept    app.StoredVolume // what the restore has set aside
 	Current app.StoredVolume // what has its name now; zero: nothing
 }
 
 // PlanUndoRestore returns the swaps that bring back the volumes with these IDs. The error says why one of them can't come back.
-func (s *Scheduler) PlanUndoRestore(ids []string) ([]VolumeSwap, error) {
-	return planUndoRestore(s.Volumes(), ids)
+func (vc *Controller) PlanUndoRestore(ids []string) ([]Swap, error) {
+	return planUndoRestore(vc.List(), ids)
 }
 
-func planUndoRestore(all []app.VolumeStatus, ids []string) (swaps []VolumeSwap, err error) {
+func planUndoRestore(all []app.VolumeStatus, ids []string) (swaps []Swap, err error) {
 	all = slices.DeleteFunc(slices.Clone(all), func(v app.VolumeStatus) bool { return v.Removing || v.State == app.VolumeSpare })
 	returning := map[app.VolumeKey]app.StoredVolume{} // by the name that they get back
 
@@ -42,7 +42,7 @@ func planUndoRestore(all []app.VolumeStatus, ids []string) (swaps []VolumeSwap, 
 			return nil, app.Invalid("two of the volumes would become %s: choose one", v.Replaced.Volume)
 		}
 		returning[v.Replaced.Volume] = v.StoredVolume
-		swaps = append(swaps, VolumeSwap{Kept: v.StoredVolume})
+		swaps = append(swaps, Swap{Kept: v.StoredVolume})
 	}
 
 	for i, swap := range swaps {
@@ -66,17 +66,17 @@ func planUndoRestore(all []app.VolumeStatus, ids []string) (swaps []VolumeSwap, 
 	return swaps, nil
 }
 
-// UndoRestore carries out all swaps or none. Their volumes must be held. The current ones are set aside in turn, so nothing is deleted.
-// The error is app.ErrConflict if the swaps are out of date.
-func (s *Scheduler) UndoRestore(ctx context.Context, planned []VolumeSwap) error {
-	s.writeMu.Lock()
-	defer s.writeMu.Unlock()
+// UndoRestore carries out all swaps or none. Their volumes must be held. The current volumes are set aside in turn, so nothing is
+// deleted. The error is app.ErrConflict if the swaps are out of date.
+func (vc *Controller) UndoRestore(ctx context.Context, planned []Swap) error {
+	vc.cfg.WriteMu.Lock()
+	defer vc.cfg.WriteMu.Unlock()
 
 	var ids []string
 	for _, swap := range planned {
 		ids = append(ids, swap.Kept.ID)
 	}
-	swaps, err := s.PlanUndoRestore(ids)
+	swaps, err := vc.PlanUndoRestore(ids)
 	if err != nil {
 		return err
 	}
@@ -98,14 +98,14 @@ func (s *Scheduler) UndoRestore(ctx context.Context, planned []VolumeSwap) error
 		events = append(events, volumeEvent(app.EventVolumeRolledBack, place.VolumeKey, swap.Kept.Cell,
 			"volume %s has the data again that was kept as %s", place.VolumeKey, swap.Kept.VolumeKey))
 	}
-	if err := s.commit(c); err != nil {
+	if err := vc.cfg.Writer.Commit(c); err != nil {
 		return err
 	}
 
 	for _, e := range events {
 		e.Actor = app.ActorFromContext(ctx)
-		s.cfg.EmitEvent(e)
+		vc.cfg.EmitEvent(e)
 	}
-	s.planRequested.Notify()
+	vc.state.cluster.RequestPlan()
 	return nil
 }

@@ -1,4 +1,4 @@
-package scheduler_test
+package volumes_test
 
 import (
 	"context"
@@ -13,6 +13,7 @@ import (
 	"lattice/app"
 	"lattice/app/wire"
 	"lattice/scheduler"
+	"lattice/scheduler/volumes"
 	"lattice/store/storetest"
 )
 
@@ -33,7 +34,7 @@ func newCopyRig(t *testing.T, st scheduler.Store, cells ...string) *copyRig {
 	r.alive(cells...)
 	var err error
 	r.Scheduler, err = scheduler.New(scheduler.Config{
-		Store: st, Members: r.members.get, Domain: "d.test", RestartGrace: time.Hour, Log: slog.New(slog.DiscardHandler),
+		Store: st, Members: r.members.Get, Domain: "d.test", RestartGrace: time.Hour, Log: slog.New(slog.DiscardHandler),
 		MachineRuns: func(string) bool { return true },
 		EmitEvent: func(e app.Event) {
 			r.mu.Lock()
@@ -57,14 +58,14 @@ func (r *copyRig) alive(ids ...string) {
 	for _, id := range ids {
 		cells = append(cells, aliveCell(id, 1024))
 	}
-	r.members.set(cells...)
+	r.members.Set(cells...)
 }
 
 func (r *copyRig) wait(what string, ok func() bool) {
 	r.t.Helper()
 	for limit := time.Now().Add(time.Minute); !ok(); time.Sleep(2 * time.Millisecond) {
 		if time.Now().After(limit) {
-			r.t.Fatalf("not within a minute: %s; now %+v", what, r.Volumes())
+			r.t.Fatalf("not within a minute: %s; now %+v", what, r.Volumes().List())
 		}
 	}
 }
@@ -133,15 +134,16 @@ func newCopiedApp(t *testing.T, auto bool) *copyRig {
 	r.obey("c", nil)
 	r.wait("both exist, and have their leases", func() bool {
 		r.obey("a", &app.VolumeImage{Live: true})
-		return !slices.ContainsFunc(r.Volumes(), func(v app.VolumeStatus) bool { return !v.Provisioned || v.Handover.Leased != auto })
+		return !slices.ContainsFunc(r.Volumes().List(), func(v app.VolumeStatus) bool { return !v.Provisioned || v.Handover.Leased != auto })
 	})
-	if all := r.Volumes(); len(all) != 2 || len(all[0].CopyStatus) != 1 || all[0].Problem != "" || len(r.desired("b").StandbyImages) != 1 {
+	if all := r.Volumes().List(); len(all) != 2 || len(all[0].CopyStatus) != 1 || all[0].Problem != "" ||
+		len(r.desired("b").StandbyImages) != 1 {
 		t.Fatalf("got %+v and %+v", all, r.desired("b"))
 	}
 	return r
 }
 
-func (r *copyRig) fence() uint64 { return r.Volumes()[0].Fence }
+func (r *copyRig) fence() uint64 { return r.Volumes().List()[0].Fence }
 
 func TestAutomaticFailoverOfAGroup(t *testing.T) {
 	t.Parallel()
@@ -162,7 +164,7 @@ func TestAutomaticFailoverOfAGroup(t *testing.T) {
 		sts, _ := r.StatusesOf([]string{"web"})
 		return slices.ContainsFunc(sts[0].Instances, func(in app.Instance) bool { return strings.Contains(in.Reason, "failing over") })
 	})
-	if _, err := r.Scale(asAdmin(t), "web", 1); err != nil || r.Volumes()[0].Cell != "a" {
+	if _, err := r.Scale(asAdmin(t), "web", 1); err != nil || r.Volumes().List()[0].Cell != "a" {
 		t.Fatalf("it has failed over although c only knows the first fence: %v", err)
 	}
 	r.obey("c", nil)
@@ -185,11 +187,11 @@ func TestAutomaticFailoverOfAGroup(t *testing.T) {
 	stranded := &app.VolumeImage{Epoch: 1, Snapshots: []app.Snapshot{{Name: "left", Kind: app.SnapshotStranded}}}
 	r.obey("a", stranded)
 	r.wait("the stranded snapshots are reported", func() bool { return r.count(app.EventVolumeStranded) == 2 })
-	if all := r.Volumes(); len(all) != 2 || all[0].Cell != "b" || len(all[0].Stranded) != 1 || all[0].Stranded[0].Cell != "a" {
+	if all := r.Volumes().List(); len(all) != 2 || all[0].Cell != "b" || len(all[0].Stranded) != 1 || all[0].Stranded[0].Cell != "a" {
 		t.Errorf("got %+v", all)
 	}
-	restored := []scheduler.NewEpoch{{Volume: r.Volumes()[0].StoredVolume, Cell: "b", Replacement: "restored"}}
-	if err := r.BeginEpoch(asAdmin(t), restored, app.EventVolumeMoved, ""); !errors.Is(err, app.ErrConflict) {
+	restored := []volumes.NewEpoch{{Volume: r.Volumes().List()[0].StoredVolume, Cell: "b", Replacement: "restored"}}
+	if err := r.Volumes().BeginEpoch(asAdmin(t), restored, app.EventVolumeMoved, ""); !errors.Is(err, app.ErrConflict) {
 		t.Errorf("a restore that would delete them: got %v", err)
 	}
 }
@@ -197,8 +199,8 @@ func TestAutomaticFailoverOfAGroup(t *testing.T) {
 func TestManualFailover(t *testing.T) {
 	t.Parallel()
 	r := newCopiedApp(t, false)
-	id := r.Volumes()[0].ID
-	if _, err := r.FailOver(asAdmin(t), id, app.VolumeFailoverRequest{}); !errors.Is(err, app.ErrConflict) {
+	id := r.Volumes().List()[0].ID
+	if _, err := r.Volumes().FailOver(asAdmin(t), id, app.VolumeFailoverRequest{}); !errors.Is(err, app.ErrConflict) {
 		t.Errorf("while the cell is up: got %v", err)
 	}
 	r.alive("b", "c")
@@ -206,16 +208,18 @@ func TestManualFailover(t *testing.T) {
 		st, _ := r.Status("web")
 		return strings.Contains(st.Instances[0].Reason, "'ltc volumes failover web/")
 	})
-	plan, err := r.PlanFailover(id, "")
+	plan, err := r.Volumes().PlanFailover(id, "")
 	if err != nil || plan.To != "b" || len(plan.Volumes) != 2 || plan.LostAt.IsZero() || r.fence() != 0 {
 		t.Fatalf("got %+v, %v", plan, err)
 	}
-	if _, err := r.FailOver(asAdmin(t), id, app.VolumeFailoverRequest{CurrentAt: plan.CurrentAt.Add(time.Minute)}); err == nil {
+	if _, err := r.Volumes().FailOver(asAdmin(t), id, app.VolumeFailoverRequest{CurrentAt: plan.CurrentAt.Add(time.Minute)}); err == nil {
 		t.Error("it has lost more than the user agreed to")
 	}
 	done := make(chan error)
 	failOver := func(ctx context.Context) {
-		go func() { done <- errOf(r.FailOver(ctx, id, app.VolumeFailoverRequest{CurrentAt: plan.CurrentAt})) }()
+		go func() {
+			done <- errOf(r.Volumes().FailOver(ctx, id, app.VolumeFailoverRequest{CurrentAt: plan.CurrentAt}))
+		}()
 		r.wait("it's fenced", func() bool { return r.fence() != 0 })
 	}
 	ctx, giveUp := context.WithCancel(asAdmin(t))
@@ -233,27 +237,27 @@ func TestManualFailover(t *testing.T) {
 	// A restore doesn't delete what a has written last, which nobody has seen yet.
 	live := &app.VolumeImage{Epoch: 1, Live: true}
 	r.obey("b", live)
-	restored := app.StoredVolume{ID: app.NewGUID(), VolumeKey: r.Volumes()[0].VolumeKey, Cell: "b"}
-	replacing := []scheduler.RestoredVolume{{StoredVolume: restored, Replaces: id, DeleteReplaced: true}}
-	if err := r.AddRestoredVolumes(asAdmin(t), replacing); err != nil {
+	restored := app.StoredVolume{ID: app.NewGUID(), VolumeKey: r.Volumes().List()[0].VolumeKey, Cell: "b"}
+	replacing := []volumes.Restored{{StoredVolume: restored, Replaces: id, DeleteReplaced: true}}
+	if err := r.Volumes().AddRestored(asAdmin(t), replacing); err != nil {
 		t.Fatal(err)
 	}
 	r.wait("the replaced volume is forgotten", func() bool {
 		r.obey("b", live)
 		r.obey("c", nil)
-		return !slices.ContainsFunc(r.Volumes(), func(v app.VolumeStatus) bool { return v.ID == id })
+		return !slices.ContainsFunc(r.Volumes().List(), func(v app.VolumeStatus) bool { return v.ID == id })
 	})
 }
 
 func TestCellComesBackWithAnEmptyDisk(t *testing.T) {
 	t.Parallel()
 	r := newCopiedApp(t, false)
-	id := r.Volumes()[0].ID
+	id := r.Volumes().List()[0].ID
 	r.obey("a", nil)
-	if _, err := r.BeginMove(id, "b"); err == nil || !strings.Contains(err.Error(), "'ltc volumes failover web/") {
+	if _, err := r.Volumes().BeginMove(id, "b"); err == nil || !strings.Contains(err.Error(), "'ltc volumes failover web/") {
 		t.Errorf("a move: got %v", err)
 	}
-	if plan, err := r.PlanFailover(id, ""); err != nil || plan.To != "b" || !plan.LostAt.IsZero() {
+	if plan, err := r.Volumes().PlanFailover(id, ""); err != nil || plan.To != "b" || !plan.LostAt.IsZero() {
 		t.Errorf("a failover: got %+v, %v", plan, err)
 	}
 }
@@ -273,7 +277,7 @@ func TestVolumeIsDeletedWithAllCopies(t *testing.T) {
 		t.Errorf("after a restart: got %+v, %+v and %+v, want only b to delete both", a, b, c)
 	}
 	r.obey("b", nil)
-	r.wait("they are gone", func() bool { return len(r.Volumes()) == 0 })
+	r.wait("they are gone", func() bool { return len(r.Volumes().List()) == 0 })
 }
 
 // A copy that reports first is neither taken for the volume, nor deleted, and no app starts with an empty volume meanwhile.
@@ -288,7 +292,7 @@ func TestLostStoreFindsThePrimary(t *testing.T) {
 		}
 	}
 	has("c", freshCopy(4))
-	r.wait("the copy is found", func() bool { all := r.Volumes(); return len(all) == 1 && all[0].Epoch == 4 })
+	r.wait("the copy is found", func() bool { all := r.Volumes().List(); return len(all) == 1 && all[0].Epoch == 4 })
 	has("a", &app.VolumeImage{Epoch: 3, Live: true})
 	web := webApp(1)
 	web.Volumes = []app.Volume{{Source: "data", Path: "/data"}}
@@ -315,30 +319,30 @@ func TestMoveIsRefusedAfterAnotherEpoch(t *testing.T) {
 	if err := r.Drain(asAdmin(t), "a", 0); err != nil {
 		t.Fatal(err)
 	}
-	drains := r.VolumeDrains()
+	drains := r.Volumes().Drains()
 	if len(drains) != 1 || drains[0].To != "b" {
 		t.Fatalf("got %+v, want one move to the copy", drains)
 	}
-	m, err := r.BeginMove(drains[0].ID, "c")
+	m, err := r.Volumes().BeginMove(drains[0].ID, "c")
 	if err != nil || len(m.Images) != 2 {
 		t.Fatalf("got %+v, %v", m, err)
 	}
-	if _, err := r.BeginMove(drains[0].ID, "b"); !errors.Is(err, app.ErrConflict) {
+	if _, err := r.Volumes().BeginMove(drains[0].ID, "b"); !errors.Is(err, app.ErrConflict) {
 		t.Errorf("a second move: got %v", err)
 	}
 	r.wait("the target gets copies", func() bool { return len(r.desired("c").Volumes) == 2 })
-	begin := func(cell string, volumes ...app.StoredVolume) error {
-		var all []scheduler.NewEpoch
-		for _, v := range volumes {
-			all = append(all, scheduler.NewEpoch{Volume: v, Cell: cell, Base: "s"})
+	begin := func(cell string, group ...app.StoredVolume) error {
+		var all []volumes.NewEpoch
+		for _, v := range group {
+			all = append(all, volumes.NewEpoch{Volume: v, Cell: cell, Base: "s"})
 		}
-		return r.BeginEpoch(asAdmin(t), all, app.EventVolumeMoved, "")
+		return r.Volumes().BeginEpoch(asAdmin(t), all, app.EventVolumeMoved, "")
 	}
 	if err := begin("a", m.Images[1]); err != nil {
 		t.Fatal(err)
 	}
-	if err := begin("c", m.Images...); !errors.Is(err, app.ErrConflict) || r.VolumeGroup(drains[0].ID)[0].Cell != "a" {
-		t.Errorf("a move from before a rollback: got %v, %+v", err, r.Volumes())
+	if err := begin("c", m.Images...); !errors.Is(err, app.ErrConflict) || r.Volumes().Group(drains[0].ID)[0].Cell != "a" {
+		t.Errorf("a move from before a rollback: got %v, %+v", err, r.Volumes().List())
 	}
 	r.alive("a", "b")
 	ctx, cancel := context.WithTimeout(asAdmin(t), time.Minute)

@@ -1,0 +1,131 @@
+package volumes
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"lattice/app"
+	"lattice/scheduler/cron"
+)
+
+// NewBackupPlan returns a user's plan as it's stored. Errors are app.ErrInvalid.
+func NewBackupPlan(p app.VolumeBackupPlan, now time.Time) (app.VolumeBackupPlan, error) {
+	c, err := cron.Parse(p.Cron, "")
+	if err != nil {
+		return p, err
+	}
+	if p.NextAt = c.Next(now); p.NextAt.IsZero() || min(p.Keep, p.KeepDaily, p.KeepWeekly, p.KeepMonthly) < 0 {
+		return p, app.Invalid("schedule %q never runs, or the number of backups to keep is negative", p.Cron)
+	}
+	return p.WithResult(nil, now), p.Validate()
+}
+
+// AfterPlannedBackup returns a plan whose backup has ended with a result. Until then it stays due, so that the next leader makes a
+// backup that was interrupted.
+func AfterPlannedBackup(p app.VolumeBackupPlan, failure error, now time.Time) app.VolumeBackupPlan {
+	from := now
+	if p.NextAt.After(now) && p.NextAt.Sub(now) <= dueTogether { // it was made a little early
+		from = p.NextAt
+	}
+	next, err := NewBackupPlan(p, from)
+	if p.NextAt = next.NextAt; err != nil { // valid when it was planned, but not for this version of Lattice
+		p.NextAt = now.Add(24 * time.Hour).UTC()
+	}
+	return p.WithResult(failure, now)
+}
+
+// PlanBackups sets when a volume is backed up; an empty Cron ends that. See app.ReplaceBackupPlan for who may.
+func (vc *Controller) PlanBackups(ctx context.Context, id string, p app.VolumeBackupPlan) error {
+	vc.cfg.WriteMu.Lock()
+	defer vc.cfg.WriteMu.Unlock()
+	v, err := vc.Find(id, app.VolumeKey{})
+	if err != nil {
+		return err
+	}
+	if p.Cron != "" {
+		if p, err = NewBackupPlan(p, time.Now()); err != nil {
+			return err
+		}
+	}
+
+	var old app.VolumeBackupPlan
+	if v.Backups != nil {
+		old = *v.Backups
+	}
+	if p, err = app.ReplaceBackupPlan(app.PrincipalFromContext(ctx), old, p); err != nil {
+		return err
+	}
+
+	v.Backups = nil
+	if p.Cron != "" {
+		v.Backups = &p
+	}
+	return vc.cfg.Writer.Commit(app.StoreChange{PutVolumes: []app.StoredVolume{v}})
+}
+
+// ChangeBackupPlans calls change for the backup plan of each of the volumes, and saves the changed plans. Volumes that are gone or
+// have no plan are skipped.
+func (vc *Controller) ChangeBackupPlans(keys []app.VolumeKey, change func(app.VolumeKey, app.VolumeBackupPlan) app.VolumeBackupPlan) error {
+	vc.cfg.WriteMu.Lock()
+	defer vc.cfg.WriteMu.Unlock()
+	var c app.StoreChange
+	vc.cfg.Mu.Lock()
+	for _, v := range vc.state.records {
+		if v.Removing || v.Backups == nil || !slices.Contains(keys, v.VolumeKey) {
+			continue
+		}
+		if p := change(v.VolumeKey, *v.Backups); p != *v.Backups {
+			v.Backups = &p
+			c.PutVolumes = append(c.PutVolumes, v)
+		}
+	}
+	vc.cfg.Mu.Unlock()
+	return vc.cfg.Writer.WriteEach(c)
+}
+
+// HasBackupPlans reports whether any volume has a plan of its own.
+func (vc *Controller) HasBackupPlans() bool {
+	vc.cfg.Mu.Lock()
+	defer vc.cfg.Mu.Unlock()
+	for _, v := range vc.state.records {
+		if v.Backups != nil && !v.Removing {
+			return true
+		}
+	}
+	return false
+}
+
+// dueTogether is how much earlier than planned a volume is backed up, if that lets it share a moment with another one.
+const dueTogether = 3 * time.Second
+
+// DueBackups returns the volumes whose own plan is due, in sets to back up at one moment. The volumes in a set have the same
+// project, schedule and options.
+func (vc *Controller) DueBackups(now time.Time) (sets [][]app.StoredVolume) {
+	type kind struct {
+		project, cron string
+		options       app.BackupOptions
+	}
+	soon := map[kind][]app.StoredVolume{}
+	vc.cfg.Mu.Lock()
+	defer vc.cfg.Mu.Unlock()
+	for _, v := range vc.state.records {
+		if p := v.Backups; !v.Removing && p != nil && cron.IsDue(p.NextAt, now.Add(dueTogether)) {
+			k := kind{app.ProjectOf(v.Owner()), p.Cron, p.BackupOptions}
+			soon[k] = append(soon[k], v)
+		}
+	}
+	for _, set := range soon {
+		if slices.ContainsFunc(set, func(v app.StoredVolume) bool { return cron.IsDue(v.Backups.NextAt, now) }) {
+			sets = append(sets, set)
+		}
+	}
+	return sets
+}
+
+// SetLastBackups sets when each app.VolumeBackup.Source was last backed up.
+func (vc *Controller) SetLastBackups(at map[string]time.Time) {
+	vc.cfg.Mu.Lock()
+	defer vc.cfg.Mu.Unlock()
+	vc.state.lastBackups = at
+}

@@ -1,0 +1,101 @@
+package volumes
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"lattice/app"
+)
+
+// A NewEpoch says how a volume goes on.
+type NewEpoch struct {
+	Volume app.StoredVolume // as it was when Base was chosen
+	Cell   string           // its primary from now on
+	Base   string           // the snapshot that it begins with, which Cell must have
+
+	// Replacement is the ID of a volume on Cell that takes its place, instead of an epoch. The volume is then deleted.
+	Replacement string
+}
+
+// BeginEpoch stores new epochs for volumes, all or none, and emits one event. The volumes must be held and free. The error is
+// app.ErrConflict if a volume has moved, has begun another epoch or has started to fail over in the meantime.
+func (vc *Controller) BeginEpoch(ctx context.Context, all []NewEpoch, eventKind, message string) error {
+	vc.cfg.WriteMu.Lock()
+	defer vc.cfg.WriteMu.Unlock()
+	vc.cfg.Mu.Lock()
+	var step Step
+	err := vc.state.AddEpochs(&step.Change, all)
+	if err == nil && len(all) > 0 {
+		e := vc.state.ownersEvent(eventKind, all[0].Volume, "%s", message)
+		e.Cell, e.Actor = all[0].Cell, app.ActorFromContext(ctx)
+		step.Events = []app.Event{e}
+	}
+	vc.cfg.Mu.Unlock()
+	if err != nil {
+		return err
+	}
+	return vc.cfg.Writer.WriteSteps([]Step{step})
+}
+
+// AddEpochs adds to c the records that Controller.BeginEpoch would store, with the same errors. The caller holds WriteMu until c
+// is written.
+func (s *State) AddEpochs(c *app.StoreChange, all []NewEpoch) error {
+	for _, e := range all {
+		v, ok := s.records[e.Volume.ID]
+		if !ok || v.Removing || v.VolumeKey != e.Volume.VolumeKey || v.Cell != e.Volume.Cell || v.Epoch != e.Volume.Epoch || v.Fence != 0 {
+			return app.Conflict("volume %s was changed, moved or deleted in the meantime: try again", e.Volume.VolumeKey)
+		}
+		if e.Replacement == "" {
+			s.putVolume(c, s.observedVolume(v).WithEpoch(e.Cell, e.Base, s.groupPolicy(v).Copies > 0, time.Now()))
+			continue
+		}
+		if err := s.checkNothingStranded(v); err != nil {
+			return err
+		}
+		next := asNewVolume(v)
+		next.ID, next.Cell, v.Removing = e.Replacement, e.Cell, true
+		c.PutVolumes = append(c.PutVolumes, next, v)
+	}
+	return nil
+}
+
+// checkNothingStranded returns app.ErrConflict if replacing a volume by another would delete stranded snapshots.
+func (s *State) checkNothingStranded(v app.StoredVolume) error {
+	if len(s.strandedSnapshots(v.ID)) == 0 {
+		return nil
+	}
+	return app.Conflict("that would delete the stranded snapshots of volume %s: 'ltc volumes snapshots %[1]s' lists them; "+
+		"open those that you need as new volumes, and remove them", v.VolumeKey)
+}
+
+// asNewVolume returns v for a directory that a cell has just filled, which has no history.
+func asNewVolume(v app.StoredVolume) app.StoredVolume {
+	v.CreatedAt, v.Provisioned, v.VolumeAssignment, v.Handover = time.Now().UTC(), true, app.VolumeAssignment{}, app.VolumeHandover{}
+	return v
+}
+
+// WaitEpoch waits until the primaries of volumes have begun their current epochs. If ctx ends before, the error says why they
+// haven't. They go on trying.
+func (vc *Controller) WaitEpoch(ctx context.Context, ids ...string) error {
+	return vc.await(ctx, func() string {
+		for _, id := range ids {
+			if v, ok := vc.state.records[id]; ok && !v.Removing && v.Provisioned && !vc.state.observedVolume(v).HasBegun() {
+				why := fmt.Sprintf("cell %s hasn't opened volume %s yet", v.Cell, v.VolumeKey)
+				if r := vc.state.reported[id][v.Cell]; r != nil && r.Problem != "" {
+					why += ": " + r.Problem
+				}
+				return why
+			}
+		}
+		return ""
+	})
+}
+
+// EpochsFrom returns the epochs with which volumes go back to a snapshot, on their cells.
+func EpochsFrom(volumes []app.StoredVolume, snapshot string) (all []NewEpoch) {
+	for _, v := range volumes {
+		all = append(all, NewEpoch{Volume: v, Cell: v.Cell, Base: snapshot})
+	}
+	return all
+}

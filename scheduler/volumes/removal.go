@@ -1,0 +1,98 @@
+package volumes
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"lattice/app"
+)
+
+// RemoveVolume deletes a volume with its data. The cell deletes the data later, but nothing
+// can use the volume once RemoveVolume has returned. The error is app.ErrNotFound if there
+// is no such volume, and app.ErrConflict while an instance uses it. Removing a volume again
+// whose cells are gone drops it from the store.
+func (vc *Controller) RemoveVolume(ctx context.Context, id string) error {
+	vc.cfg.WriteMu.Lock()
+	defer vc.cfg.WriteMu.Unlock()
+	vc.cfg.Mu.Lock()
+	v, ok := vc.state.records[id]
+	if !ok {
+		v, ok = vc.state.findSpareVolume(id)
+	}
+	user, held := vc.state.volumeUser(v), vc.state.held[id]
+	away := !slices.ContainsFunc(vc.state.holdersOf(v), func(cell string) bool { // only cells that are gone may still have it
+		return !vc.state.cellUnavailable(cell) && (vc.state.view().Reports[cell].Volumes == nil || vc.state.reported[id][cell] != nil)
+	})
+	vc.cfg.Mu.Unlock()
+	switch {
+	case !ok:
+		return fmt.Errorf("volume %q %w", id, app.ErrNotFound)
+	case held != "":
+		return app.Conflict("volume %s %s: try again when that's done", v.VolumeKey, held)
+	case user != "" && !v.Removing:
+		return app.Conflict("volume %s is in use by %s: stop it first, or scale it down", v.VolumeKey, user)
+	}
+	c := app.StoreChange{PutVolumes: []app.StoredVolume{v}}
+	if v.Removing && away {
+		c = app.StoreChange{DeleteVolumes: []string{id}}
+	}
+	c.PutVolumes = markRemoving(c.PutVolumes)
+	if err := vc.cfg.Writer.Commit(c); err != nil {
+		return err
+	}
+	vc.cfg.EmitEvent(RemovedEvent(ctx, v))
+	vc.state.cluster.RequestPlan()
+	return nil
+}
+
+// RemovedEvent returns the event that says that the actor of ctx has deleted v.
+func RemovedEvent(ctx context.Context, v app.StoredVolume) app.Event {
+	e := volumeEvent(app.EventVolumeRemoved, v.VolumeKey, v.Cell, "volume %s was deleted from cell %s", v.VolumeKey, v.Cell)
+	e.Actor = app.ActorFromContext(ctx)
+	return e
+}
+
+func markRemoving(all []app.StoredVolume) []app.StoredVolume {
+	for i := range all {
+		all[i].Removing = true
+	}
+	return all
+}
+
+// findSpareVolume finds a volume that a cell reports but the store doesn't know.
+func (s *State) findSpareVolume(id string) (app.StoredVolume, bool) {
+	for cell, r := range s.view().Reports {
+		for _, v := range r.Volumes {
+			if v.ID == id {
+				return app.StoredVolume{ID: id, VolumeKey: v.VolumeKey, Cell: cell, CreatedAt: time.Now().UTC(), Provisioned: true}, true
+			}
+		}
+	}
+	return app.StoredVolume{}, false
+}
+
+// ToDelete returns the IDs of the volumes that a cell should delete.
+func (s *State) ToDelete(cell string) (ids []string) {
+	for id, v := range s.records {
+		if v.Removing && slices.Contains(s.cellsOf(v), cell) {
+			ids = append(ids, id)
+		}
+	}
+	slices.Sort(ids)
+	return ids
+}
+
+// holdersOf returns the cells that may have data of a volume.
+func (s *State) holdersOf(v app.StoredVolume) []string {
+	v.Witnesses, v.Handover.FormerWitnesses = nil, nil
+	return s.cellsOf(v)
+}
+
+// isDeleted reports whether all cells that may have had a volume report that they don't.
+func (s *State) isDeleted(v app.StoredVolume) bool {
+	return !slices.ContainsFunc(s.holdersOf(v), func(cell string) bool {
+		return s.view().Reports[cell].Volumes == nil || s.reported[v.ID][cell] != nil
+	})
+}
