@@ -112,7 +112,7 @@ COLLECTOR := $(CACHE)/collector-0.146.0
 MINIO     := $(CACHE)/minio-2025.01.20.14.49.07
 GITEA     := $(CACHE)/gitea-1.25.5
 PROMTOOL  := $(CACHE)/promtool
-OLDER     := $(CACHE)/base/fea1320/bin/lattice
+OLDER     := $(CACHE)/base/8863a4f7/bin/lattice
 
 $(LIFECYCLE):
 	@echo "building the buildpacks lifecycle"

@@ -94,7 +94,7 @@ func NewErrorBody(err error) ErrorBody {
 // Err returns an error with the same message that matches the error of the
 // code.
 func (e ErrorDetail) Err() error {
-	if e.NoLeader { // it isn't a code, because cells of 0.1.0 wouldn't start if they got one that they don't know
+	if e.NoLeader {
 		return Errorf(app.ErrNoLeader, "%s", e.Message)
 	}
 	for _, k := range errorKinds {

@@ -1,5 +1,7 @@
 package api
 
+import "lattice/app"
+
 // Info is general information about the brain.
 type Info struct {
 	Version   string `json:"version"`
@@ -9,6 +11,9 @@ type Info struct {
 	AppsCA    string `json:"apps_ca,omitempty"`   // CA certificate (PEM) for HTTPS to hosts under Domain
 	Cluster   string `json:"cluster"`             // ID of the store
 	SSH       *SSH   `json:"ssh,omitempty"`
+
+	// Protocol says what the brain understands. Version 0.2.0 leaves it out.
+	Protocol app.PeerProtocol `json:"protocol,omitempty"`
 
 	// ReservedPorts are those that TCP and UDP routes can't have, with what uses them.
 	ReservedPorts map[int]string `json:"reserved_ports,omitempty"`

@@ -56,7 +56,8 @@ func TestCallsReachBackend(t *testing.T) {
 		received []any
 	}{
 		{"ping", func() (any, error) { return nil, b.client(t, "").Ping(ctx) }, nil, nil},
-		{"info", func() (any, error) { return b.user.Info(ctx) }, api.Info{Version: "1.2.3", Domain: "example.com"}, nil},
+		{"info", func() (any, error) { return b.user.Info(ctx) },
+			api.Info{Version: "1.2.3", Domain: "example.com", Protocol: app.CurrentProtocol}, nil},
 		{"create", func() (any, error) { return b.user.CreateApp(ctx, want) }, stored, []any{filled}},
 		{"apps", func() (any, error) { return b.user.Apps(ctx) }, []app.Status{status}, nil},
 		{"app", func() (any, error) { return b.user.App(ctx, "a?b #%") }, status, []any{"a?b #%"}},

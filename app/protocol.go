@@ -20,7 +20,7 @@ const (
 )
 
 // UpgradePath tells the user how to upgrade a machine that is older than OldestProtocol.
-const UpgradePath = "run version 0.2.0 (commit 8863a4f7) on all machines first, and then upgrade to this version"
+const UpgradePath = "first run version 0.2.0 (commit 8863a4f7) on that machine, and then upgrade to this version"
 
 // Lacks reports whether p is known to be older than need.
 func (p PeerProtocol) Lacks(need PeerProtocol) bool { return p != 0 && p < need }

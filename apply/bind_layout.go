@@ -126,7 +126,7 @@ func (b *binder) findCopies() {
 		for _, source := range b.namesFor(d) {
 			v := findVolume(b.state.Volumes, d.key(source))
 			ofAnother := slices.ContainsFunc(b.records[d.project], func(r app.DirectoryUse) bool { return r.Volume == source && r.Name != "" })
-			isCopy := v.Directory || (v.ComposeName == "" && !b.isDeclared(v.VolumeKey)) // version 0.1.0 didn't mark copies
+			isCopy := v.Directory || (v.ComposeName == "" && !b.isDeclared(v.VolumeKey)) // copies from before 0.2.0 have no mark
 			if d.volume == "" && !d.file && isCopy && !claimed[v.ID] && !ofAnother {
 				b.adopt(d, source)
 			}

@@ -23,7 +23,7 @@ type BuildTarget struct {
 const platformTag = "lattice-build-"
 
 // platforms returns the platforms to build for, in order. It returns nil if any cell will do, because all have the same
-// platform, or if that can't be told, because some run version 0.1.0.
+// platform, or if that can't be told, because some report none.
 func (t BuildTarget) platforms(cells []app.Cell) []string {
 	var all, needed []string
 	for _, p := range t.Platforms {

@@ -25,7 +25,7 @@ func TestBuildPlatforms(t *testing.T) {
 		{"no cell", BuildTarget{}, nil, ""},
 		{"one platform", BuildTarget{}, []app.Cell{pi, pi}, ""},
 		{"mixed", BuildTarget{}, []app.Cell{pi, pc, pi}, "linux/amd64 linux/arm64"},
-		{"a cell of 0.1.0", BuildTarget{}, []app.Cell{pi, pc, {State: app.CellAlive}}, ""},
+		{"a cell without a platform", BuildTarget{}, []app.Cell{pi, pc, {State: app.CellAlive}}, ""},
 		{"a dead cell that was never seen", BuildTarget{}, []app.Cell{pi, pc, {State: app.CellDead}}, "linux/amd64 linux/arm64"},
 		{"an app with rules", in("shelf"), []app.Cell{pi, pc}, "linux/arm64"},
 		{"two apps", in("shelf", "rack"), []app.Cell{pi, pc}, "linux/amd64 linux/arm64"},

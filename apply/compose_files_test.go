@@ -116,7 +116,7 @@ func TestProjectNameDoesNotAbandonOldServices(t *testing.T) {
 		running app.App
 		project string
 		refused bool
-	}{"of 0.1.0": {old, "", true}, "asked for": {old, "blue", false}, "of today": {current, "", false}, "of others": {elsewhere, "", false}} {
+	}{"older": {old, "", true}, "asked for": {old, "blue", false}, "of today": {current, "", false}, "of others": {elsewhere, "", false}} {
 		files, err := Load(t.Context(), Source{Dir: dir, Host: "here", Project: c.project})
 		if err != nil {
 			t.Fatal(err)

@@ -144,7 +144,7 @@ func (e *Engine) Volumes(ctx context.Context, p ComposeProject, services []strin
 		return nil, fmt.Errorf("list the volumes: %w", err)
 	}
 	for i, v := range all {
-		if declared, _ := p.judgeVolume(v, all, nil); declared && v.ComposeName == "" { // version 0.1.0 has made it
+		if declared, _ := p.judgeVolume(v, all, nil); declared && v.ComposeName == "" { // the volume is from before 0.2.0
 			all[i].ComposeName = v.Project + "_" + v.Name
 		}
 	}

@@ -95,7 +95,7 @@ func (e *Engine) knownTags(ctx context.Context, specs []manifest.Spec) (map[api.
 	}
 	for project, names := range names {
 		found, err := e.Brain.ImageTags(ctx, project, slices.Compact(slices.Sorted(slices.Values(names)))...)
-		if err != nil && !errors.Is(err, app.ErrNotFound) { // a brain of version 0.1.0 has no tags
+		if err != nil {
 			return nil, fmt.Errorf("look up the images: %w", err)
 		}
 		for _, t := range found {
@@ -152,7 +152,7 @@ func (e *Engine) provideImages(ctx context.Context, f *Files, steps []Step, stat
 	return nil
 }
 
-// tagOldBuilds gives the project tags for the images that version 0.1.0 has built for its services, and updates tags. Otherwise
+// tagOldBuilds gives the project tags for the images that were built for its services before 0.2.0, and updates tags. Otherwise
 // they would count as missing, and a new build could bring a newer base image to old data.
 func (e *Engine) tagOldBuilds(
 	ctx context.Context, specs []manifest.Spec, live map[string]app.App, tags map[api.TagName]app.ImageTag,
@@ -291,7 +291,7 @@ func (e *Engine) FollowTag(ctx context.Context, a app.App) (app.App, error) {
 		return a, nil
 	}
 	tags, err := e.Brain.ImageTags(ctx, app.ProjectOf(a.Name), a.Image)
-	if err != nil && !errors.Is(err, app.ErrNotFound) { // a brain of version 0.1.0 has no tags
+	if err != nil {
 		return a, fmt.Errorf("look up the image: %w", err)
 	}
 	if len(tags) == 1 && tags[0].Image == a.Image {

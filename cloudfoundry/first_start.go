@@ -46,7 +46,7 @@ func (c *call) recordStart(a *cfApp, now app.App, fromGroup []string) error {
 	return err
 }
 
-// dropStale forgets the changes that only wait for the first start, once that is over. Version 0.1.0 sometimes kept them.
+// dropStale forgets the changes that only wait for the first start, once that is over. Older records may still have them.
 func (r *appRecord) dropStale() {
 	if r.Started && r.Parent == "" {
 		r.Change.Instances, r.Change.Routing = nil, nil

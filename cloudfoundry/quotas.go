@@ -327,8 +327,9 @@ func (q quotaRecord) sharedBy(org string) *app.SharedQuota {
 	return &app.SharedQuota{Name: org, Quota: q.quota()}
 }
 
-// ApplyOldQuotas gives projects the quotas that were assigned to their spaces and organisations in version 0.1.0,
-// which only recorded them. It does so once, in order not to undo what admins do with ltc. Call it before the
+// ApplyOldQuotas gives projects the quotas that were assigned to their spaces and organisations before version 0.2.0,
+// which has skipped this step if Cloud Foundry's API was turned off.
+// It does so once, in order not to undo what admins do with ltc. Call it before the
 // server gets requests.
 func (s *Server) ApplyOldQuotas(change ProjectChanger) error {
 	if done, _ := s.upgrades.get("quotas"); done {

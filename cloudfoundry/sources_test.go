@@ -34,7 +34,7 @@ func TestSourcesAreCopiedAndImported(t *testing.T) {
 	try(p.cf.Packages.Delete(ctx, first)).or(t)
 	want(second, bits)
 
-	bits, old := zipWith(t, "of 0.1.0"), filepath.Join(p.Brain.DataDir, "brain", "cloudfoundry", second+".zip")
+	bits, old := zipWith(t, "older"), filepath.Join(p.Brain.DataDir, "brain", "cloudfoundry", second+".zip")
 	check(t, os.WriteFile(old, bits, 0o600))
 	p.Brain.Stop()
 	p.Brain.Start()

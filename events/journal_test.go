@@ -290,7 +290,7 @@ func TestFloodsDisplaceOnlyTheirOwner(t *testing.T) {
 	check("after a restart", j)
 }
 
-// TestSeveralSegments reads what version 0.1.0 wrote, and what a crash during a compaction leaves.
+// TestSeveralSegments reads an older journal, and what a crash during a compaction leaves.
 func TestSeveralSegments(t *testing.T) {
 	dir := t.TempDir()
 	for name, seqs := range map[int][]int{1: {1, 2}, 3: {3, 4}, 4: {2, 3, 4, 5}} {

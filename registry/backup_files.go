@@ -37,11 +37,6 @@ func BackupFiles(dir string, images bool) ([]string, error) {
 		start = filepath.Join(root, app.FilesRepo)
 	}
 	files := map[string]bool{}
-	for _, name := range []string{"tags.json", "grants.json", "built.json"} { // of a brain that hasn't run since its upgrade
-		if _, err := os.Stat(filepath.Join(dir, name)); err == nil {
-			files[name] = true
-		}
-	}
 	err := filepath.WalkDir(start, func(path string, d fs.DirEntry, err error) error {
 		name, relErr := filepath.Rel(root, path)
 		switch {

@@ -112,9 +112,9 @@ func Open(cfg Config) (*Registry, error) {
 	r.requests.PerKey, r.lookups.PerKey, r.transfers.PerKey = maxRequests, maxLookups, maxDownloads
 	var errs [4]error
 	r.catalog, errs[0] = openCatalog(cfg.Store)
-	r.grants.Table, errs[1] = openTable[grant](r, kindGrants, "grants.json", "projects must get cached images from their registries again")
-	r.tags.Table, errs[2] = openTable[projectTag](r, kindProjectTags, "tags.json", "new Compose services may get newer images")
-	r.buildInfo, errs[3] = openTable[app.BuildInfo](r, kindBuilds, "built.json", "some images don't say how they were built")
+	r.grants.Table, errs[1] = openTable[grant](r, kindGrants, "projects must get cached images from their registries again")
+	r.tags.Table, errs[2] = openTable[projectTag](r, kindProjectTags, "new Compose services may get newer images")
+	r.buildInfo, errs[3] = openTable[app.BuildInfo](r, kindBuilds, "some images don't say how they were built")
 	if err := errors.Join(errs[:]...); err != nil {
 		return nil, err
 	}
@@ -307,4 +307,17 @@ func (r *Registry) fetchManifest(ctx context.Context, x ref, p puller) (dgst str
 		return err
 	})
 	return dgst, public, err
+}
+
+// openTable opens a table of the registry, and logs whether rows are damaged. lost says what the damage means for the user.
+func openTable[T any](r *Registry, kind, lost string) (*table.Table[T], error) {
+	t, err := table.Open[T](r.cfg.Store, kind)
+	if err != nil {
+		return nil, err
+	}
+
+	if damaged := t.Damaged(); len(damaged) > 0 {
+		r.cfg.Log.Warn("records about images are damaged", "kind", kind, "count", len(damaged), "reason", lost)
+	}
+	return t, nil
 }

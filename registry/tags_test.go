@@ -5,8 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -224,18 +222,6 @@ func TestTagsAreBounded(t *testing.T) {
 	}
 	if err := b.TagBuild(ctx, "blog", "more", image); !errors.Is(err, app.ErrInvalid) {
 		t.Errorf("beyond the limit: got %v", err)
-	}
-}
-
-func TestDamagedTagsAreKeptAside(t *testing.T) {
-	dir := t.TempDir()
-	if err := os.WriteFile(filepath.Join(dir, "tags.json"), []byte(`{"shop a:1": 7, "shop b:1": {"project": "shop", "name": "b:1", `+
-		`"repo": "docker.io/library/b", "digest": "sha256:0"}}`), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	got := newBrain(t, dir).tag(asAdmin(t), t, "shop", "b:1")
-	if copies, _ := filepath.Glob(filepath.Join(dir, "tags.json?*")); got != "sha256:0" || len(copies) != 1 {
-		t.Errorf("got %q, and the copies %q", got, copies)
 	}
 }
 

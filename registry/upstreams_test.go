@@ -1,19 +1,14 @@
 package registry_test
 
 import (
-	"bytes"
-	"encoding/base64"
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
 	"lattice/app"
-	"lattice/internal/keyfile"
 	"lattice/internal/table"
 	"lattice/registry"
 )
@@ -60,48 +55,6 @@ func TestPasswordsAreKept(t *testing.T) {
 	}
 }
 
-// importUpstreams moves the files of version 0.1.0 in dir into its store, and returns what is left out.
-func importUpstreams(t *testing.T, dir string) (leftOut error) {
-	t.Helper()
-	f, err := registry.OldUpstreams(dir)
-	if err == nil {
-		leftOut, err = table.Import(settingsOf(dir), f)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	return leftOut
-}
-
-func TestOldPasswordsAreImported(t *testing.T) {
-	u := newTestRegistry(t)
-	image, _, _ := u.push(t, "private/web:1", 10_000, 1)
-	u.setHandler(basicAuth)
-	for name, spoil := range map[string]func(key string) error{
-		"":              func(string) error { return nil },
-		"another key":   func(key string) error { return os.WriteFile(key, bytes.Repeat([]byte{7}, 32), 0o600) },
-		"a damaged key": func(key string) error { return os.WriteFile(key, []byte("short"), 0o600) },
-		"no key":        os.Remove,
-	} {
-		dir := t.TempDir()
-		key, err := keyfile.Open(filepath.Join(dir, "registries.key"))
-		if err != nil {
-			t.Fatal(err)
-		}
-		file := fmt.Sprintf(`{"registries": {%[1]q: {"host": %[1]q, "username": "me", "insecure": true, "sealed": %q}}}`,
-			u.host, base64.StdEncoding.EncodeToString(key.Encrypt([]byte("s3cret"), u.host)))
-		if err := errors.Join(os.WriteFile(filepath.Join(dir, "registries.json"), []byte(file), 0o600),
-			spoil(filepath.Join(dir, "registries.key"))); err != nil {
-			t.Fatal(err)
-		}
-		leftOut := importUpstreams(t, dir)
-		err = newBrain(t, dir).pull(asAdmin(t), image)
-		if lost := name != ""; lost != (err != nil) || lost != strings.Contains(fmt.Sprint(leftOut), "can't be decrypted; add it again") {
-			t.Errorf("%q: the import says %v, and a pull %v", name, leftOut, err)
-		}
-	}
-}
-
 func TestNoImageIsAllowedWhileTheListIsDamaged(t *testing.T) {
 	db := &table.Memory{}
 	_ = db.Write(table.Batch{"allowed-images/patterns": []byte("{")})
@@ -117,31 +70,24 @@ func TestNoImageIsAllowedWhileTheListIsDamaged(t *testing.T) {
 // Settings that can't be read don't affect the others. If it isn't known which images are allowed,
 // there are no new ones.
 func TestDamagedSettings(t *testing.T) {
-	u := newTestRegistry(t)
-	image, _, _ := u.push(t, "team/web:1", 1000, 1)
-	for text, want := range map[string]string{
-		`{`: "list of allowed images",
-		`{"allowed": 3, "registries": {"a.lan": {"host": "a.lan"}}}`:                     "list of allowed images",
-		`{"registries": {"bad.lan": 3, "a.lan": {"host": "a.lan"}}, "logins": {"x": 3}}`: "registry bad.lan can't be read",
+	for row, want := range map[string]string{
+		"allowed-images/patterns": "list of allowed images",
+		"registries/bad.lan":      "registry bad.lan can't be read",
 	} {
-		dir := t.TempDir()
-		file := filepath.Join(dir, "registries.json")
-		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+		db := &table.Memory{}
+		if err := db.Write(table.Batch{row: []byte("3"), "registries/a.lan": []byte(`{"host": "a.lan"}`)}); err != nil {
 			t.Fatal(err)
 		}
-		if damaged := importUpstreams(t, dir); !strings.Contains(fmt.Sprint(damaged), want) {
-			t.Fatalf("%s: got %v, want %q", text, damaged, want)
+
+		s, damaged, err := registry.OpenUpstreams(db)
+		if err != nil || !strings.Contains(fmt.Sprint(damaged), want) {
+			t.Fatalf("%s: got %v, %v, want %q", row, damaged, err, want)
 		}
-		s := openUpstreams(t, dir)
-		if text != "{" && len(s.List()) != 1 {
-			t.Errorf("%s: the good registry is lost: %v", text, s.List())
+		if len(s.List()) != 1 {
+			t.Errorf("%s: the good registry is lost: %v", row, s.List())
 		}
-		_, err := newBrain(t, dir).Resolve(asAdmin(t), image, "", app.PullCredentials{})
-		if allowed := !strings.Contains(want, "allowed images"); allowed != (err == nil) {
-			t.Errorf("%s: a new image: %v", text, err)
-		}
-		if kept, err := os.ReadFile(file + ".damaged"); string(kept) != text {
-			t.Errorf("%s: the file is not kept: %q, %v", text, kept, err)
+		if restricted := len(s.Allowed()) > 0; restricted != strings.Contains(want, "allowed images") {
+			t.Errorf("%s: the allowed images are %q", row, s.Allowed())
 		}
 	}
 }

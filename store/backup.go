@@ -67,8 +67,7 @@ func (f *File) writeTo(w io.Writer) error {
 	return nil
 }
 
-// Copy is Snapshot for the store at path, which no process may have open. It leaves
-// the store of an older version as it is.
+// Copy is Snapshot for the store at path, which no process may have open.
 func Copy(path string, w io.Writer) error {
 	db, err := openBolt(path, true)
 	if err != nil {

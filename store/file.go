@@ -51,9 +51,8 @@ func Open(path string) (*Store, error) {
 	return New(f, f.key)
 }
 
-// OpenFile opens the file at path, and creates it and its key if necessary. It encrypts a store of
-// version 0.1.0. It fails if another process has the file open, if a newer or even older version wrote it, if
-// it is damaged, or if its key is missing.
+// OpenFile opens the file at path, and creates it and its key if necessary. It fails if another process has
+// the file open, if the file has another schema, if it is damaged, or if its key is missing.
 func OpenFile(path string) (*File, error) {
 	if err := atomicfile.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return nil, fmt.Errorf("create the store's directory: %w", err)
@@ -91,40 +90,21 @@ func openBolt(path string, readOnly bool) (*bbolt.DB, error) {
 	return db, nil
 }
 
-// prepare checks the schema and the key, and upgrades the file of an older version.
+// prepare checks the schema and the key, and records both in a new file.
 func (f *File) prepare() (err error) {
 	schema := f.meta(keySchema)
-	if schema != "" && schema != Schema && schema != plainSchema {
+	switch schema {
+	case "", Schema:
+	case "1":
+		return app.TooOld("the store")
+	default:
 		return fmt.Errorf("it has schema %s, but this version of lattice uses %s: start the version that wrote it", schema, Schema)
 	}
-	if schema == plainSchema && f.meta([]byte(rowNetwork)) == "" {
-		return errors.New("a build before 0.1.0 wrote it: start version 0.1.0 once, and then upgrade")
-	}
-	if f.key, err = openKey(f.db.Path(), f.meta(keyCheck)); err != nil {
+
+	if f.key, err = openKey(f.db.Path(), f.meta(keyCheck)); err != nil || schema == Schema {
 		return err
 	}
-	if schema == plainSchema {
-		if err := f.encryptAll(); err != nil {
-			return fmt.Errorf("encrypt it, which needs free space for a copy: %w", err)
-		}
-	}
-	if schema == Schema && f.meta([]byte(rowID)) == "" {
-		return nil
-	}
-	return f.db.Update(func(tx *bbolt.Tx) error { return errors.Join(f.markEncrypted(tx), f.moveClusterRows(tx)) })
-}
-
-// moveClusterRows encrypts the rows that older versions kept in the bucket meta.
-func (f *File) moveClusterRows(tx *bbolt.Tx) error {
-	meta := tx.Bucket(bucketMeta)
-	for _, row := range [][]byte{[]byte(rowID), []byte(rowNetwork)} {
-		if value := meta.Get(row); value != nil {
-			if err := errors.Join(f.put(tx, []byte(kindCluster), row, value), meta.Delete(row)); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
+	return f.db.Update(f.markEncrypted)
 }
 
 // meta returns a value of the bucket meta, or "" if there is none.

@@ -12,11 +12,6 @@ func (c *Client) Ping(ctx context.Context) error {
 	return send(ctx, c, api.Ping, nil)
 }
 
-// Info returns general information about the brain.
-func (c *Client) Info(ctx context.Context) (api.Info, error) {
-	return call(ctx, c, api.GetInfo, nil)
-}
-
 // CreateApp creates an app and returns it as stored. It returns ErrExists if
 // the name is taken.
 func (c *Client) CreateApp(ctx context.Context, a app.App) (app.App, error) {

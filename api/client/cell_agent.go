@@ -7,6 +7,7 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"errors"
+	"net/http"
 	"sync"
 
 	"lattice/api"
@@ -21,7 +22,16 @@ import (
 // cell hasn't joined. This and the following methods need the cell's
 // certificate.
 func (c *Client) WatchDesiredState(ctx context.Context, cell string, fn func(wire.CellDesiredState) error) error {
-	return stream(ctx, c, api.WatchDesiredState.At(cell), nil, fn)
+	isTooOld := false
+	checkTerm := func(h http.Header) { isTooOld = c.fence != nil && h.Get(api.TermHeader) == "" } // terms came with app.Protocol2
+	decode := decodeLine(fn)
+
+	return c.streamLines(ctx, api.WatchDesiredState.At(cell).Target, nil, checkTerm, func(line []byte) error {
+		if isTooOld {
+			return c.tooOld()
+		}
+		return decode(line)
+	})
 }
 
 // SendReport reports everything that runs on the cell r.Cell.

@@ -242,7 +242,12 @@ func (c *Client) do(ctx context.Context, to api.Target, in any) (*http.Response,
 		return resp, nil
 	}
 	defer resp.Body.Close()
-	return nil, c.responseError(resp)
+
+	err = c.responseError(resp)
+	if to.Consumes == api.JSON && errors.Is(err, api.ErrMalformed) {
+		err = c.explainMalformed(ctx, err)
+	}
+	return nil, err
 }
 
 // maxJSONRecord limits the TLS records of JSON requests, in bytes. For as long as a connection is open,

@@ -62,7 +62,7 @@ func (f *Fence) send(via *http.Client, req *http.Request) (*http.Response, error
 		return nil, err
 	}
 	var term app.Term
-	_ = json.Unmarshal([]byte(resp.Header.Get(api.TermHeader)), &term) // version 0.1.0 and brains without a leader send none
+	_ = json.Unmarshal([]byte(resp.Header.Get(api.TermHeader)), &term) // brains without a leader send none
 	current, err := f.admit(term, known, req.Method == http.MethodGet)
 	if err != nil {
 		resp.Body.Close()

@@ -33,7 +33,7 @@ func TestFenceAdmits(t *testing.T) {
 		"a restored backup":               {term("restored", 1), now, true, nil, true},
 		"a superseded store":              {term("lost", 9), now, true, errSuperseded, false},
 		"the same takes a report":         {term("lost", 9), now, false, errSuperseded, false},
-		"version 0.1.0":                   {app.Term{}, now, true, nil, false},
+		"no term":                         {app.Term{}, now, true, nil, false},
 	} {
 		var saved []string
 		f := NewFence(nil, func(stores []string) { saved = append(saved, stores...) })

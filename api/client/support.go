@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"errors"
 	"io"
 	"strings"
 	"time"
@@ -16,13 +15,9 @@ func (c *Client) Diagnose(ctx context.Context) ([]app.Finding, error) {
 	return call(ctx, c, api.Diagnose, nil)
 }
 
-// Problems returns the background work that keeps failing. A brain of version 0.1.0 reports none.
+// Problems returns the background work that keeps failing.
 func (c *Client) Problems(ctx context.Context) ([]app.Problem, error) {
-	all, err := call(ctx, c, api.ListProblems, nil)
-	if errors.Is(err, app.ErrNotFound) {
-		return nil, nil
-	}
-	return all, err
+	return call(ctx, c, api.ListProblems, nil)
 }
 
 // SupportFiles returns diagnostic files of the brain, by name.

@@ -2,8 +2,6 @@ package client
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"net/http"
 
 	"lattice/api"
@@ -32,7 +30,7 @@ func (c *Client) RemoveUser(ctx context.Context, name string) error {
 
 // DryRunChangeUser returns what ChangeUser would do. The error is errors.ErrUnsupported if the brain is too old for that.
 func (c *Client) DryRunChangeUser(ctx context.Context, name string, r api.UserChange) (api.NewUser, error) {
-	if err := c.checkUserDryRuns(ctx); err != nil {
+	if err := c.requireProtocol(ctx, app.Protocol3, "a dry run for users"); err != nil { // older brains would make the change
 		return api.NewUser{}, err
 	}
 	return call(ctx, c, api.DryRunChangeUser.At(name), r)
@@ -40,24 +38,10 @@ func (c *Client) DryRunChangeUser(ctx context.Context, name string, r api.UserCh
 
 // DryRunRemoveUser returns what RemoveUser would do. The error is errors.ErrUnsupported if the brain is too old for that.
 func (c *Client) DryRunRemoveUser(ctx context.Context, name string) (api.RemovedUser, error) {
-	if err := c.checkUserDryRuns(ctx); err != nil {
+	if err := c.requireProtocol(ctx, app.Protocol3, "a dry run for users"); err != nil { // older brains would make the change
 		return api.RemovedUser{}, err
 	}
 	return call(ctx, c, api.DryRunRemoveUser.At(name), nil)
-}
-
-// checkUserDryRuns recognizes a brain of version 0.2.0, which would ignore dry_run and make the change.
-func (c *Client) checkUserDryRuns(ctx context.Context) error {
-	users, err := c.Users(ctx)
-	switch {
-	case err != nil:
-		return err
-	case len(users) == 0:
-		return api.Errorf(app.ErrNotFound, "the cluster has no users")
-	case users[0].ID == "":
-		return fmt.Errorf("%w: upgrade the brain to use a dry run for users", errors.ErrUnsupported)
-	}
-	return nil
 }
 
 // Session returns the client's own user.

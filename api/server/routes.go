@@ -6,6 +6,7 @@ import (
 	"github.com/gin-gonic/gin"
 
 	"lattice/api"
+	"lattice/app"
 	"lattice/internal/changes"
 )
 
@@ -205,7 +206,11 @@ func (s *server) routes() []route {
 
 func (s *server) ping(*gin.Context) (struct{}, error) { return struct{}{}, nil }
 
-func (s *server) info(*gin.Context) (api.Info, error) { return s.cfg.Info, nil }
+func (s *server) info(*gin.Context) (api.Info, error) {
+	info := s.cfg.Info
+	info.Protocol = app.CurrentProtocol
+	return info, nil
+}
 
 func (s *server) showOpenAPI(c *gin.Context) {
 	c.Data(http.StatusOK, api.GetOpenAPI.Produces, api.OpenAPI)

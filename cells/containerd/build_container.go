@@ -132,7 +132,7 @@ func (r *Runtime) serveRegistry(guid string, base uint32) error {
 		return err
 	}
 	defer dir.Close()
-	// After a restart, the old socket is still there, and the directory belongs to the build if 0.1.0 has started it.
+	// After a restart, the old socket is still there. The build must not own the directory.
 	name := filepath.Base(app.RegistrySocket)
 	if err := errors.Join(dir.Lchown(".", 0, 0), dir.Chmod(".", 0o711), dir.RemoveAll(name)); err != nil {
 		return err

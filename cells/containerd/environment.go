@@ -69,7 +69,7 @@ func (r *Runtime) fullSpec(ctx context.Context, c client.Container) (spec *specs
 	if err != nil {
 		return nil, err
 	}
-	// Version 0.1.0 gave VCAP_SERVICES to lattice-init in a file.
+	// A container that has run since before 0.2.0 has VCAP_SERVICES in a file for lattice-init.
 	if p := spec.Process; len(p.Args) > 1 && p.Args[0] == cells.InitPath && p.Args[1] == "-env" {
 		var variable []byte
 		err := safefs.In(r.secretsDir(c.ID()), func(dir *safefs.Dir) (err error) {

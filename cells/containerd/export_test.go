@@ -13,7 +13,7 @@ func (r *Runtime) StopSpareShim() {
 	}
 }
 
-// RemoveFingerprints makes the unpacked layers look as if version 0.1.0 had unpacked them.
+// RemoveFingerprints makes the unpacked layers look as if they were unpacked before 0.2.0.
 func (r *Runtime) RemoveFingerprints(ctx context.Context) error {
 	store := r.client.SnapshotService(r.snapshotter)
 	r.intactLayers.Clear()

@@ -22,7 +22,7 @@ import (
 // containerd syncs its record of an unpacked layer, but not the layer's files, so after a power cut they can be empty.
 // This file syncs them first, and checks them before they are used.
 
-// Labels of an unpacked layer. Those of version 0.1.0 have none, and may never have reached the disk.
+// Labels of an unpacked layer. Layers from before 0.2.0 have none, and may never have reached the disk.
 const (
 	labelDir         = "lattice/dir"         // the directory with its files, relative to Config.Root
 	labelFingerprint = "lattice/fingerprint" // of that directory

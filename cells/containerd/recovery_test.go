@@ -91,7 +91,7 @@ func TestDamagedImagesAreReplaced(t *testing.T) {
 	}
 }
 
-// A layer from 0.1.0 may be empty, and nothing shows it. It is unpacked again without the registry, but not under a container.
+// An older layer may be empty, and nothing shows it. It is unpacked again without the registry, but not under a container.
 func TestOldLayersAreUnpackedAgain(t *testing.T) {
 	host, stop := registry(t)
 	img := must(testImage())

@@ -143,7 +143,7 @@ func creatorArgs(b app.Build) ([]string, error) {
 
 // cacheSuffix gives each architecture a cache of its own, because cached layers contain programs.
 func cacheSuffix(arch string) string {
-	if arch == "amd64" { // as in version 0.1.0
+	if arch == "amd64" { // existing caches have this name
 		return ""
 	}
 	return "-" + arch

@@ -69,7 +69,7 @@ func newNames(c *control.Config) names {
 			n.addContainers(s)
 		}
 	}
-	// Version 0.1.0 let several projects have the same one. None of them may get the connections that are meant for another.
+	// Apps from before 0.2.0 may share a name across projects. No project may get the connections that are meant for another.
 	maps.DeleteFunc(n.scopes[wholeCluster], func(_ string, all []holder) bool {
 		return slices.ContainsFunc(all, func(h holder) bool { return app.ProjectOf(h.App) != app.ProjectOf(all[0].App) })
 	})

@@ -301,10 +301,6 @@ func (n *Network) repairLinks(ctx context.Context) (lost []cells.Attachment, err
 	if err != nil {
 		return nil, err
 	}
-	if links[n.prefix] != nil {
-		return nil,
-			fmt.Errorf("containers of a build before 0.1.0 are on the bridge %s: run 0.1.0, restart their apps, and then upgrade", n.prefix)
-	}
 	errs := []error{n.deleteStrayLinks(ctx, links)}
 	for _, attachment := range n.activeAttachments() {
 		if _, ok := routes[attachment.IP]; ok {

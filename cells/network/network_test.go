@@ -276,20 +276,6 @@ func TestSubnetAvoidsWhatTheHostUses(t *testing.T) {
 	})
 }
 
-func TestTheBridgeOfAnOldBuildIsRefused(t *testing.T) {
-	onHost(t, func(t *testing.T) {
-		const bridge = "lat-" + testName
-		run(t, "ip link add "+bridge+" type bridge")
-		n, err := Open(Config{Name: testName, Dir: t.TempDir()})
-		check(t, err)
-		defer n.Close()
-		if err := n.Restore(t.Context(), nil); err == nil || !strings.Contains(err.Error(), "run 0.1.0") {
-			t.Errorf("got %v, want advice to upgrade to 0.1.0 first", err)
-		}
-		run(t, "ip link show "+bridge)
-	})
-}
-
 func TestContainersKeepTheirAddressWhenTheSubnetChanges(t *testing.T) {
 	onHost(t, func(t *testing.T) {
 		outside := newOutside(t)

@@ -363,7 +363,7 @@ func (v *Volumes) writeNote(im *image) error {
 		return err
 	}
 	return atomicfile.WriteFile(path, fmt.Appendf(nil,
-		"This volume has snapshots, which versions up to 0.1 can't use. While Lattice runs, its files are in %s%s/mnt/live/data.\n",
+		"This volume has snapshots. While Lattice runs, its files are in %s%s/mnt/live/data.\n",
 		im.id, imageSuffix))
 }
 

@@ -55,7 +55,7 @@ func brainTable(all []app.Brain) *cmdutil.Table {
 		if !b.Healthy {
 			health = cmdutil.Styled(b.Problem, cmdutil.Red)
 		}
-		t.Row(cmdutil.Styled(b.Name, cmdutil.Bold), string(b.Role), b.API, cmdutil.OrDash(b.Version), fmt.Sprint(b.Lag), health)
+		t.Row(cmdutil.Styled(b.Name, cmdutil.Bold), string(b.Role), b.API, versionText(b.Version, b.Protocol), fmt.Sprint(b.Lag), health)
 	}
 	return &t
 }

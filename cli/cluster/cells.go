@@ -52,9 +52,22 @@ func cellsTable(cells []api.CellStatus, bars bool) *cmdutil.Table {
 		}
 		t.Row(append([]any{cmdutil.Styled(c.ID, cmdutil.Bold), c.Zone, cellState(c.Cell), memory, usageText(c.Used.DiskMB, c.Capacity.DiskMB),
 			fmt.Sprintf("%d/%d", c.Used.Containers, c.Capacity.Containers),
-			fmt.Sprintf("%d/%d", c.Running, c.Claimed), cellAddress(c.Cell), cmdutil.OrDash(c.Platform), c.Version}, last...)...)
+			fmt.Sprintf("%d/%d", c.Running, c.Claimed), cellAddress(c.Cell), cmdutil.OrDash(c.Platform),
+			versionText(c.Version, c.Protocol)}, last...)...)
 	}
 	return &t
+}
+
+// versionText returns the version of a machine, and says whether the machine lags behind this program.
+func versionText(version string, p app.PeerProtocol) string {
+	version = cmp.Or(version, "-")
+	switch {
+	case !p.IsSupported():
+		return version + " (unsupported)"
+	case p.Lacks(app.CurrentProtocol):
+		return version + " (outdated)"
+	}
+	return version
 }
 
 // hostAccessText says what apps may use of the cell's host.

@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -30,9 +29,7 @@ func readProtection(ctx context.Context, c *client.Client, in *doctor.ClusterInp
 			}
 		}
 	}
-	if in.Brains, err = c.Brains(ctx); errors.Is(err, app.ErrNotFound) { // version 0.1.0
-		return nil
-	}
+	in.Brains, err = c.Brains(ctx)
 	return err
 }
 

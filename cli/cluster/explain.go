@@ -81,7 +81,7 @@ func (ex *explainer) explain(ctx context.Context, name string) (explain.Explanat
 	if !errors.Is(err, app.ErrNotFound) {
 		return explain.Explanation{}, err
 	}
-	if ex.facts.Brains, err = ex.brain.Brains(ctx); err != nil && !errors.Is(err, app.ErrNotFound) { // 0.1.0 has no such list
+	if ex.facts.Brains, err = ex.brain.Brains(ctx); err != nil {
 		return explain.Explanation{}, err
 	}
 	if s, err := ex.cell(ctx, name); !errors.Is(err, app.ErrNotFound) {

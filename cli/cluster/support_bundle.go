@@ -112,9 +112,7 @@ func (b *supportBundle) fetch(ctx context.Context, st *cmdutil.Streams, brain *c
 	b.add("cluster/tasks.json", tasks)
 	b.ask("cluster/info.json", func() (any, error) { return brain.Info(ctx) })
 	b.ask("cluster/cells.json", func() (any, error) { return brain.Cells(ctx) })
-	if brains, err := brain.Brains(ctx); !errors.Is(err, app.ErrNotFound) { // 0.1.0 has no such list
-		b.ask("cluster/brains.json", func() (any, error) { return brains, err })
-	}
+	b.ask("cluster/brains.json", func() (any, error) { return brain.Brains(ctx) })
 	b.ask("cluster/strays.json", func() (any, error) { return brain.Strays(ctx) })
 	b.ask("cluster/doctor.json", func() (any, error) { return diagnoseCluster(ctx, st.Program, brain) })
 	b.events(ctx, brain)

@@ -27,6 +27,10 @@ const (
 // returns once the process is ready or has failed. Its log goes to a file. tokenFile is what
 // was read from --token-file, or empty: that may be a pipe, which can be read only once.
 func detach(ctx context.Context, st *cmdutil.Streams, c config.Common, tokenFile config.Secret, drop ...string) error {
+	if err := run.CheckDataDir(c.DataDir); err != nil {
+		return err
+	}
+
 	if pid := run.LockOwner(c.DataDir); pid != 0 {
 		st.Info("Lattice is already running (process %d), and keeps the settings that it was started with.", pid)
 		return nil

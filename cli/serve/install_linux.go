@@ -259,6 +259,10 @@ func portOf(addr string) int {
 
 // run installs Lattice and prints a summary.
 func (i *installCmd) run(ctx context.Context) error {
+	if err := run.CheckDataDir(i.common.DataDir); err != nil {
+		return err
+	}
+
 	if err := i.plan.Check(); err != nil {
 		return err
 	}

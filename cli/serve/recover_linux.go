@@ -65,6 +65,10 @@ join again. It can't replace your apps' secrets, and lists what else to change.`
 }
 
 func recoverBrain(ctx context.Context, st *cmdutil.Streams, cfg config.BrainConfig, rotateKeys bool) error {
+	if err := run.CheckBrainData(cfg.DataDir); err != nil {
+		return err
+	}
+
 	pid := run.LockOwner(cfg.DataDir)
 	installed, err := (&nodeFlags{}).read()
 	isService := err == nil && install.Installed() && installed.Brain.DataDir == cfg.DataDir && (pid == 0 || install.Active(ctx))

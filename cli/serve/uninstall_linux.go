@@ -60,7 +60,7 @@ func uninstall(ctx context.Context, st *cmdutil.Streams, deleteData bool) error 
 	if err := cell.Down(ctx, common, deleteData, logger(common), st.Info); err != nil {
 		return err
 	}
-	if err := errors.Join(forgetTarget(offer.LocalAPI), forgetTarget(offer.API)); err != nil { // 0.1.0 saved the second
+	if err := errors.Join(forgetTarget(offer.LocalAPI), forgetTarget(offer.API)); err != nil { // older installations have the second
 		return err
 	}
 	_ = os.Remove(filepath.Dir(common.StateDir)) // fails if another installation uses it

@@ -33,6 +33,7 @@ type ClusterInput struct {
 // Cluster checks a cluster: versions, cells and their hosts, apps, volumes, strays and events.
 func Cluster(in ClusterInput) []app.Finding {
 	fs := []app.Finding{in.checkVersions()}
+	fs = append(fs, in.checkProtocols()...)
 	fs = append(fs, in.checkCells()...)
 	fs = append(fs, in.checkCellHosts()...)
 	fs = append(fs, in.checkTunnels()...)
@@ -64,6 +65,21 @@ func (in ClusterInput) checkVersions() app.Finding {
 	return warning(check,
 		"install the same version everywhere, the brain first; '"+in.Program+" version' shows this program's version and the brain's",
 		"versions differ: %s", strings.Join(parts, "; "))
+}
+
+// checkProtocols names the machines that are refused, or that hold up new features.
+func (in ClusterInput) checkProtocols() []app.Finding {
+	const check = "upgrade"
+	if refused := app.Lagging(app.OldestProtocol, in.Brains, in.Cells); len(refused) > 0 {
+		return []app.Finding{broken(check, "upgrade these machines to version 0.2.0 (commit 8863a4f7), and then to this version",
+			"machines with a version before 0.2.0 get no orders: %s", JoinSome(refused))}
+	}
+
+	if lagging := app.Lagging(app.CurrentProtocol, in.Brains, in.Cells); len(lagging) > 0 {
+		return []app.Finding{warning(check, "install this version there",
+			"new features are refused until these machines are upgraded: %s", JoinSome(lagging))}
+	}
+	return nil
 }
 
 // JoinSome lists up to five names.

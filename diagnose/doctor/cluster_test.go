@@ -111,3 +111,22 @@ func TestCluster(t *testing.T) {
 		}
 	}
 }
+
+func TestLaggingMachinesAreNamed(t *testing.T) {
+	for protocol, want := range map[app.PeerProtocol]string{
+		app.Protocol1: "get no orders: cell a", app.Protocol2: "are upgraded: cell a", app.CurrentProtocol: "",
+	} {
+		cell := healthyCell("a")
+		cell.Protocol = protocol
+
+		got := ""
+		for _, f := range doctor.Cluster(doctor.ClusterInput{Now: now, Cells: []app.Cell{cell}}) {
+			if f.Check == "upgrade" {
+				got = f.Message
+			}
+		}
+		if (got == "") != (want == "") || !strings.HasSuffix(got, want) {
+			t.Errorf("protocol %d: got %q, want %q", protocol, got, want)
+		}
+	}
+}

@@ -73,11 +73,11 @@ func Keep(path string) error {
 
 // MoveCommand returns a shell command, in backquotes, that moves a damaged file out of the way. It keeps earlier copies.
 func MoveCommand(path string) string {
-	return fmt.Sprintf("`sudo mv %s %s`", quote(path), quote(FreeName(path)))
+	return fmt.Sprintf("`sudo mv %s %s`", quote(path), quote(freeName(path)))
 }
 
-// FreeName returns a path to which a damaged file can be moved without replacing an earlier copy.
-func FreeName(path string) string {
+// freeName returns a path to which a damaged file can be moved without replacing an earlier copy.
+func freeName(path string) string {
 	to := path + Suffix
 	for n := 2; ; n++ {
 		if _, err := os.Lstat(to); err != nil {

@@ -4,8 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"os"
-	"path/filepath"
 	"slices"
 	"sync"
 	"testing"
@@ -102,39 +100,12 @@ func TestDamagedRowsStayUntilTheyAreChanged(t *testing.T) {
 	}
 }
 
-func TestImport(t *testing.T) {
-	for name, tt := range map[string]struct {
-		stored  string
-		damaged error
-		want    int
-		kept    bool
-	}{
-		"new":                  {want: 1},
-		"again, after a crash": {stored: "1", want: 1},
-		"the store differs":    {stored: "2", want: 2, kept: true},
-		"the file is damaged":  {damaged: errors.New("damaged"), want: 1, kept: true},
-	} {
-		db, path := storetest.Open(t), filepath.Join(t.TempDir(), "old")
-		must(t, os.WriteFile(path, []byte("new"), 0o600), os.WriteFile(path+".damaged", []byte("earlier"), 0o600))
-		if tt.stored != "" {
-			must(t, db.Write(table.Batch{"x/a": []byte(tt.stored)}))
-		}
-		leftOut, err := table.Import(db, table.OldFile{Paths: []string{path}, Rows: table.Batch{"x/a": []byte("1")}, Damaged: tt.damaged})
-		got, _ := open(t, db, "x").Get("a")
-		_, gone := os.Stat(path)
-		kept, _ := os.ReadFile(path + ".damaged-2")
-		if err != nil || got != tt.want || gone == nil || (leftOut != nil) != tt.kept || (string(kept) == "new") != tt.kept {
-			t.Errorf("%s: got %d, %v, %v; the file: %v; its copy: %q", name, got, leftOut, err, gone, kept)
-		}
-	}
-}
-
-func TestImportOfMoreRowsThanOneWriteTakes(t *testing.T) {
-	db, f := storetest.Open(t), table.OldFile{Paths: []string{filepath.Join(t.TempDir(), "old")}, Rows: table.Batch{}}
+func TestWriteInParts(t *testing.T) {
+	db, rows := storetest.Open(t), table.Batch{}
 	for i := range store.MaxWrites + 1 {
-		must(t, f.Rows.Put("x", fmt.Sprint(i), i))
+		must(t, rows.Put("x", fmt.Sprint(i), i))
 	}
-	if _, err := table.Import(db, f); err != nil || len(open(t, db, "x").All()) != len(f.Rows) {
+	if err := table.WriteInParts(db, rows); err != nil || len(open(t, db, "x").All()) != len(rows) {
 		t.Errorf("some rows are missing: %v", err)
 	}
 }

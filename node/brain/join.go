@@ -206,7 +206,7 @@ func askToJoin(
 	for deadline := time.Now().Add(timeout); ; {
 		reply, err := c.JoinBrain(ctx, r)
 		if errors.Is(err, app.ErrNotFound) || errors.Is(err, app.ErrForbidden) {
-			err = app.Invalid("the brain at %s has a version that can't have other brains: upgrade it first", address)
+			err = app.TooOld("the brain at " + address)
 		}
 		if !errors.Is(err, app.ErrUnavailable) || errors.Is(err, api.ErrClock) || time.Now().After(deadline) {
 			return reply, err

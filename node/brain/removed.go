@@ -23,6 +23,10 @@ import (
 func prepare(
 	ctx context.Context, cfg config.BrainConfig, localCell, version string, log *slog.Logger,
 ) (release func(), joined bool, err error) {
+	if err := run.CheckBrainData(cfg.DataDir); err != nil {
+		return nil, false, err
+	}
+
 	if release, err = run.LockDir(cfg.DataDir); err != nil {
 		return nil, false, err
 	}

@@ -85,7 +85,7 @@ func (l *leader) updateSettings(brain string, options map[string]string) (state.
 
 // openState loads the settings, and who may do what: the CAs, tokens, cells, users, logins and SSH keys.
 func (l *leader) openState() error {
-	leftOut, err := state.Prepare(l.store, l.dir)
+	err := state.Prepare(l.store, l.dir)
 	if err != nil {
 		return err
 	}
@@ -113,7 +113,7 @@ func (l *leader) openState() error {
 		return err
 	}
 	l.directory = access.New(l.secrets, users, l.ca)
-	l.leaveOut(errors.Join(leftOut, l.secrets.Damaged(), users.Damaged()))
+	l.leaveOut(errors.Join(l.secrets.Damaged(), users.Damaged()))
 	if err := l.openSSHKeys(); err != nil {
 		return err
 	}

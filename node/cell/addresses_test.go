@@ -16,7 +16,7 @@ func TestMovedBrain(t *testing.T) {
 		{"it is gone", "https://10.0.0.1:7443", "10.0.0.1:7946", "", ""},
 		{"it has moved", "https://10.0.0.1:7443", "10.0.0.1:7946", "10.0.0.7", "https://10.0.0.7:7443"},
 		{"its name comes first", "https://brain:7443", "10.0.0.1:7946", "10.0.0.7", "https://brain:7443 https://10.0.0.7:7443"},
-		{"credentials of 0.1.0", "https://10.0.0.5:7443", "", "10.0.0.7", "https://10.0.0.7:7443"},
+		{"older credentials", "https://10.0.0.5:7443", "", "10.0.0.7", "https://10.0.0.7:7443"},
 	} {
 		members := []cluster.Member{{Address: "10.0.0.2:7946", Meta: cluster.Meta{Cell: "c"}}}
 		if tt.now != "" {

@@ -26,6 +26,10 @@ import (
 // and sockets. Desired state, images and logs stay, unless deleteData is set.
 // say reports progress.
 func Down(ctx context.Context, cfg config.Common, deleteData bool, log *slog.Logger, say func(format string, args ...any)) error {
+	if err := run.CheckDataDir(cfg.DataDir); err != nil && !deleteData {
+		return err
+	}
+
 	if err := stopProcess(ctx, cfg, say); err != nil {
 		return err
 	}

@@ -96,7 +96,7 @@ func (c *Cell) findBrain(ctx context.Context, s *auth.Credentials, urls []string
 		j.URL = url
 		failed := fetchMembership(ctx, s, &j)
 		if errors.Is(failed, app.ErrUnauthorized) {
-			if failed = c.renewLate(ctx, s, url, failed); failed == nil {
+			if failed = c.renewLate(ctx, s, url); failed == nil {
 				failed = fetchMembership(ctx, s, &j)
 			}
 		}

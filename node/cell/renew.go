@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"strings"
 	"time"
 
 	"lattice/api"
@@ -42,7 +41,7 @@ func (c *Link) renewCertificate(ctx context.Context) error {
 			return c.client.RenewCertificate(ctx, c.cfg.ID, csr)
 		})
 		if errors.Is(err, app.ErrUnauthorized) {
-			err = c.renewLate(ctx, c.credentials, c.client.URL(), err)
+			err = c.renewLate(ctx, c.credentials, c.client.URL())
 		}
 		if errors.Is(err, app.ErrUnauthorized) && c.Enroll != nil {
 			if err = c.requestCertificate(ctx, c.Enroll); err == nil {
@@ -71,9 +70,8 @@ func (c *Link) renewCertificate(ctx context.Context) error {
 	}
 }
 
-// renewLate gets and stores a new certificate after the brain at url has rejected the current one with the error
-// rejected. A brain that is too old for that leaves it at this error.
-func (c *Link) renewLate(ctx context.Context, s *auth.Credentials, url string, rejected error) error {
+// renewLate gets and stores a new certificate after the brain at url has rejected the current one.
+func (c *Link) renewLate(ctx context.Context, s *auth.Credentials, url string) error {
 	brain, err := client.New(client.Config{URL: url, Brains: s.Get().Brains, CAHash: s.Get().CAHash, Timeout: joinTimeout})
 	if err != nil {
 		return err
@@ -84,9 +82,6 @@ func (c *Link) renewLate(ctx context.Context, s *auth.Credentials, url string, r
 		return err
 	}
 	cert, err := brain.RenewExpiredCertificate(ctx, c.cfg.ID, request)
-	if errors.Is(err, app.ErrUnauthorized) && strings.HasPrefix(err.Error(), "missing token") { // how 0.1.0 answers unknown paths
-		return rejected
-	}
 	if err != nil {
 		return err
 	}

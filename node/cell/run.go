@@ -37,6 +37,10 @@ type Ready struct {
 func Run(
 	ctx context.Context, cfg config.CellConfig, host OpenHost, fw OpenFirewall, version string, log *slog.Logger, ready func(Ready),
 ) (err error) {
+	if err := run.CheckDataDir(cfg.DataDir); err != nil {
+		return err
+	}
+
 	release, err := run.LockDir(cfg.DataDir)
 	if err != nil {
 		return err

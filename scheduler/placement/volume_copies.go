@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"lattice/app"
-	"lattice/app/wire"
 )
 
 // witnessCount is how many cells grant leases for a volume. One is enough to go on, and a failover needs both.
@@ -219,7 +218,7 @@ func (g VolumeGroup) CheckTarget(cell string) error {
 	case !c.isUp():
 		return fmt.Errorf("cell %s doesn't answer", cell)
 	case !c.Report.Snapshots:
-		return fmt.Errorf("cell %s can't have volumes with snapshots: %s", cell, WhyNoSnapshots(c.Report))
+		return fmt.Errorf("cell %s can't have volumes with snapshots: %s", cell, c.Report.NoSnapshots)
 	case !c.CanKeepCopies():
 		return fmt.Errorf("cell %s takes no connections from other cells, because it runs with --layers off", cell)
 	case g.hasRival(cell):
@@ -230,11 +229,6 @@ func (g VolumeGroup) CheckTarget(cell string) error {
 		return fmt.Errorf("the instances that use it can't run on cell %s", cell)
 	}
 	return nil
-}
-
-// WhyNoSnapshots returns why the cell of a report without wire.CellReport.Snapshots has none.
-func WhyNoSnapshots(r wire.CellReport) string {
-	return cmp.Or(r.NoSnapshots, "its version of Lattice is too old: upgrade it")
 }
 
 // MoveTarget returns the cell to which a drain should move the group: one with a copy, if possible.

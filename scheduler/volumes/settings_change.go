@@ -170,8 +170,7 @@ func (s *State) snapshotsLost(v app.StoredVolume, drop bool, after app.VolumePol
 func (s *State) checkSnapshotCells(ids []string) error {
 	unable := func(cell string) error {
 		if r, heard := s.view().Reports[cell]; heard && !r.Snapshots {
-			return app.Invalid("cell %s can't keep volumes with snapshots, copies or a size limit: %s",
-				cell, cmp.Or(r.NoSnapshots, "its version of Lattice is too old, so upgrade it"))
+			return app.Invalid("cell %s can't keep volumes with snapshots, copies or a size limit: %s", cell, r.NoSnapshots)
 		}
 		return nil
 	}

@@ -170,7 +170,7 @@ func (s *State) volumeProblem(v placement.Volume, g *group, cells map[string]pla
 		return failoverAdvice(v, s.observedGroup(g, cells))
 	case primary.State != app.CellAlive || primary.Report.Volumes == nil:
 	case !primary.Report.Snapshots && s.groupPolicy(v.StoredVolume).Snapshots:
-		return fmt.Sprintf("cell %s can't have volumes with snapshots: %s", v.Cell, placement.WhyNoSnapshots(primary.Report))
+		return fmt.Sprintf("cell %s can't have volumes with snapshots: %s", v.Cell, primary.Report.NoSnapshots)
 	case len(v.Copies) < g.copies && countCopyCells(cells, v.Cell) < g.copies:
 		return fmt.Sprintf("it has %d of %d copies, because too few other cells can keep one: add a cell, or see 'ltc doctor'",
 			len(v.Copies), g.copies)

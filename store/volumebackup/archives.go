@@ -17,7 +17,7 @@ import (
 	"lattice/internal/diskspace"
 )
 
-// An archive is NAME.tar.zst and its description, NAME.json, which is written last. Version 0.1.0 made all backups that way.
+// An archive is NAME.tar.zst and its description, NAME.json, which is written last. Backups without restic have this form.
 const (
 	archiveSuffix  = ".tar.zst"
 	manifestSuffix = ".json"

@@ -3,7 +3,7 @@
 .PHONY: bench
 bench: bench-start bench-images bench-network bench-logs bench-router bench-scheduler bench-scale bench-failover bench-compose bench-deploy bench-volumes bench-sleep ## run all benchmarks
 
-# An older revision to compare with: make bench-router BASE=fea1320
+# An older revision to compare with: make bench-router BASE=8863a4f7
 BASE_DIR = $(CACHE)/base/$(BASE)
 
 $(CACHE)/base/%/bin/bench-router: $(CACHE)/base/%/bin/lattice

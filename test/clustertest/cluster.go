@@ -298,7 +298,7 @@ func (c *Cluster) AddCell(id string, flags ...string) *Node {
 }
 
 // AddCellOn is AddCell for a machine of a platform, such as linux/arm64. If that is empty, the cell
-// doesn't report one, as in version 0.1.0.
+// doesn't report one.
 func (c *Cluster) AddCellOn(platform, id string, flags ...string) *Node {
 	c.t.Helper()
 	token, err := c.CreateJoinToken(c.t.Context(), api.JoinTokenRequest{Uses: 10}) // a cell joins again if the response is late

@@ -2,6 +2,7 @@ package clustertest_test
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"os"
 	"path/filepath"
@@ -11,6 +12,8 @@ import (
 
 	"lattice/api"
 	"lattice/app"
+	"lattice/internal/table"
+	"lattice/store"
 	"lattice/store/storetest"
 	"lattice/test/clustertest"
 )
@@ -51,8 +54,10 @@ func TestDamagedFilesDontAffectOthers(t *testing.T) {
 	cell.Stop()
 	data := filepath.Join(c.Brain.DataDir, "brain")
 	storetest.Damage(t, filepath.Join(data, "brain.db"), "apps/web", "apps/lost", "revisions/lost/*", "users/ann", "trust/ca", "trust/admin")
-	write(filepath.Join(data, "ssh_keys"), "no key\n")
-	write(filepath.Join(data, "registries.json"), `{"registries": {"bad.lan": 3}}`)
+	db := must(store.Open(filepath.Join(data, "brain.db")))(t)
+	if err := errors.Join(db.Write(table.Batch{"ssh-keys/bad": []byte("3"), "registries/bad.lan": []byte("3")}), db.Close()); err != nil {
+		t.Fatal(err)
+	}
 	write(filepath.Join(certificates, "shop.crt"), "no certificate")
 	write(filepath.Join(cell.DataDir, "cell", "instances", record), "{")
 	c.Brain.Start()
@@ -78,7 +83,7 @@ func TestDamagedFilesDontAffectOthers(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, want := range []string{
-		"record of web in apps", "'ltc adopt lost'", "user ann can't be read", "ssh_keys, line 1", "registry bad.lan", "shop.crt",
+		"record of web in apps", "'ltc adopt lost'", "user ann can't be read", "SSH key", "registry bad.lan", "shop.crt",
 	} {
 		if !slices.ContainsFunc(findings, func(f app.Finding) bool {
 			return f.State == app.FindingWarning && strings.Contains(f.Message, want)

@@ -160,7 +160,7 @@ func TestSmallDiskWithVolumes(t *testing.T) {
 	restore := []string{"volumes", "restore", backup, "--as", "copy/data/0", "--cell", "c2"}
 	h.refuses("doesn't fit on cell c2", restore...)
 
-	// Backups of 0.1.0 may not know the size of their volume.
+	// Old archives may not know the size of their volume.
 	l.run("sed", "-i", `s/"bytes": [0-9]*/"bytes": 0/`, filepath.Join(h.data(), "volume-backups", backup+".json"))
 	h.refuses("not enough disk space", restore...)
 	if brain, cell := leastOnBrain(), leastOnCell(); min(brain, cell) < 4.5 {

@@ -10,13 +10,10 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/mutate"
 )
 
-// Compose projects of version 0.1.0 keep their data and their images, whether they run during the upgrade or are down.
+// Compose projects of version 0.2.0 keep their data and their images, whether they run during the upgrade or are down.
 func TestUpgradeKeepsComposeProjects(t *testing.T) {
 	t.Parallel()
-	base, err := filepath.Abs(baseBinary)
-	if err != nil {
-		t.Fatal(err)
-	}
+	base := olderBinary(t)
 	l, top := newLab(t, "brain"), t.TempDir()
 	h, now := l.host("brain"), l.binary
 	const db = "  db: {image: '10.99.0.1:5000/box:1', user: root, command: sleep 1d, stop_grace_period: 1ms, volumes: "
@@ -44,9 +41,11 @@ func TestUpgradeKeepsComposeProjects(t *testing.T) {
 	l.binary = base
 	old := h.up()
 	h.ltc("registry", "add", "10.99.0.1:5000", "--plain-http")
-	h.ltc(in("shop", "up", "-d")...)
+	h.ltc(in("shop", "up", "-d", "--directories", "copy")...)
 	h.ltc(in("shop", "exec", "-T", "db", "sh", "-c", "for d in named anonymous copied; do echo $d >/$d/file; done")...)
 	h.ltc(in("blog", "up", "-d")...)
+	h.ltc(in("wiki", "up", "-d")...)
+	h.ltc(in("wiki", "exec", "-T", "db", "sh", "-c", "echo mounted >/mounted/file")...)
 	before := map[string]string{}
 	for _, name := range []string{"db.shop", "web.shop", "db.blog"} {
 		before[name] = h.status(name).App.Digest
@@ -76,8 +75,5 @@ func TestUpgradeKeepsComposeProjects(t *testing.T) {
 	has(t, h.ltc(in("shop", "exec", "-T", "db", "cat", "/named/file", "/anonymous/file", "/copied/file")...), "named\nanonymous\ncopied\n")
 
 	h.ltc(in("wiki", "up", "-d")...)
-	l.binary = base // it would replace the mount by a copy
-	_, _, refusal := h.lattice(in("wiki", "up", "-d")...)
-	l.binary = now
-	has(t, refusal, "as new as the brain")
+	has(t, h.ltc(in("wiki", "exec", "-T", "db", "cat", "/mounted/file")...), "mounted")
 }

@@ -13,9 +13,22 @@ import (
 	"lattice/app"
 )
 
-// baseBinary is version 0.1.0, unless $LATTICE_E2E_BASE names another; `make
+// baseBinary is version 0.2.0, unless $LATTICE_E2E_BASE names another; `make
 // test-long-deps` builds it from git's history.
-const baseBinary = "../../build/base/fea1320/bin/lattice"
+const baseBinary = "../../build/base/8863a4f7/bin/lattice"
+
+// olderBinary returns the absolute path of the version to upgrade from.
+func olderBinary(t *testing.T) string {
+	t.Helper()
+	base, err := filepath.Abs(cmp.Or(os.Getenv("LATTICE_E2E_BASE"), baseBinary))
+	if err == nil {
+		_, err = os.Stat(base)
+	}
+	if err != nil {
+		t.Fatalf("%v: run `make test-long-deps` first, and list the test in long.txt", err)
+	}
+	return base
+}
 
 // TestUpgradeFromAnOlderBuild installs a revision that people run, uses it, and
 // installs the binary under test over it: data, containers, logins and cells
@@ -24,13 +37,7 @@ const baseBinary = "../../build/base/fea1320/bin/lattice"
 // It runs alone. The old router, when it stops, waits 300 ms for the request on a new connection, and
 // on an overloaded machine the test's own client takes longer than that to send it.
 func TestUpgradeFromAnOlderBuild(t *testing.T) {
-	base, err := filepath.Abs(cmp.Or(os.Getenv("LATTICE_E2E_BASE"), baseBinary))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := os.Stat(base); err != nil {
-		t.Fatalf("%v: run `make test-long-deps` first, and list the test in long.txt", err)
-	}
+	base := olderBinary(t)
 	lab := newLab(t, "m1", "m2", "client")
 	machines := make([]*machine, 2)
 	var boots sync.WaitGroup
@@ -59,8 +66,7 @@ func TestUpgradeFromAnOlderBuild(t *testing.T) {
 	state := func() []string {
 		out := brain.sh(`ltc export hello notes --show-env
 			for list in "revisions hello" schedules "user list" "target list"; do ltc $list -o json; done |
-				sed -e '/"effect"/d' -e '/^    "id":/d' -e 's/,$//' | # fields that 0.1.0 doesn't have
-				sed 's,https://10.99.0.1:7443,https://127.0.0.1:7443,' # the local target no longer depends on the machine's address
+				sed -e '/^    "id":/d' -e 's/,$//' # users get their IDs with the upgrade
 			ltc status notes -o json | grep guid
 			ltc volumes -o json | grep -E '"(app|name|index|id|cell|state|folder)"' | tr -d ,
 			ltc cp notes:/data/note /root/back; cat /root/back; rm /root/back`)
@@ -101,17 +107,11 @@ func TestUpgradeFromAnOlderBuild(t *testing.T) {
 	brain.sh("lattice uninstall --delete-data")
 }
 
-// TestUpgradeKeepsImageVolumes: what an app has written to a volume of its image under version 0.1.0 is still there
+// TestUpgradeKeepsImageVolumes: what an app has written to a volume of its image under version 0.2.0 is still there
 // after the upgrade and a restart, and its TCP route still works.
 func TestUpgradeKeepsImageVolumes(t *testing.T) {
 	t.Parallel()
-	base, err := filepath.Abs(cmp.Or(os.Getenv("LATTICE_E2E_BASE"), baseBinary))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := os.Stat(base); err != nil {
-		t.Fatalf("%v: run `make test-long-deps` first, and list the test in long.txt", err)
-	}
+	base := olderBinary(t)
 	l := newLab(t, "brain", "c1")
 	h, c := l.host("brain"), l.host("c1")
 	h.registry()

@@ -80,13 +80,13 @@ func (im *Images) Pull(ctx context.Context, r api.PullRequest) (app.ImageTag, er
 	o := registry.PullOptions{OrCached: r.OrCached, Stay: r.OrCached && im.wasDownBeforeTags(r.Project)}
 	for _, c := range im.sched.Cells() {
 		if r.Layers {
-			o.Platforms = append(o.Platforms, cmp.Or(c.Platform, "linux/"+runtime.GOARCH)) // cells of 0.1.0 name none
+			o.Platforms = append(o.Platforms, cmp.Or(c.Platform, "linux/"+runtime.GOARCH)) // a cell may name none
 		}
 	}
 	return im.Registry.Pull(ctx, r.Project, r.Name, o)
 }
 
-// wasDownBeforeTags reports whether a project has volumes that version 0.1.0 has left behind. There was no service to adopt
+// wasDownBeforeTags reports whether a project has volumes that were left behind before 0.2.0. There was no service to adopt
 // tags from, but their data depends on the version all the same.
 func (im *Images) wasDownBeforeTags(project string) bool {
 	return project != app.DefaultProject && slices.ContainsFunc(im.sched.Volumes().List(), func(v app.VolumeStatus) bool {

@@ -122,7 +122,7 @@ func (b *Backups) Problems() []app.Problem {
 			Command: "volumes backup " + name + " --every @daily", Advice: "replaces it", Rule: app.AlertBackup,
 		})
 	}
-	if !b.repos.HasPassphrase() && b.vc.volumes.HasBackupPlans() { // they are from version 0.1.0
+	if !b.repos.HasPassphrase() && b.vc.volumes.HasBackupPlans() { // the plans are from before 0.2.0
 		all = append(all, app.Problem{
 			What: "can't encrypt planned backups", Since: b.opened,
 			Error:   "there is no passphrase yet, so they are whole archives, and pause apps until they are written",

@@ -2,9 +2,7 @@ package volumetransfer
 
 import (
 	"context"
-	"fmt"
 	"slices"
-	"strings"
 	"sync"
 
 	"lattice/app"
@@ -134,7 +132,7 @@ func (sh *share) serve(access *volumebackup.Access) error {
 		}
 	})
 	if err != nil && ctx.Err() == nil && !heard {
-		return sh.explainVersion(sh.sources[0].Cell, err)
+		return err
 	}
 	return err
 }
@@ -205,12 +203,4 @@ func (b *Backups) openSession(ctx context.Context, cell string, r sessions.Reque
 		Actor: app.ActorFromContext(ctx), NoEvents: true, Request: r,
 		Target: app.Instance{App: "volumes of " + r.Backup.Project, Cell: cell, Index: app.NoIndex},
 	})
-}
-
-// explainVersion adds advice to the error of a cell that may not know the session.
-func (b *Backups) explainVersion(cell string, err error) error {
-	if slices.ContainsFunc(b.vc.sched.Cells(), func(c app.Cell) bool { return c.ID == cell && strings.TrimPrefix(c.Version, "v") == "0.1.0" }) {
-		return fmt.Errorf("%w; cell %s has version 0.1.0, so upgrade Lattice there", err, cell)
-	}
-	return err
 }

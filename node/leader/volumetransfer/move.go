@@ -87,7 +87,7 @@ func (vc Copier) receive(ctx context.Context, v app.StoredVolume, content io.Rea
 	return <-ended
 }
 
-// measure returns the size of a volume in bytes. If its cell doesn't say, as one of version 0.1.0, it is the
+// measure returns the size of a volume in bytes. If its cell doesn't say, it is the
 // size that was reported last.
 func (vc Copier) measure(ctx context.Context, v app.StoredVolume) (bytes int64) {
 	if link, err := vc.open(ctx, v, sessions.KindMeasureVolume, app.VolumeTransfer{}); err == nil {
@@ -97,7 +97,7 @@ func (vc Copier) measure(ctx context.Context, v app.StoredVolume) (bytes int64) 
 	return cmp.Or(bytes, vc.size(v.ID))
 }
 
-// makeRoom returns app.ErrDiskFull if the cell of v has no room for so many bytes. Cells of version 0.1.0 can't tell.
+// makeRoom returns app.ErrDiskFull if the cell of v has no room for so many bytes.
 func (vc Copier) makeRoom(ctx context.Context, v app.StoredVolume, bytes int64) error {
 	link, err := vc.open(ctx, v, sessions.KindMakeRoom, app.VolumeTransfer{Bytes: bytes})
 	if err != nil {

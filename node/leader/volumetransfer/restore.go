@@ -175,7 +175,7 @@ func (b *Backups) receive(ctx context.Context, backup app.VolumeBackup, v app.St
 		progress(app.VolumeProgress{Done: r.Done, Total: cmp.Or(r.Total, backup.Bytes)})
 	})
 	if err != nil {
-		return access.Explain(b.explainVersion(v.Cell, err))
+		return access.Explain(err)
 	}
 	return nil
 }

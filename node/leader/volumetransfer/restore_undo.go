@@ -13,6 +13,10 @@ const renameTimeout = 5 * time.Second
 
 // UndoRestore puts volumes that a restore has set aside back in their places, all at once. It returns the last line of the progress.
 func (b *Backups) UndoRestore(ctx context.Context, ids []string) (app.VolumeProgress, error) {
+	if err := b.vc.sched.RequireProtocol(app.Protocol3, "undoing a restore"); err != nil {
+		return app.VolumeProgress{}, err
+	}
+
 	swaps, err := b.vc.volumes.PlanUndoRestore(ids)
 	if err != nil {
 		return app.VolumeProgress{}, err

@@ -86,6 +86,10 @@ func Location(cfg config.BrainConfig) volumebackup.Config {
 func writeTar(
 	ctx context.Context, cfg config.BrainConfig, version string, pushed bool, snapshot func() ([]byte, error), w io.Writer,
 ) (Info, error) {
+	if err := run.CheckBrainData(cfg.DataDir); err != nil {
+		return Info{}, err
+	}
+
 	dir := filepath.Join(cfg.DataDir, "brain")
 	host, err := os.Hostname()
 	if err != nil {

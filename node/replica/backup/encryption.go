@@ -33,7 +33,8 @@ func Encrypt(w io.Writer, passphrase string) (io.WriteCloser, error) {
 func Decrypt(r io.Reader, passphrase func() (string, error)) (io.Reader, error) {
 	b := bufio.NewReader(r)
 	if start, _ := b.Peek(len(encryptedHeader)); !bytes.Equal(start, encryptedHeader) {
-		return nil, app.Invalid("this is not an encrypted backup: if a build before 0.1.0 wrote it, restore it with 0.1.0 and then upgrade")
+		return nil, app.Invalid("this is not an encrypted backup: if an early build wrote it, " +
+			"restore it with that build, and upgrade by way of 0.2.0")
 	}
 	text, err := passphrase()
 	if err != nil {

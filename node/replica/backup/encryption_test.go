@@ -48,7 +48,7 @@ func TestEncryptedBackup(t *testing.T) {
 	if r := restore(saved[:len(saved)-1], "correct horse"); r.err == nil {
 		t.Error("restored an incomplete backup")
 	}
-	if r := restore(plain, ""); r.err == nil || !strings.Contains(r.err.Error(), "restore it with 0.1.0") || r.asked {
+	if r := restore(plain, ""); r.err == nil || !strings.Contains(r.err.Error(), "by way of 0.2.0") || r.asked {
 		t.Errorf("a backup that isn't encrypted: %+v", r)
 	}
 }

@@ -47,6 +47,10 @@ type RestoreResult struct {
 // app.ErrExists, unless replace is set; the existing brain is then moved aside.
 // Nothing changes unless the whole backup is valid. The result is always a single brain.
 func Restore(cfg config.Common, r io.Reader, replace bool) (RestoreResult, error) {
+	if err := run.CheckDataDir(cfg.DataDir); err != nil {
+		return RestoreResult{}, err
+	}
+
 	release, err := run.LockDir(cfg.DataDir)
 	if err != nil {
 		return RestoreResult{}, err
@@ -69,6 +73,10 @@ func Restore(cfg config.Common, r io.Reader, replace bool) (RestoreResult, error
 	var done RestoreResult
 	if done.Info, err = extract(r, fresh); err != nil {
 		return RestoreResult{}, fmt.Errorf("read the backup: %w", err)
+	}
+	if done.Format < backupFormat || run.HasOldBrain(fresh) {
+		return RestoreResult{}, app.Invalid("the backup is from a version of Lattice before 0.2.0: " +
+			"restore it with version 0.2.0 (commit 8863a4f7), start that once, and then upgrade to this version")
 	}
 	done.Several = done.Several || quorum.Several(dir)
 	if done.Apps, err = verifyBackup(fresh, done.Several); err != nil {
@@ -201,7 +209,7 @@ func verifyBackup(dir string, several bool) (apps int, err error) {
 		return 0, err
 	}
 	defer func() { err = errors.Join(err, s.Close()) }()
-	saved, err := checkTrust(s, dir)
+	saved, err := checkTrust(s)
 	if err != nil {
 		return 0, err
 	}
@@ -220,14 +228,11 @@ func verifyBackup(dir string, several bool) (apps int, err error) {
 	return len(desired.Apps), errors.Join(err, s.Check(), renewID(), table.WriteInParts(s, logins), saved.Save(dir))
 }
 
-// checkTrust returns an error unless a backup has the cluster's CA and admin token. The files of version 0.1.0
-// stay, so that the brain's first start reports what is damaged in them.
-func checkTrust(s *store.Store, dir string) (state.Copy, error) {
+// checkTrust returns an error unless a backup has the cluster's CA and admin token.
+func checkTrust(s *store.Store) (state.Copy, error) {
 	saved, err := state.NewCopy(s)
 	if err == nil && len(saved[auth.KindTrust]) == 0 {
-		if saved, err = state.ReadAnyCopy(dir); errors.Is(err, fs.ErrNotExist) {
-			return nil, app.Invalid("it doesn't contain the cluster's CA and tokens")
-		}
+		return nil, app.Invalid("it doesn't contain the cluster's CA and tokens")
 	}
 	if err != nil {
 		return nil, err

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"archive/tar"
 	"bytes"
 	"errors"
 	"io/fs"
@@ -8,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 
 	"lattice/app"
@@ -148,4 +150,20 @@ func FuzzRestore(f *testing.F) {
 			t.Errorf("wrote %v", all)
 		}
 	})
+}
+
+func TestOldBackupsAreRefused(t *testing.T) {
+	// Version 0.2.0 writes the second kind if it backs up a brain that it has never started.
+	for info, file := range map[string]string{`{"format":1}`: storeFile, `{"format":2}`: "secrets.json"} {
+		var b bytes.Buffer
+		w := tar.NewWriter(&b)
+		if err := errors.Join(addFile(w, backupInfoFile, []byte(info)), addFile(w, file, nil), w.Close()); err != nil {
+			t.Fatal(err)
+		}
+
+		_, err := Restore(config.Common{DataDir: t.TempDir()}, &b, false)
+		if err == nil || !strings.Contains(err.Error(), "restore it with version 0.2.0") {
+			t.Errorf("%s: got %v, want the way to upgrade", info, err)
+		}
+	}
 }

@@ -173,7 +173,7 @@ func (c *testCluster) lead(b *testBrain) {
 			if r.Method != http.MethodGet {
 				c.writes.Add(1)
 			}
-			json.NewEncoder(w).Encode(api.Info{Cluster: b.name, Domain: r.RemoteAddr})
+			json.NewEncoder(w).Encode(api.Info{Cluster: b.name, Domain: r.RemoteAddr, Protocol: app.CurrentProtocol})
 		}
 	}))
 	go srv.Serve(tls.NewListener(apiLn, &tls.Config{Certificates: []tls.Certificate{c.cert}}))

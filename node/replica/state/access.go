@@ -8,6 +8,7 @@ import (
 
 	"lattice/auth"
 	"lattice/node/config"
+	"lattice/node/run"
 )
 
 // Directories in a brain's directory.
@@ -26,9 +27,9 @@ type Access struct {
 
 // ReadAccess returns the Access to the brain of this machine, or the zero value if there is no brain.
 func ReadAccess(c config.BrainConfig) (Access, error) {
-	saved, err := ReadAnyCopy(filepath.Join(c.DataDir, "brain"))
+	saved, err := ReadCopy(filepath.Join(c.DataDir, "brain"))
 	if errors.Is(err, fs.ErrNotExist) {
-		return Access{}, nil
+		return Access{}, run.CheckDataDir(c.DataDir)
 	}
 	if err != nil {
 		return Access{}, err

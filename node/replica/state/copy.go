@@ -5,12 +5,10 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io/fs"
 	"maps"
 	"os"
 	"path/filepath"
 	"reflect"
-	"strings"
 
 	"lattice/auth"
 	"lattice/exec/sshd"
@@ -60,30 +58,6 @@ func ReadCopy(dir string) (Copy, error) {
 	var c Copy
 	if data, err = key.Decrypt(data, CopyFile); err != nil || json.Unmarshal(data, &c) != nil {
 		return nil, fmt.Errorf("%s is damaged: start the brain, which replaces it", path)
-	}
-	return c, nil
-}
-
-// ReadAnyCopy is ReadCopy, but also works where version 0.1.0 was the last to run.
-func ReadAnyCopy(dir string) (Copy, error) {
-	c, missing := ReadCopy(dir)
-	if !errors.Is(missing, fs.ErrNotExist) {
-		return c, missing
-	}
-	files, err := auth.OldFiles(dir)
-	if err != nil {
-		return nil, err
-	}
-	c = Copy{auth.KindTrust: {}}
-	for _, f := range files {
-		for key, value := range f.Rows {
-			if name, ok := strings.CutPrefix(key, auth.KindTrust+"/"); ok {
-				c[auth.KindTrust][name] = value
-			}
-		}
-	}
-	if _, err := auth.ReadAdmin(c); err != nil {
-		return nil, missing
 	}
 	return c, nil
 }

@@ -29,7 +29,7 @@ func RenewCredentials(dir string) error {
 	if err != nil {
 		return err
 	}
-	_, err = Prepare(s, dir)
+	err = Prepare(s, dir)
 	if err := errors.Join(err, s.Close()); err != nil {
 		return err
 	}

@@ -2,7 +2,6 @@ package state_test
 
 import (
 	"bytes"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -18,7 +17,6 @@ import (
 	"lattice/exec/sshd"
 	"lattice/internal/table"
 	"lattice/node/replica/state"
-	"lattice/registry"
 	"lattice/store"
 	"lattice/store/storetest"
 )
@@ -76,119 +74,36 @@ func start(t *testing.T, dir string, fn func(*store.Store)) {
 	db, err := store.Open(filepath.Join(dir, "brain.db"))
 	must(t, err)
 	defer db.Close()
-	leftOut, err := state.Prepare(db, dir)
-	must(t, leftOut, err)
+	must(t, state.Prepare(db, dir))
 	fn(db)
 	saved, err := state.NewCopy(db)
 	must(t, err, saved.Save(dir))
 }
 
-// oldBrain returns a directory with the files of version 0.1.0, and the cluster that they describe.
-func oldBrain(t *testing.T) (string, cluster) {
-	t.Helper()
-	dir, db := t.TempDir(), &table.Memory{}
-	c := populated(t, db)
-	rows := func(kind string) map[string][]byte { all, _ := db.Rows(kind); return all }
-	var ca, apps struct{ Certificate, Key string }
-	trust := rows(auth.KindTrust)
-	must(t, json.Unmarshal(trust["ca"], &ca), json.Unmarshal(trust["apps-ca"], &apps))
-	for name, text := range map[string]string{
-		"ca.crt": ca.Certificate, "ca.key": ca.Key, "apps-ca.crt": apps.Certificate, "apps-ca.key": apps.Key,
-		"secrets.json": fmt.Sprintf(`{"admin": %s, "gossip": %s, "tokens": [%s], "cells": {"c1": %s}}`,
-			trust["admin"], trust["gossip"], rows("join-tokens")[c.secrets.Tokens()[0].ID], rows(auth.KindCells)["c1"]),
-		"users.json": fmt.Sprintf("[%s]", rows("users")["ann"]), "ssh_host_key": string(rows(sshd.KindHostKey)["key"]),
-		"ssh_keys": "# comment\n" +
-			"ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIIbN1gUMMlXK0v9YDPmoBdQbbBQ9Zp3wXlZZlF2nLw3l pc ann 2026-01-02T03:04:05Z\n",
-		"registries.json": `{"registries": {"r.lan": {"host": "r.lan"}}, "allowed": ["r.lan/**"]}`, "registries.key": strings.Repeat("k", 32),
-	} {
-		must(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))
-	}
-	return dir, c
-}
+func TestNoFileHasASecretInClear(t *testing.T) {
+	dir := t.TempDir()
+	var admin []byte
+	start(t, dir, func(db *store.Store) { admin = []byte(populated(t, db).secrets.Admin()) })
 
-// A dyingStore fails from one of its writes on, which it may still apply.
-type dyingStore struct {
-	table.Store
-	writes  int
-	applied bool
-}
-
-func (s *dyingStore) Write(b table.Batch) error {
-	if s.writes--; s.writes >= 0 {
-		return s.Store.Write(b)
-	}
-	if s.writes == -1 && s.applied {
-		_ = s.Store.Write(b)
-	}
-	return app.ErrUnavailable
-}
-
-func TestOldFilesAreImportedWheneverThePowerFails(t *testing.T) {
-	for crash, done := 0, false; !done; crash++ {
-		dir, old := oldBrain(t)
-		if saved, err := state.ReadAnyCopy(dir); err != nil {
-			t.Fatal(err)
-		} else if admin, err := auth.ReadAdmin(saved); admin != old.secrets.Admin() {
-			t.Errorf("the admin token can't be read before the upgrade: %v", err)
-		}
-		db, err := store.Open(filepath.Join(dir, "brain.db"))
+	files, err := os.ReadDir(dir)
+	must(t, err)
+	for _, f := range files {
+		data, err := os.ReadFile(filepath.Join(dir, f.Name()))
 		must(t, err)
-		_, err = state.Prepare(&dyingStore{db, crash / 2, crash%2 == 1}, dir)
-		done = err == nil
-		must(t, db.Close())
-
-		start(t, dir, func(db *store.Store) {
-			c := load(t, db)
-			keys, err1 := sshd.OpenAuthorizedKeys(db)
-			upstreams, damaged, err2 := registry.OpenUpstreams(db)
-			must(t, err1, damaged, err2)
-			counts := []int{len(c.secrets.Tokens()), len(c.users.List()), len(keys.List()), len(upstreams.List()), len(upstreams.Allowed())}
-			if !slices.Equal(c.credentials(), old.credentials()) || !slices.Equal(counts, []int{1, 1, 1, 1, 1}) {
-				t.Errorf("crash %d: something is lost: %v", crash, counts)
-			}
-		})
-		var names []string
-		files, _ := os.ReadDir(dir)
-		for _, f := range files {
-			names = append(names, f.Name())
-			data, _ := os.ReadFile(filepath.Join(dir, f.Name()))
-			if bytes.Contains(data, []byte("PRIVATE KEY")) || bytes.Contains(data, []byte(old.secrets.Admin())) {
-				t.Errorf("%s has a secret in clear", f.Name())
-			}
-			if info, err := f.Info(); err != nil || info.Mode().Perm() != 0o600 {
-				t.Errorf("others can read %s: %v", f.Name(), err)
-			}
+		if bytes.Contains(data, []byte("PRIVATE KEY")) || bytes.Contains(data, admin) {
+			t.Errorf("%s has a secret in clear", f.Name())
 		}
-		if got := strings.Join(names, " "); got != "apps-ca.crt brain.db ca.crt store.copy store.key" {
-			t.Errorf("crash %d: got the files %s", crash, got)
+		if info, err := f.Info(); err != nil || info.Mode().Perm() != 0o600 {
+			t.Errorf("others can read %s: %v", f.Name(), err)
 		}
 	}
 }
 
-func TestOldFilesThatAreNeededAreNeverGivenUp(t *testing.T) {
-	for _, name := range []string{"ca.key", "ca.crt", "secrets.json", "-ca.key"} {
-		dir, _ := oldBrain(t)
-		name, lost := strings.CutPrefix(name, "-")
-		path := filepath.Join(dir, name)
-		if must(t, os.WriteFile(path, []byte(`{"admin":"sesame`), 0o600)); lost {
-			must(t, os.Remove(path))
-		}
-		_, err := state.Prepare(storetest.Open(t), dir)
-		_, gone := os.Stat(path)
-		if !strings.Contains(fmt.Sprint(err), "sudo mv") || strings.Contains(err.Error(), "sesame") || lost == (gone == nil) {
-			t.Errorf("%s: got %v; the file: %v", name, err, gone)
-		}
-	}
-}
-
-// A version that doesn't know the store creates new files, if somebody starts it and follows its advice.
-func TestOldFilesDontReplaceTheStore(t *testing.T) {
-	dir, _ := oldBrain(t)
-	db := storetest.Open(t)
-	want := populated(t, db).credentials()
-	leftOut, err := state.Prepare(db, dir)
-	if err != nil || !strings.Contains(fmt.Sprint(leftOut), "secrets.json differs") || !slices.Equal(load(t, db).credentials(), want) {
-		t.Errorf("got %v, %v", leftOut, err)
+func TestALostCAIsNotReplaced(t *testing.T) {
+	dir := t.TempDir()
+	must(t, os.WriteFile(filepath.Join(dir, "ca.crt"), nil, 0o600))
+	if err := state.Prepare(storetest.Open(t), dir); !strings.Contains(fmt.Sprint(err), "sudo mv") {
+		t.Errorf("got %v, want advice", err)
 	}
 }
 

@@ -62,7 +62,7 @@ func (c *appsCertificate) load() error {
 // replaced because keys were stolen, or it's another cluster. Either way, the router must neither use nor share them.
 func (rs *Sync) dropForeignKeys(cluster string) error {
 	marker := filepath.Join(rs.dir, "cluster")
-	last, _ := os.ReadFile(marker) // version 0.1.0 has none, and its keys stay
+	last, _ := os.ReadFile(marker) // without a marker, the keys stay
 	if string(last) == cluster {
 		return nil
 	}

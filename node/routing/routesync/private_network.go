@@ -242,7 +242,7 @@ func (rs *Sync) tunnelKey() string {
 }
 
 // knownPorts returns the control ports that no node reports: the tunnel's, which isn't in its process,
-// and the API's, in case the brain still runs 0.1.0.
+// and the API's, in case the brain has yet to report it.
 func (p *PrivateNetwork) knownPorts(routes *Sync) []uint16 {
 	brain, _ := routes.client.RegistryEndpoint()
 	if port, err := strconv.ParseUint(brain.Port(), 10, 16); err == nil {

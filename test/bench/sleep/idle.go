@@ -74,7 +74,7 @@ func (m *machine) compareCPU(ctx context.Context, o options, older *machine, ima
 	if err := errors.Join(err, olderErr); err != nil {
 		return err
 	}
-	r.IdleCPU = new(compare(fmt.Sprint("ms of CPU in ", o.idle), "0.1.0", fmt.Sprint(o.apps-inUse, " asleep"), before, now))
+	r.IdleCPU = new(compare(fmt.Sprint("ms of CPU in ", o.idle), "older, all awake", fmt.Sprint(o.apps-inUse, " asleep"), before, now))
 	return nil
 }
 

@@ -47,7 +47,7 @@ func main() {
 	var o options
 	flag.StringVar(&o.only, "only", parts, "the parts to run")
 	flag.StringVar(&o.layer, "layer", "", "the layer with Node, Python, Tomcat and Gitea, which make builds")
-	flag.StringVar(&o.base, "base", "", "the binary of Lattice 0.1.0")
+	flag.StringVar(&o.base, "base", "", "the binary of an older Lattice")
 	flag.IntVar(&o.apps, "apps", 50, "how many apps run for memory and cpu, at least 5; twice as many small ones get the requests")
 	flag.IntVar(&o.rounds, "rounds", 5, "how often each program is thawed, woken from swap and started")
 	flag.DurationVar(&o.idle, "idle", 2*time.Minute, "how long CPU time is measured; an idle Go program collects garbage every 2m")

@@ -77,7 +77,10 @@ export function Cell({ id }) {
       crumb=${html`<a href="/cells">Cells</a>`}
       sub=${html`<span class="row">
         <${CellState} spec=${spec} />
-        <span>zone ${spec.zone}, ${spec.address}, lattice ${spec.version}</span>
+        <span
+          >zone ${spec.zone}, ${spec.address}, lattice
+          ${spec.version}${spec.protocol ? ` (protocol ${spec.protocol})` : ''}</span
+        >
         ${spec.platform && html`<span class="tag" title="Only images for this platform run here">${spec.platform}</span>`}
         ${spec.router && html`<span class="tag" title="This cell also routes requests">router</span>`}
         ${spec.floating_addresses?.map((a) => html`<span class="tag" title="A floating address">holds ${a}</span>`)}
