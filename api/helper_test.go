@@ -191,7 +191,9 @@ func start(t *testing.T, b *fakeBackend, change ...func(*server.Config)) *testSe
 		ca:   string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: au.ca.Raw})),
 		hash: hex.EncodeToString(sum[:]),
 	}
-	br.user, br.join, br.cell = br.client(t, userToken), br.client(t, joinToken), br.client(t, "", br.asCell(t, "c"))
+	br.user = br.client(t, userToken)
+	br.join = br.client(t, joinToken)
+	br.cell = br.client(t, "", br.asCell(t, "c"))
 	t.Cleanup(func() {
 		stop()
 		for _, c := range []*client.Client{br.user, br.join, br.cell} {

@@ -88,7 +88,8 @@ func egressFor(groups []securityGroup, space string) app.Egress {
 	var e app.Egress
 	for _, g := range groups {
 		for _, r := range g.Rules {
-			if rules, _ := r.egress(); g.Running.has(space) { // checked when it was stored
+			rules, _ := r.egress() // checked when it was stored
+			if g.Running.has(space) {
 				e.Allow = append(e.Allow, rules...)
 			}
 		}

@@ -31,7 +31,9 @@ func (j *job) restic(ctx context.Context, box view, c restic.Command) error {
 	mounts := append([]sandbox.Mount{
 		{From: box.cache, To: "/.cache", Writable: true}, {From: j.dir.Path("tmp"), To: "/.tmp", Writable: true},
 	}, box.mounts...)
-	if c.Stdin = strings.NewReader(""); c.Stdout == nil { // there is no /dev/null
+	// The sandbox has no /dev/null.
+	c.Stdin = strings.NewReader("")
+	if c.Stdout == nil {
 		c.Stdout = io.Discard
 	}
 	c.Adjust = func(cmd *exec.Cmd) {

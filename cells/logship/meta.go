@@ -32,7 +32,9 @@ const (
 	deliveredBytes = 10 << 20
 
 	// On a small disk, these percentages of it take the place of DefaultLimit, DefaultRetention.Bytes and deliveredBytes.
-	limitPercent, endedPercent, deliveredPercent = 10, 2, 0.2
+	limitPercent     = 10
+	endedPercent     = 2
+	deliveredPercent = 0.2
 )
 
 // meta is the content of a log's meta file.

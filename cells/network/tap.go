@@ -25,7 +25,10 @@ const (
 	maxTapReads = 4096 // packets in one Read, so that a flood doesn't keep it from returning
 	maxSYNs     = 256  // that are kept for Replay
 
-	tcpFIN, tcpSYN, tcpPSH, tcpACK = 0x01, 0x02, 0x08, 0x10
+	tcpFIN = 0x01
+	tcpSYN = 0x02
+	tcpPSH = 0x08
+	tcpACK = 0x10
 )
 
 // A tap is a packet socket on the host's end of a container's link.

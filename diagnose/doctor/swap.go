@@ -11,7 +11,10 @@ import (
 
 // checkSwap returns a warning for each cell on which frozen apps keep their memory because it has no swap. It raises no alert.
 func (in ClusterInput) checkSwap() (fs []app.Finding) {
-	bytes, names, targets := map[string]int64{}, map[string][]string{}, map[string]string{} // by cell
+	// The keys are the names of cells.
+	bytes := map[string]int64{}
+	names := map[string][]string{}
+	targets := map[string]string{}
 	for _, st := range in.Apps {
 		for _, x := range st.Instances {
 			if x.Asleep() && !x.Sleep.Stop && !x.Sleep.Swapped {

@@ -119,7 +119,8 @@ func ApplyChanges(r io.Reader, kept func(name string)) error {
 		if err != nil {
 			return errors.Join(failed, err)
 		}
-		if err := applyChange(h, tr, kept); failed == nil {
+		err = applyChange(h, tr, kept)
+		if failed == nil {
 			failed = err
 		}
 	}

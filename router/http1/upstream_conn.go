@@ -20,7 +20,9 @@ func (l *eventLoop) connectUpstream(c *clientConn) {
 	case sock == nil:
 		l.dialUpstream(c)
 	case c.repeatable(), l.staysOpen(sock):
-		sock.conn, sock.reused, c.upstream = c, true, sock
+		sock.conn = c
+		sock.reused = true
+		c.upstream = sock
 		l.sendRequest(c)
 	default:
 		l.replaceSocket(sock)

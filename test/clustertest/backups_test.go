@@ -90,7 +90,7 @@ func TestPlansOfOlderVersionsGoOnWithArchives(t *testing.T) {
 	c.Wait("the volume exists", func() bool { return findVolume(t, c, "db/data/0").Provisioned })
 	v := findVolume(t, c, "db/data/0").StoredVolume
 	c.Brain.Stop()
-	v.Backups = &app.VolumeBackupPlan{Cron: "@yearly", Keep: 1}
+	v.Backups = &app.VolumeBackupPlan{Cron: "@yearly", Keep: 1, NextAt: time.Now()}
 	s := must(store.Open(c.Brain.DataDir + "/brain/brain.db"))(t)
 	must(0, errors.Join(s.Commit(app.StoreChange{PutVolumes: []app.StoredVolume{v}}), s.Close()))(t)
 	a.PowerOff()

@@ -169,7 +169,8 @@ func (r *Records) keep(needed context.Context, rec record, j *job, add bool) err
 	if <-needed.Done(); at.zone == "" || r.ctx.Err() != nil {
 		return nil
 	}
-	if failed := change(p.DeleteRecords); err == nil { // also after an error, which may have been a lost answer
+	failed := change(p.DeleteRecords) // also after an error, which may have been a lost answer
+	if err == nil {
 		return failed
 	}
 	return nil

@@ -24,7 +24,8 @@ func main() {
 		fmt.Println("harmless calls fail")
 	}
 	how, params := &[3]uint64{syscall.O_CREAT | syscall.O_RDWR, 0o4755}, &[120]byte{}
-	const acl = "\x02\x00\x00\x00" + "\x01\x00\x07\x00\xff\xff\xff\xff" + "\x04\x00\x05\x00\xff\xff\xff\xff" + "\x20\x00\x05\x00\xff\xff\xff\xff" // 0755
+	const acl = "\x02\x00\x00\x00" + "\x01\x00\x07\x00\xff\xff\xff\xff" +
+		"\x04\x00\x05\x00\xff\xff\xff\xff" + "\x20\x00\x05\x00\xff\xff\xff\xff" // 0755
 	_, _, ring := syscall.Syscall(ioUringSetup, 1, uintptr(unsafe.Pointer(params)), 0)
 	for name, succeeded := range map[string]bool{
 		"chmod":      syscall.Chmod("new", 0o4755) == nil,
