@@ -61,6 +61,8 @@ var dialing = map[string]string{
 	"net/http":   "DefaultClient DefaultTransport Get Head Post PostForm",
 
 	"github.com/coder/websocket":                           "Dial",
+	"github.com/wneessen/go-mail":                          "NewClient QuickSend",
+	"github.com/wneessen/go-mail/smtp":                     "Dial SendMail",
 	"golang.org/x/crypto/ssh":                              "Dial",
 	"github.com/google/go-containerregistry/pkg/v1/remote": "*",
 }

@@ -13,7 +13,7 @@ import (
 	"strings"
 	"time"
 
-	"golang.org/x/sys/unix"
+	"github.com/containerd/cgroups/v3"
 
 	"lattice/internal/backoff"
 )
@@ -29,8 +29,7 @@ const (
 // cgroupV2 reports whether the host only uses cgroups v2 (the unified
 // hierarchy).
 func cgroupV2() bool {
-	var st unix.Statfs_t
-	return unix.Statfs(cgroupMount, &st) == nil && st.Type == unix.CGROUP2_SUPER_MAGIC
+	return cgroups.Mode() == cgroups.Unified
 }
 
 // cgroupFile returns the path of a file in the container's cgroup. With cgroups
@@ -132,17 +131,18 @@ func (r *Runtime) prewarmCgroups(ctx context.Context) {
 // cgroupDir returns the directory of a process's cgroup, given its /proc/PID/cgroup.
 // With cgroups v1, it is the one in the pids controller's hierarchy.
 func cgroupDir(list string, v2 bool) (dir string, ok bool) {
-	controller := "pids"
-	if v2 {
-		controller = ""
+	byController, path, err := cgroups.ParseCgroupFromReaderUnified(strings.NewReader(list))
+	controller := ""
+	if !v2 {
+		controller = "pids"
+		path = byController[controller]
 	}
-	for line := range strings.SplitSeq(list, "\n") {
-		// else it's outside of our namespace
-		if f := strings.SplitN(line, ":", 3); len(f) == 3 && f[1] == controller && !strings.HasPrefix(f[2], "/..") {
-			return filepath.Join(cgroupMount, controller, f[2]), true
-		}
+
+	outsideNamespace := strings.HasPrefix(path, "/..")
+	if err != nil || path == "" || outsideNamespace {
+		return "", false
 	}
-	return "", false
+	return filepath.Join(cgroupMount, controller, path), true
 }
 
 // cgroupHasProcess reports whether a process is in the cgroup with the directory dir.

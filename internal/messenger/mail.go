@@ -1,7 +1,6 @@
 package messenger
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"crypto/rand"
@@ -9,16 +8,15 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"mime"
-	"mime/quotedprintable"
 	"net"
 	"net/mail"
-	"net/smtp"
 	"net/url"
 	"slices"
 	"strings"
-	"time"
 	"unicode"
+
+	gomail "github.com/wneessen/go-mail"
+	"github.com/wneessen/go-mail/smtp"
 
 	"lattice/internal/egress"
 )
@@ -64,21 +62,21 @@ func isAddress(text string) bool {
 }
 
 // compose returns the e-mail for m.
-func (e envelope) compose(m Message) []byte {
-	var b bytes.Buffer
+func (e envelope) compose(m Message) (*gomail.Msg, error) {
+	msg := gomail.NewMsg(gomail.WithNoDefaultUserAgent())
+	if err := errors.Join(msg.FromFormat("Lattice", e.from), msg.To(e.to...)); err != nil {
+		return nil, err
+	}
+
 	_, domain, _ := strings.Cut(e.from, "@")
-	subject := strings.ReplaceAll(mime.QEncoding.Encode("utf-8", m.Title), "?= =?", "?=\r\n =?")
-	fmt.Fprintf(&b, "From: Lattice <%s>\r\nTo: %s\r\nSubject: %s\r\n", e.from, strings.Join(e.to, ",\r\n "), subject)
-	fmt.Fprintf(&b, "Date: %s\r\nMessage-ID: <%s@%s>\r\n", time.Now().Format(time.RFC1123Z), rand.Text(), domain)
-	b.WriteString("Auto-Submitted: auto-generated\r\nMIME-Version: 1.0\r\nContent-Type: text/plain; charset=utf-8\r\n")
-	b.WriteString("Content-Transfer-Encoding: quoted-printable\r\n\r\n")
-	body := quotedprintable.NewWriter(&b)
-	_, _ = io.WriteString(body, shorten(cmp.Or(m.Text, m.Title), 64<<10)+"\n") // a buffer doesn't fail
-	_ = body.Close()
-	return b.Bytes()
+	msg.SetMessageIDWithValue(rand.Text() + "@" + domain) // the default would reveal the brain's host name
+	msg.SetGenHeader("Auto-Submitted", "auto-generated")
+	msg.Subject(m.Title)
+	msg.SetBodyString(gomail.TypeTextPlain, shorten(cmp.Or(m.Text, m.Title), 64<<10)+"\n")
+	return msg, nil
 }
 
-// A limitedConn ends when a server has said far more than SMTP needs. net/smtp would keep all of it in memory.
+// A limitedConn ends when a server has said far more than SMTP needs. The client would keep all of it in memory.
 type limitedConn struct {
 	net.Conn
 	limited io.Reader
@@ -116,6 +114,11 @@ func (r Receiver) sendMail(ctx context.Context, d egress.Dialer, m Message) erro
 }
 
 func (r Receiver) converse(c *smtp.Client, m Message) error {
+	msg, err := r.mail.compose(m)
+	if err != nil {
+		return err
+	}
+
 	_, domain, _ := strings.Cut(r.mail.from, "@")
 	if err := c.Hello(domain); err != nil { // many servers refuse the default, localhost
 		return err
@@ -123,17 +126,19 @@ func (r Receiver) converse(c *smtp.Client, m Message) error {
 	if err := r.logIn(c); err != nil {
 		return err
 	}
-	if err := c.Mail(r.mail.from); err != nil {
+
+	// Unlike net/smtp, this client leaves the angle brackets to its caller.
+	if err := c.Mail("<" + r.mail.from + ">"); err != nil {
 		return fmt.Errorf("the mail server refused the sender %s: %w", r.mail.from, err)
 	}
 	for _, to := range r.mail.to {
-		if err := c.Rcpt(to); err != nil {
+		if err := c.Rcpt("<" + to + ">"); err != nil {
 			return fmt.Errorf("the mail server refused the recipient %s: %w", to, err)
 		}
 	}
 	w, err := c.Data()
 	if err == nil {
-		_, err = w.Write(r.mail.compose(m))
+		_, err = msg.WriteTo(w)
 		err = cmp.Or(err, w.Close())
 	}
 	if err != nil {
@@ -160,32 +165,12 @@ func (r Receiver) logIn(c *smtp.Client) error {
 		return errors.New("the mail server offers no STARTTLS, so the password wasn't sent: use smtps://, or add tls=off to send it anyway")
 	}
 	password, _ := user.Password()
-	a := &login{mechanism: "PLAIN", answers: []string{"\x00" + user.Username() + "\x00" + password}}
+	auth := smtp.PlainAuth("", user.Username(), password, host, r.mail.noTLS)
 	if _, offered := c.Extension("AUTH"); !slices.Contains(strings.Fields(offered), "PLAIN") { // such as Microsoft's
-		a = &login{mechanism: "LOGIN", answers: []string{user.Username(), password}}
+		auth = smtp.LoginAuth(user.Username(), password, host, r.mail.noTLS)
 	}
-	if err := c.Auth(a); err != nil {
+	if err := c.Auth(auth); err != nil {
 		return fmt.Errorf("the mail server refused the user name and password: %w", err)
 	}
 	return nil
-}
-
-// A login is an smtp.Auth that gives one answer after another.
-type login struct {
-	mechanism string
-	answers   []string
-}
-
-func (l *login) Start(*smtp.ServerInfo) (string, []byte, error) { return l.mechanism, nil, nil }
-
-func (l *login) Next(_ []byte, more bool) ([]byte, error) {
-	if !more {
-		return nil, nil
-	}
-	if len(l.answers) == 0 {
-		return nil, errors.New("it asks for more")
-	}
-	answer := l.answers[0]
-	l.answers = l.answers[1:]
-	return []byte(answer), nil
 }

@@ -78,7 +78,7 @@ func TestMailReachesARealServer(t *testing.T) {
 		must(t, err)
 		subject, _ := new(mime.WordDecoder).DecodeHeader(got.Header.Get("Subject"))
 		body, _ := io.ReadAll(quotedprintable.NewReader(got.Body))
-		if !strings.Contains(got.Header.Get("Session"), c.want) || got.Header.Get("Bcc") != "" || got.Header.Get("To") != to ||
+		if !strings.Contains(got.Header.Get("Session"), c.want) || got.Header.Get("Bcc") != "" || got.Header.Get("To") != "<"+to+">" ||
 			subject != strings.ReplaceAll(m.Title, "\r\n", " ") || strings.ReplaceAll(string(body), "\r", "") != m.Text+"\n" {
 			t.Errorf("%+v: got\n%.900s", c, data)
 		}

@@ -12,6 +12,16 @@ from aiosmtpd.smtp import SMTP, AuthResult
 directory = sys.argv[1]
 
 
+class StrictSMTP(SMTP):
+    """Refuses addresses without angle brackets, which RFC 5321 requires."""
+
+    async def smtp_MAIL(self, arg):
+        await super().smtp_MAIL(arg if arg.startswith("FROM:<") else None)
+
+    async def smtp_RCPT(self, arg):
+        await super().smtp_RCPT(arg if arg.startswith("TO:<") else None)
+
+
 class Handler:
     async def handle_RCPT(self, server, session, envelope, address, options):
         if address.startswith("nobody@"):
@@ -42,7 +52,8 @@ async def main():
     loop, ports = asyncio.get_running_loop(), {}
 
     async def serve(name, host="127.0.0.1", wrap=None, **options):
-        server = await loop.create_server(lambda: SMTP(Handler(), hostname="mail", authenticator=authenticate, **options), host, 0, ssl=wrap)
+        server = await loop.create_server(
+            lambda: StrictSMTP(Handler(), hostname="mail", authenticator=authenticate, **options), host, 0, ssl=wrap)
         ports[name] = "%s:%d" % server.sockets[0].getsockname()
 
     await serve("plain", host="127.0.0.2", auth_require_tls=False)
