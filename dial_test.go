@@ -17,7 +17,9 @@ import (
 // adding a line.
 func mayDial() map[string]string {
 	return map[string]string{
-		"internal/egress": "it is the dialer",
+		"internal/egress":   "it is the dialer",
+		"internal/netstack": "with the net.Dialer of its caller",
+		"internal/memnet":   "for tests",
 
 		"cli":               "runs on the user's machine",
 		"api/client":        "to the brain",
@@ -27,6 +29,7 @@ func mayDial() map[string]string {
 		"app/sessions/backup.go":          "through a session",
 		"apply/local_cell.go":             "to the Unix socket of a cell on the user's machine",
 		"router":                          "to instances, at the addresses that cells report",
+		"cluster/transport.go":            "to the gossip port of a member",
 		"cluster/presence.go":             "to the gossip port of a member",
 		"cells/agent/probe.go":            "to the instance that is checked",
 		"cells/agent/routed_request.go":   "to the instance that is checked, without following redirects",

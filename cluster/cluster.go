@@ -27,6 +27,7 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	"lattice/app"
+	"lattice/internal/netstack"
 )
 
 // KeySize is the length of a gossip key in bytes (AES-256).
@@ -63,6 +64,8 @@ type Config struct {
 	// Holder returns the IP address of the node that keeps this one's name if two have it, or "" if that is unknown.
 	// If it is nil, this node always keeps running.
 	Holder func(context.Context) string
+
+	Net netstack.Network // the zero value is the kernel's
 }
 
 // A Cluster is this node's view of all nodes.
@@ -109,7 +112,7 @@ func New(cfg Config) (*Cluster, error) {
 	c.table = newMemberTable(cfg.Name, c.peersFile.load(cfg.Log))
 	c.meta.Store(&encoded)
 	ml.Logger = log.New(newLogWriter(cfg.Log, c.table.setSuspect), "", 0)
-	if c.transport, err = newTransport(ml); err == nil {
+	if c.transport, err = newTransport(cfg.Net, ml); err == nil {
 		if err = c.openList(ml.AdvertiseAddr, true); err != nil {
 			c.transport.passOn(func() bool { return false }) // or Shutdown might wait for a reader
 			err = errors.Join(err, c.transport.Shutdown())

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/internal/netstack"
 	"lattice/internal/notify"
 )
 
@@ -263,7 +264,7 @@ func (w *watch) knock(ctx context.Context, members []Member, now time.Time) (wai
 		w.knocked = now
 		w.knocks.Go(func() {
 			select {
-			case w.replies <- reply{a, knock(ctx, to)}:
+			case w.replies <- reply{a, knock(ctx, w.Cluster.transport.net, to)}:
 			case <-ctx.Done():
 			}
 		})
@@ -272,8 +273,8 @@ func (w *watch) knock(ctx context.Context, members []Member, now time.Time) (wai
 }
 
 // knock opens a connection, sends nothing, and returns how the machine reacted.
-func knock(ctx context.Context, to netip.AddrPort) answer {
-	conn, err := (&net.Dialer{Timeout: answerLife}).DialContext(ctx, "tcp", to.String())
+func knock(ctx context.Context, network netstack.Network, to netip.AddrPort) answer {
+	conn, err := network.Dialer(net.Dialer{Timeout: answerLife})(ctx, "tcp", to.String())
 	if errors.Is(err, syscall.ECONNREFUSED) {
 		return refused
 	}

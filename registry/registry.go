@@ -17,6 +17,7 @@ import (
 	"github.com/opencontainers/go-digest"
 
 	"lattice/app"
+	"lattice/internal/netstack"
 	"lattice/internal/ratelimit"
 	"lattice/internal/table"
 )
@@ -52,6 +53,8 @@ type Config struct {
 
 	// Project returns the settings of a project, which need not exist.
 	Project func(name string) app.Project
+
+	Net netstack.Network // the zero value is the kernel's
 }
 
 // A Store keeps the names of images for one term.

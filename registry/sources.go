@@ -205,9 +205,9 @@ func (r *Registry) clientFor(ctx context.Context, x ref, s source) (*repoClient,
 // dialer returns one that connects where any of the projects may, or anywhere if there are none.
 func (r *Registry) dialer(projects []string) egress.Dialer {
 	if len(projects) == 0 {
-		return egress.Dialer{}
+		return egress.Dialer{Net: r.cfg.Net}
 	}
-	return egress.Dialer{Check: func(protocol string, to netip.AddrPort) (err error) {
+	return egress.Dialer{Net: r.cfg.Net, Check: func(protocol string, to netip.AddrPort) (err error) {
 		for _, project := range projects {
 			if err = r.cfg.CheckDestination(project, protocol, to); err == nil {
 				return nil

@@ -12,6 +12,7 @@ import (
 	"weak"
 
 	"lattice/app"
+	"lattice/internal/netstack"
 	"lattice/internal/notify"
 	"lattice/router/connlimit"
 )
@@ -59,6 +60,9 @@ type Options struct {
 	// are. https says whether the client used TLS. Empty: there is no such host.
 	OwnHost    string
 	OwnHandler func(w http.ResponseWriter, req *http.Request, https bool)
+
+	// Net is how package httpproxy reaches instances. The zero value is the kernel's, which the other proxies always use.
+	Net netstack.Network
 }
 
 // A Router has what the servers in http1 and httpproxy share: the route table, the load

@@ -22,6 +22,7 @@ import (
 	"lattice/api"
 	"lattice/app"
 	"lattice/app/wire"
+	"lattice/internal/netstack"
 	"lattice/internal/ratelimit"
 )
 
@@ -69,6 +70,8 @@ type Config struct {
 
 	Timeout           time.Duration // for requests, and for the start of streams; 0: 30 s
 	StreamIdleTimeout time.Duration // a stream without heartbeats for this long has failed; 0: 45 s
+
+	Net netstack.Network // the zero value is the kernel's
 }
 
 // Client is a client of the brain's API. All methods can be called
@@ -82,6 +85,7 @@ type Config struct {
 // The client uses HTTP/1.1 instead of HTTP/2, so that each stream has its
 // own connection and a slow or broken stream doesn't affect others.
 type Client struct {
+	net               netstack.Network
 	link              atomic.Pointer[link]
 	token             string
 	fence             *Fence
@@ -111,7 +115,7 @@ func New(cfg Config) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &Client{token: cfg.Token, fence: cfg.Fence, timeout: cfg.Timeout, streamIdleTimeout: cfg.StreamIdleTimeout}
+	c := &Client{net: cfg.Net, token: cfg.Token, fence: cfg.Fence, timeout: cfg.Timeout, streamIdleTimeout: cfg.StreamIdleTimeout}
 	c.link.Store(newLink(base))
 	c.home, c.onBrains, c.watchStreams = base, cfg.OnBrains, cfg.WatchStreams
 	c.brains.Store(&cfg.Brains)

@@ -79,7 +79,7 @@ func (c *Client) dial(ctx context.Context, network, addr string) (net.Conn, erro
 	if c.watchStreams && len(c.Addresses()) > 1 { // a machine that has taken over a floating address resets the connection
 		dialer.KeepAliveConfig = net.KeepAliveConfig{Enable: true, Idle: 2 * time.Second, Interval: 2 * time.Second, Count: 14}
 	}
-	conn, err := dialer.DialContext(ctx, network, addr)
+	conn, err := c.net.Dialer(dialer)(ctx, network, addr)
 	if err != nil {
 		return nil, err
 	}

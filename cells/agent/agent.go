@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"net/netip"
 	"runtime"
 	"slices"
@@ -85,6 +86,9 @@ type Config struct {
 	// PrivateNetwork connects containers with other apps. Optional.
 	PrivateNetwork PrivateNetwork
 	Log            *slog.Logger
+
+	// Dial connects to containers for checks. It defaults to ProbeDialer.
+	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 }
 
 // A PrivateNetwork is the cell's part of the private network.
@@ -180,7 +184,7 @@ func New(cfg Config) *Agent {
 		cfg.HostResources = func() app.HostResources { return app.HostResources{} }
 	}
 	return &Agent{
-		cfg: cfg, records: recordStore{cfg.Dir, cfg.SecretKey}, prober: newProber(cfg.Runtime),
+		cfg: cfg, records: recordStore{cfg.Dir, cfg.SecretKey}, prober: newProber(cfg.Runtime, cfg.Dial),
 		startSlots: make(chan struct{}, 2*runtime.NumCPU()), retrySlots: make(chan struct{}, 1), diskScanSlots: make(chan struct{}, maxDiskScans),
 		reportNeeded: notify.NewSignal(), pruneRequests: make(chan wire.ImagePrune, 1),
 		instances: map[string]*instance{}, failedStarts: map[string]uint64{}, volumeClaims: newVolumeClaims(),

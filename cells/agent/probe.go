@@ -14,6 +14,7 @@ import (
 
 	"lattice/app"
 	"lattice/cells"
+	"lattice/internal/netstack"
 )
 
 // prober runs health checks. HTTP and port checks run in this process, only
@@ -22,12 +23,16 @@ import (
 // early, so that hanging instances don't delay the checks of others.
 type prober struct {
 	runtime    cells.Runtime
+	dial       netstack.DialFunc
 	probeSlots chan struct{}
 	execSlots  chan struct{}
 }
 
-func newProber(rt cells.Runtime) *prober {
-	return &prober{runtime: rt, probeSlots: make(chan struct{}, maxProbes), execSlots: make(chan struct{}, maxExecProbes)}
+func newProber(rt cells.Runtime, dial netstack.DialFunc) *prober {
+	if dial == nil {
+		dial = new(ProbeDialer()).DialContext
+	}
+	return &prober{runtime: rt, dial: dial, probeSlots: make(chan struct{}, maxProbes), execSlots: make(chan struct{}, maxExecProbes)}
 }
 
 // probe returns nil if the check passes, otherwise a short error that says what
@@ -73,19 +78,18 @@ func (p *prober) acquireSlot(ctx context.Context, t app.CheckType) (done func(),
 	return func() { timer.Stop(); free() }, nil
 }
 
-// dialProbe opens a TCP connection that doesn't count as a use of the instance.
-func dialProbe(ctx context.Context, address string) (net.Conn, error) {
-	d := net.Dialer{Control: func(_, _ string, c syscall.RawConn) (err error) {
+// ProbeDialer returns a dialer whose connections don't count as a use of the instance.
+func ProbeDialer() net.Dialer {
+	return net.Dialer{Control: func(_, _ string, c syscall.RawConn) (err error) {
 		closed := c.Control(func(fd uintptr) {
 			err = syscall.SetsockoptInt(int(fd), syscall.IPPROTO_IP, syscall.IP_TTL, cells.ProbeTTL)
 		})
 		return errors.Join(closed, err)
 	}}
-	return d.DialContext(ctx, "tcp", address)
 }
 
 func (p *prober) probeTCP(ctx context.Context, ip netip.Addr, port int) error {
-	c, err := dialProbe(ctx, netip.AddrPortFrom(ip, uint16(port)).String())
+	c, err := p.dial(ctx, "tcp", netip.AddrPortFrom(ip, uint16(port)).String())
 	if err != nil {
 		return fmt.Errorf("port %d: %s", port, shortError(err))
 	}
@@ -98,7 +102,7 @@ func (p *prober) probeHTTP(ctx context.Context, ip netip.Addr, port int, c app.C
 		return err
 	}
 	path := cmp.Or(c.Path, "/")
-	resp, err := as.get(ctx, netip.AddrPortFrom(ip, uint16(port)).String(), path, c.HTTPS)
+	resp, err := as.get(ctx, p.dial, netip.AddrPortFrom(ip, uint16(port)).String(), path, c.HTTPS)
 	if err != nil {
 		return fmt.Errorf("GET %s on port %d: %s", path, port, shortError(err))
 	}

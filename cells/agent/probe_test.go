@@ -38,7 +38,7 @@ func TestProbeHTTP(t *testing.T) {
 		}
 	})
 	port := l.Ports[0].Container
-	p := newProber(nil)
+	p := newProber(nil, nil)
 	for _, c := range []struct {
 		path, statuses, want string
 	}{
@@ -63,7 +63,7 @@ func TestProbePort(t *testing.T) {
 	}
 	at := netip.MustParseAddrPort(ln.Addr().String())
 	l := cells.Attachment{IP: at.Addr(), Ports: []app.PortMapping{{Container: int(at.Port())}}}
-	p := newProber(nil)
+	p := newProber(nil, nil)
 	if err := p.probe(t.Context(), app.Check{Type: app.CheckPort}, l, routedRequest{}); err != nil {
 		t.Errorf("open port: %v", err)
 	}
@@ -82,7 +82,7 @@ func TestProbePort(t *testing.T) {
 func TestSlowProbesDoNotBlockOthers(t *testing.T) {
 	hang := serve(t, func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })
 	good := serve(t, func(http.ResponseWriter, *http.Request) {})
-	p := newProber(nil)
+	p := newProber(nil, nil)
 	check := app.Check{Type: app.CheckHTTP, Path: "/", Timeout: app.Duration(5 * time.Minute)}
 	ctx, stop := context.WithCancel(t.Context())
 	var all sync.WaitGroup
@@ -161,7 +161,7 @@ func TestRoutedRequest(t *testing.T) {
 	} {
 		tt.check.Type, tt.check.Timeout = app.CheckHTTP, app.Duration(10*time.Second)
 		a := app.App{Name: "web.shop", Routing: app.Routing{Routes: tt.routes}}
-		if err := newProber(nil).probe(t.Context(), tt.check, tt.at, newRoutedRequest(a, tt.check, tt.at, tt.domain)); err != nil {
+		if err := newProber(nil, nil).probe(t.Context(), tt.check, tt.at, newRoutedRequest(a, tt.check, tt.at, tt.domain)); err != nil {
 			t.Errorf("%s: %v", tt.name, err)
 		} else if got := <-seen; got != tt.want {
 			t.Errorf("%s: got %s, want %s", tt.name, got, tt.want)

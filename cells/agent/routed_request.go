@@ -11,6 +11,7 @@ import (
 
 	"lattice/app"
 	"lattice/cells"
+	"lattice/internal/netstack"
 )
 
 // A routedRequest makes HTTP checks look like requests that the router has received by HTTPS and sent
@@ -39,7 +40,7 @@ func newRoutedRequest(a app.App, c app.Check, l cells.Attachment, domain string)
 }
 
 // get sends the request to address. It doesn't follow redirects.
-func (r routedRequest) get(ctx context.Context, address, path string, https bool) (*http.Response, error) {
+func (r routedRequest) get(ctx context.Context, dial netstack.DialFunc, address, path string, https bool) (*http.Response, error) {
 	host, scheme := r.host, "http"
 	if host == "" {
 		host = address
@@ -66,7 +67,7 @@ func (r routedRequest) get(ctx context.Context, address, path string, https bool
 		req.Header.Set("X-Forwarded-Proto", "https")
 	}
 	return (&http.Transport{ // one for each request: the host says nothing about the instance
-		DialContext:            func(ctx context.Context, _, _ string) (net.Conn, error) { return dialProbe(ctx, address) },
+		DialContext:            func(ctx context.Context, _, _ string) (net.Conn, error) { return dial(ctx, "tcp", address) },
 		TLSClientConfig:        &tls.Config{InsecureSkipVerify: true}, //nolint:gosec // nobody else has the instance's address
 		Protocols:              protocols,
 		DisableKeepAlives:      true,

@@ -162,13 +162,21 @@ func (c *volumeClaims) acquire(ctx context.Context, want claim, placement string
 // release releases all claims of an instance.
 func (c *volumeClaims) release(placement string) {
 	c.endUse(placement)
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if _, holds := c.held[placement]; holds {
-		delete(c.held, placement)
-		c.released.Notify()
+	if c.dropClaims(placement) {
 		c.wake.Notify()
 	}
+}
+
+// dropClaims removes the claims of a holder without waking syncVolumes, and reports whether there were any.
+func (c *volumeClaims) dropClaims(holder string) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	_, holds := c.held[holder]
+	if holds {
+		delete(c.held, holder)
+		c.released.Notify()
+	}
+	return holds
 }
 
 // list returns the volumes to report, or nil if they are not known yet.
@@ -356,7 +364,7 @@ func (a *Agent) deleteVolumes() {
 		if err := a.cfg.Volumes.Remove(id); err != nil {
 			a.cfg.Log.Error("can't delete volume, will retry", "volume", id, "err", err)
 		}
-		s.release(deletion)
+		s.dropClaims(deletion) // release would wake syncVolumes again for as long as the brain lists the volume
 	}
 }
 

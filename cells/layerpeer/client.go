@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/internal/netstack"
 )
 
 const (
@@ -37,9 +38,9 @@ type Client struct {
 }
 
 // NewClient returns a Client. brain is the transport for requests to the brain.
-func NewClient(brain http.RoundTripper, t PeerTLS, log *slog.Logger) *Client {
+func NewClient(network netstack.Network, brain http.RoundTripper, t PeerTLS, log *slog.Logger) *Client {
 	return &Client{Brain: brain, log: log, requested: map[string]time.Time{}, peers: &http.Transport{
-		DialContext:           (&net.Dialer{Timeout: dialTimeout}).DialContext,
+		DialContext:           network.Dialer(net.Dialer{Timeout: dialTimeout}),
 		TLSClientConfig:       t.config(),
 		TLSHandshakeTimeout:   dialTimeout,
 		ResponseHeaderTimeout: responseTimeout,

@@ -26,6 +26,7 @@ import (
 
 	"lattice/app"
 	"lattice/cells/layerpeer"
+	"lattice/internal/netstack"
 	"lattice/test/porttest"
 )
 
@@ -191,7 +192,8 @@ func TestClient(t *testing.T) {
 			b := &brain{layerStore: layerStore{layers: full()}, places: places}
 			srv := httptest.NewServer(b)
 			defer srv.Close()
-			c := &http.Client{Transport: layerpeer.NewClient(http.DefaultTransport, cluster.trust("b", members), slog.New(slog.DiscardHandler))}
+			layers := layerpeer.NewClient(netstack.Network{}, http.DefaultTransport, cluster.trust("b", members), slog.New(slog.DiscardHandler))
+			c := &http.Client{Transport: layers}
 			get := func() {
 				t.Helper()
 				resp, err := c.Get(srv.URL + "/v2/team/web/blobs/" + digest)
@@ -228,7 +230,8 @@ func TestInterruptedTransfer(t *testing.T) {
 	b := &brain{places: serve(t, s, cluster.trust("a", members))}
 	srv := httptest.NewServer(b)
 	defer srv.Close()
-	c := &http.Client{Transport: layerpeer.NewClient(http.DefaultTransport, cluster.trust("b", members), slog.New(slog.DiscardHandler))}
+	layers := layerpeer.NewClient(netstack.Network{}, http.DefaultTransport, cluster.trust("b", members), slog.New(slog.DiscardHandler))
+	c := &http.Client{Transport: layers}
 	resp, err := c.Get(srv.URL + "/v2/team/web/blobs/" + digestOf(content))
 	if err != nil {
 		t.Fatal(err)

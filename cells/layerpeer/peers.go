@@ -11,6 +11,8 @@ import (
 	"net/http"
 	"strings"
 	"time"
+
+	"lattice/internal/netstack"
 )
 
 // connectTimeout limits the connection and its handshake. It's generous for busy machines: callers in a hurry have a deadline.
@@ -19,14 +21,15 @@ const connectTimeout = 10 * time.Second
 // Peers calls the handlers that other cells have added with Server.Handle. It is safe for concurrent use, and requests
 // that run at the same time have connections of their own, so a large one doesn't hold up a small one.
 type Peers struct {
+	net       netstack.Network
 	tls       PeerTLS
 	address   func(cell string) (addr string, ok bool)
 	transport *http.Transport
 }
 
 // NewPeers returns Peers. address returns the "ip:port" of a cell, or false if that isn't in the cluster now.
-func NewPeers(t PeerTLS, address func(cell string) (addr string, ok bool)) *Peers {
-	p := &Peers{tls: t, address: address}
+func NewPeers(network netstack.Network, t PeerTLS, address func(cell string) (addr string, ok bool)) *Peers {
+	p := &Peers{net: network, tls: t, address: address}
 	p.transport = &http.Transport{DialTLSContext: p.dial, MaxIdleConnsPerHost: 32, IdleConnTimeout: 30 * time.Second, DisableCompression: true}
 	return p
 }
@@ -74,5 +77,17 @@ func (p *Peers) dial(ctx context.Context, network, hostPort string) (net.Conn, e
 		}
 		return nil
 	}
-	return (&tls.Dialer{NetDialer: &net.Dialer{Timeout: connectTimeout}, Config: config}).DialContext(ctx, network, addr)
+
+	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
+	defer cancel()
+	raw, err := p.net.Dialer(net.Dialer{})(ctx, network, addr)
+	if err != nil {
+		return nil, err
+	}
+	conn := tls.Client(raw, config)
+	if err := conn.HandshakeContext(ctx); err != nil {
+		raw.Close()
+		return nil, err
+	}
+	return conn, nil
 }

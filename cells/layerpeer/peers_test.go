@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"lattice/cells/layerpeer"
+	"lattice/internal/netstack"
 )
 
 func TestPeersKnowWhoTheyTalkTo(t *testing.T) {
@@ -35,7 +36,7 @@ func TestPeersKnowWhoTheyTalkTo(t *testing.T) {
 		{"a", "gone", "/echo", "can't reach cell gone: it doesn't respond"},
 		{"stranger", "B_1", "/echo", "can't reach cell B_1"},
 	} {
-		peers := layerpeer.NewPeers(ca.trust(tt.from, members), func(cell string) (string, bool) {
+		peers := layerpeer.NewPeers(netstack.Network{}, ca.trust(tt.from, members), func(cell string) (string, bool) {
 			return srv.Listener.Addr().String(), cell != "gone"
 		})
 		var got []byte

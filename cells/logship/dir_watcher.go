@@ -12,50 +12,78 @@ import (
 	"github.com/fsnotify/fsnotify"
 )
 
+// A Watcher reports changes to the entries of directories.
+type Watcher interface {
+	// Add starts to watch a directory. It can be called during Run.
+	Add(dir string) error
+
+	// Run calls changed for each entry that changes, until ctx is done. An empty path means that changes were missed.
+	Run(ctx context.Context, changed func(path string))
+
+	Close() error
+}
+
+type kernelWatcher struct {
+	*fsnotify.Watcher
+	log *slog.Logger
+}
+
+func (w kernelWatcher) Run(ctx context.Context, changed func(path string)) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case ev := <-w.Events:
+			changed(ev.Name)
+		case err := <-w.Errors:
+			if !errors.Is(err, fsnotify.ErrEventOverflow) {
+				w.log.Warn("can't watch the logs", "err", err)
+			}
+			changed("")
+		}
+	}
+}
+
 // A dirWatcher detects changes in the subdirectories of root. It always drains the
 // kernel's event queue; if the queue overflows anyway, it reports that anything
 // may have changed.
 type dirWatcher struct {
 	root string
-	fs   *fsnotify.Watcher
+	fs   Watcher
 	wake notify.Signal
-	log  *slog.Logger
 
 	mu       sync.Mutex // guards the fields below
 	dirty    map[string]bool
 	allDirty bool
 }
 
-func newDirWatcher(root string, log *slog.Logger) (*dirWatcher, error) {
-	fs, err := fsnotify.NewWatcher()
+// newDirWatcher watches root with the result of watch, or else with the kernel's notifications.
+func newDirWatcher(root string, watch func() (Watcher, error), log *slog.Logger) (*dirWatcher, error) {
+	if watch == nil {
+		watch = func() (Watcher, error) {
+			fs, err := fsnotify.NewWatcher()
+			return kernelWatcher{fs, log}, err
+		}
+	}
+	fs, err := watch()
 	if err != nil {
 		return nil, err
 	}
 	if err := fs.Add(root); err != nil {
 		return nil, errors.Join(err, fs.Close())
 	}
-	return &dirWatcher{root: root, fs: fs, wake: notify.NewSignal(), log: log, dirty: map[string]bool{}, allDirty: true}, nil
+	return &dirWatcher{root: root, fs: fs, wake: notify.NewSignal(), dirty: map[string]bool{}, allDirty: true}, nil
 }
 
 // run collects events until ctx is done.
 func (w *dirWatcher) run(ctx context.Context) {
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case ev := <-w.fs.Events:
-			dir := filepath.Dir(ev.Name)
-			if dir == w.root {
-				dir = ev.Name
-			}
-			w.mark(filepath.Base(dir), false)
-		case err := <-w.fs.Errors:
-			if !errors.Is(err, fsnotify.ErrEventOverflow) {
-				w.log.Warn("can't watch the logs", "err", err)
-			}
-			w.mark("", true)
+	w.fs.Run(ctx, func(path string) {
+		dir := filepath.Dir(path)
+		if dir == w.root {
+			dir = path
 		}
-	}
+		w.mark(filepath.Base(dir), path == "")
+	})
 }
 
 // add starts watching a subdirectory.

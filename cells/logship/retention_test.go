@@ -116,7 +116,7 @@ func pruneOnce(t *testing.T, s *Shipper) {
 	if s.Log == nil {
 		s.Log = slog.New(slog.DiscardHandler)
 	}
-	w, err := newDirWatcher(s.Root, s.Log)
+	w, err := newDirWatcher(s.Root, s.Watch, s.Log)
 	if err != nil {
 		t.Fatal(err)
 	}

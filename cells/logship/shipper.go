@@ -52,6 +52,9 @@ type Shipper struct {
 	Live      func() map[string]bool
 	Retention Retention // zero: DefaultRetention
 	Log       *slog.Logger
+
+	// Watch replaces the kernel's notifications about changes below Root. Optional.
+	Watch func() (Watcher, error)
 }
 
 // Run delivers logs until ctx is done. It only returns an error if it can't
@@ -60,7 +63,7 @@ func (s *Shipper) Run(ctx context.Context) error {
 	if err := os.MkdirAll(s.Root, 0o700); err != nil {
 		return fmt.Errorf("deliver logs: %w", err)
 	}
-	w, err := newDirWatcher(s.Root, s.Log)
+	w, err := newDirWatcher(s.Root, s.Watch, s.Log)
 	if err != nil {
 		return fmt.Errorf("watch the logs in %s: %w", s.Root, err)
 	}

@@ -16,6 +16,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"lattice/internal/netstack"
 )
 
 const (
@@ -31,6 +33,8 @@ type Dialer struct {
 
 	// Control is as in net.Dialer. Optional.
 	Control func(network, address string, c syscall.RawConn) error
+
+	Net netstack.Network // the zero value is the kernel's
 }
 
 // A refusal carries the error of Check through package net.
@@ -39,7 +43,7 @@ type refusal struct{ error }
 // DialContext is like net.Dialer.DialContext, for TCP and UDP. It gives up after ten seconds.
 func (d Dialer) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
 	dialer := net.Dialer{Timeout: dialTimeout, KeepAlive: keepAlive, Control: d.control}
-	conn, err := dialer.DialContext(ctx, network, address)
+	conn, err := d.Net.Dialer(dialer)(ctx, network, address)
 	if refused, ok := errors.AsType[refusal](err); ok {
 		return nil, refused.error
 	}
@@ -97,7 +101,7 @@ func (d Dialer) Transport(configure func(*http.Transport)) *Transport {
 	if configure != nil {
 		configure(base)
 	}
-	base.DialContext = Dialer{Control: d.Control}.DialContext
+	base.DialContext = Dialer{Control: d.Control, Net: d.Net}.DialContext
 	if d.Check == nil {
 		return &Transport{dialer: d, base: base, direct: base}
 	}

@@ -73,9 +73,9 @@ func (l *leader) goneCells(known []app.Cell) (gone []app.Cell) {
 // that its project has at that time.
 func (l *leader) receiverDialer(r app.AlertReceiver) egress.Dialer {
 	if r.User == "" {
-		return egress.Dialer{}
+		return egress.Dialer{Net: l.cfg.Net}
 	}
-	return egress.Dialer{Check: func(protocol string, to netip.AddrPort) error {
+	return egress.Dialer{Net: l.cfg.Net, Check: func(protocol string, to netip.AddrPort) error {
 		return l.checkDestination(l.sched.Project(r.Project), protocol, to)
 	}}
 }

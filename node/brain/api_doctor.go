@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"runtime"
 	"runtime/debug"
@@ -69,7 +70,7 @@ func (b *brain) checkRouter(ctx context.Context) app.Finding {
 		return f
 	}
 	req.Host = "lattice-doctor." + b.cfg.Domain
-	resp, err := (&http.Transport{DisableKeepAlives: true}).RoundTrip(req)
+	resp, err := (&http.Transport{DialContext: b.cfg.Net.Dialer(net.Dialer{}), DisableKeepAlives: true}).RoundTrip(req)
 	if err != nil {
 		f.Message = fmt.Sprintf("no response at %s: %v", addr, err)
 		return f

@@ -112,7 +112,7 @@ func openBrain(cfg config.BrainConfig, localCell, version string, log *slog.Logg
 		disk: diskspace.NewKeeper(cfg.ImageDisk),
 	}
 	b.inheritSettings()
-	cfg, b.ingress = b.cfg, ingress.New(b.cfg.Router, localCell, log)
+	cfg, b.ingress = b.cfg, ingress.New(b.cfg.Router, b.cfg.Net, localCell, log)
 	defer func() {
 		if err != nil {
 			b.close()
@@ -131,6 +131,7 @@ func openBrain(cfg config.BrainConfig, localCell, version string, log *slog.Logg
 	if b.sockets, err = systemd.Inherit(); err != nil {
 		return nil, err
 	}
+	b.sockets.Net = cfg.Net
 	if b.apiLn, err = b.sockets.Listen("api", cfg.API); err != nil {
 		return nil, fmt.Errorf("can't serve the API on %s: %w", cfg.API, err)
 	}
@@ -230,7 +231,7 @@ func (b *brain) openGossip(local *config.CellConfig) error {
 	j := b.credentials.Get()
 	var err error
 	b.members, err = cluster.New(cluster.Config{
-		Name: b.node, Bind: b.cfg.Gossip, ProbeInterval: b.cfg.ProbeInterval,
+		Name: b.node, Net: b.cfg.Net, Bind: b.cfg.Gossip, ProbeInterval: b.cfg.ProbeInterval,
 		Advertise: b.cfg.Advertise, PeersFile: filepath.Join(b.cfg.DataDir, "peers.json"),
 		Keys: j.Keyring.Keys, Label: j.Cluster, Meta: meta, Log: b.log.With("part", "gossip"),
 	})

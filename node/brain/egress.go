@@ -66,10 +66,10 @@ func (l *leader) checkDestination(p app.Project, protocol string, to netip.AddrP
 // user has set it up, each connection follows the rules that its project has at that time.
 func (l *leader) senderDialer(name string, restricted bool) egress.Dialer {
 	if !restricted {
-		return egress.Dialer{}
+		return egress.Dialer{Net: l.cfg.Net}
 	}
 	project := app.ProjectOf(name)
-	return egress.Dialer{Check: func(protocol string, to netip.AddrPort) error {
+	return egress.Dialer{Net: l.cfg.Net, Check: func(protocol string, to netip.AddrPort) error {
 		p := l.sched.Project(project)
 		return cmp.Or(p.Check(app.PermissionHostNetwork, "the brain's network"), l.checkDestination(p, protocol, to))
 	}}

@@ -100,7 +100,7 @@ func join(ctx context.Context, cfg config.BrainConfig, localCell, version string
 		var csr []byte
 		if csr, key, err = auth.NewRequest(r.Cell); err == nil {
 			r.CSR = string(csr)
-			reply, err = askToJoin(ctx, cfg.Join, token, r, timeout, log)
+			reply, err = askToJoin(ctx, cfg, token, r, timeout, log)
 		}
 		if !errors.Is(err, app.ErrExists) {
 			break
@@ -166,7 +166,9 @@ func (b *brain) checkJoined(ctx context.Context) (settled bool, problem error) {
 	if err != nil || access.Token == "" {
 		return false, cmp.Or(err, errors.New("it has no copy of the state"))
 	}
-	c, err := client.New(client.Config{URL: "https://" + b.apiAddress(), Token: access.Token, CA: access.CA, Timeout: rejoinTimeout})
+	c, err := client.New(client.Config{
+		URL: "https://" + b.apiAddress(), Token: access.Token, CA: access.CA, Timeout: rejoinTimeout, Net: b.cfg.Net,
+	})
 	if err != nil {
 		return false, err
 	}
@@ -194,10 +196,10 @@ func (b *brain) checkJoined(ctx context.Context) (settled bool, problem error) {
 
 // askToJoin retries while the cluster can't be reached, but not while a clock is wrong: somebody has to be told.
 func askToJoin(
-	ctx context.Context, address string, token auth.Token, r api.BrainJoinRequest, timeout time.Duration, log *slog.Logger,
+	ctx context.Context, cfg config.BrainConfig, token auth.Token, r api.BrainJoinRequest, timeout time.Duration, log *slog.Logger,
 ) (api.BrainJoinResponse, error) {
 	c, err := client.New(client.Config{
-		URL: "https://" + address, Token: string(token.Secret), CAHash: hex.EncodeToString(token.CA[:]), Timeout: timeout,
+		URL: "https://" + cfg.Join, Token: string(token.Secret), CAHash: hex.EncodeToString(token.CA[:]), Timeout: timeout, Net: cfg.Net,
 	})
 	if err != nil {
 		return api.BrainJoinResponse{}, err
@@ -206,7 +208,7 @@ func askToJoin(
 	for deadline := time.Now().Add(timeout); ; {
 		reply, err := c.JoinBrain(ctx, r)
 		if errors.Is(err, app.ErrNotFound) || errors.Is(err, app.ErrForbidden) {
-			err = app.TooOld("the brain at " + address)
+			err = app.TooOld("the brain at " + cfg.Join)
 		}
 		if !errors.Is(err, app.ErrUnavailable) || errors.Is(err, api.ErrClock) || time.Now().After(deadline) {
 			return reply, err

@@ -256,6 +256,7 @@ func (l *leader) openRegistry(dir string) error {
 	}
 	l.leaveOut(damaged)
 	l.images, err = images.Open(registry.Config{
+		Net:     l.cfg.Net,
 		Storage: l.imageStorage, Store: l.store, Upstreams: upstreams, Log: l.log.With("part", "registry"), Emit: l.journal.Emit,
 		Authenticate: func(r *http.Request) (registry.Caller, error) { return l.directory.RegistryCaller(r, l.sched.Task) },
 		CheckTag:     l.checkTagUsers,

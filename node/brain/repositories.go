@@ -41,7 +41,7 @@ func (l *leader) webhookHost() string {
 // the project's egress rules apply to everybody.
 func (l *leader) repositoryUser(name, project string) (egress.Dialer, string) {
 	who, _ := l.directory.Caller(name)
-	return egress.Dialer{Check: func(protocol string, to netip.AddrPort) error {
+	return egress.Dialer{Net: l.cfg.Net, Check: func(protocol string, to netip.AddrPort) error {
 		p := l.sched.Project(project)
 		if !who.IsAdmin() || p.Egress != nil && !p.Egress.Allows(protocol, to) {
 			return l.checkDestination(p, protocol, to)

@@ -167,7 +167,9 @@ func (b *brain) connect(ctx context.Context, n follower, local *config.CellConfi
 // group returns all parts of the process. joined says that the brain has just joined others.
 func (b *brain) group(n follower, debug *debuglog.Log, joined bool, ready func(Ready)) *run.Group {
 	g := &run.Group{Log: b.log}
-	g.Add("memory", run.TrimMemory)
+	if !b.cfg.SharesProcess {
+		g.Add("memory", run.TrimMemory)
+	}
 	b.addParts(g)
 	n.AddParts(g, logSink{b})
 	g.Add("debug log", func(ctx context.Context) error { return debug.Run(ctx, logSink{b}) })

@@ -63,9 +63,11 @@ type Cell struct {
 	events   *logship.EventLog
 	firewall *firewall.Keeper // may be nil
 
-	appArmorProblem func() error                // see Host
-	followResolvers func(context.Context) error // the same
-	startNote       string                      // for Ready.Note
+	appArmorProblem func() error                    // see Host
+	followResolvers func(context.Context) error     // the same
+	uptime          func() time.Duration            // the same
+	watchLogs       func() (logship.Watcher, error) // the same
+	startNote       string                          // for Ready.Note
 }
 
 // New returns a cell, on which Open, OpenRoutes and Connect must then be called.
@@ -92,6 +94,7 @@ func (c *Cell) Open(ctx context.Context) error {
 	c.runtime, c.net, c.netd, c.devices.list = host.Runtime, host.Network, host.Netd, host.Devices
 	c.grants, c.freezer, c.traffic = host.Grants, host.Freezer, host.Traffic
 	c.appArmorProblem, c.followResolvers = host.AppArmorProblem, host.FollowResolvers
+	c.uptime, c.watchLogs = host.Uptime, host.WatchLogs
 	if c.volumes, err = volumes.Open(c.dir("volumes"), c.cfg.StateDir); err != nil {
 		return err
 	}
@@ -133,8 +136,9 @@ func (c *Cell) Connect(s *auth.Credentials, url string, members *cluster.Cluster
 		return err
 	}
 	_, way := c.client.RegistryEndpoint()
-	c.layerClient = layerpeer.NewClient(way, c.peerTLS(), c.log.With("part", "layers"))
-	c.peerServer, c.peers = layerpeer.NewServer(c.runtime, c.peerTLS()), layerpeer.NewPeers(c.peerTLS(), c.peerAddress)
+	c.layerClient = layerpeer.NewClient(c.cfg.Net, way, c.peerTLS(), c.log.With("part", "layers"))
+	c.peerServer = layerpeer.NewServer(c.runtime, c.peerTLS())
+	c.peers = layerpeer.NewPeers(c.cfg.Net, c.peerTLS(), c.peerAddress)
 	key, err := openKey(c.dir("secrets.key"), c.log)
 	if err != nil {
 		return err
@@ -147,6 +151,7 @@ func (c *Cell) Connect(s *auth.Credentials, url string, members *cluster.Cluster
 		Brain: c.client, LogEvent: c.events.Event, LastLogSeq: c.lastLogSeq, HostStatus: c.hostStatus, HostResources: c.hostResources,
 		Images: c.runtime, ImageAge: c.cfg.ImageAge, Disk: c.disk, SetDraining: c.routes.SetDraining,
 		OnChange: c.routes.InstancesChanged.Notify, PrivateNetwork: c.routes.Network, Log: c.log.With("part", "agent"),
+		Dial:            c.cfg.Net.Dialer(agent.ProbeDialer()),
 		DescribeVolumes: func(all []app.ReportedVolume) { c.copies.Describe(all) },
 	})
 	c.agent.HoldStopped(context.Background())
@@ -215,7 +220,7 @@ func (c *Cell) AddParts(g *run.Group, accessLog logship.Sink) {
 	}).Run)
 	g.Add("welcome", c.undrainOnStart)
 	g.Add("log shipper", (&logship.Shipper{
-		Root: c.dir("logs"), Sink: c.Logs(), Live: c.liveLogs, Log: c.log.With("part", "logs"),
+		Root: c.dir("logs"), Sink: c.Logs(), Live: c.liveLogs, Watch: c.watchLogs, Log: c.log.With("part", "logs"),
 	}).Run)
 }
 

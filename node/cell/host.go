@@ -8,12 +8,14 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"time"
 
 	"lattice/cells"
 	"lattice/cells/containerd"
 	"lattice/cells/exec"
 	"lattice/cells/grants"
 	"lattice/cells/layerpeer"
+	"lattice/cells/logship"
 	"lattice/cells/netd/control"
 	"lattice/cells/network"
 	"lattice/internal/diskspace"
@@ -43,6 +45,10 @@ type Host struct {
 
 	// FollowResolvers gives running containers the changes of the host's resolv.conf until ctx is done. It may be nil.
 	FollowResolvers func(ctx context.Context) error
+
+	// Uptime and WatchLogs replace the kernel's clock and file notifications, which don't work in virtual time. Both are optional.
+	Uptime    func() time.Duration
+	WatchLogs func() (logship.Watcher, error)
 }
 
 // A Runtime runs containers, and commands in them. It stores images and serves

@@ -17,6 +17,7 @@ import (
 	"lattice/cells/network"
 	"lattice/cluster"
 	"lattice/internal/backoff"
+	"lattice/internal/netstack"
 	"lattice/node/config"
 	"lattice/node/host/address"
 )
@@ -94,10 +95,10 @@ func (c *Cell) findBrain(ctx context.Context, s *auth.Credentials, urls []string
 	for _, url := range urls {
 		j := s.Get()
 		j.URL = url
-		failed := fetchMembership(ctx, s, &j)
+		failed := fetchMembership(ctx, c.cfg.Net, s, &j)
 		if errors.Is(failed, app.ErrUnauthorized) {
 			if failed = c.renewLate(ctx, s, url); failed == nil {
-				failed = fetchMembership(ctx, s, &j)
+				failed = fetchMembership(ctx, c.cfg.Net, s, &j)
 			}
 		}
 		switch {
@@ -122,7 +123,7 @@ func (c *Cell) findBrain(ctx context.Context, s *auth.Credentials, urls []string
 // joinWithToken joins with a join token. It retries while the brain can't be
 // reached, but not while a clock is wrong: somebody has to be told.
 func (c *Cell) joinWithToken(ctx context.Context, s *auth.Credentials, j auth.CredentialsFile, token auth.Secret) error {
-	client, err := client.New(client.Config{URL: j.URL, Token: string(token), CAHash: j.CAHash, Timeout: joinTimeout})
+	client, err := client.New(client.Config{URL: j.URL, Token: string(token), CAHash: j.CAHash, Timeout: joinTimeout, Net: c.cfg.Net})
 	if err != nil {
 		return err
 	}
@@ -155,12 +156,12 @@ func (c *Cell) openGossip(s *auth.Credentials) (*cluster.Cluster, error) {
 		advertise = address.Detect().String()
 	}
 	members, err := cluster.New(cluster.Config{
-		Name: c.cfg.ID, Bind: c.cfg.Gossip, ProbeInterval: c.cfg.ProbeInterval,
+		Name: c.cfg.ID, Net: c.cfg.Net, Bind: c.cfg.Gossip, ProbeInterval: c.cfg.ProbeInterval,
 		Advertise: advertise, PeersFile: filepath.Join(c.cfg.DataDir, "peers.json"),
 		Keys: j.Keyring.Keys, Label: j.Cluster, Meta: Meta(c.cfg, c.version), Log: c.log.With("part", "gossip"),
 		Holder: func(ctx context.Context) string {
 			now := s.Get()
-			if fetchMembership(ctx, s, &now) != nil {
+			if fetchMembership(ctx, c.cfg.Net, s, &now) != nil {
 				return "" // gossip reports the conflict again
 			}
 			return now.Holder.Address
@@ -200,13 +201,13 @@ func Joined(ctx context.Context, c config.Common, token config.Secret) (bool, er
 	if t, err := auth.ParseToken(string(token)); j.URL == "" || err == nil && hex.EncodeToString(t.CA[:]) != j.CAHash {
 		return false, nil
 	}
-	return !errors.Is(fetchMembership(ctx, s, &j), app.ErrUnauthorized), nil
+	return !errors.Is(fetchMembership(ctx, c.Net, s, &j), app.ErrUnauthorized), nil
 }
 
 // fetchMembership sets j.Membership to what the brain at j.URL says now.
-func fetchMembership(ctx context.Context, s *auth.Credentials, j *auth.CredentialsFile) error {
+func fetchMembership(ctx context.Context, network netstack.Network, s *auth.Credentials, j *auth.CredentialsFile) error {
 	brain, err := client.New(client.Config{
-		URL: j.URL, Brains: j.Brains, CAHash: j.CAHash, Certificate: s.Certificate, Timeout: joinTimeout,
+		URL: j.URL, Brains: j.Brains, CAHash: j.CAHash, Certificate: s.Certificate, Timeout: joinTimeout, Net: network,
 		Fence: client.NewFence(j.Superseded, func([]string) {}), // the cell's own client saves them
 	})
 	if err != nil {

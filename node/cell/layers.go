@@ -70,7 +70,7 @@ func (c *Cell) listenLayers() (err error) {
 	if c.cfg.Layers == config.Off {
 		return nil
 	}
-	c.layersLn, err = net.Listen("tcp", c.cfg.Layers)
+	c.layersLn, err = c.cfg.Net.Listen("tcp", c.cfg.Layers)
 	switch {
 	case err == nil:
 	case c.cfg.Layers == config.DefaultLayers:

@@ -21,8 +21,8 @@ const lastRoundTimeout = 30 * time.Second
 func (c *Cell) openLeases() {
 	c.leases = lease.Open(lease.Config{
 		Cell: c.cfg.ID, File: c.dir("leases.json"), Peers: c.peers, Log: c.log.With("part", "leases"), Changed: c.reportSoon,
-		Duration: c.cfg.LeaseDuration,
-		Enforce:  func() (map[string]bool, error) { return c.agent.EnforceLeases() },
+		Duration: c.cfg.LeaseDuration, Now: c.uptime,
+		Enforce: func() (map[string]bool, error) { return c.agent.EnforceLeases() },
 		Settled: func(id string, fence uint64) bool { // from then on, they neither take nor delete snapshots
 			v, ok := c.volumes.DesiredFor(id)
 			return ok && v.Fence == fence

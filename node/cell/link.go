@@ -67,6 +67,7 @@ func (c *Link) connect(
 	j := s.Get()
 	c.client, err = client.New(client.Config{
 		URL: url, Brains: j.Brains, OnBrains: c.rememberBrains, CAHash: j.CAHash, Certificate: s.Certificate, Fence: newFence(s, c.log),
+		Net: c.cfg.Net,
 	})
 	if err != nil {
 		return err

@@ -72,7 +72,7 @@ func (c *Link) renewCertificate(ctx context.Context) error {
 
 // renewLate gets and stores a new certificate after the brain at url has rejected the current one.
 func (c *Link) renewLate(ctx context.Context, s *auth.Credentials, url string) error {
-	brain, err := client.New(client.Config{URL: url, Brains: s.Get().Brains, CAHash: s.Get().CAHash, Timeout: joinTimeout})
+	brain, err := client.New(client.Config{URL: url, Brains: s.Get().Brains, CAHash: s.Get().CAHash, Timeout: joinTimeout, Net: c.cfg.Net})
 	if err != nil {
 		return err
 	}

@@ -52,6 +52,7 @@ func Run(
 	if err != nil {
 		return err
 	}
+	sockets.Net = cfg.Net
 	c := New(cfg, host, diskspace.NewKeeper(cfg.ImageDisk), version, log)
 	defer c.Close()
 	if err := c.Open(ctx); err != nil {
@@ -63,7 +64,7 @@ func Run(
 	}
 	var router *ingress.Ingress
 	if cfg.Router != nil {
-		router = ingress.New(*cfg.Router, cfg.ID, c.log)
+		router = ingress.New(*cfg.Router, cfg.Net, cfg.ID, c.log)
 		defer router.Close()
 		if err := router.Listen(sockets); err != nil {
 			return err
@@ -81,7 +82,9 @@ func Run(
 		return err
 	}
 	g := &run.Group{Log: log}
-	g.Add("memory", run.TrimMemory)
+	if !cfg.SharesProcess {
+		g.Add("memory", run.TrimMemory)
+	}
 	g.Add("gossip", members.Run)
 	if cfg.FollowAddress {
 		g.Add("address", func(ctx context.Context) error { return address.Follow(ctx, members, log) })

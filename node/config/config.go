@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/spf13/pflag"
+
+	"lattice/internal/netstack"
 )
 
 // Common is what every role needs.
@@ -34,6 +36,9 @@ type Common struct {
 	CopyInterval  time.Duration // replication.Config.Interval, and volumes.Volumes.Interval; the same
 	LeaseDuration time.Duration // lease.Config.Duration; the same
 	AlertSpeed    int           // alerts.Config.Speed; the same
+
+	Net           netstack.Network `json:"-"` // opens the node's sockets; only tests set it
+	SharesProcess bool             // other nodes run in this process, so this one must not tune its memory; the same
 
 	Settings []Setting // all values, in the order of the help text
 }

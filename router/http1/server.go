@@ -38,8 +38,10 @@ func ServeTLS(ctx context.Context, ln net.Listener, cfg *tls.Config, p *httpprox
 	baseCtx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
 	s := newServer(p, baseCtx, cfg)
-	if err := s.startLoops(); err != nil {
-		return errors.Join(err, ln.Close())
+	if _, hasSockets := ln.(*net.TCPListener); hasSockets || p.Router.Net.Stack == nil { // the loops need file descriptors
+		if err := s.startLoops(); err != nil {
+			return errors.Join(err, ln.Close())
+		}
 	}
 	var wg sync.WaitGroup
 	wg.Go(func() { s.monitorConns(baseCtx) })

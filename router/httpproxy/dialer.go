@@ -6,24 +6,26 @@ import (
 	"sync"
 	"syscall"
 
+	"lattice/internal/netstack"
 	"lattice/router"
 )
 
 // A dialer connects to instances, and closes the connections of unresponsive hosts.
 type dialer struct {
-	net.Dialer
+	dial netstack.DialFunc
 
 	mu    sync.Mutex // guards conns
 	conns map[*net.TCPConn]struct{}
 }
 
-func newDialer() *dialer {
-	return &dialer{Dialer: net.Dialer{Timeout: router.DialTimeout, KeepAliveConfig: router.KeepAlive}, conns: map[*net.TCPConn]struct{}{}}
+func newDialer(network netstack.Network) *dialer {
+	dial := network.Dialer(net.Dialer{Timeout: router.DialTimeout, KeepAliveConfig: router.KeepAlive})
+	return &dialer{dial: dial, conns: map[*net.TCPConn]struct{}{}}
 }
 
 // DialContext is like net.Dialer.DialContext.
 func (d *dialer) DialContext(ctx context.Context, network, addr string) (net.Conn, error) {
-	conn, err := d.Dialer.DialContext(ctx, network, addr)
+	conn, err := d.dial(ctx, network, addr)
 	if tcp, ok := conn.(*net.TCPConn); ok && err == nil {
 		d.mu.Lock()
 		d.conns[tcp] = struct{}{}

@@ -24,7 +24,7 @@ type Proxy struct {
 
 // New returns a Proxy for the routes of r.
 func New(r *router.Router) *Proxy {
-	return &Proxy{Router: r, log: slog.NewLogLogger(r.Log.Handler(), slog.LevelDebug), dialer: newDialer()}
+	return &Proxy{Router: r, log: slog.NewLogLogger(r.Log.Handler(), slog.LevelDebug), dialer: newDialer(r.Net)}
 }
 
 // A request is a request that is being forwarded.

@@ -7,7 +7,7 @@ import (
 	"errors"
 	"io"
 	"net"
-	"net/http/httptrace"
+	"net/netip"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -23,7 +23,6 @@ import (
 	"lattice/node/brain"
 	"lattice/node/config"
 	"lattice/store"
-	"lattice/test/porttest"
 )
 
 // NewThree starts three brains with a cell each, named local, second and third, and waits until all of them vote. flags
@@ -50,8 +49,8 @@ func (c *Cluster) AddBrain(name string, flags ...string) *Node {
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	cfg.AlertSpeed = alertSpeed
-	cfg.ProbeInterval, cfg.AfterCommit, n.Config = probeInterval, c.afterCommit, &cfg
+	c.configure(n, &cfg.Common)
+	n.Config = &cfg
 	n.run = func(ctx context.Context, ready func()) error {
 		return brain.Run(ctx, cfg, &netd{machine: n.machine}, nil, "test", c.output.logger(name), func(brain.Ready) { ready() })
 	}
@@ -68,8 +67,7 @@ func (c *Cluster) AddBrainWithCell(id string, flags ...string) *Node {
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	cfg.Brain.AlertSpeed = alertSpeed
-	cfg.Brain.ProbeInterval, cfg.Cell.ProbeInterval, cfg.Brain.AfterCommit = probeInterval, probeInterval, c.afterCommit
+	c.configure(n, &cfg.Brain.Common, &cfg.Cell.Common)
 	n.host = c.newHost(n.machine)
 	n.run = func(ctx context.Context, ready func()) error {
 		return brain.RunWithCell(ctx, cfg, n.host.open, nil, "test", c.output.logger(id), func(brain.Ready) { ready() })
@@ -90,8 +88,7 @@ func (c *Cluster) AddCellToBrain(flags ...string) {
 	if err = cmp.Or(parsing, err); err != nil {
 		c.t.Fatal(err)
 	}
-	cfg.Brain.AlertSpeed = alertSpeed
-	cfg.Brain.ProbeInterval, cfg.Cell.ProbeInterval, cfg.Brain.AfterCommit = probeInterval, probeInterval, c.afterCommit
+	c.configure(n, &cfg.Brain.Common, &cfg.Cell.Common)
 	c.cfg, n.Name, n.Config, n.host = cfg.Brain, cfg.Cell.ID, nil, c.newHost(n.machine)
 	n.run = func(ctx context.Context, ready func()) error {
 		return brain.RunWithCell(ctx, cfg, n.host.open, nil, "test", c.output.logger("brain"), func(brain.Ready) { ready() })
@@ -101,7 +98,10 @@ func (c *Cluster) AddCellToBrain(flags ...string) {
 }
 
 func (c *Cluster) newBrain(name string) (*Node, *pflag.FlagSet) {
-	n := &Node{t: c.t, Name: name, machine: c.network.add(c.t)}
+	if c.network.virtual {
+		c.t.Fatal("several brains need etcd, which only runs in real time")
+	}
+	n := &Node{t: c.t, Name: name, machine: c.network.add()}
 	c.nodes = append(c.nodes, n)
 	return n, pflag.NewFlagSet("", pflag.ContinueOnError)
 }
@@ -114,18 +114,21 @@ func (c *Cluster) joinFlags(n *Node) []string {
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	return []string{"--join", n.machine.connect(c.t, leader.machine, leader.API), "--token", token.Token}
+	return []string{"--join", leader.API, "--token", token.Token}
 }
 
 // portFlags chooses the ports of a brain.
 func (n *Node) portFlags() []string {
-	m, peer := n.machine, porttest.Reserve(n.t)
-	n.API, n.SSH = m.addr(porttest.Reserve(n.t)), m.addr(porttest.Reserve(n.t))
-	behindRelay, ln := net.JoinHostPort(m.bind, strconv.Itoa(peer)), listen(n.t, m.addr(peer))
+	m := n.machine
+	n.API, n.SSH = m.freeAddr(), m.freeAddr()
 	m.net.mu.Lock()
-	m.net.open, m.brain = append(m.net.open, ln), n
+	m.brain = n
 	m.net.mu.Unlock()
-	go n.relayPeers(m.cuttable(ln), behindRelay)
+
+	// etcd is a process of its own, so only a relay can cut its connections.
+	peer := Port(n.t)
+	behindRelay := netip.AddrPortFrom(m.ip.Next(), uint16(peer)).String()
+	go n.relayPeers(cuttableListener{Listen(n.t, m.addr(peer)), m}, behindRelay)
 	return append(n.routerFlags(), "--api", n.API, "--ssh", n.SSH, "--peer", behindRelay)
 }
 
@@ -140,7 +143,7 @@ func (c *Cluster) Leader() (leader *Node) {
 	c.Wait("a brain leads", func() bool {
 		for _, b := range read(c, c.Brains) {
 			for _, n := range c.BrainNodes() {
-				if b.Role == app.BrainLeader && b.API == n.API && n.machine.connected() {
+				if b.Role == app.BrainLeader && b.API == n.API && !n.machine.IsCut() {
 					leader = n
 				}
 			}
@@ -211,7 +214,7 @@ func (n *Node) relayPeer(raw net.Conn, addr string) {
 	}
 	sender := in.ConnectionState().PeerCertificates[0].Subject.CommonName
 	if from := n.machine.net.find(func(m *machine) bool { return m.brain != nil && m.brain.Name == sender }); from != nil {
-		from.closeWhenCut(raw)
+		from.CloseWhenCut(raw)
 	}
 	out, err := tls.Dial("tcp", addr, settings)
 	if err != nil {
@@ -223,45 +226,4 @@ func (n *Node) relayPeer(raw net.Conn, addr string) {
 		out.Close()
 	}()
 	_, _ = io.Copy(in, out)
-}
-
-// traceRequests returns a context for the machine's process. The connections over which it sends HTTP requests to another
-// brain or cell end when either machine is cut off. Relays can't do that, because nodes learn these addresses.
-func (m *machine) traceRequests(ctx context.Context) context.Context {
-	return httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(got httptrace.GotConnInfo) {
-		conn, addr := got.Conn, got.Conn.RemoteAddr().String()
-		if encrypted, ok := conn.(*tls.Conn); ok {
-			conn = encrypted.NetConn()
-		}
-		to := m.net.find(func(m *machine) bool { return m.brain != nil && m.brain.API == addr || m.peerAddr == addr })
-		if to != nil && to != m {
-			m.closeWhenCut(conn)
-			to.closeWhenCut(conn)
-		}
-		if to = cmp.Or(to, m.net.find(func(m *machine) bool { return slices.Contains(m.relays, addr) })); to != nil {
-			m.closeWhenBlocked(conn, to)
-		}
-	}})
-}
-
-// find returns the first machine that matches, or nil.
-func (n *network) find(matches func(*machine) bool) *machine {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if i := slices.IndexFunc(n.machines, matches); i >= 0 {
-		return n.machines[i]
-	}
-	return nil
-}
-
-// closeWhenCut closes a connection when the machine is cut off, or now if it is.
-func (m *machine) closeWhenCut(c net.Conn) {
-	if accepted, ok := c.(*cuttableConn); ok {
-		c = accepted.Conn // its own Close would lock m.mu again
-	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if m.conns[connID(c)] = c; m.cut {
-		c.Close()
-	}
 }

@@ -1,10 +1,10 @@
 // Package clustertest runs a cluster inside a test: real brains and real cells,
-// which talk to each other over loopback. Only the containers are not real: each
-// is a goroutine that listens on its own loopback address, so that checks,
-// routes and logs work. Tests need neither root nor containers, and can stop
-// nodes, power off machines and cut their network.
+// which talk to each other over a network in memory, in virtual time. Only the
+// containers are not real; see package fakehost. Tests need neither root nor
+// containers, and can stop nodes, power off machines and cut their network.
+// Outside of Virtual, a cluster runs on loopback in real time.
 //
-// Begin with New, NewThree, Cluster.AddCell and Program.
+// Begin with Virtual, New, NewThree, Cluster.AddCell and Program.
 package clustertest
 
 import (
@@ -14,11 +14,9 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"net"
 	"net/http"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -42,7 +40,6 @@ import (
 	"lattice/node/config"
 	"lattice/node/replica/backup"
 	"lattice/test/fakehost"
-	"lattice/test/porttest"
 )
 
 // Image is an image in the cluster's registry. Its containers run the Program
@@ -83,10 +80,8 @@ func New(t testing.TB, flags ...string) *Cluster {
 	if c.cfg, err = config.Brain(c.Brain.parse(fs, c.brainFlags(), flags), ""); err != nil {
 		t.Fatal(err)
 	}
-	c.cfg.AfterCommit, c.Brain.Config = c.afterCommit, &c.cfg
-	c.cfg.ProbeInterval, c.Brain.Name = probeInterval, "brain-first"
-	c.cfg.AlertSpeed = alertSpeed
-	c.Brain.shortenIntervals(&c.cfg.Common)
+	c.Brain.Name, c.Brain.Config = "brain-first", &c.cfg
+	c.configure(c.Brain, &c.cfg.Common)
 	if err := (config.Names{Brain: c.Brain.Name}).Save(c.Brain.DataDir); err != nil {
 		t.Fatal(err)
 	}
@@ -106,7 +101,7 @@ func NewWithCell(t testing.TB, flags ...string) *Cluster {
 	if err != nil {
 		t.Fatal(err)
 	}
-	cfg.Brain.ProbeInterval, cfg.Brain.AfterCommit = probeInterval, c.afterCommit
+	c.configure(c.Brain, &cfg.Brain.Common, &cfg.Cell.Common)
 	c.cfg, c.Brain.Name = cfg.Brain, cfg.Cell.ID
 	c.Brain.host = c.newHost(c.Brain.machine)
 	c.startBrain(func(ctx context.Context, ready func(brain.Ready)) error {
@@ -118,10 +113,10 @@ func NewWithCell(t testing.TB, flags ...string) *Cluster {
 // newCluster returns a cluster with the machine of its brain.
 func newCluster(t testing.TB) (*Cluster, *pflag.FlagSet) {
 	t.Helper()
-	c := &Cluster{t: t, output: newTestOutput(t), network: newNetwork(t), imagePort: porttest.Reserve(t)}
+	c := &Cluster{t: t, output: newTestOutput(t), network: newNetwork(t), imagePort: Port(t)}
 	t.TempDir() // removed after the nodes have stopped
 	t.Cleanup(c.stop)
-	c.Brain = &Node{t: t, machine: c.network.add(t)}
+	c.Brain = &Node{t: t, machine: c.network.add()}
 	c.nodes = []*Node{c.Brain}
 	return c, pflag.NewFlagSet("", pflag.ContinueOnError)
 }
@@ -145,7 +140,7 @@ func (c *Cluster) brainFlags() []string {
 // routerFlags chooses the ports of the node's router.
 func (n *Node) routerFlags() []string {
 	m := n.machine
-	n.HTTP, n.HTTPS = m.addr(porttest.Reserve(n.t)), m.addr(porttest.Reserve(n.t))
+	n.HTTP, n.HTTPS = m.freeAddr(), m.freeAddr()
 	return []string{"--http", n.HTTP, "--https", n.HTTPS}
 }
 
@@ -181,7 +176,7 @@ func (n *Node) parse(fs *pflag.FlagSet, flags ...[]string) *pflag.FlagSet {
 	n.hurries = slices.Contains(all, WithShortIntervals)
 	all = slices.DeleteFunc(all, func(flag string) bool { return flag == WithShortIntervals })
 	all = append(n.replacePeerPort(all), "--data-dir", n.DataDir, "--state-dir", filepath.Join(dir, "state"),
-		"--advertise", m.ip, "--gossip", net.JoinHostPort(m.bind, strconv.Itoa(m.gossip)), "--image-disk", "100")
+		"--advertise", m.ip.String(), "--gossip", m.freeAddr(), "--image-disk", "100")
 	n.flags = all
 	if err := fs.Parse(all); err != nil {
 		n.t.Fatal(err)
@@ -261,7 +256,7 @@ func (c *Cluster) ClientWithToken(token string) *client.Client {
 
 func (c *Cluster) newClient(cfg client.Config) *client.Client {
 	c.t.Helper()
-	cfg.CA = c.Ready.CA
+	cfg.CA, cfg.Net = c.Ready.CA, Net(c.t)
 	cl, err := client.New(cfg)
 	if err != nil {
 		c.t.Fatal(err)
@@ -305,7 +300,7 @@ func (c *Cluster) AddCellOn(platform, id string, flags ...string) *Node {
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	m := c.network.add(c.t)
+	m := c.network.add()
 	leader := c.Leader()
 	n := &Node{t: c.t, Name: id, machine: m, host: c.newHost(m)}
 	if slices.Contains(flags, "--router") {
@@ -313,13 +308,13 @@ func (c *Cluster) AddCellOn(platform, id string, flags ...string) *Node {
 	}
 	fs := pflag.NewFlagSet("", pflag.ContinueOnError)
 	config.AddCellFlags(fs)
-	join := []string{"--join", m.connect(c.t, leader.machine, leader.API), "--token", token.Token}
+	join := []string{"--join", leader.API, "--token", token.Token}
 	cfg, err := config.Cell(n.parse(fs, cellFlags(id), join, flags), "")
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	cfg.ProbeInterval, cfg.Platform, n.host.Platform = probeInterval, platform, platform
-	n.shortenIntervals(&cfg.Common)
+	cfg.Platform, n.host.Platform = platform, platform
+	c.configure(n, &cfg.Common)
 	n.run = func(ctx context.Context, ready func()) error {
 		return cell.Run(ctx, cfg, n.host.open, nil, "test", c.output.logger(id), func(cell.Ready) { ready() })
 	}
@@ -447,7 +442,7 @@ func (n *Node) Get(name, path string) (status int, body string) {
 		n.t.Fatal(err)
 	}
 	req.Host = name + "." + domain
-	resp, err := http.DefaultClient.Do(req)
+	resp, err := n.machine.net.client.Do(req)
 	if err != nil {
 		return 0, err.Error()
 	}

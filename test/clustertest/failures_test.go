@@ -11,7 +11,10 @@ import (
 )
 
 func TestCrashedInstanceRestartsWithBackoff(t *testing.T) {
-	t.Parallel()
+	clustertest.Virtual(t, testCrashedInstanceRestartsWithBackoff)
+}
+
+func testCrashedInstanceRestartsWithBackoff(t *testing.T) {
 	c := clustertest.New(t)
 	c.AddCell("a")
 	exit := make(chan int)
@@ -37,8 +40,9 @@ func TestCrashedInstanceRestartsWithBackoff(t *testing.T) {
 	}
 }
 
-func TestLimitedRestarts(t *testing.T) {
-	t.Parallel()
+func TestLimitedRestarts(t *testing.T) { clustertest.Virtual(t, testLimitedRestarts) }
+
+func testLimitedRestarts(t *testing.T) {
 	c := clustertest.New(t)
 	c.AddCell("a")
 	web := app.App{
@@ -58,8 +62,9 @@ func TestLimitedRestarts(t *testing.T) {
 	}
 }
 
-func TestMissingCommand(t *testing.T) {
-	t.Parallel()
+func TestMissingCommand(t *testing.T) { clustertest.Virtual(t, testMissingCommand) }
+
+func testMissingCommand(t *testing.T) {
 	c := clustertest.New(t)
 	c.AddCell("a")
 	if _, err := c.CreateApp(t.Context(), app.App{
@@ -70,8 +75,9 @@ func TestMissingCommand(t *testing.T) {
 	c.Wait("the start has failed", func() bool { return c.Status("web").Instances[0].Cause == app.CauseCommand })
 }
 
-func TestInstancesOfDeadCellMove(t *testing.T) {
-	t.Parallel()
+func TestInstancesOfDeadCellMove(t *testing.T) { clustertest.Virtual(t, testInstancesOfDeadCellMove) }
+
+func testInstancesOfDeadCellMove(t *testing.T) {
 	c := clustertest.New(t)
 	c.AddCell("a")
 	b := c.AddCell("b")
@@ -100,8 +106,9 @@ func runningOn(c *clustertest.Cluster, name string) map[string]int {
 	return on
 }
 
-func TestRestartsKeepInstances(t *testing.T) {
-	t.Parallel()
+func TestRestartsKeepInstances(t *testing.T) { clustertest.Virtual(t, testRestartsKeepInstances) }
+
+func testRestartsKeepInstances(t *testing.T) {
 	c := clustertest.New(t)
 	a := c.AddCell("a")
 	c.AddCell("b")
@@ -128,8 +135,9 @@ func TestRestartsKeepInstances(t *testing.T) {
 	check("a cell")
 }
 
-func TestCellWorksWithoutBrain(t *testing.T) {
-	t.Parallel()
+func TestCellWorksWithoutBrain(t *testing.T) { clustertest.Virtual(t, testCellWorksWithoutBrain) }
+
+func testCellWorksWithoutBrain(t *testing.T) {
 	c := clustertest.New(t)
 	a := c.AddCell("a", "--router")
 	c.Create("web", 1, app.Spec{Env: map[string]string{"GREETING": "hello"}})
@@ -148,8 +156,9 @@ func TestCellWorksWithoutBrain(t *testing.T) {
 	c.WaitRunning("web", 1)
 }
 
-func TestNetworkPartition(t *testing.T) {
-	t.Parallel()
+func TestNetworkPartition(t *testing.T) { clustertest.Virtual(t, testNetworkPartition) }
+
+func testNetworkPartition(t *testing.T) {
 	c := clustertest.New(t)
 	c.AddCell("a")
 	b := c.AddCell("b", "--router")
@@ -164,8 +173,9 @@ func TestNetworkPartition(t *testing.T) {
 }
 
 // A process that has done its work is not started again, whatever happens to its cell.
-func TestCompletedInstances(t *testing.T) {
-	t.Parallel()
+func TestCompletedInstances(t *testing.T) { clustertest.Virtual(t, testCompletedInstances) }
+
+func testCompletedInstances(t *testing.T) {
 	c := clustertest.New(t)
 	a := c.AddCell("a")
 	var starts atomic.Int32

@@ -8,12 +8,13 @@ import (
 	"net/url"
 	"path/filepath"
 	"strings"
+	"time"
 
 	"lattice/internal/diskspace"
+	"lattice/internal/netstack"
 	"lattice/node/cell"
 	"lattice/node/config"
 	"lattice/test/fakehost"
-	"lattice/test/porttest"
 )
 
 // A Program is what a container runs.
@@ -30,14 +31,14 @@ type host struct {
 
 func (c *Cluster) newHost(m *machine) *host {
 	cfg := fakehost.Config{
-		IP:       m.ip,
+		IP:       m.ip.String(),
 		Programs: &c.programs,
-		Dial:     new(net.Dialer).DialContext,
-		FreePort: func() int { return porttest.Reserve(c.t) },
+		Dial:     netstack.Network{Stack: m.Host}.Dialer(net.Dialer{}),
+		FreePort: func() int { return Port(c.t) },
 		Listen: func(addr string) (net.Listener, error) {
-			ln, err := net.Listen("tcp", addr)
-			if err == nil && strings.HasPrefix(addr, m.ip+":") {
-				ln = m.cuttable(ln)
+			ln, err := m.Listen("tcp", addr)
+			if err == nil && !m.net.virtual && strings.HasPrefix(addr, m.ip.String()+":") {
+				ln = cuttableListener{ln, m} // the router's event loops open their own sockets
 			}
 			return ln, err
 		},
@@ -50,5 +51,10 @@ func (h *host) open(
 	_ context.Context, cfg config.CellConfig, registry func() (*url.URL, http.RoundTripper), _ *diskspace.Keeper, _ *slog.Logger,
 ) (cell.Host, error) {
 	h.Open(filepath.Join(cfg.DataDir, "cell", "logs"), registry)
-	return cell.Host{Runtime: h, Network: h, Netd: &netd{machine: h.machine}}, nil
+	opened := cell.Host{Runtime: h, Network: h, Netd: &netd{machine: h.machine}}
+	if h.machine.net.virtual {
+		opened.Uptime = func() time.Duration { return time.Since(h.machine.booted) }
+		opened.WatchLogs = newPollingWatcher
+	}
+	return opened, nil
 }

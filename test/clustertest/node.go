@@ -4,12 +4,15 @@ import (
 	"context"
 	"errors"
 	"runtime/pprof"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
 	"testing"
 	"time"
 
+	"lattice/internal/memnet"
+	"lattice/internal/netstack"
 	"lattice/node/config"
 )
 
@@ -37,9 +40,31 @@ const WithShortIntervals = "--with-short-intervals"
 // alertSpeed is how many times faster than usual alerts begin and end.
 const alertSpeed = 10
 
-func (n *Node) shortenIntervals(cfg *config.Common) {
-	if n.hurries {
-		cfg.ProbeInterval, cfg.CopyInterval, cfg.LeaseDuration = 300*time.Millisecond, 500*time.Millisecond, time.Second
+// WithPeerPort is a flag for a cell. It opens the port for other cells, without which the cell can't keep copies of volumes
+// or grant leases.
+const WithPeerPort = "--with-peer-port"
+
+// replacePeerPort returns flags with a real flag instead of WithPeerPort.
+func (n *Node) replacePeerPort(flags []string) []string {
+	if i := slices.Index(flags, WithPeerPort); i >= 0 {
+		flags[i] = "--layers=" + n.machine.freeAddr()
+	}
+	return flags
+}
+
+// configure applies the settings that have no flags to each role of a node.
+func (c *Cluster) configure(n *Node, roles ...*config.Common) {
+	for _, cfg := range roles {
+		cfg.Net = netstack.Network{Stack: n.machine.Host}
+		cfg.SharesProcess = true
+		cfg.AfterCommit = c.afterCommit
+		cfg.AlertSpeed = alertSpeed
+		cfg.ProbeInterval = probeInterval
+		if n.hurries {
+			cfg.ProbeInterval = 300 * time.Millisecond
+			cfg.CopyInterval = 500 * time.Millisecond
+			cfg.LeaseDuration = time.Second
+		}
 	}
 }
 
@@ -47,9 +72,8 @@ func (n *Node) shortenIntervals(cfg *config.Common) {
 // returns when the process is ready.
 func (n *Node) Start() {
 	n.t.Helper()
-	n.machine.setOff(false)
-	n.machine.setCut(false)
-	ctx, cancel := context.WithCancel(n.machine.traceRequests(context.Background()))
+	n.machine.SetCut(false)
+	ctx, cancel := context.WithCancel(context.Background())
 	ready, ended := make(chan struct{}), make(chan struct{})
 	var err error
 	go func() {
@@ -60,13 +84,12 @@ func (n *Node) Start() {
 		cancel()
 		select {
 		case <-ended:
-			if err != nil && (n.machine.connected() || !errors.Is(err, syscall.EIO)) { // a test may cut the power of its disk
+			if err != nil && (!n.machine.IsCut() || !errors.Is(err, syscall.EIO)) { // a test may cut the power of its disk
 				n.t.Errorf("a node failed: %v", err)
 			}
 		case <-time.After(stateTimeout):
 			n.t.Errorf("a node didn't stop within %v:\n%s", stateTimeout, stacks())
 		}
-		n.machine.setOff(true)
 	})
 	select {
 	case <-ready:
@@ -99,17 +122,17 @@ func (n *Node) PowerOff() {
 
 // Disconnect cuts the machine's network. Its router and containers still reach
 // each other.
-func (n *Node) Disconnect() { n.machine.setCut(true) }
+func (n *Node) Disconnect() { n.machine.SetCut(true) }
 
 // Reconnect restores the machine's network.
-func (n *Node) Reconnect() { n.machine.setCut(false) }
+func (n *Node) Reconnect() { n.machine.SetCut(false) }
 
-// Block makes the node's requests to others fail, as a firewall would. Their requests to it still work, and so does gossip. Each call
-// replaces the previous one, so without arguments it unblocks all.
+// Block makes the node's requests to others fail, as a firewall would. Their requests to it still work, and so do the packets
+// of gossip. Each call replaces the previous one, so without arguments it unblocks all.
 func (n *Node) Block(others ...*Node) {
-	var machines []*machine
+	var machines []*memnet.Host
 	for _, other := range others {
-		machines = append(machines, other.machine)
+		machines = append(machines, other.machine.Host)
 	}
-	n.machine.setBlocked(machines)
+	n.machine.Block(machines...)
 }

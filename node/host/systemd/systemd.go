@@ -14,6 +14,8 @@ import (
 	"syscall"
 
 	"github.com/coreos/go-systemd/v22/activation"
+
+	"lattice/internal/netstack"
 )
 
 const envNotify = "NOTIFY_SOCKET" // set by systemd
@@ -49,6 +51,8 @@ func notify(state string, fds []int) error {
 // Sockets holds the listening sockets that systemd stored for the previous
 // process. It is not safe for concurrent use.
 type Sockets struct {
+	Net netstack.Network // opens new sockets; the zero value is the kernel's
+
 	stored []storedSocket
 }
 
@@ -87,7 +91,7 @@ func (s *Sockets) Listen(name, addr string) (net.Listener, error) {
 	if err := s.remove(name); err != nil { // it could still occupy the port
 		return nil, err
 	}
-	ln, err := net.Listen("tcp", addr)
+	ln, err := s.Net.Listen("tcp", addr)
 	if err != nil {
 		return nil, err
 	}

@@ -132,7 +132,7 @@ func storeSnapshot(ctx context.Context, cfg config.BrainConfig) ([]byte, error) 
 		if err != nil {
 			return nil, err
 		}
-		client, err := client.New(client.Config{URL: offer.LocalAPI, Token: offer.Token, CA: offer.CA})
+		client, err := client.New(client.Config{URL: offer.LocalAPI, Token: offer.Token, CA: offer.CA, Net: cfg.Net})
 		if err != nil {
 			return nil, err
 		}

@@ -25,6 +25,7 @@ import (
 	"lattice/app"
 	"lattice/auth"
 	"lattice/internal/backoff"
+	"lattice/internal/netstack"
 	"lattice/internal/ratelimit"
 	"lattice/node/run"
 )
@@ -56,7 +57,9 @@ type Config struct {
 	// Cells returns about how many cells there are, which may all connect at once. It must be quick. Nil: few.
 	Cells func() int
 
-	// Dial connects to another brain. Nil: a net.Dialer.
+	Net netstack.Network // the zero value is the kernel's
+
+	// Dial connects to another brain. The default uses Net.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 
 	Log *slog.Logger
@@ -94,10 +97,10 @@ type view struct {
 // New returns the ports of a brain. They accept connections once Run is called.
 func New(cfg Config) *Ports {
 	if cfg.Dial == nil {
-		cfg.Dial = (&net.Dialer{
+		cfg.Dial = cfg.Net.Dialer(net.Dialer{
 			Timeout:         2 * time.Second,
 			KeepAliveConfig: net.KeepAliveConfig{Enable: true, Idle: 5 * time.Second, Interval: 2 * time.Second, Count: 3},
-		}).DialContext
+		})
 	}
 	p := &Ports{
 		cfg: cfg, Mux: http.NewServeMux(), waiting: &ratelimit.ConnLimiter{PerAddress: 256, Anonymous: 1024},

@@ -23,6 +23,7 @@ import (
 
 	"lattice/app"
 	"lattice/cluster"
+	"lattice/internal/netstack"
 	"lattice/internal/sockets"
 	"lattice/node/config"
 	"lattice/node/host/floating"
@@ -43,6 +44,7 @@ const tableReadyTimeout = 20 * time.Second
 // access log and metrics. A brain always has one, a cell optionally.
 type Ingress struct {
 	cfg       config.RouterConfig
+	net       netstack.Network
 	localCell string // ID of the cell in this process; empty: none
 	log       *slog.Logger
 
@@ -90,8 +92,8 @@ type httpsPort struct {
 
 // New returns an Ingress without open ports. cell is the ID of the cell
 // in this process, or "".
-func New(cfg config.RouterConfig, cell string, log *slog.Logger) *Ingress {
-	return &Ingress{cfg: cfg, localCell: cell, log: log, tableReady: make(chan struct{}),
+func New(cfg config.RouterConfig, network netstack.Network, cell string, log *slog.Logger) *Ingress {
+	return &Ingress{cfg: cfg, net: network, localCell: cell, log: log, tableReady: make(chan struct{}),
 		Floating: floating.New(cfg.FloatingAddresses, log.With("part", "floating address"))}
 }
 
@@ -111,6 +113,7 @@ func (in *Ingress) Open(dir string, own func(name string) (*tls.Certificate, err
 	}
 	o := router.Options{Log: in.log.With("part", "router"), TrustedProxies: in.cfg.TrustedProxies,
 		ProxyProtocol: in.cfg.ProxyProtocol, OnUnreachable: in.OnUnreachable, Ports: in.RouterPorts(), ConnLimits: limits}
+	o.Net = in.net
 	o.OwnHost, o.OwnHandler = in.OwnHost, in.OwnHandler
 	o.Webhook = func(w http.ResponseWriter, r *http.Request) { in.Webhook(w, r) }
 	if in.https.ln != nil {

@@ -1,0 +1,54 @@
+// Package netstack is how a node reaches its network. In production, that is the kernel's. Tests give each node a
+// Stack of its own, from package memnet, so that they can cut it off and run it in virtual time.
+package netstack
+
+import (
+	"context"
+	"net"
+)
+
+// A Stack replaces the kernel's TCP and UDP.
+type Stack interface {
+	// Dial is like d.DialContext. It must call d.Control before it sends anything, and fail if that does.
+	Dial(ctx context.Context, d net.Dialer, network, address string) (net.Conn, error)
+
+	// Listen is like net.Listen.
+	Listen(network, address string) (net.Listener, error)
+
+	// ListenPacket is like net.ListenPacket.
+	ListenPacket(network, address string) (net.PacketConn, error)
+}
+
+// A Network opens the sockets of one node. The zero value uses the kernel.
+type Network struct {
+	Stack Stack
+}
+
+// A DialFunc is like net.Dialer.DialContext.
+type DialFunc = func(ctx context.Context, network, address string) (net.Conn, error)
+
+// Dialer returns a function that connects with the options in d.
+func (n Network) Dialer(d net.Dialer) DialFunc {
+	if n.Stack == nil {
+		return d.DialContext
+	}
+	return func(ctx context.Context, network, address string) (net.Conn, error) {
+		return n.Stack.Dial(ctx, d, network, address)
+	}
+}
+
+// Listen is like net.Listen.
+func (n Network) Listen(network, address string) (net.Listener, error) {
+	if n.Stack == nil {
+		return net.Listen(network, address)
+	}
+	return n.Stack.Listen(network, address)
+}
+
+// ListenPacket is like net.ListenPacket.
+func (n Network) ListenPacket(network, address string) (net.PacketConn, error) {
+	if n.Stack == nil {
+		return net.ListenPacket(network, address)
+	}
+	return n.Stack.ListenPacket(network, address)
+}
