@@ -49,7 +49,7 @@ func errDamaged(row string) error {
 	return app.Invalid("the record %s/%s in the store is damaged: restore a backup with `lattice restore --force FILE`", KindTrust, row)
 }
 
-// ReadAdmin returns the secret of RoleAdmin, or app.ErrNotFound if the store has none yet.
+// ReadAdmin returns the secret of app.RoleAdmin, or app.ErrNotFound if the store has none yet.
 func ReadAdmin(store table.Store) (Secret, error) {
 	var admin string
 	err := readTrust(store, rowAdmin, &admin)

@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"lattice/app"
 	"lattice/internal/notify"
 	"lattice/internal/table"
 )
@@ -19,15 +20,6 @@ import (
 const (
 	secretSize    = 24 // bytes
 	gossipKeySize = 32 // AES-256
-)
-
-// A Role is what a token allows.
-type Role string
-
-// The roles.
-const (
-	RoleAdmin Role = "admin" // everything except acting as a cell
-	RoleJoin  Role = "join"  // only joining as a cell
 )
 
 // Secrets stores the admin secret, the gossip keys, the join tokens and the
@@ -76,21 +68,21 @@ func OpenSecrets(store table.Store) (*Secrets, error) {
 // Damaged returns an error if some tokens or cells could not be read. They have no access.
 func (s *Secrets) Damaged() error { return s.damaged }
 
-// Admin returns the secret of RoleAdmin.
+// Admin returns the secret of app.RoleAdmin.
 func (s *Secrets) Admin() Secret { return Secret(s.state.Load().Admin) }
 
 // Role returns the role of a token, which can be complete or just its secret.
 // If the token is invalid, the error is app.ErrUnauthorized and gives the
 // reason. Secrets are compared in constant time.
-func (s *Secrets) Role(token string) (Role, error) {
+func (s *Secrets) Role(token string) (app.Role, error) {
 	st, secret := s.state.Load(), secretOf(token)
 	if subtle.ConstantTimeCompare([]byte(secret), []byte(st.Admin)) == 1 {
-		return RoleAdmin, nil
+		return app.RoleAdmin, nil
 	}
 	if _, err := st.findToken(secret, time.Now()); err != nil {
 		return "", err
 	}
-	return RoleJoin, nil
+	return app.RoleJoin, nil
 }
 
 // secretOf returns the secret part of a complete token, and token itself if it

@@ -41,14 +41,14 @@ func TestDamagedEntriesAreLeftOut(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, _, err := u.Add("ann", auth.RoleViewer, nil, ""); err != nil {
+	if _, _, err := u.Add("ann", app.RoleViewer, nil, ""); err != nil {
 		t.Fatal(err)
 	}
 	if err := db.Write(table.Batch{"join-tokens/x": []byte("sesame"), "cells/x": []byte("sesame"), "users/x": []byte("sesame")}); err != nil {
 		t.Fatal(err)
 	}
 	s = openSecrets(t, db)
-	if role, err := s.Role(string(token)); err != nil || role != auth.RoleJoin {
+	if role, err := s.Role(string(token)); err != nil || role != app.RoleJoin {
 		t.Errorf("another token: got %v, %v", role, err)
 	}
 	if u, err = auth.OpenUsers(db); err != nil || len(u.List()) != 1 {
@@ -73,12 +73,12 @@ func TestRole(t *testing.T) {
 	}
 	for _, c := range []struct {
 		name, token string
-		want        auth.Role
+		want        app.Role
 	}{
-		{"admin secret", string(s.Admin()), auth.RoleAdmin},
-		{"join secret", string(join), auth.RoleJoin},
-		{"admin token", auth.Token{Secret: s.Admin()}.Reveal(), auth.RoleAdmin},
-		{"join token", auth.Token{Secret: join}.Reveal(), auth.RoleJoin},
+		{"admin secret", string(s.Admin()), app.RoleAdmin},
+		{"join secret", string(join), app.RoleJoin},
+		{"admin token", auth.Token{Secret: s.Admin()}.Reveal(), app.RoleAdmin},
+		{"join token", auth.Token{Secret: join}.Reveal(), app.RoleJoin},
 		{"nothing", "", ""},
 		{"a part", string(s.Admin())[:10], ""},
 		{"of another cluster", string(other.Admin()), ""},

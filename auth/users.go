@@ -18,12 +18,6 @@ import (
 	"lattice/internal/table"
 )
 
-// Roles of users besides RoleAdmin.
-const (
-	RoleEditor Role = "editor" // changes apps, tasks and volumes, but not the cluster
-	RoleViewer Role = "viewer" // reads everything except secrets
-)
-
 const (
 	maxUsers     = 1000
 	maxProjects  = 100 // of a user
@@ -41,7 +35,7 @@ const (
 type User struct {
 	ID       string    `json:"id,omitempty"` // random and never reused; derived from Name and Created if BeforeIDs
 	Name     string    `json:"name"`
-	Role     Role      `json:"role"`               // RoleAdmin, RoleEditor or RoleViewer
+	Role     app.Role  `json:"role"`               // app.RoleAdmin, app.RoleEditor or app.RoleViewer
 	Projects []string  `json:"projects,omitempty"` // the only projects that the user has access to; empty: all
 	Created  time.Time `json:"created_at"`
 	Changed  time.Time `json:"changed_at"` // of the password, token or rights; sessions opened earlier are closed
@@ -107,7 +101,7 @@ func (a account) user() User {
 
 // Add creates a user with a token, and with a password unless that is empty.
 // The token can't be retrieved later.
-func (u *Users) Add(name string, role Role, projects []string, password Secret) (User, Secret, error) {
+func (u *Users) Add(name string, role app.Role, projects []string, password Secret) (User, Secret, error) {
 	projects = normalProjects(projects)
 	if err := errors.Join(validName(name), validRights(role, projects), validPassword(password)); err != nil {
 		return User{}, "", err
@@ -153,14 +147,14 @@ func (u *Users) SetPassword(name string, password Secret) (User, error) {
 }
 
 // WithRights returns the user as SetRights would store them, or an app.ErrInvalid.
-func (u User) WithRights(role Role, projects []string) (User, error) {
+func (u User) WithRights(role app.Role, projects []string) (User, error) {
 	u.Role = role
 	u.Projects = normalProjects(projects)
 	return u, validRights(u.Role, u.Projects)
 }
 
 // SetRights changes the role and the projects of a user.
-func (u *Users) SetRights(name string, role Role, projects []string) (User, error) {
+func (u *Users) SetRights(name string, role app.Role, projects []string) (User, error) {
 	projects = normalProjects(projects)
 	if err := validRights(role, projects); err != nil {
 		return User{}, err
@@ -269,12 +263,12 @@ func normalProjects(names []string) []string {
 	return slices.Compact(names)
 }
 
-func validRights(role Role, projects []string) error {
+func validRights(role app.Role, projects []string) error {
 	switch {
-	case role != RoleAdmin && role != RoleEditor && role != RoleViewer:
-		return app.Invalid("unknown role %.40q: use %s, %s or %s", role, RoleAdmin, RoleEditor, RoleViewer)
-	case role == RoleAdmin && len(projects) > 0:
-		return app.Invalid("admins have access to all projects: use the role %s or %s to limit a user to some", RoleEditor, RoleViewer)
+	case role != app.RoleAdmin && role != app.RoleEditor && role != app.RoleViewer:
+		return app.Invalid("unknown role %.40q: use %s, %s or %s", role, app.RoleAdmin, app.RoleEditor, app.RoleViewer)
+	case role == app.RoleAdmin && len(projects) > 0:
+		return app.Invalid("admins have access to all projects: use the role %s or %s to limit a user to some", app.RoleEditor, app.RoleViewer)
 	case len(projects) > maxProjects:
 		return app.Invalid("a user can be limited to at most %d projects, not %d", maxProjects, len(projects))
 	}

@@ -18,11 +18,11 @@ func TestUsers(t *testing.T) {
 		t.Fatal(err)
 	}
 	const password = "a password of some length"
-	ann, token, err := u.Add("ann", auth.RoleViewer, nil, password)
+	ann, token, err := u.Add("ann", app.RoleViewer, nil, password)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, _, err := u.Add("bob", auth.RoleAdmin, nil, ""); err != nil {
+	if _, _, err := u.Add("bob", app.RoleAdmin, nil, ""); err != nil {
 		t.Fatal(err)
 	}
 	again, err := auth.OpenUsers(db)
@@ -30,7 +30,7 @@ func TestUsers(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, u := range []*auth.Users{u, again} {
-		if got, err := u.Login("ann", password); err != nil || got.Role != auth.RoleViewer {
+		if got, err := u.Login("ann", password); err != nil || got.Role != app.RoleViewer {
 			t.Errorf("login: %+v, %v", got, err)
 		}
 		if got, err := u.ByToken(string(token)); err != nil || got.Name != "ann" {
@@ -71,23 +71,23 @@ func TestInvalidUsersAreRefused(t *testing.T) {
 	}
 	for _, tt := range []struct {
 		name     string
-		role     auth.Role
+		role     app.Role
 		projects []string
 		password auth.Secret
 	}{
-		{"", auth.RoleAdmin, nil, ""}, {"Ann", auth.RoleAdmin, nil, ""}, {"a b", auth.RoleAdmin, nil, ""}, {"admin", auth.RoleAdmin, nil, ""},
-		{"ann", auth.RoleJoin, nil, ""}, {"ann", "", nil, ""}, {"ann", auth.RoleAdmin, nil, "short"},
-		{"ann", auth.RoleAdmin, []string{"shop"}, ""}, {"ann", auth.RoleEditor, []string{""}, ""},
-		{"ann", auth.RoleEditor, []string{"shop", "*"}, ""},
+		{"", app.RoleAdmin, nil, ""}, {"Ann", app.RoleAdmin, nil, ""}, {"a b", app.RoleAdmin, nil, ""}, {"admin", app.RoleAdmin, nil, ""},
+		{"ann", app.RoleJoin, nil, ""}, {"ann", "", nil, ""}, {"ann", app.RoleAdmin, nil, "short"},
+		{"ann", app.RoleAdmin, []string{"shop"}, ""}, {"ann", app.RoleEditor, []string{""}, ""},
+		{"ann", app.RoleEditor, []string{"shop", "*"}, ""},
 	} {
 		if _, _, err := u.Add(tt.name, tt.role, tt.projects, tt.password); !errors.Is(err, app.ErrInvalid) {
 			t.Errorf("%+v: %v", tt, err)
 		}
 	}
-	if _, _, err := u.Add("ann", auth.RoleViewer, nil, ""); err != nil {
+	if _, _, err := u.Add("ann", app.RoleViewer, nil, ""); err != nil {
 		t.Fatal(err)
 	}
-	if _, _, err := u.Add("ann", auth.RoleViewer, nil, ""); !errors.Is(err, app.ErrExists) {
+	if _, _, err := u.Add("ann", app.RoleViewer, nil, ""); !errors.Is(err, app.ErrExists) {
 		t.Errorf("twice: %v", err)
 	}
 	if _, err := u.SetPassword("ann", ""); !errors.Is(err, app.ErrInvalid) {
@@ -101,21 +101,21 @@ func TestRightsOfUsers(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ann, token, err := u.Add("ann", auth.RoleEditor, []string{"shop", "blog", "shop"}, "")
+	ann, token, err := u.Add("ann", app.RoleEditor, []string{"shop", "blog", "shop"}, "")
 	if err != nil || !slices.Equal(ann.Projects, []string{"blog", "shop"}) {
 		t.Errorf("got %+v, %v", ann, err)
 	}
-	changed, err := u.SetRights("ann", auth.RoleViewer, []string{"shop"})
-	if err != nil || changed.Role != auth.RoleViewer || !changed.Changed.After(ann.Changed) {
+	changed, err := u.SetRights("ann", app.RoleViewer, []string{"shop"})
+	if err != nil || changed.Role != app.RoleViewer || !changed.Changed.After(ann.Changed) {
 		t.Errorf("got %+v, %v", changed, err)
 	}
-	if _, err := u.SetRights("ann", auth.RoleAdmin, []string{"shop"}); !errors.Is(err, app.ErrInvalid) {
+	if _, err := u.SetRights("ann", app.RoleAdmin, []string{"shop"}); !errors.Is(err, app.ErrInvalid) {
 		t.Errorf("a limited admin: %v", err)
 	}
 	if u, err = auth.OpenUsers(db); err != nil {
 		t.Fatal(err)
 	}
-	if got, err := u.ByToken(string(token)); err != nil || got.Role != auth.RoleViewer || !slices.Equal(got.Projects, []string{"shop"}) {
+	if got, err := u.ByToken(string(token)); err != nil || got.Role != app.RoleViewer || !slices.Equal(got.Projects, []string{"shop"}) {
 		t.Errorf("with the same token after a restart: %+v, %v", got, err)
 	}
 }

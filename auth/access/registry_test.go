@@ -22,7 +22,7 @@ func TestRegistryCaller(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, join, err1 := secrets.CreateToken(app.Owner{}, time.Hour, 1)
-	_, viewer, err2 := users.Add("vic", auth.RoleViewer, nil, "")
+	_, viewer, err2 := users.Add("vic", app.RoleViewer, nil, "")
 	if err := errors.Join(err1, err2); err != nil {
 		t.Fatal(err)
 	}

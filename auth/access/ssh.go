@@ -9,7 +9,7 @@ import (
 
 // SSHUserByToken authenticates a user by token. Viewers are refused.
 func (d Directory) SSHUserByToken(token string) (sshd.User, error) {
-	if role, err := d.secrets.Role(token); err == nil && role == auth.RoleAdmin {
+	if role, err := d.secrets.Role(token); err == nil && role == app.RoleAdmin {
 		return d.SSHUserByName(app.AdminName)
 	}
 	user, err := d.users.ByToken(token)
@@ -47,7 +47,7 @@ func (d Directory) checkSSHAccess(name string, seen auth.User) error {
 	switch {
 	case !ok:
 		return app.Unauthorized("the user %s was removed", name)
-	case user.Role != auth.RoleAdmin && user.Role != auth.RoleEditor:
+	case user.Role != app.RoleAdmin && user.Role != app.RoleEditor:
 		return app.Unauthorized("%s has read-only access and can't open sessions: ask an admin", name)
 	case !user.Changed.Equal(seen.Changed):
 		return app.Unauthorized("the token, password or rights of %s have changed: log in again", name)

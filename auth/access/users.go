@@ -53,7 +53,7 @@ func (d Directory) Resolve(o app.Owner, since time.Time) app.Principal {
 func (d Directory) EditedProjects() []string {
 	var all []string
 	for _, user := range d.users.List() {
-		if user.Role == auth.RoleEditor {
+		if user.Role == app.RoleEditor {
 			all = append(all, user.Projects...)
 		}
 	}
@@ -61,13 +61,7 @@ func (d Directory) EditedProjects() []string {
 }
 
 func (d Directory) Role(token string) (app.Role, error) {
-	switch role, err := d.secrets.Role(token); {
-	case err != nil:
-		return "", err
-	case role == auth.RoleAdmin:
-		return app.RoleAdmin, nil
-	}
-	return app.RoleJoin, nil
+	return d.secrets.Role(token)
 }
 
 func (d Directory) Cell(cert *x509.Certificate) (string, context.Context, error) {
@@ -90,7 +84,7 @@ func userStatus(u auth.User) api.UserStatus {
 }
 
 func (d Directory) AddUser(r api.UserRequest) (api.NewUser, error) {
-	user, secret, err := d.users.Add(r.Name, auth.Role(r.Role), r.Projects, auth.Secret(r.Password))
+	user, secret, err := d.users.Add(r.Name, app.Role(r.Role), r.Projects, auth.Secret(r.Password))
 	if err != nil {
 		return api.NewUser{}, err
 	}
@@ -112,9 +106,9 @@ func (d Directory) PlanChange(name string, r api.UserChange) (app.Account, api.U
 		return toAccount(user), userStatus(user), nil
 	}
 
-	role := cmp.Or(auth.Role(r.Rights.Role), user.Role)
+	role := cmp.Or(app.Role(r.Rights.Role), user.Role)
 	projects := r.Rights.Projects
-	if projects == nil && role != auth.RoleAdmin {
+	if projects == nil && role != app.RoleAdmin {
 		projects = user.Projects
 	}
 	user, err := user.WithRights(role, projects)
@@ -127,7 +121,7 @@ func (d Directory) ChangeUser(name string, r api.UserChange) (api.NewUser, error
 		if err != nil {
 			return api.NewUser{}, err
 		}
-		user, err := d.users.SetRights(name, auth.Role(after.Role), after.Projects)
+		user, err := d.users.SetRights(name, after.Role, after.Projects)
 		return api.NewUser{UserStatus: userStatus(user)}, err
 	}
 	if r.Password != "" {
@@ -159,7 +153,7 @@ func (d Directory) UserByName(name string) (app.Principal, bool) {
 }
 
 func toCaller(u auth.User) app.Principal {
-	return app.Principal{ID: u.ID, Name: u.Name, Role: app.Role(u.Role), Projects: u.Projects, CredentialsSince: u.Changed}
+	return app.Principal{ID: u.ID, Name: u.Name, Role: u.Role, Projects: u.Projects, CredentialsSince: u.Changed}
 }
 
 func toAccount(u auth.User) app.Account {

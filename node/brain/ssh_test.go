@@ -36,7 +36,7 @@ func TestSSHTargetsOfLimitedUsers(t *testing.T) {
 	if _, err := l.sched.CreateTask(app.WithPrincipal(t.Context(), app.AdminToken()), build); err != nil {
 		t.Fatal(err)
 	}
-	if _, _, err := users.Add("ann", auth.RoleEditor, []string{"shop"}, ""); err != nil {
+	if _, _, err := users.Add("ann", app.RoleEditor, []string{"shop"}, ""); err != nil {
 		t.Fatal(err)
 	}
 	ann, err := l.directory.SSHUserByName("ann")
@@ -60,7 +60,7 @@ func TestSSHTargetsOfLimitedUsers(t *testing.T) {
 			t.Errorf("%s to %s: got %v", tt.user, tt.target, err)
 		}
 	}
-	if _, err := users.SetRights("ann", auth.RoleEditor, []string{"zebra"}); err != nil {
+	if _, err := users.SetRights("ann", app.RoleEditor, []string{"zebra"}); err != nil {
 		t.Fatal(err)
 	}
 	if err := ann.CheckAccess(); !errors.Is(err, app.ErrUnauthorized) {

@@ -55,7 +55,7 @@ func populated(t *testing.T, db table.Store) cluster {
 	csr, _, err1 := auth.NewRequest("c1")
 	_, err2 := c.secrets.JoinLocal(c.ca, "c1", csr, time.Hour)
 	_, _, err3 := c.secrets.CreateToken(app.Owner{}, time.Hour, 1)
-	_, _, err4 := c.users.Add("ann", auth.RoleViewer, nil, "")
+	_, _, err4 := c.users.Add("ann", app.RoleViewer, nil, "")
 	must(t, err1, err2, err3, err4)
 	return c
 }
