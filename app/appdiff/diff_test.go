@@ -187,7 +187,7 @@ func TestEveryFieldIsInTheTable(t *testing.T) {
 	}
 	for _, f := range settingFields() {
 		if rows[f.Name] != 1 {
-			t.Errorf("App.%s has %d rows with a label in Fields, want 1; see \"A new field of an app\" in ARCHITECTURE.md", f.Name, rows[f.Name])
+			t.Errorf("App.%s has %d rows with a label in Fields, want 1; see \"Add a field to an app\" in CONTRIBUTING.md", f.Name, rows[f.Name])
 		}
 	}
 }
