@@ -62,6 +62,7 @@ type LiveInstance struct {
 	Unready  bool             `json:"unready,omitempty"`  // its readiness check fails
 	Health   app.HealthStatus `json:"health,omitempty"`   // of a Compose service with a health check
 	Paused   bool             `json:"paused,omitempty"`   // a user or a backup has frozen its processes
+	Resumes  bool             `json:"resumes,omitempty"`  // it is only paused for a moment, as for a backup, and counts as running
 	Sleeping string           `json:"sleeping,omitempty"` // "frozen", "in swap" or "stopped" while it sleeps; Since is when it fell asleep
 	WokenBy  string           `json:"woken_by,omitempty"` // what ended its last sleep, while it is awake
 	Draining bool             `json:"draining,omitempty"` // it gets no new requests

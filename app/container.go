@@ -37,9 +37,6 @@ const LostExitCode = 255
 // IsKept reports whether the container outlives its process.
 func (c ContainerStatus) IsKept() bool { return !c.CreatedAt.IsZero() }
 
-// Halted reports whether the instance doesn't run because a user has stopped it, or not started it yet.
-func (in Instance) Halted() bool { return in.State == Completed && in.Cause == CauseStopped }
-
 // ContainerID returns an ID in Docker's format that stays the same until the container is replaced. It is empty while
 // the instance has no cell. Its short form always has a letter, because libc won't resolve a host name that is a number.
 func (in Instance) ContainerID() string {
@@ -87,25 +84,6 @@ const (
 	ContainerExited     = "exited"
 	ContainerRemoving   = "removing"
 )
-
-// ContainerState returns the state as Docker would call it.
-func (in Instance) ContainerState() string {
-	switch {
-	case in.State == Completed && in.Stopping:
-		return ContainerRemoving
-	case in.State == Completed && in.Exits == 0 && (in.IsKept() || in.Halted()):
-		return ContainerCreated
-	case in.State == Completed:
-		return ContainerExited
-	case in.Paused:
-		return ContainerPaused
-	case in.State == Running, in.State == Claimed && in.GUID != "":
-		return ContainerRunning
-	case in.State == Crashed, in.Exits > 0, in.Crashes > 0:
-		return ContainerRestarting
-	}
-	return ContainerCreated
-}
 
 // ContainerActions returns Docker's words for what has happened to a kept container between two reports: start, die, stop, pause,
 // unpause and "health_status: STATE". Of several starts or exits, it returns only the last.

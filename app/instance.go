@@ -2,6 +2,7 @@ package app
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"net/netip"
 	"reflect"
@@ -9,6 +10,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"lattice/app/human"
 )
 
 // State is the lifecycle state of an instance or task.
@@ -18,7 +21,7 @@ type State string
 const (
 	Unclaimed State = "UNCLAIMED" // not placed on a cell yet
 	Claimed   State = "CLAIMED"   // placed on a cell and starting
-	Running   State = "RUNNING"   // healthy and routable
+	Running   State = "RUNNING"   // started; whether it gets requests depends on its flags
 	Crashed   State = "CRASHED"   // waiting to be restarted
 )
 
@@ -65,7 +68,7 @@ const (
 // Causes set by the scheduler.
 const (
 	CauseRoom   Cause = "room"   // no cell has room for the instance, or none that its rules allow
-	CauseTurn   Cause = "turn"   // there is room, but too many instances are starting already
+	CauseTurn   Cause = "turn"   // it starts by itself later: too many instances are starting, or its volume is being copied
 	CauseVolume Cause = "volume" // the cell that has its volume can't run it now; or, set by the cell, another instance still uses the volume
 
 	CauseHostPath Cause = "host-path" // the cell on which it has written to a host path can't run it now
@@ -177,14 +180,6 @@ const (
 	CrashLoop  = 3
 	StableTime = time.Minute
 )
-
-// KeepsCrashing reports whether the instance is in a crash loop, even if it happens to be running.
-func (in Instance) KeepsCrashing(now time.Time) bool {
-	return in.Crashes >= CrashLoop && in.State != Completed && !(in.State == Running && now.Sub(in.Since) >= StableTime)
-}
-
-// Succeeded reports whether the instance is Completed with exit code 0.
-func (in Instance) Succeeded() bool { return in.State == Completed && in.Cause == CauseCompleted }
 
 // PullProgress is the progress of an image pull, in bytes. Total is 0 until
 // it is known.
@@ -299,7 +294,7 @@ func (c *Cell) SameLabels(other *Cell) bool {
 func SortInstances(all []Instance, revision uint64) {
 	rank := func(in *Instance) int {
 		switch {
-		case in.Stopping || in.Draining:
+		case in.Leaving():
 			return 3
 		case in.IsRolledBack(revision):
 			return 2
@@ -329,4 +324,12 @@ func (in *Instance) SameRoutes(other *Instance) bool {
 		in.Draining == other.Draining && in.Stopping == other.Stopping && in.Stray == other.Stray &&
 		in.Health == other.Health && in.NotListening == other.NotListening && in.StopsWhenIdle() == other.StopsWhenIdle() &&
 		in.IP == other.IP && in.Host == other.Host && slices.Equal(in.Ports, other.Ports)
+}
+
+// String describes the progress of an image pull.
+func (p PullProgress) String() string {
+	if p.Total <= 0 {
+		return "pulling the image: " + human.Size(p.Done) + " so far"
+	}
+	return fmt.Sprintf("pulling the image: %s of %s (%d%%)", human.Size(p.Done), human.Size(p.Total), min(100, p.Done*100/p.Total))
 }

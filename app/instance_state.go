@@ -8,63 +8,125 @@ import (
 	"lattice/app/human"
 )
 
-// StateText returns the state as lists show it, which may also be STRAY, STOPPING, DRAINING, SLEEPING, UNREADY or FAILED, and
-// for a Compose service CREATED, PAUSED or STOPPED.
-func (in Instance) StateText() string {
-	switch {
-	case in.Stray:
-		return "STRAY"
-	case in.Stopping:
-		return "STOPPING"
-	case in.Draining:
-		return "DRAINING"
-	case in.Paused, in.PausedFor != "":
-		return "PAUSED"
-	case in.Asleep():
-		return "SLEEPING"
-	case in.Halted() && in.Exits == 0:
-		return "CREATED"
-	case in.Halted():
-		return "STOPPED"
-	case in.State == Running && in.Unready:
-		return "UNREADY"
-	case in.State == Completed && !in.Succeeded():
-		return "FAILED"
-	}
-	return string(in.State)
+// When does an instance count as up? This file has the answer, so that no reader has to combine State with the flags.
+//
+// Each of these steps includes the ones above it:
+//
+//	Started    It has passed its health check, or for a Compose service, its process runs. Its State is Running.
+//	Up         It isn't being stopped. Cells count such instances as running.
+//	Ready      Its readiness check passes, if it has one. Waits, rollouts, dependencies, alerts and metrics ask this.
+//	InService  It isn't draining, and the brain knows it. Other apps are sent to such instances.
+//
+// Routers ask Routable, which differs from InService only for Compose services.
+//
+// Sleep and pauses change none of these answers. A request wakes a sleeping instance, and waits for a paused one, so a backup fails
+// no wait or rollout, and raises no alert. The exception is an instance that has lost the lease of a volume: it may never resume, so
+// its cell reports it as Unready.
+
+// Started reports whether the instance has finished starting, and hasn't ended since. It may be unready, or on its way out.
+func (in Instance) Started() bool { return in.State == Running }
+
+// Up reports whether the instance has started and isn't being stopped.
+func (in Instance) Up() bool { return in.Started() && !in.Stopping }
+
+// Ready reports whether the instance is up and passes its readiness check. A draining instance is still ready.
+func (in Instance) Ready() bool { return in.Up() && !in.Unready }
+
+// InService reports whether the instance is ready and meant to stay.
+func (in Instance) InService() bool { return in.Ready() && in.Staying() }
+
+// Routable reports whether routers may send new traffic to the instance. A Compose service is routable whatever its health
+// check says, as in Docker, but for TCP only once it listens. Routers prefer the routable instances that are Ready.
+func (in Instance) Routable(transport Transport) bool {
+	passesCheck := !in.Unready || in.Health != ""
+	listens := !in.NotListening || transport == UDP
+	return in.Started() && in.Staying() && passesCheck && listens
 }
 
-// ReasonText says what happened last, or what the instance is waiting for.
-func (in Instance) ReasonText(now time.Time) string {
+// Accepting reports whether the instance is in service and accepts connections, so that it can take over another one's traffic.
+func (in Instance) Accepting() bool { return in.InService() && !in.NotListening }
+
+// AwaitsReadiness reports whether the instance has started, but its readiness check fails or has yet to pass.
+func (in Instance) AwaitsReadiness() bool { return in.Started() && in.Unready }
+
+// Active reports whether a cell is starting or running the instance.
+func (in Instance) Active() bool { return in.State == Claimed || in.State == Running }
+
+// HasProcess reports whether the instance's container has been given a process, healthy or not.
+func (in Instance) HasProcess() bool { return in.Active() && in.GUID != "" }
+
+// OnItsWay reports whether the instance is at any step before its first request, and nothing has gone wrong so far.
+func (in Instance) OnItsWay() bool {
 	switch {
-	case in.PausedFor != "" && in.Cause != CauseLease:
-		return "paused for " + in.PausedFor
-	case in.Pull != nil:
-		return in.Pull.String()
-	case in.WaitsForRequests():
-		return fmt.Sprintf("waiting for %s, up to %s", in.OpenRequests, human.Age(in.DrainUntil.Sub(now)))
-	case in.HookFailure != "":
-		return in.HookFailure
-	case in.Reason == "":
-		return ""
-	case in.State == Crashed && in.RetryAt.After(now):
-		return in.Reason + ", restart in " + human.Age(in.RetryAt.Sub(now))
-	case in.WaitsForRoom(), in.Unready, in.Cause == CauseClosedPort, in.Cause == CauseTurn, in.Cause == CausePeer, in.Cause == CauseAtWork:
-		return in.Reason
-	case in.State == Running && in.KeepsCrashing(now):
-		return fmt.Sprintf("crashed %d times, last: %s", in.Crashes, in.Reason)
-	case in.State == Running, in.State == Claimed && in.Crashes > 0:
-		return "last crash: " + in.Reason
+	case in.Crashes > 0:
+		return false
+	case in.State == Unclaimed:
+		return in.Reason == "" // the next plan places it, or says why not
+	case in.State == Claimed, in.NotListening:
+		return true
 	}
-	return in.Reason
+	return in.AwaitsReadiness() && in.Health == "" && in.Cause == ""
 }
 
-// String describes the progress of an image pull.
-func (p PullProgress) String() string {
-	if p.Total <= 0 {
-		return "pulling the image: " + human.Size(p.Done) + " so far"
-	}
-	return fmt.Sprintf("pulling the image: %s of %s (%d%%)", human.Size(p.Done), human.Size(p.Total), min(100, p.Done*100/p.Total))
+// Unplaceable reports whether the scheduler has found no cell for the instance. One that waits for its turn isn't unplaceable.
+func (in Instance) Unplaceable() bool {
+	return in.State == Unclaimed && in.Reason != "" && in.Cause != CauseTurn
+}
+
+// Restarting reports whether the instance has crashed and hasn't finished starting again.
+func (in Instance) Restarting() bool { return in.Crashes > 0 && !in.Started() && in.State != Completed }
+
+// Leaving reports whether the instance is draining or being stopped.
+func (in Instance) Leaving() bool { return in.Draining || in.Stopping }
+
+// Staying reports whether the brain knows the instance and isn't taking it away.
+func (in Instance) Staying() bool { return !in.Leaving() && !in.Stray }
+
+// IsDesired reports whether the instance is staying, and has one of the indexes that a asks for.
+func (in Instance) IsDesired(a App) bool { return in.Staying() && in.Index < a.DesiredInstances() }
+
+// CountsFor reports whether the instance's health says something about a. Unlike IsDesired, it includes draining instances.
+func (in Instance) CountsFor(a App) bool {
+	return !in.Stopping && !in.Stray && in.Index < a.DesiredInstances()
+}
+
+// IsCurrent reports whether the instance is staying, and runs the revision that a has now.
+func (in Instance) IsCurrent(a App) bool { return in.Staying() && in.Revision == a.Revision }
+
+// Frozen reports whether a user or Lattice has paused the instance. Sleep doesn't count; see Asleep.
+func (in Instance) Frozen() bool { return in.Paused || in.PausedFor != "" }
+
+// PausedBriefly reports whether only Lattice has paused the instance, as for a backup, and will resume it in a moment.
+func (in Instance) PausedBriefly() bool {
+	return in.PausedFor != "" && !in.Paused && in.Cause != CauseLease
+}
+
+// AtRest reports whether the instance is a kept container that has files, but no process.
+func (in Instance) AtRest() bool {
+	return in.IsKept() && !in.Stopping && (in.State == Completed || in.State == Crashed)
+}
+
+// Failed reports whether the instance has ended for good, neither with exit code 0 nor because a user has stopped it.
+func (in Instance) Failed() bool { return in.State == Completed && !in.Succeeded() && !in.Halted() }
+
+// Halted reports whether the instance doesn't run because a user has stopped it, or not started it yet.
+func (in Instance) Halted() bool { return in.State == Completed && in.Cause == CauseStopped }
+
+// Succeeded reports whether the instance is Completed with exit code 0.
+func (in Instance) Succeeded() bool { return in.State == Completed && in.Cause == CauseCompleted }
+
+// KeepsCrashing reports whether the instance is in a crash loop, even if it happens to be running.
+func (in Instance) KeepsCrashing(now time.Time) bool {
+	return in.Crashes >= CrashLoop && in.State != Completed && !(in.State == Running && now.Sub(in.Since) >= StableTime)
+}
+
+// Asleep reports whether the instance is sleeping.
+func (in *Instance) Asleep() bool { return in.Sleep != nil && in.Sleep.State == SleepAsleep }
+
+// KeepsGroupAwake reports whether the other instances of its SleepGroup must stay awake for the instance. Those that have
+// ended, or that a user has paused, don't need them.
+func (in *Instance) KeepsGroupAwake() bool {
+	return in.State != Completed && !in.Paused && (in.State != Running || in.Sleep == nil || in.Sleep.State == SleepAwake)
 }
 
 // WaitsForRequests reports whether in is stopped when its open requests have ended.
@@ -98,14 +160,78 @@ func (s Status) RunningCount() int {
 	return len(up)
 }
 
-// IsDesired reports whether in is one of the instances that a asks for, and neither
-// stopping nor unknown to the brain.
-func (in Instance) IsDesired(a App) bool {
-	return !in.Stopping && !in.Draining && !in.Stray && in.Index < a.DesiredInstances()
-}
-
 // RunningRevision returns how many of the desired instances run a revision.
 func (s Status) RunningRevision(revision uint64) int {
 	s.Instances = slices.DeleteFunc(slices.Clone(s.Instances), func(in Instance) bool { return in.Revision != revision })
 	return s.RunningCount()
+}
+
+// ContainerState returns the state as Docker would call it.
+func (in Instance) ContainerState() string {
+	switch {
+	case in.State == Completed && in.Stopping:
+		return ContainerRemoving
+	case in.State == Completed && in.Exits == 0 && (in.IsKept() || in.Halted()):
+		return ContainerCreated
+	case in.State == Completed:
+		return ContainerExited
+	case in.Paused:
+		return ContainerPaused
+	case in.State == Running, in.State == Claimed && in.GUID != "":
+		return ContainerRunning
+	case in.State == Crashed, in.Exits > 0, in.Crashes > 0:
+		return ContainerRestarting
+	}
+	return ContainerCreated
+}
+
+// StateText returns the state as lists show it, which may also be STRAY, STOPPING, DRAINING, SLEEPING, UNREADY or FAILED, and
+// for a Compose service CREATED, PAUSED or STOPPED.
+func (in Instance) StateText() string {
+	switch {
+	case in.Stray:
+		return "STRAY"
+	case in.Stopping:
+		return "STOPPING"
+	case in.Draining:
+		return "DRAINING"
+	case in.Frozen():
+		return "PAUSED"
+	case in.Asleep():
+		return "SLEEPING"
+	case in.Halted() && in.Exits == 0:
+		return "CREATED"
+	case in.Halted():
+		return "STOPPED"
+	case in.AwaitsReadiness():
+		return "UNREADY"
+	case in.Failed():
+		return "FAILED"
+	}
+	return string(in.State)
+}
+
+// ReasonText says what happened last, or what the instance is waiting for.
+func (in Instance) ReasonText(now time.Time) string {
+	switch {
+	case in.PausedFor != "" && in.Cause != CauseLease:
+		return "paused for " + in.PausedFor
+	case in.Pull != nil:
+		return in.Pull.String()
+	case in.WaitsForRequests():
+		return fmt.Sprintf("waiting for %s, up to %s", in.OpenRequests, human.Age(in.DrainUntil.Sub(now)))
+	case in.HookFailure != "":
+		return in.HookFailure
+	case in.Reason == "":
+		return ""
+	case in.State == Crashed && in.RetryAt.After(now):
+		return in.Reason + ", restart in " + human.Age(in.RetryAt.Sub(now))
+	case in.WaitsForRoom(), in.Unready, in.Cause == CauseClosedPort, in.Cause == CauseTurn, in.Cause == CausePeer, in.Cause == CauseAtWork:
+		return in.Reason
+	case in.State == Running && in.KeepsCrashing(now):
+		return fmt.Sprintf("crashed %d times, last: %s", in.Crashes, in.Reason)
+	case in.State == Running, in.State == Claimed && in.Crashes > 0:
+		return "last crash: " + in.Reason
+	}
+	return in.Reason
 }

@@ -101,18 +101,9 @@ type SleepStatus struct {
 	AwakeBytes int64 `json:"awake_bytes,omitempty"` // the largest Instance.MemoryBytes with which it has fallen asleep
 }
 
-// Asleep reports whether the instance is sleeping.
-func (in *Instance) Asleep() bool { return in.Sleep != nil && in.Sleep.State == SleepAsleep }
-
 // StopsWhenIdle reports whether the instance may be stopped, so that its cell answers no connection until it has started
 // again. That doesn't change when it falls asleep or wakes.
 func (in *Instance) StopsWhenIdle() bool { return in.Sleep != nil && in.Sleep.Stop }
-
-// KeepsGroupAwake reports whether the other instances of its SleepGroup must stay awake for the instance. Those that have
-// ended, or that a user has paused, don't need them.
-func (in *Instance) KeepsGroupAwake() bool {
-	return in.State != Completed && !in.Paused && (in.State != Running || in.Sleep == nil || in.Sleep.State == SleepAwake)
-}
 
 // sleep checks the settings of an app or a project.
 func (p *problems) sleep(after Duration, mode SleepMode) {

@@ -74,9 +74,9 @@ func (c Container) StatusText(now time.Time) string {
 func Containers(services []app.Status) (all []Container) {
 	rank := func(a *app.App, in app.Instance) int {
 		switch {
-		case in.Draining || in.Stopping || in.IsRolledBack(a.Revision):
+		case in.Leaving() || in.IsRolledBack(a.Revision):
 			return 0
-		case in.State == app.Running && !in.Unready:
+		case in.Ready():
 			return 2
 		}
 		return 1

@@ -9,7 +9,6 @@ import (
 	"sync"
 	"time"
 
-	"lattice/api/client"
 	"lattice/app"
 )
 
@@ -49,35 +48,6 @@ func (e *Engine) orderOldService(ctx context.Context, a app.App, o app.Order) (a
 		return e.AwaitStopped(ctx, a.Name)
 	}
 	return e.AwaitReady(ctx, a.Name, app.Status{})
-}
-
-// awaitStatus waits, without any output, until check reports done or fails. It is called after each change, and every tickInterval.
-func (e *Engine) awaitStatus(ctx context.Context, name string, limit time.Duration, check func(app.Status, time.Time) (bool, error),
-) (s app.Status, err error) {
-	ctx, stop := context.WithTimeout(ctx, limit)
-	statuses, ended := make(chan app.Status), make(chan error, 1)
-	var watching sync.WaitGroup
-	watching.Go(func() {
-		ended <- client.RetryStream(ctx, func(ctx context.Context) error {
-			return e.Brain.WatchApp(ctx, name, func(s app.Status) error { return client.SendTo(ctx, statuses, s) })
-		}, func(error) {})
-	})
-	defer watching.Wait()
-	defer stop()
-	for tick := time.Tick(tickInterval); ; {
-		select {
-		case s = <-statuses:
-		case <-tick:
-		case err := <-ended:
-			return s, err
-		}
-		if s.App.Name == "" {
-			continue
-		}
-		if done, err := check(s, time.Now()); done || err != nil {
-			return s, err
-		}
-	}
 }
 
 // An orderCondition is met when all containers have carried out an order.

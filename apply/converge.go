@@ -432,7 +432,7 @@ func (c *convergence) report(s *service, word string) {
 func (c *convergence) reportStart(s *service) {
 	for i := 0; i < max(s.Want.Instances, s.have.App.Instances) && !c.applying; i++ {
 		word := "Started"
-		switch ran := func(in app.Instance) bool { return in.Index == i && in.State == app.Running }; {
+		switch ran := func(in app.Instance) bool { return in.Index == i && in.Started() }; {
 		case i >= s.Want.Instances:
 			word = "Removed"
 		case !c.restarting && !s.recreates() && slices.ContainsFunc(s.have.Instances, ran):

@@ -85,7 +85,7 @@ func (e *Engine) startOneOff(ctx context.Context, a app.App) (in app.Instance, e
 		switch in = s.Instances[0]; {
 		case in.HookFailure != "":
 			return false, hookError(s)
-		case in.State == app.Running, in.Exits > 0, a.Origin.Attached && in.GUID != "":
+		case in.Started(), in.Exits > 0, a.Origin.Attached && in.GUID != "":
 			return true, nil
 		case in.State == app.Completed, in.State == app.Crashed:
 			return false, fail(Failed, fmt.Errorf("%s can't be started: %s", a.ContainerName(0), in.Reason))

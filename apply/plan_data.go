@@ -158,7 +158,7 @@ func (d *directory) standsFor(r app.DirectoryUse, all []*directory) bool {
 // isBeingWritten reports whether a container that may be running can write to what r records.
 func isBeingWritten(r app.DirectoryUse, state State) bool {
 	return slices.ContainsFunc(state.Apps, func(s app.Status) bool {
-		running := !s.App.Stopped || slices.ContainsFunc(s.Instances, func(in app.Instance) bool { return in.State == app.Running })
+		running := !s.App.Stopped || slices.ContainsFunc(s.Instances, app.Instance.Started)
 		return running && slices.ContainsFunc(s.App.WrittenData(0), r.Mount().Data("", 0).Overlaps)
 	})
 }

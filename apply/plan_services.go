@@ -199,7 +199,7 @@ func (s *Step) changes() bool { return s.Action != Keep || s.forced }
 
 // isRunning reports whether a container of the service ran before the step.
 func (s *Step) isRunning() bool {
-	return slices.ContainsFunc(s.have.Instances, func(in app.Instance) bool { return in.IsDesired(s.have.App) && in.State == app.Running })
+	return slices.ContainsFunc(s.have.Instances, func(in app.Instance) bool { return in.IsDesired(s.have.App) && in.Started() })
 }
 
 // isServing reports whether the service has an old version that is worth keeping until the new one works. A one-shot service
@@ -207,7 +207,7 @@ func (s *Step) isRunning() bool {
 // its check is wrong.
 func (s *Step) isServing() bool {
 	return !s.oneShot && slices.ContainsFunc(s.have.Instances, func(in app.Instance) bool {
-		return in.IsDesired(s.have.App) && in.State == app.Running && in.Health != app.HealthUnhealthy && !in.KeepsCrashing(time.Now())
+		return in.IsDesired(s.have.App) && in.Started() && in.Health != app.HealthUnhealthy && !in.KeepsCrashing(time.Now())
 	})
 }
 

@@ -239,7 +239,7 @@ func (e *Engine) PublishedPort(ctx context.Context, p ComposeProject, ask Compos
 		return app.PublishedPort{}, err
 	}
 	for _, in := range s.Instances {
-		if in.State != app.Running || ask.Number != 0 && in.Index != ask.Number-1 {
+		if !in.Started() || ask.Number != 0 && in.Index != ask.Number-1 {
 			continue
 		}
 		for _, published := range s.App.PublishedPorts(in.Index) {

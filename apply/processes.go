@@ -29,7 +29,7 @@ func (c ServiceContainer) Name() string { return c.App.ContainerName(c.Instance.
 
 // Runs reports whether the container has a process.
 func (c ServiceContainer) Runs() bool {
-	return c.Instance.GUID != "" && (c.Instance.State == app.Running || c.Instance.State == app.Claimed)
+	return c.Instance.HasProcess()
 }
 
 // ServiceContainers returns the containers of some services, or of all. Each service's are ordered by number, and its one-off

@@ -84,38 +84,61 @@ type condition interface {
 // run waits for the condition and returns the app's last status. The app is never
 // rolled back or removed by this, whatever the result.
 func (w *waiter) run(ctx context.Context) (app.Status, error) {
-	during, stop := context.WithTimeout(ctx, w.timeout())
-	statuses, lines, ended := make(chan app.Status), make(chan app.LogLine), make(chan error, 1)
-	warnings := make(chan string)
-	warn := func(format string, args ...any) { client.SendTo(during, warnings, fmt.Sprintf(format, args...)) }
+	if w.condition == nil {
+		w.condition = &readyCondition{newApp: !w.createdAt.IsZero()}
+	}
+
 	var p Watcher = &quietWatcher{progress: w.Progress}
 	if !w.quiet {
 		p = w.Progress.Watch(!w.createdAt.IsZero())
 	}
+	defer p.Clear()
 	if w.before.App.Name != "" {
 		p.Update(w.before)
 	}
-	var streams sync.WaitGroup
-	streams.Go(func() { ended <- w.watchStatus(during, statuses, warn) })
-	if !w.quiet {
-		streams.Go(func() { w.tailLogs(during, lines, warn) })
-	}
-	defer streams.Wait()
-	defer stop()
-	defer p.Clear()
 
-	tick := time.NewTicker(tickInterval)
-	defer tick.Stop()
-	if w.condition == nil {
-		w.condition = &readyCondition{newApp: !w.createdAt.IsZero()}
+	during, stop := context.WithTimeout(ctx, w.timeout())
+	defer stop()
+
+	var failure error // of the app, as opposed to the watch
+	s, err := w.watch(during, p, func(s app.Status, now time.Time) (bool, error) {
+		done, err := w.condition.check(s, now)
+		if done || err != nil {
+			failure = w.addCause(ctx, s, err)
+		} else if f := dataError(s); f != nil {
+			failure = f
+		}
+		return done || failure != nil, nil
+	})
+	if err != nil {
+		return s, w.watchError(ctx, s, err)
 	}
-	var s app.Status
-	known := false
+	return s, failure
+}
+
+// watch is the loop of every wait. It shows the app's changes on p, and calls met after each change and every tickInterval,
+// until met reports done or fails, the app is removed, or ctx ends.
+func (w *waiter) watch(ctx context.Context, p Watcher, met check) (s app.Status, err error) {
+	var streams sync.WaitGroup
+	defer streams.Wait()
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+
+	statuses := make(chan app.Status)
+	lines := make(chan app.LogLine)
+	warnings := make(chan string)
+	ended := make(chan error, 1)
+	warn := func(format string, args ...any) { client.SendTo(ctx, warnings, fmt.Sprintf(format, args...)) }
+	streams.Go(func() { ended <- w.watchStatus(ctx, statuses, warn) })
+	if !w.quiet {
+		streams.Go(func() { w.tailLogs(ctx, lines, warn) })
+	}
+
+	tick := time.Tick(tickInterval)
 	announced := map[string]bool{}
 	for {
 		select {
 		case s = <-statuses:
-			known = true
 			p.Update(s)
 			if in, waits := s.WaitsForPeer(); waits && !announced[in.Reason] {
 				announced[in.Reason] = true
@@ -127,21 +150,28 @@ func (w *waiter) run(ctx context.Context) (app.Status, error) {
 		case text := <-warnings:
 			p.Warn(text)
 			continue
-		case <-tick.C:
+		case <-tick:
 			p.Tick(time.Now())
 		case err := <-ended:
-			return s, w.watchError(ctx, s, err)
+			return s, err
 		}
-		if !known {
+
+		if s.App.Name == "" { // no status has arrived yet
 			continue
 		}
-		if done, err := w.condition.check(s, time.Now()); done || err != nil {
-			return s, w.addCause(ctx, s, err)
-		}
-		if f := dataError(s); f != nil {
-			return s, f
+		if done, err := met(s, time.Now()); done || err != nil {
+			return s, err
 		}
 	}
+}
+
+// awaitStatus waits, without any output, until met reports done or fails. After limit, the error is context.DeadlineExceeded.
+func (e *Engine) awaitStatus(ctx context.Context, name string, limit time.Duration, met check) (app.Status, error) {
+	ctx, stop := context.WithTimeout(ctx, limit)
+	defer stop()
+
+	w := waiter{Engine: e, app: name, quiet: true}
+	return w.watch(ctx, silentWatcher{}, met)
 }
 
 // A quietWatcher only passes on warnings, and says when an image is pulled.

@@ -45,7 +45,7 @@ func (c *readyCondition) check(s app.Status, now time.Time) (done bool, err erro
 		case in.Stray:
 		case !in.IsDesired(s.App) || !isCurrent(in.Revision, s.App):
 			leftOver = true
-		case in.Succeeded(), in.State == app.Running && !in.Unready && c.stable(in, s.App, now):
+		case in.Succeeded(), in.Ready() && c.stable(in, s.App, now):
 			up[in.Index] = true
 		}
 	}
@@ -56,7 +56,7 @@ func (c *readyCondition) check(s app.Status, now time.Time) (done bool, err erro
 // will.
 func knowsListeners(s app.Status, now time.Time) bool {
 	return !slices.ContainsFunc(s.Instances, func(in app.Instance) bool {
-		return in.State == app.Running && in.Listeners == nil && now.Sub(in.Since) < listenersAfter
+		return in.Started() && in.Listeners == nil && now.Sub(in.Since) < listenersAfter
 	})
 }
 
@@ -95,10 +95,10 @@ func crashError(s app.Status) error {
 		return err
 	}
 	for _, in := range s.Instances {
-		if in.State == app.Completed && !in.Succeeded() && in.IsDesired(s.App) && in.Revision == s.App.Revision {
+		if (in.Failed() || in.Halted()) && in.IsDesired(s.App) && in.Revision == s.App.Revision {
 			return fail(Failed, fmt.Errorf("%s failed: %s", in.Name(), in.Reason))
 		}
-		if !in.IsDesired(s.App) || in.Crashes == 0 || in.State == app.Running || in.State == app.Completed {
+		if !in.IsDesired(s.App) || !in.Restarting() {
 			continue // an instance that is restarting is judged by its last crash
 		}
 		who := in.Name()
@@ -153,7 +153,7 @@ func (c *readyCondition) placementError(s app.Status, now time.Time) error {
 	var reasons []string
 	n := 0
 	for _, in := range s.Instances {
-		if in.IsDesired(s.App) && in.State == app.Unclaimed && in.Reason != "" && in.Cause != app.CauseTurn {
+		if in.IsDesired(s.App) && in.Unplaceable() {
 			n++
 			if !slices.Contains(reasons, in.Reason) {
 				reasons = append(reasons, in.Reason)
@@ -207,7 +207,7 @@ func (c *readyCondition) timeoutError(s app.Status, timeout time.Duration, now t
 // crashedInstance returns the first instance that crashed.
 func (c *readyCondition) crashedInstance(s app.Status) (app.Instance, func(app.LogLine) bool, bool) {
 	i := slices.IndexFunc(s.Instances, func(in app.Instance) bool {
-		return (in.Crashes > 0 || in.State == app.Completed && !in.Succeeded()) && in.IsDesired(s.App)
+		return (in.Crashes > 0 || in.Failed()) && in.IsDesired(s.App)
 	})
 	if i < 0 {
 		return app.Instance{}, nil, false
@@ -238,7 +238,7 @@ func pendingInstances(s app.Status, now time.Time) []string {
 	const most = 5
 	var lines []string
 	for _, in := range s.Instances {
-		if in.Stray || in.Succeeded() || in.State == app.Running && !in.Unready && in.IsDesired(s.App) && isCurrent(in.Revision, s.App) {
+		if in.Stray || in.Succeeded() || in.Ready() && in.IsDesired(s.App) && isCurrent(in.Revision, s.App) {
 			continue
 		}
 		line := in.Name() + " " + in.StateText()

@@ -118,7 +118,7 @@ func (c *rolledOutCondition) stalled(s app.Status, now time.Time) error {
 		if s.App.Rollout.Ignores(in.Index) {
 			continue
 		}
-		if (in.WaitsForRoom() || in.State == app.Unclaimed && in.Reason != "") && !slices.Contains(reasons, in.Reason) {
+		if (in.WaitsForRoom() || in.Unplaceable()) && !slices.Contains(reasons, in.Reason) {
 			reasons = append(reasons, in.Reason)
 		}
 	}

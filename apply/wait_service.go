@@ -54,7 +54,7 @@ func rollingOut(a app.App) bool { return a.Rollout != nil && a.Rollout.State == 
 // currentContainers returns the instances of a Compose service that are neither outdated nor on their way out.
 func currentContainers(s app.Status) []app.Instance {
 	return slices.DeleteFunc(slices.Clone(s.Instances), func(in app.Instance) bool {
-		return in.Stopping || in.Draining || in.Stray || in.Revision != s.App.Revision || in.Index >= s.App.Instances
+		return !in.IsCurrent(s.App) || in.Index >= s.App.Instances
 	})
 }
 
@@ -116,7 +116,7 @@ func (s *service) hasStarted() check {
 	var order orderCondition
 	return func(now app.Status, at time.Time) (bool, error) {
 		if s.rollout != 0 {
-			n, err := s.count(now, func(in app.Instance, _ string) (bool, error) { return in.State == app.Running, nil })
+			n, err := s.count(now, func(in app.Instance, _ string) (bool, error) { return in.Started(), nil })
 			return n > 0 || !rollingOut(now.App), err
 		}
 		if now.App.Stopped {
@@ -131,7 +131,7 @@ func (s *service) hasStarted() check {
 // isHealthy checks the condition service_healthy.
 func (s *service) isHealthy(now app.Status, _ time.Time) (bool, error) {
 	n, err := s.count(now, func(in app.Instance, name string) (bool, error) {
-		if in.State == app.Running && now.App.ReadinessCheck() == nil {
+		if in.Started() && now.App.ReadinessCheck() == nil {
 			return false, fail(Failed, fmt.Errorf("container %s has no healthcheck configured", name))
 		}
 		return s.isUp(in, name)
@@ -145,12 +145,12 @@ func (s *service) isHealthy(now app.Status, _ time.Time) (bool, error) {
 // isUp reports whether a container runs and passes its health check, if it has one. The error says why it won't.
 func (s *service) isUp(in app.Instance, name string) (bool, error) {
 	switch {
-	case s.hasExited(in), in.State != app.Running && newExits(s.have, in) >= app.CrashLoop:
+	case s.hasExited(in), !in.Started() && newExits(s.have, in) >= app.CrashLoop:
 		return false, fail(Failed, fmt.Errorf("container %s exited (%d)", name, ExitCode(in)))
 	case in.Health == app.HealthUnhealthy:
 		return false, &Failure{Kind: Failed, Err: fmt.Errorf("container %s is unhealthy", name), Details: []string{in.Reason}}
 	}
-	return in.State == app.Running && !in.Unready, nil
+	return in.Ready(), nil
 }
 
 // settleTime is how long a container without a health check must run to count as working. Docker Compose looks for the first

@@ -194,7 +194,7 @@ func (c *call) gaugeEnvelopes(s logSource, q logQuery) ([]envelope, error) {
 	meter, err := c.measureLogs(s.status)
 	var all []envelope
 	for _, in := range s.status.Instances {
-		if in.State == app.Running {
+		if in.Started() {
 			// So that clients who follow get one for each interval, and don't skip the lines that are still on their way.
 			at := meter.to.Add(-shownAfter).Truncate(rateWindow)
 			all = append(all, s.gauges(in, at, meter.rate(in))...)

@@ -23,7 +23,7 @@ func instances(a cfApp) []app.Instance {
 		found = slices.Concat(a.status.Instances, found)
 	}
 	for _, in := range found {
-		if in.Index >= 0 && in.Index < len(all) && !in.Stopping && !in.Draining {
+		if in.Index >= 0 && in.Index < len(all) && !in.Leaving() {
 			all[in.Index] = in
 		}
 	}
@@ -125,7 +125,8 @@ func (c *call) showStats() (any, error) {
 			s.Details = new(in.SleepText(now))
 		}
 		if s.State != "DOWN" {
-			s.Routable, s.Uptime = in.State == app.Running && !in.Unready, int(now.Sub(in.Since).Seconds())
+			s.Routable = in.Routable(app.TCP)
+			s.Uptime = int(now.Sub(in.Since).Seconds())
 			s.containerStats = statsOf(in, now)
 			s.LogRateLimit, s.Usage.LogRate = fromLogRateLimit(p.status.App.LogRateLimit), meter.rate(in)
 		} else if in.Cause == app.CauseRoom { // the words that scripts look for

@@ -146,7 +146,7 @@ func (c *call) waitStarted(a app.App) error {
 		crashed, reason := 0, ""
 		for _, in := range current(st) {
 			unplaceable := in.Cause == app.CauseRoom || in.Cause == app.CausePlatform
-			if in.State == app.Running || unplaceable && len(st.Instances) == len(current(st)) { // clients show why it waits
+			if in.Started() || unplaceable && len(st.Instances) == len(current(st)) { // clients show why it waits
 				return true, nil
 			}
 			if in.State == app.Crashed && in.Crashes > 1 {
@@ -177,6 +177,6 @@ func startError(reason string) error {
 // current returns the instances of the wanted revision that aren't about to stop.
 func current(st app.Status) []app.Instance {
 	return slices.DeleteFunc(slices.Clone(st.Instances), func(in app.Instance) bool {
-		return in.Stopping || in.Draining || in.Revision != st.App.Revision && in.State != app.Unclaimed
+		return !in.IsCurrent(st.App) && in.State != app.Unclaimed
 	})
 }

@@ -108,7 +108,7 @@ func (b *Broker) endOnDeadCells() {
 // in the whole session: when in is done, the session ends with its cause as the error.
 // The caller must Close it.
 func (b *Broker) Open(ctx, in context.Context, o sessions.Spec) (*Session, error) {
-	if kind := o.Request.Kind; isAtRest(o.Target) && kind != sessions.KindRead && kind != sessions.KindWrite {
+	if kind := o.Request.Kind; o.Target.AtRest() && kind != sessions.KindRead && kind != sessions.KindWrite {
 		return nil, notRunningError(o.Target)
 	}
 	s, err := b.register(in, o)
@@ -207,7 +207,7 @@ func (b *Broker) Pending(cell string) []sessions.Pending {
 	for _, id := range slices.Sorted(maps.Keys(b.open)) {
 		if s := b.open[id]; s.link == nil && s.order.Target.Cell == cell && s.ctx.Err() == nil {
 			w := sessions.Pending{ID: id, App: s.order.Target.App, GUID: s.order.Target.GUID, Request: s.order.Request}
-			if isAtRest(s.order.Target) {
+			if s.order.Target.AtRest() {
 				w.Stopped = s.order.Target.ID
 			}
 			wanted = append(wanted, w)

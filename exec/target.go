@@ -27,14 +27,14 @@ func FindInstance(st app.Status, index int) (app.Instance, error) {
 		}
 		if in.Paused {
 			why = app.Invalid("%s is paused: 'ltc compose unpause' lets it continue", in.Name())
-		} else if in.GUID != "" && (!in.Stopping || in.IsKept() && st.App.Stopped) && (in.State == app.Running || in.State == app.Claimed) {
+		} else if in.HasProcess() && (!in.Stopping || (in.IsKept() && st.App.Stopped)) {
 			return in, nil
 		}
 		if why == nil {
 			why = notRunningError(in)
 		}
 	}
-	if i := slices.IndexFunc(all, func(in app.Instance) bool { return isAtRest(in) && (index == app.NoIndex || in.Index == index) }); i >= 0 {
+	if i := slices.IndexFunc(all, func(in app.Instance) bool { return in.AtRest() && (index == app.NoIndex || in.Index == index) }); i >= 0 {
 		return all[i], nil
 	}
 	if why == nil {
@@ -43,17 +43,12 @@ func FindInstance(st app.Status, index int) (app.Instance, error) {
 	return app.Instance{}, why
 }
 
-// isAtRest reports whether in is a container that has files, but no process.
-func isAtRest(in app.Instance) bool {
-	return in.IsKept() && !in.Stopping && (in.State == app.Completed || in.State == app.Crashed)
-}
-
 // preference ranks the instances a user most likely means; lower is better.
 func preference(in app.Instance) int {
 	switch {
-	case in.State == app.Running && !in.Draining:
+	case in.Started() && !in.Leaving():
 		return 0
-	case in.State == app.Running:
+	case in.Started():
 		return 1
 	case in.GUID != "":
 		return 2

@@ -258,7 +258,7 @@ func (f *fingerprinter) options(o *app.RouteOptions) {
 }
 
 func (f *fingerprinter) instance(in *app.Instance) {
-	f.flag(in.State == app.Running)
+	f.flag(in.Started())
 	for _, b := range []bool{in.Unready, in.Health != "", in.NotListening, in.Draining, in.Stopping, in.Stray, in.StopsWhenIdle()} {
 		f.flag(b)
 	}

@@ -19,7 +19,7 @@ func appRoutes(s *app.Status, domain string, ports Ports, local func(cell string
 	}
 	routes := make([]appRoute, 0, len(rules))
 	var sleepPaths []string
-	if slices.ContainsFunc(s.Instances, func(in app.Instance) bool { return in.State == app.Running && !in.Unready }) {
+	if slices.ContainsFunc(s.Instances, app.Instance.Ready) {
 		sleepPaths = s.App.SleepPaths // otherwise an unhealthy Compose service, which still gets requests, answers for itself
 	}
 	byPort := map[int][]*app.Backend{}
@@ -88,13 +88,13 @@ func routableInstances(all []app.Instance, protocol app.Transport) []*app.Instan
 	instances, anyReady := make([]*app.Instance, 0, len(all)), false
 	for i := range all {
 		in := &all[i]
-		if in.State == app.Running && (!in.Unready || in.Health != "") && (!in.NotListening || protocol == app.UDP) &&
-			!in.Draining && !in.Stopping && !in.Stray {
-			instances, anyReady = append(instances, in), anyReady || !in.Unready
+		if in.Routable(protocol) {
+			instances = append(instances, in)
+			anyReady = anyReady || in.Ready()
 		}
 	}
 	if anyReady {
-		instances = slices.DeleteFunc(instances, func(in *app.Instance) bool { return in.Unready })
+		instances = slices.DeleteFunc(instances, func(in *app.Instance) bool { return !in.Ready() })
 	}
 	slices.SortFunc(instances, func(a, b *app.Instance) int {
 		return cmp.Or(

@@ -79,7 +79,7 @@ func (s *Scheduler) observedInstances(name string, now time.Time) (placed []plac
 			UsedMB: in.CountedMemoryMB(), AsleepMB: s.asleepMB(&in), Crashes: in.Crashes, CrashReason: cmp.Or(in.HookFailure, in.Reason),
 			NeverReady: in.Cause == app.CauseReadyTimeout || in.HookFailure != "",
 			Kept:       in.IsKept(),
-			Busy:       mayServe || known && in.State == app.Running && (!draining || d.busy(now)),
+			Busy:       mayServe || known && in.Started() && (!draining || d.busy(now)),
 		}
 		if left := watchLeft(&a, in, now); left > 0 && x.Health == placement.Healthy {
 			x.Health, unsteady = placement.Unhealthy, true
@@ -157,7 +157,7 @@ func (s *Scheduler) health(in app.Instance, known bool) placement.Health {
 		return placement.Unknown
 	case in.HookFailure != "", in.NotListening && s.replacesListener(in):
 		return placement.Unhealthy
-	case in.State == app.Running && !in.Unready && !in.Stopping:
+	case in.Ready():
 		return placement.Healthy
 	}
 	return placement.Unhealthy
@@ -166,7 +166,7 @@ func (s *Scheduler) health(in app.Instance, known bool) placement.Health {
 // replacesListener reports whether another instance with the index of in accepts connections. The caller holds s.mu.
 func (s *Scheduler) replacesListener(in app.Instance) bool {
 	for _, o := range s.index.reportedByApp[in.App] {
-		if o.Index == in.Index && o.ID != in.ID && o.State == app.Running && !o.Stopping && !o.Stray &&
+		if o.Index == in.Index && o.ID != in.ID && o.Up() && !o.Stray &&
 			slices.ContainsFunc(o.Listeners, app.Listener.IsPublic) {
 			return true
 		}

@@ -62,7 +62,7 @@ func withActions(es []app.Event, old, in app.Instance) []app.Event {
 		return es
 	case in.Paused && !old.Paused:
 		es = append(es, instanceEvent(app.EventInstancePaused, in, "its processes are frozen"))
-	case old.Paused && !in.Paused && in.State == app.Running:
+	case old.Paused && !in.Paused && in.Started():
 		es = append(es, instanceEvent(app.EventInstanceUnpaused, in, "its processes continue"))
 	case len(es) == 0 && in.Crashes >= crashLoopThreshold:
 		return nil
@@ -102,7 +102,7 @@ func (d *reportDiffer) diffInstance(old, in app.Instance, now time.Time) []app.E
 	if in.State == app.Claimed && in.GUID != "" && in.GUID != old.GUID && in.Crashes < crashLoopThreshold {
 		es = append(es, instanceEvent(app.EventInstanceStarted, in, "its container has started"))
 	}
-	up, wasUp := in.State == app.Running, old.State == app.Running && old.GUID == in.GUID
+	up, wasUp := in.Started(), old.Started() && old.GUID == in.GUID
 	switch since, quiet := d.unstableSince[in.ID]; {
 	case up && !wasUp && in.Crashes >= crashLoopThreshold:
 		d.unstableSince[in.ID] = now

@@ -53,11 +53,6 @@ func (s *Scheduler) StatusesOf(names []string) (sts []app.Status, missing []stri
 // status returns the status of an app. The caller holds s.mu.
 func (s *Scheduler) status(a app.App, name string) app.Status {
 	all := s.instances(name)
-	for i, in := range all {
-		if in.PausedFor != "" && !in.Unready { // its check doesn't run meanwhile
-			all[i].Health = ""
-		}
-	}
 	return app.Status{
 		App: a, Instances: all, Awaited: isAwaited(a, all), PortsClosed: a.ClosesPorts(all),
 		HostPaths: s.hostPaths[app.ProjectOf(name)].MountedBy(&a),
@@ -71,26 +66,13 @@ func isAwaited(a app.App, instances []app.Instance) bool {
 	for _, in := range instances {
 		switch {
 		case in.Stray || in.Index >= a.DesiredInstances(), in.Cause == app.CauseDataChanged && !a.RestoresData(time.Now()):
-		case in.Draining, in.Stopping, isOnItsWay(&in):
+		case in.Leaving(), in.OnItsWay():
 			awaited = true
-		case in.State == app.Running && (!in.Unready || in.Health != ""):
+		case in.Routable(app.UDP): // whether it listens or not
 			return false
 		}
 	}
 	return awaited
-}
-
-// isOnItsWay reports whether an instance is at any step before its first request, and nothing has gone wrong so far.
-func isOnItsWay(in *app.Instance) bool {
-	switch {
-	case in.Crashes > 0:
-		return false
-	case in.State == app.Unclaimed:
-		return in.Reason == "" // the next plan places it, or says why not
-	case in.State == app.Claimed, in.NotListening:
-		return true
-	}
-	return in.State == app.Running && in.Unready && in.Health == "" && in.Cause == "" // its readiness check has yet to pass
 }
 
 // CellsWithoutReport returns the cells that have placements but haven't sent a report since
@@ -150,7 +132,7 @@ func (s *Scheduler) instancesIn(buffer []app.Instance, name string) []app.Instan
 		if d, ok := s.draining[p.ID]; ok {
 			in.Draining, in.OpenRequests, in.DrainUntil = true, d.open, d.until
 		}
-		if r := s.unplaceable[instanceKey{p.App, p.Index}]; r.Reason != "" && in.State == app.Running {
+		if r := s.unplaceable[instanceKey{p.App, p.Index}]; r.Reason != "" && in.Started() {
 			in.Reason, in.Cause = r.Reason, r.Cause
 			if r.Cause == app.CauseHostPath {
 				in.Reason = "stays where it is: " + r.Reason
@@ -282,7 +264,7 @@ func (s *Scheduler) usageOf(cell string) cellUsage {
 		switch {
 		case !known || in.State == app.Claimed && !in.Stopping:
 			u.instances.Claimed++
-		case in.State == app.Running && !in.Stopping:
+		case in.Up():
 			u.instances.Running++
 		}
 	}

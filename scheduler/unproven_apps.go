@@ -38,7 +38,7 @@ func (s *Scheduler) earliestProven(name string, now time.Time) time.Time {
 		if p.Ended != nil && p.Ended.Succeeded() {
 			return now
 		}
-		if in, _ := s.reportedInstance(p); in.State == app.Running && in.Since.Before(since) {
+		if in, _ := s.reportedInstance(p); in.Started() && in.Since.Before(since) {
 			since = in.Since
 		}
 	}
@@ -57,9 +57,9 @@ func (s *Scheduler) failedToStart(name string) bool {
 	for _, in := range s.instances(name) {
 		switch {
 		case in.Stopping, in.Stray:
-		case in.State == app.Running && !in.KeepsCrashing(time.Now()), in.Succeeded():
+		case in.Started() && !in.KeepsCrashing(time.Now()), in.Succeeded():
 			return false
-		case in.Crashes > 0, in.State == app.Completed, in.State == app.Unclaimed && in.Reason != "" && in.Cause != app.CauseTurn:
+		case in.Crashes > 0, in.State == app.Completed, in.Unplaceable():
 			failed = true
 		}
 	}

@@ -42,7 +42,7 @@ func (s *Scheduler) Inherit(routes []wire.RouteConfig) {
 	defer s.mu.Unlock()
 	for _, r := range routes {
 		for _, in := range r.Instances {
-			if p := s.placements[in.ID]; p != nil && p.Ended == nil && in.State == app.Running && !in.Stopping {
+			if p := s.placements[in.ID]; p != nil && p.Ended == nil && in.Instance().Up() {
 				s.unsupervised[p.App] = append(s.unsupervised[p.App], in.Instance())
 			}
 		}
@@ -63,7 +63,7 @@ func (s *Scheduler) keepUnsupervised(cell string) {
 		return
 	}
 	for p := range s.placementsOn(cell) {
-		if in, ok := s.reportedInstance(p); ok && in.State == app.Running && !in.Stopping {
+		if in, ok := s.reportedInstance(p); ok && in.Up() {
 			_, in.Draining = s.draining[p.ID]
 			s.unsupervised[p.App] = append(s.unsupervised[p.App], in)
 		}

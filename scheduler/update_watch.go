@@ -13,7 +13,7 @@ const updateWatch = 3 * time.Second
 // watchLeft returns how much longer an instance has to run before it counts as healthy in the rollout of a. It is 0 for most.
 func watchLeft(a *app.App, in app.Instance, now time.Time) time.Duration {
 	r := a.Rollout
-	if !a.Compose || r == nil || r.Ended() || in.Revision != r.To || in.State != app.Running || a.ReadinessCheck() != nil {
+	if !a.Compose || r == nil || r.Ended() || in.Revision != r.To || !in.Started() || a.ReadinessCheck() != nil {
 		return 0
 	}
 	if left := updateWatch - now.Sub(in.Since); left > 0 && left < 2*updateWatch { // more: the cell's clock is ahead

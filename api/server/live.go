@@ -329,13 +329,14 @@ func newLiveApp(st app.Status) liveApp {
 func liveInstance(in app.Instance) api.LiveInstance {
 	v := api.LiveInstance{
 		ID: in.ID, App: in.App, Index: in.Index, Revision: in.Revision, GUID: in.GUID, Cell: in.Cell,
-		State: in.State, Since: millis(in.Since), Unready: in.Unready, Draining: in.Draining, Stopping: in.Stopping, Paused: in.Paused,
+		State: in.State, Since: millis(in.Since), Unready: in.Unready, Draining: in.Draining, Stopping: in.Stopping, Paused: in.Frozen(),
 		Health: in.Health, Crashes: in.Crashes, Reason: in.Reason, Cause: in.Cause, RetryAt: millis(in.RetryAt),
 		MemoryMB: in.MemoryMB, DiskMB: in.DiskMB,
 	}
 	v.ID = cmp.Or(v.ID, in.Name())
 	if in.PausedFor != "" {
-		v.Paused, v.Health, v.Reason = true, "", in.ReasonText(time.Time{})
+		v.Resumes = in.PausedBriefly()
+		v.Reason = in.ReasonText(time.Time{})
 	}
 	if in.Asleep() {
 		v.Sleeping, v.Since = in.Sleep.Depth(), millis(in.Sleep.Since)

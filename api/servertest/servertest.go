@@ -33,7 +33,7 @@ func CountInstances(apps []app.Status) map[string]app.InstanceCount {
 			n := counts[in.Cell]
 			switch {
 			case in.Stopping:
-			case in.State == app.Running:
+			case in.Started():
 				n.Running++
 			case in.State == app.Claimed:
 				n.Claimed++

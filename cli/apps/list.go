@@ -114,7 +114,7 @@ func instancesField(s app.Status, running string) cmdutil.Field {
 		return cmdutil.Styled(fmt.Sprintf("%d/%d crashing", up, want), cmdutil.Red)
 	}
 	ready := s
-	ready.Instances = slices.DeleteFunc(slices.Clone(s.Instances), func(in app.Instance) bool { return in.State == app.Running && in.Unready })
+	ready.Instances = slices.DeleteFunc(slices.Clone(s.Instances), app.Instance.AwaitsReadiness)
 	if n := up - ready.RunningCount(); n > 0 {
 		return cmdutil.Styled(fmt.Sprintf("%d/%d%s, %d not ready", up, want, running, n), cmdutil.Yellow)
 	}

@@ -55,7 +55,7 @@ func (p *progress) Update(s app.Status) {
 		if in.Stray || len(s.Instances) > maxDetailedInstances && in.State != app.Crashed {
 			continue
 		}
-		if in.Crashes > 0 && !in.Unready && !in.Stopping && (in.State == app.Claimed || in.State == app.Running) &&
+		if in.Crashes > 0 && !in.Unready && !in.Stopping && in.Active() &&
 			in.Cause != app.CauseClosedPort && !listensElsewhere(in) {
 			continue // the crash was reported, and the end says whether it runs
 		}
@@ -64,7 +64,7 @@ func (p *progress) Update(s app.Status) {
 		}
 		text := stateText(p.Screen, in, p.showRevisions)
 		of := instanceKey{in.Index, in.ID, in.Stopping}
-		news := p.printed[of] != text && !(first && !p.newApp && in.State == app.Running && !in.Stopping)
+		news := p.printed[of] != text && !(first && !p.newApp && in.Up())
 		p.printed[of] = text
 		if news {
 			p.println(fmt.Sprintf("%s/%d %s", s.App.Name, in.Index, text))
@@ -173,7 +173,7 @@ func summary(s app.Status, now time.Time) string {
 			counts["draining"]++
 		case !in.IsDesired(s.App):
 			counts["stopping"]++
-		case in.State != app.Running:
+		case !in.Started():
 			counts[strings.ToLower(state)]++
 		}
 	}

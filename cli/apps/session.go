@@ -91,7 +91,7 @@ func findExecTarget(cmd *cobra.Command, text string, index int) (execTarget, err
 // the brain returns a better error.
 func firstRunning(st app.Status) int {
 	for _, in := range st.Instances { // by index
-		if in.State == app.Running && !in.Stopping {
+		if in.Up() {
 			return in.Index
 		}
 	}

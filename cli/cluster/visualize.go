@@ -114,7 +114,7 @@ func dots(s *cmdutil.Screen, all []app.Instance) string {
 		switch {
 		case in.Asleep():
 			text.WriteString(s.Paint(cmdutil.Cyan, "•"))
-		case in.State == app.Running:
+		case in.Started():
 			text.WriteString(s.Paint(cmdutil.Green, "•"))
 		case in.State == app.Crashed:
 			text.WriteString(s.Paint(cmdutil.Red, "×"))

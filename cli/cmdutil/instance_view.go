@@ -72,11 +72,11 @@ func StateField(in app.Instance) Field {
 	case in.Stray:
 	case in.Halted():
 		style = Gray
-	case in.Paused, in.PausedFor != "", in.Stopping, in.Draining, in.State == app.Running && in.Unready, in.State == app.Claimed:
+	case in.Frozen(), in.Leaving(), in.AwaitsReadiness(), in.State == app.Claimed:
 		style = Yellow
 	case in.Asleep():
 		style = Cyan
-	case in.State == app.Running, in.Succeeded():
+	case in.Started(), in.Succeeded():
 		style = Green
 	case in.State == app.Unclaimed && in.Reason == "":
 		style = Cyan
@@ -118,28 +118,28 @@ func listenersText(in app.Instance) string {
 }
 
 func CPUText(in app.Instance) string {
-	if in.State != app.Running {
+	if !in.Started() {
 		return "-"
 	}
 	return fmt.Sprintf("%.1f%%", in.CPUPercent)
 }
 
 func MemoryText(in app.Instance) string {
-	if in.State != app.Running || in.MemoryBytes == 0 { // not measured yet
+	if !in.Started() || in.MemoryBytes == 0 { // not measured yet
 		return "-"
 	}
 	return human.Size(in.MemoryBytes)
 }
 
 func DiskText(in app.Instance) string {
-	if in.State != app.Running || in.DiskBytes == 0 { // not measured yet
+	if !in.Started() || in.DiskBytes == 0 { // not measured yet
 		return "-"
 	}
 	return human.Size(in.DiskBytes)
 }
 
 func Uptime(in app.Instance, now time.Time) string {
-	if in.State != app.Running || in.Since.IsZero() {
+	if !in.Started() || in.Since.IsZero() {
 		return "-"
 	}
 	return human.Age(now.Sub(in.Since))

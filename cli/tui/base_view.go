@@ -134,7 +134,7 @@ func (b *baseView) title(name string, w model) string {
 	for _, s := range w.apps {
 		wanted += s.App.DesiredInstances()
 		for _, in := range s.Instances {
-			if in.State == app.Running && !in.Stopping && !in.Draining {
+			if in.Started() && !in.Leaving() {
 				running++
 			}
 		}

@@ -144,13 +144,13 @@ func (v *clusterView) dot(in app.Instance) string {
 	switch {
 	case in.State == app.Crashed:
 		return v.bad.Render("✖")
-	case in.Stopping, in.Draining:
+	case in.Leaving():
 		return v.appStyle(in.App).Render("◌")
 	case in.Asleep():
 		return v.appStyle(in.App).Render("◐")
-	case in.State == app.Running && in.Unready:
+	case in.AwaitsReadiness():
 		return v.appStyle(in.App).Render("◍")
-	case in.State == app.Running:
+	case in.Started():
 		return v.appStyle(in.App).Render("●")
 	}
 	return v.appStyle(in.App).Render("○")
@@ -180,7 +180,7 @@ func (v *clusterView) legend(apps []app.Status) []string {
 	for i, s := range apps {
 		running := 0
 		for _, in := range s.Instances {
-			if in.State == app.Running && !in.Stopping {
+			if in.Up() {
 				running++
 			}
 		}

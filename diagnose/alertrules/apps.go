@@ -58,7 +58,7 @@ func (d *detector) checkApps() {
 func (d *detector) appCondition(st app.Status) (c Condition, ok bool) {
 	has := func(matches func(app.Instance) bool) bool {
 		return slices.ContainsFunc(st.Instances, func(in app.Instance) bool {
-			return !in.Stopping && !in.Stray && in.Index < st.App.DesiredInstances() && matches(in)
+			return in.CountsFor(st.App) && matches(in)
 		})
 	}
 	what, up := doctor.AppProblem(st, d.Now)
@@ -88,7 +88,7 @@ func (d *detector) appCondition(st app.Status) (c Condition, ok bool) {
 		return in.Pull != nil || in.PausedFor != "" || in.Cause == app.CauseAtWork || in.Cause == app.CauseTurn || in.Health == app.HealthStarting
 	}):
 		c.Doubtful = true
-	case !updating && has(func(in app.Instance) bool { return in.Crashes > 0 && in.State != app.Running }): // each attempt may take long
+	case !updating && has(func(in app.Instance) bool { return in.Crashes > 0 && !in.Started() }): // each attempt may take long
 	case what == "" || updating:
 		c.Hold = stuckHold
 	case has(func(in app.Instance) bool { return in.Unready && d.Now.Sub(in.Since) < longHold }):

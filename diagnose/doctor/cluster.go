@@ -244,11 +244,11 @@ func (in ClusterInput) checkApps() []app.Finding {
 func AppProblem(st app.Status, now time.Time) (what string, up int) {
 	running := map[int]bool{}
 	for _, in := range st.Instances {
-		if in.Stopping || in.Stray || in.Index >= st.App.DesiredInstances() {
+		if !in.CountsFor(st.App) {
 			continue
 		}
 		switch {
-		case (in.State == app.Running && !in.Unready || in.Succeeded()) && !in.KeepsCrashing(now):
+		case (in.Ready() || in.Succeeded()) && !in.KeepsCrashing(now):
 			running[in.Index] = true
 			if what == "" && in.Cause == app.CauseClosedPort {
 				what = fmt.Sprintf("instance %d has a closed port: %s", in.Index, in.Reason)
@@ -282,7 +282,7 @@ func AppLimits(program string, st app.Status) (fs []app.Finding) {
 	check := func(rule app.AlertRule, what, flag string, use func(app.Instance) (bytes int64, limitMB int)) {
 		for _, in := range st.Instances {
 			used, mb := use(in)
-			if limit := int64(mb) << 20; in.State == app.Running && !in.Stopping && limit > 0 && used > limit/10*9 {
+			if limit := int64(mb) << 20; in.Up() && limit > 0 && used > limit/10*9 {
 				fs = append(fs, raises(rule, warning(what+" of app "+st.App.Name, fmt.Sprintf("%s update %s %s %dM", program, st.App.Name, flag, 2*mb),
 					"instance %d uses %s, and is killed if it exceeds its limit of %s", in.Index, human.Size(used), human.Size(limit))))
 				return

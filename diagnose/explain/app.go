@@ -34,7 +34,7 @@ type appContext struct {
 func worstInstance(st app.Status, index int, now time.Time) app.Instance {
 	best, worst := app.Instance{Index: -1}, -1
 	for _, in := range st.Instances {
-		if in.Stray || in.Stopping || in.Draining || index != AnyInstance && in.Index != index {
+		if !in.Staying() || index != AnyInstance && in.Index != index {
 			continue
 		}
 		if n := severity(in, now); n > worst || n == worst && in.Index == best.Index && in.Revision > best.Revision {
@@ -56,7 +56,7 @@ func severity(in app.Instance, now time.Time) int {
 		return 4
 	case in.State == app.Claimed && in.Crashes > 0, in.KeepsCrashing(now):
 		return 4
-	case in.State != app.Running:
+	case !in.Started():
 		return 3
 	case in.Unready, in.Cause == app.CauseClosedPort:
 		return 2
@@ -200,7 +200,7 @@ func (ac appContext) currentStatus() []string {
 	if r := a.Rollout; r != nil && (r.State == app.RolloutRunning || r.State == app.RolloutPaused) {
 		changed := 0
 		for _, in := range ac.status.Instances {
-			if in.Revision == r.To && in.State == app.Running {
+			if in.Revision == r.To && in.Started() {
 				changed++
 			}
 		}
@@ -224,7 +224,7 @@ func (ac appContext) currentStatus() []string {
 		}
 	}
 	for _, in := range ac.status.Instances {
-		if in.Draining && !in.Stopping && in.OpenRequests.Total() > 0 {
+		if in.WaitsForRequests() {
 			lines = append(lines, fmt.Sprintf("instance %d on %s gets no new requests, and stops when %s ended, in %s at the latest",
 				in.Index, in.Cell, haveText(in.OpenRequests), timeUntil(in.DrainUntil, ac.Now)))
 		}
@@ -248,7 +248,7 @@ func (ac appContext) instanceStatus() string {
 	if in.Asleep() {
 		text, in.Since = fmt.Sprintf("instance %d is %s", in.Index, in.StateText()), in.Sleep.Since
 	}
-	if in.State == app.Running && in.Unready {
+	if in.AwaitsReadiness() {
 		text += " but not ready"
 	}
 	if in.Cell != "" {
@@ -270,7 +270,7 @@ func (ac appContext) instanceStatus() string {
 func running(st app.Status) int {
 	up := map[int]bool{}
 	for _, in := range st.Instances {
-		if (in.State == app.Running && !in.Unready || in.Succeeded()) && !in.Stopping && !in.Stray && in.Index < st.App.DesiredInstances() {
+		if (in.Ready() || in.Succeeded()) && in.CountsFor(st.App) {
 			up[in.Index] = true
 		}
 	}

@@ -108,7 +108,7 @@ func (f Input) diagnoseCell(c app.Cell, here []app.Instance) (well bool, verdict
 	case c.Draining:
 		verdict = fmt.Sprintf("%s is draining: %s left", c.ID, plural(len(here), "instance", "instances"))
 		for _, in := range here {
-			if in.Reason != "" && in.State == app.Running {
+			if in.Reason != "" && in.Started() {
 				return false, fmt.Sprintf("%s; %s %s", verdict, in.Name(), in.Reason), []Suggestion{
 					{f.command("explain %s", in.Name()), "explains what it is waiting for"}, {f.command("cell undrain %s", c.ID), "stops draining"}}
 			}

@@ -28,7 +28,8 @@ func (ac appContext) diagnose() (well bool, verdict string, next []Suggestion) {
 	case in.Halted():
 		return true, fmt.Sprintf("%s was ended by a user's signal: %s", in.Name(), in.Reason), []Suggestion{ac.suggestRunAgain()}
 	case in.PausedFor != "":
-		return false, fmt.Sprintf("%s is paused for %s, and will resume by itself", in.Name(), in.PausedFor), nil
+		harmless := in.PausedBriefly() && severity(in, ac.Now) < 2
+		return harmless, fmt.Sprintf("%s is paused for %s, and will resume by itself", in.Name(), in.PausedFor), nil
 	case in.Paused:
 		return true, in.Name() + " is paused", []Suggestion{
 			{ac.command("compose -p %s unpause %s", app.ProjectOf(a.Name), a.ServiceName()), "lets it go on"},
@@ -216,7 +217,7 @@ func (ac appContext) suggestCheck(logs Suggestion) []Suggestion {
 		return append(next, logs)
 	}
 	c := a.Check
-	if a.Startup != nil && ac.instance.State != app.Running {
+	if a.Startup != nil && !ac.instance.Started() {
 		c = *a.Startup
 	}
 	update := func(flag, why string) Suggestion { return Suggestion{ac.command("update %s %s", a.Name, flag), why} }

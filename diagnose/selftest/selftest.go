@@ -164,7 +164,7 @@ func (t *testRun) waitRunning(ctx context.Context, n int) (app.Status, error) {
 			return err
 		}
 		ready := slices.DeleteFunc(slices.Clone(s.Instances), func(in app.Instance) bool {
-			return in.State != app.Running || in.Unready || in.Stopping || in.Draining || in.Revision != s.App.Revision
+			return !in.InService() || in.Revision != s.App.Revision
 		})
 		if len(ready) != n || len(s.Instances) != n {
 			return fmt.Errorf("%d of %d are running%s", len(ready), len(s.Instances), reasons(s))

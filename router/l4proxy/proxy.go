@@ -171,7 +171,7 @@ func (p *Proxy) newRoute(s *app.Status, from app.PortRoute) route {
 		r.local = map[string]bool{}
 		for i, in := range instances {
 			r.local[router.InstanceID(&instances[i])] = p.cfg.Local(in.Cell)
-			if in.State == app.Running && in.Since.After(r.startedAt) {
+			if in.Started() && in.Since.After(r.startedAt) {
 				r.startedAt = in.Since
 			}
 		}

@@ -311,7 +311,7 @@ func (u *udpSessions) endStale(appName string, routes []route, instances []app.I
 		}
 		routed := slices.ContainsFunc(routes, func(r route) bool { return r.key() == s.route.key() && r.Port == s.route.Port })
 		runs := slices.ContainsFunc(instances, func(in app.Instance) bool {
-			return in.State == app.Running && router.InstanceID(&in) == s.backend.Instance
+			return in.Started() && router.InstanceID(&in) == s.backend.Instance
 		})
 		if !routed || !runs {
 			u.remove(s)

@@ -208,9 +208,9 @@ func (p *Planner) cellWithVolume(pending pendingInstance, volume app.VolumeKey) 
 		volume, cell, p.capacity.diagnose(pending.spec, []*cellCapacity{target}))}
 }
 
-// volumeHeld is the reason when no instance may use the volume now.
+// volumeHeld is the reason when no instance may use the volume now. A hold ends by itself, so it must fail no wait.
 func volumeHeld(volume app.VolumeKey, why string) rejection {
-	return rejection{app.CauseVolume, fmt.Sprintf("its volume %s %s: it starts when that's done", volume, why)}
+	return rejection{app.CauseTurn, fmt.Sprintf("its volume %s %s: it starts when that's done", volume, why)}
 }
 
 // volumeCellGone is the reason when the cell that holds the volume is gone.

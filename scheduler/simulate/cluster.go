@@ -65,7 +65,7 @@ func FromCluster(cells []app.Cell, apps []app.Status, tasks []app.Task, o placem
 		a.MemoryMB = cmp.Or(a.MemoryMB, averageUsage(s.Instances))
 		w.apps[a.Name] = a
 		for _, in := range s.Instances {
-			if in.ID != "" && !in.Stopping && !in.Draining {
+			if in.ID != "" && !in.Leaving() {
 				w.addInstance(a, in.Index, in.Cell)
 			}
 		}

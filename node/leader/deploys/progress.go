@@ -97,7 +97,7 @@ func (w *watcher) Update(s app.Status) {
 		if in.Reason != "" && (in.State == app.Crashed || in.State == app.Unclaimed || in.Cause == app.CauseClosedPort) {
 			text += ": " + in.Reason
 		}
-		old := !w.started && in.State == app.Running && in.Revision != s.App.Revision
+		old := !w.started && in.Started() && in.Revision != s.App.Revision
 		if w.printed[in.ID] != text && !old && !in.Stray && (in.State != app.Unclaimed || in.Reason != "") {
 			w.p.Info("%s", text)
 		}

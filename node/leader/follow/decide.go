@@ -43,7 +43,7 @@ func hold(s app.Status, f app.Follow, others []app.App, deploying bool, now time
 		return in.State != app.Completed && in.ContainerState() != app.ContainerPaused
 	}
 	starting := func(in app.Instance) bool {
-		return in.Crashes == 0 && (in.State != app.Running || in.Unready || in.NotListening)
+		return in.Crashes == 0 && (!in.Ready() || in.NotListening)
 	}
 	switch {
 	case err != nil:

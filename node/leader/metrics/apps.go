@@ -26,9 +26,9 @@ func sumUp(s *app.Status) appState {
 		a.largest, a.crashes = max(a.largest, in.MemoryBytes), max(a.crashes, in.Crashes)
 		switch {
 		case !in.IsDesired(s.App):
-		case in.State == app.Running && !in.Unready:
+		case in.Ready():
 			ready[in.Index] = true
-		case in.Succeeded() || in.State == app.Completed && in.Cause == app.CauseStopped:
+		case in.Succeeded(), in.Halted():
 			ended[in.Index] = true
 		}
 	}

@@ -17,7 +17,7 @@ import (
 func composeInstances(a wire.RouteConfig, address func(wire.RouteInstance) (netip.Addr, bool)) []cells.ServiceInstance {
 	started := slices.DeleteFunc(slices.Clone(a.Instances), func(in wire.RouteInstance) bool {
 		_, ok := address(in)
-		return !ok || in.State != app.Running && in.State != app.Claimed
+		return !ok || !in.Instance().Active()
 	})
 	current := map[int]wire.RouteInstance{}
 	for _, in := range started {
@@ -25,7 +25,7 @@ func composeInstances(a wire.RouteConfig, address func(wire.RouteInstance) (neti
 			current[in.Index] = in
 		}
 	}
-	listens := func(in wire.RouteInstance) bool { return isHealthy(in) && !in.NotListening }
+	listens := func(in wire.RouteInstance) bool { return in.Instance().Accepting() }
 	anyHealthy, anyListens := slices.ContainsFunc(started, isHealthy), slices.ContainsFunc(started, listens)
 	var all []cells.ServiceInstance
 	for _, in := range started {
@@ -41,11 +41,9 @@ func composeInstances(a wire.RouteConfig, address func(wire.RouteInstance) (neti
 	return all
 }
 
-func isLeaving(in wire.RouteInstance) bool { return in.Draining || in.Stopping }
+func isLeaving(in wire.RouteInstance) bool { return in.Instance().Leaving() }
 
-func isHealthy(in wire.RouteInstance) bool {
-	return in.State == app.Running && !in.Stray && !in.Unready && !isLeaving(in)
-}
+func isHealthy(in wire.RouteInstance) bool { return in.Instance().InService() }
 
 // takesOver reports whether in gets the names of a replica rather than other, which has the same index. A healthy container
 // keeps them until the brain drains it, because only the brain knows when its replacement has proven itself.

@@ -42,10 +42,10 @@ func (rs *Sync) mayBeBehind(r wire.RouteUpdate) bool {
 	for _, a := range r.Apps {
 		for i := range a.Instances {
 			sent := &a.Instances[i]
-			if sent.Cell != rs.id || sent.State != app.Running {
+			if sent.Cell != rs.id || !sent.Instance().Started() {
 				continue
 			}
-			if in := rs.local[sent.ID]; in.State != app.Running || in.GUID != sent.GUID || in.Unready != sent.Unready ||
+			if in := rs.local[sent.ID]; !in.Started() || in.GUID != sent.GUID || in.Unready != sent.Unready ||
 				in.NotListening != sent.NotListening {
 				return true
 			}

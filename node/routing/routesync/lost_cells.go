@@ -56,7 +56,7 @@ func (rs *Sync) setPresent(present map[string]bool) {
 // that another one is ready for them.
 func avoidLostCells(instances []wire.RouteInstance, present map[string]bool) []wire.RouteInstance {
 	if !slices.ContainsFunc(instances, func(in wire.RouteInstance) bool {
-		return present[in.Cell] && isHealthy(in) && !in.NotListening
+		return present[in.Cell] && in.Instance().Accepting()
 	}) {
 		return instances
 	}

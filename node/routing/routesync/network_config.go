@@ -215,7 +215,8 @@ func (p *PrivateNetwork) serviceOf(a wire.RouteConfig, subnets map[string]netip.
 	}
 	healthy := slices.ContainsFunc(a.Instances, isHealthy)
 	for _, in := range a.Instances {
-		started := in.State == app.Running || !healthy && in.State == app.Claimed && in.GUID != ""
+		instance := in.Instance()
+		started := instance.Started() || (!healthy && instance.HasProcess())
 		if ip, ok := address(in); ok && started {
 			s.Instances = append(s.Instances, cells.ServiceInstance{Index: in.Index, IP: ip, Unready: healthy && in.Unready || isLeaving(in)})
 		}

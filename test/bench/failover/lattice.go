@@ -122,7 +122,7 @@ func (c *lattice) spread(ctx context.Context, cl *client.Client, leader *lab.Hos
 	}
 	on := map[string]int{}
 	for _, in := range st.Instances {
-		if in.State != app.Running || in.Stopping {
+		if !in.Up() {
 			return 0, fmt.Errorf("web/%d is %s on %s", in.Index, in.State, in.Cell)
 		}
 		on[in.Cell] = in.Index

@@ -230,7 +230,7 @@ func (c *cell) crash() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for id, in := range c.instances {
-		if in.State != app.Running {
+		if !in.Started() {
 			continue
 		}
 		in.State, in.Since, in.Crashes, in.Reason = app.Crashed, time.Now().UTC(), in.Crashes+1, "exited with code 1"

@@ -67,6 +67,7 @@ export function useStore(pause = 0) {
   return store;
 }
 
+// stateOf returns one word for an instance. Pages ask it instead of combining flags; it follows app/instance_state.go.
 export function stateOf(i) {
   if (i.stopping || i.draining) return 'leaving';
   if (i.paused) return 'paused';
@@ -75,6 +76,12 @@ export function stateOf(i) {
   if (i.state === 'COMPLETED') return i.cause === 'completed' ? 'completed' : 'failed';
   return i.state === 'RUNNING' ? (i.unready ? 'unready' : 'running') : i.state.toLowerCase();
 }
+
+// upCount returns how many instances of an app have started and aren't leaving, ready or not.
+export const upCount = (a) => a.n.running + a.n.unready;
+
+// hasTerminal reports whether a terminal can be opened in an instance.
+export const hasTerminal = (i) => i.state === 'RUNNING' && (!i.paused || !!i.resumes);
 
 const noCounts = () => ({
   running: 0,
@@ -91,9 +98,10 @@ const noCounts = () => ({
   created: 0,
 });
 
-// tally adds n to an app's count of the state of an instance. Those that sleep also count as running.
+// tally adds n to an app's count of the state of an instance. Sleeping instances also count as running,
+// and a short pause, such as a backup's, changes no count.
 function tally(a, i, n) {
-  const state = stateOf(i);
+  const state = stateOf(i.resumes ? { ...i, paused: false } : i);
   a.n[state] += n;
   if (state === 'sleeping') a.n.running += n;
 }

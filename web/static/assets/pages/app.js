@@ -1,6 +1,6 @@
 import { html } from '../lib.js';
 import { app, call, get } from '../api.js';
-import { store, useStore, instancesOf, projectOf, stateOf } from '../store.js';
+import { store, useStore, instancesOf, projectOf, stateOf, upCount, hasTerminal } from '../store.js';
 import { AppState, Empty, Head, Link, toast, useTick } from '../ui.js';
 import { AppCharts } from '../history.js';
 import { Problems } from '../problems.js';
@@ -37,7 +37,7 @@ export function App({ name, tab = '' }) {
       sub=${html`<span class="row">
         <${AppState} a=${a} />
         <span>
-          ${a.n.running + a.n.unready} of ${count(spec.stopped || spec.held ? 0 : spec.instances, 'instance')}
+          ${upCount(a)} of ${count(spec.stopped || spec.held ? 0 : spec.instances, 'instance')}
         </span>
         ${spec.urls.slice(0, 3).map((url) => html`<${Link} url=${url} />`)}
       </span>`}
@@ -206,8 +206,7 @@ function Instance({ i, may }) {
       may &&
       html`<td class="right nowrap">
         ${
-          i.state === 'RUNNING' &&
-          !i.paused &&
+          hasTerminal(i) &&
           html`<a
             class="button quiet"
             aria-label=${`Terminal in instance ${i.index}`}

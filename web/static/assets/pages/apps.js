@@ -1,5 +1,5 @@
 import { html, useState } from '../lib.js';
-import { store, useStore, sortedApps, projectOf } from '../store.js';
+import { store, useStore, sortedApps, projectOf, upCount } from '../store.js';
 import { AppState, Empty, Head, Rows, summary, usePhone } from '../ui.js';
 import { Spark } from '../chart.js';
 import { mayChange } from '../session.js';
@@ -159,7 +159,7 @@ function Row({ a, o }) {
       <span class="small">${bytes(memory)}</span>
     </span>
     <span role="cell" class="mid right">
-      ${a.n.running + a.n.unready} of ${spec.stopped || spec.held ? 0 : spec.instances}
+      ${upCount(a)} of ${spec.stopped || spec.held ? 0 : spec.instances}
     </span>
   </div>`;
 }

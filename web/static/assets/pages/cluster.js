@@ -1,5 +1,5 @@
 import { html, useMemo } from '../lib.js';
-import { store, useStore, sortedApps, sortedCells, stateOf } from '../store.js';
+import { store, useStore, sortedApps, sortedCells, stateOf, upCount } from '../store.js';
 import { session } from '../session.js';
 import { Bar, Empty, Head } from '../ui.js';
 import { OpenAlerts } from './alerts.js';
@@ -73,7 +73,7 @@ const domain = () => session.info?.domain ?? '';
 function total(s) {
   const t = { running: 0, starting: 0, crashed: 0, waiting: s.waiting.size, memory: 0, cpu: 0 };
   for (const a of s.apps.values()) {
-    t.running += a.n.running + a.n.unready;
+    t.running += upCount(a);
     t.starting += a.n.claimed;
     t.crashed += a.n.crashed;
   }

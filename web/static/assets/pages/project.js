@@ -1,6 +1,6 @@
 // A project: its services, data, logs and deploys.
 import { html } from '../lib.js';
-import { projectOf, shortName, sortedApps, useStore } from '../store.js';
+import { projectOf, shortName, sortedApps, useStore, upCount } from '../store.js';
 import { usePolled } from '../watched.js';
 import { AppState, Empty, Head, Link, Table, summary } from '../ui.js';
 import { Graph } from '../graph.js';
@@ -23,7 +23,7 @@ const MAX_DRAWN = 40, // services; a larger diagram helps nobody
 export function Project({ name, tab = '', id }) {
   const s = useStore(500),
     apps = sortedApps().filter((a) => projectOf(a.spec.name) === name && !a.spec.origin?.one_off),
-    running = apps.reduce((n, a) => n + a.n.running + a.n.unready, 0);
+    running = apps.reduce((n, a) => n + upCount(a), 0);
   return html`<${Head}
       title=${name}
       crumb=${html`<a href="/projects">Projects</a>`}
