@@ -184,6 +184,7 @@ func kindIn(node ast.Node) (prefix, expr string) {
 
 // allRights lists the files that may act with all rights without a user, and why.
 var allRights = map[string]string{
+	"app/ownership/claim.go":        "it checks names that a project already has, and those of adopted apps",
 	"auth/access/users.go":          "it identifies the admin token",
 	"node/brain/metrics.go":         "the port for metrics shows all projects",
 	"node/leader/deploys/revert.go": "it only brings back what was there before a deploy",

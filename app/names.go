@@ -7,7 +7,8 @@ import (
 	"sync"
 )
 
-const MaxHostBytes = 253 // maximum length of a DNS name
+// MaxHostBytes is the maximum length of a DNS name.
+const MaxHostBytes = 253
 
 // IsHostname reports whether s is a host name in lower case, such as web or www.example.com.
 func IsHostname(s string) bool {

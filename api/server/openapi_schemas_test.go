@@ -145,7 +145,7 @@ func (s *schemas) enum(t reflect.Type, values []*types.Const, text string, schem
 	for _, c := range values {
 		list = append(list, constant.StringVal(c.Val()))
 		text += "\n- " + constantText(c)
-		if comment := s.source.comments[c.Name()]; comment != "" && !strings.HasSuffix(comment, ":\n") {
+		if comment := s.source.comments["const "+c.Name()]; comment != "" && !strings.HasSuffix(comment, ":\n") {
 			text += ": " + s.prose(comment, t, c.Name())
 		}
 	}

@@ -20,7 +20,7 @@ type source struct {
 	info     types.Info
 	packages map[string]*types.Package // by name
 	specs    map[types.Object]ast.Node // of variables
-	comments map[string]string         // by "TYPE", "TYPE.FIELD" or "CONSTANT"
+	comments map[string]string         // by "TYPE", "TYPE.FIELD" or "const NAME"
 	consts   []*types.Const            // exported ones, in the order of the source
 }
 
@@ -87,7 +87,7 @@ func (s *source) addDecl(d ast.Decl) {
 				s.specs[s.info.Defs[name]] = spec
 				if c, isConst := s.info.Defs[name].(*types.Const); isConst && c.Exported() && c.Val().Kind() != constant.Unknown {
 					s.consts = append(s.consts, c)
-					s.comments[name.Name] = cmp.Or(spec.Comment.Text(), spec.Doc.Text())
+					s.comments["const "+name.Name] = cmp.Or(spec.Comment.Text(), spec.Doc.Text())
 				}
 			}
 		case *ast.TypeSpec:

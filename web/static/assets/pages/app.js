@@ -36,9 +36,7 @@ export function App({ name, tab = '' }) {
       crumb=${html`<a href="/apps">Apps</a> · <a href=${'/projects/' + projectOf(name)}>Project ${projectOf(name)}</a>`}
       sub=${html`<span class="row">
         <${AppState} a=${a} />
-        <span>
-          ${upCount(a)} of ${count(spec.stopped || spec.held ? 0 : spec.instances, 'instance')}
-        </span>
+        <span> ${upCount(a)} of ${count(spec.stopped || spec.held ? 0 : spec.instances, 'instance')} </span>
         ${spec.urls.slice(0, 3).map((url) => html`<${Link} url=${url} />`)}
       </span>`}
     >

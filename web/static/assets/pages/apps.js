@@ -158,8 +158,6 @@ function Row({ a, o }) {
       <${Spark} width=${48} values=${trend.map((p) => p[1])} label=${'Memory ' + bytes(memory)} />
       <span class="small">${bytes(memory)}</span>
     </span>
-    <span role="cell" class="mid right">
-      ${upCount(a)} of ${spec.stopped || spec.held ? 0 : spec.instances}
-    </span>
+    <span role="cell" class="mid right"> ${upCount(a)} of ${spec.stopped || spec.held ? 0 : spec.instances} </span>
   </div>`;
 }
