@@ -52,8 +52,9 @@ type Runtime interface {
 	// Signal sends a signal, such as "SIGHUP", to the container's process. It is no error if that has ended.
 	Signal(ctx context.Context, guid, signal string) error
 
-	// Pause freezes the container's processes until Resume. They return
-	// app.ErrNotFound if it doesn't run. Resume is no error if it isn't paused.
+	// Pause freezes the container's processes until Resume, Stop or Remove; the kernel still accepts connections meanwhile.
+	// Pause keeps trying until ctx is done. After an error, some processes may be frozen until Resume.
+	// Both methods may be repeated, and return app.ErrNotFound if the container doesn't run.
 	Pause(ctx context.Context, guid string) error
 	Resume(ctx context.Context, guid string) error
 

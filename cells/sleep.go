@@ -12,15 +12,16 @@ import (
 // ProbeTTL is the time to live of the packets of health checks. A Tap ignores them, and a hold lets them pass.
 const ProbeTTL = 8
 
-// A Freezer is the part of a Runtime that lets containers sleep. Unlike Pause and Resume, it starts no program, so
-// thawing takes microseconds. A container that it has frozen must be thawed before Pause, Exec or Signal; Stop and Remove
-// do that themselves.
-type Freezer interface {
-	// Freeze freezes the container's processes. The kernel still accepts connections for them. If this process ends, the
-	// container is thawed as soon as alarm is readable, or at once if that is nil. It may be frozen already. After an
-	// error, it's thawed.
-	Freeze(ctx context.Context, guid string, alarm *os.File) error
-	Thaw(guid string) error // no error if it isn't frozen, or doesn't exist
+// A Sleeper is the part of a Runtime that a container needs in order to sleep, besides Pause and Resume.
+type Sleeper interface {
+	// SetAlarm makes sure that a paused container wakes even if this process ends: the container is then thawed as soon as
+	// alarm is readable, or at once if alarm is nil. SetAlarm replaces an earlier alarm, and Resume, Stop and Remove clear it.
+	SetAlarm(guid string, alarm *os.File) error
+
+	// ClearAlarm undoes SetAlarm, if that was called, and leaves the container frozen.
+	ClearAlarm(guid string)
+
+	// IsFrozen reports whether all of the container's processes are frozen.
 	IsFrozen(guid string) bool
 
 	// Reclaim moves the memory of a frozen container to swap, until ctx is done. It returns false if the host has none.

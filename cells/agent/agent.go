@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net"
 	"net/netip"
 	"runtime"
@@ -16,6 +17,8 @@ import (
 	"lattice/app"
 	"lattice/app/wire"
 	"lattice/cells"
+	"lattice/cells/agent/health"
+	"lattice/cells/agent/lifecycle"
 	"lattice/internal/backoff"
 	"lattice/internal/diskspace"
 	"lattice/internal/keyfile"
@@ -49,8 +52,8 @@ type Config struct {
 	Leases Leases      // for volumes with automatic failover. Optional.
 	Gates  cells.Gates // enforces them; required with Leases
 
-	// Freezer and Traffic let idle instances sleep. Optional, but not one without the other.
-	Freezer cells.Freezer
+	// Sleeper and Traffic let idle instances sleep. Optional, but not one without the other.
+	Sleeper cells.Sleeper
 	Traffic cells.Traffic
 
 	SecretDir string       // directory for the secrets of instances, encrypted with SecretKey
@@ -87,7 +90,7 @@ type Config struct {
 	PrivateNetwork PrivateNetwork
 	Log            *slog.Logger
 
-	// Dial connects to containers for checks. It defaults to ProbeDialer.
+	// Dial connects to containers for checks. It defaults to health.ProbeDialer.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 }
 
@@ -132,9 +135,12 @@ const (
 type Agent struct {
 	cfg            Config
 	records        recordStore
-	prober         *prober
+	prober         *health.Prober
 	reportInterval atomic.Int64 // time.Duration, as the brain asks for
 	connected      atomic.Bool  // it follows a brain's desired state
+
+	life    context.Context // done once Run is ending
+	endLife context.CancelFunc
 
 	startSlots    chan struct{} // one token per container that is being started
 	retrySlots    chan struct{} // one token per start that is likely to fail, see acquireStartSlot
@@ -183,8 +189,11 @@ func New(cfg Config) *Agent {
 	if cfg.HostResources == nil {
 		cfg.HostResources = func() app.HostResources { return app.HostResources{} }
 	}
+
+	life, endLife := context.WithCancel(context.Background())
 	return &Agent{
-		cfg: cfg, records: recordStore{cfg.Dir, cfg.SecretKey}, prober: newProber(cfg.Runtime, cfg.Dial),
+		life: life, endLife: endLife,
+		cfg: cfg, records: recordStore{cfg.Dir, cfg.SecretKey}, prober: health.NewProber(cfg.Runtime, cfg.Dial),
 		startSlots: make(chan struct{}, 2*runtime.NumCPU()), retrySlots: make(chan struct{}, 1), diskScanSlots: make(chan struct{}, maxDiskScans),
 		reportNeeded: notify.NewSignal(), pruneRequests: make(chan wire.ImagePrune, 1),
 		instances: map[string]*instance{}, failedStarts: map[string]uint64{}, volumeClaims: newVolumeClaims(),
@@ -195,6 +204,7 @@ func New(cfg Config) *Agent {
 // Run restores the instances that are already running, then follows the desired
 // state from the brain until ctx is done. Containers keep running after that.
 func (a *Agent) Run(ctx context.Context) error {
+	context.AfterFunc(ctx, a.endLife)
 	if err := a.restoreInstances(ctx); err != nil {
 		return err
 	}
@@ -212,7 +222,6 @@ func (a *Agent) Run(ctx context.Context) error {
 	loops.Go(func() { a.runImageGC(ctx) })
 	loops.Go(func() { a.pullStandbyImages(ctx) })
 	loops.Wait()
-	a.stopFreezing()
 	a.running.Wait()
 	return nil
 }
@@ -260,21 +269,18 @@ func (a *Agent) restoreInstances(ctx context.Context) error {
 	defer a.mu.Unlock()
 	var restored []*instance
 	for _, rec := range recs {
-		exists := slices.ContainsFunc(found, func(c cells.Container) bool { return c.GUID == rec.GUID })
-		gone := !exists && !a.keepStoppedLease(ctx, rec)
-		lost := gone && rec.Container.IsKept() && rec.hasProcess()
-		switch {
-		case lost: // its end has yet to be recorded
-			rec.Attachment, rec.HealthyAt, rec.Container.Paused, rec.Sleep = cells.Attachment{}, time.Time{}, false, sleepRecord{}
-		case gone:
-			rec.GUID, rec.HealthyAt, rec.Over = "", time.Time{}, false
-		default:
-			a.restoreVolumeClaims(rec.Assignment)
+		left := lifecycle.FoundNothing
+		if slices.ContainsFunc(found, func(c cells.Container) bool { return c.GUID == rec.GUID }) {
+			left = lifecycle.FoundContainer
+		} else if a.keepAddress(ctx, rec) {
+			left = lifecycle.FoundAddress
+		}
+		if left != lifecycle.FoundNothing {
+			a.restoreVolumeClaims(*rec.Assignment)
 			a.recordImageLocked(rec.Assignment.App.PinnedImage())
 		}
-		in := newInstance(a, rec)
-		in.lost = lost
-		in.endEarlierPause(ctx, exists)
+
+		in := a.newInstance(lifecycle.Restore(rec, a.cell(), left, time.Now()))
 		a.joinSleepGroup(in)
 		restored = append(restored, in)
 	}
@@ -285,73 +291,42 @@ func (a *Agent) restoreInstances(ctx context.Context) error {
 	return nil
 }
 
-// addInstance starts supervising an instance. The caller must hold a.mu.
-func (a *Agent) addInstance(life context.Context, in *instance) {
-	var ctx context.Context
-	ctx, in.cancel = context.WithCancelCause(life)
-	a.instances[in.status.ID] = in
-	a.running.Go(func() { in.run(life, ctx) })
+func (a *Agent) cell() lifecycle.Cell {
+	return lifecycle.Cell{ID: a.cfg.ID, CanSleep: a.cfg.Sleeper != nil}
 }
 
-// acquireStartSlot waits until a container may be started. The caller must call
-// done after the start. Starts that are likely to fail (doubtful returns true)
-// run one at a time, so that a thousand crash-looping instances don't starve
-// the others.
-func (a *Agent) acquireStartSlot(ctx context.Context, doubtful func() bool) (done func(), err error) {
-	slots := []chan struct{}{a.startSlots}
-	if doubtful() {
-		slots = []chan struct{}{a.retrySlots, a.startSlots}
-	}
-	for i, slot := range slots {
-		select {
-		case slot <- struct{}{}:
-		case <-ctx.Done():
-			releaseSlots(slots[:i])
-			return nil, ctx.Err()
+// addInstance starts supervising an instance. The caller must hold a.mu.
+func (a *Agent) addInstance(ctx context.Context, in *instance) {
+	a.instances[in.id] = in
+	a.running.Go(func() { in.run(ctx) })
+}
+
+// allInstances returns the instances in no particular order.
+func (a *Agent) allInstances() []*instance {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+
+	return slices.Collect(maps.Values(a.instances))
+}
+
+// instanceWith returns the instance that has a container, or nil.
+func (a *Agent) instanceWith(guid string) *instance {
+	for _, in := range a.allInstances() {
+		if in.state().GUID == guid {
+			return in
 		}
 	}
-	if len(slots) == 1 && doubtful() { // other starts failed while this one was waiting
-		releaseSlots(slots)
-		return a.acquireStartSlot(ctx, doubtful)
-	}
-	return func() { releaseSlots(slots) }, nil
-}
-
-func releaseSlots(slots []chan struct{}) {
-	for _, slot := range slots {
-		<-slot
-	}
-}
-
-// recordStart remembers whether the last start of an app failed: the next start
-// of the same revision is likely to end the same way.
-func (a *Agent) recordStart(of app.App, err error) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if err != nil {
-		a.failedStarts[of.Name] = of.Revision
-	} else {
-		delete(a.failedStarts, of.Name)
-	}
-}
-
-// lastStartFailed reports whether the last start of the app's current revision
-// failed.
-func (a *Agent) lastStartFailed(of app.App) bool {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	revision, ok := a.failedStarts[of.Name]
-	return ok && revision == of.Revision
+	return nil
 }
 
 // removeInstance removes an instance that has ended.
 func (a *Agent) removeInstance(in *instance) {
 	a.mu.Lock()
-	delete(a.instances, in.status.ID)
-	delete(a.failedStarts, in.status.App)
+	delete(a.instances, in.id)
+	delete(a.failedStarts, in.state().Assignment.App.Name)
 	a.leaveSleepGroup(in)
 	a.mu.Unlock()
-	a.releaseVolumes(in.status.ID)
+	a.releaseVolumes(in.id)
 	a.deleteUnusedSecrets()
 	a.changed()
 }
@@ -405,14 +380,16 @@ func (a *Agent) reconcile(ctx context.Context, w wire.CellDesiredState) {
 			in.updateAssignment(w.StoreID, as)
 			continue
 		}
-		in := newInstance(a, a.newRecord(w.StoreID, as))
-		in.isNew = true
+		in := a.newInstance(lifecycle.New(a.newRecord(w.StoreID, as), a.cell(), time.Now()))
 		a.joinSleepGroup(in)
 		a.addInstance(ctx, in)
 	}
 	for id, in := range a.instances {
-		if in.checkOwner(w.StoreID) && !wanted[id] || slices.Contains(w.DiscardStrays, id) || in.expired(time.Now()) {
-			in.cancel(errUnwanted)
+		if !wanted[id] {
+			in.send(lifecycle.Unassigned{Store: w.StoreID})
+		}
+		if slices.Contains(w.DiscardStrays, id) {
+			in.send(lifecycle.Discarded{})
 		}
 	}
 	a.removeUnownedKept(ctx)
@@ -421,11 +398,8 @@ func (a *Agent) reconcile(ctx context.Context, w wire.CellDesiredState) {
 
 // newRecord returns the record of an instance that the agent doesn't know. If that is only because
 // its record is damaged, its container runs on. The caller must hold a.mu.
-func (a *Agent) newRecord(store string, as wire.Assignment) record {
-	rec := record{Store: store, Assignment: as}
-	if as.App.Compose && as.Task == nil {
-		rec.keptState = newKeptState(as, time.Now().UTC())
-	}
+func (a *Agent) newRecord(store string, as wire.Assignment) lifecycle.Record {
+	rec := lifecycle.NewRecord(store, as, time.Now())
 	if a.damaged[as.ID] == "" {
 		return rec
 	}
@@ -434,38 +408,22 @@ func (a *Agent) newRecord(store string, as wire.Assignment) record {
 	if i < 0 {
 		return rec
 	}
-	c := a.unrecorded[i]
+	rec.Adopt(a.unrecorded[i])
 	a.unrecorded = slices.Delete(a.unrecorded, i, i+1)
-	rec.GUID, rec.Attachment = c.GUID, c.Attachment
-	if rec.Container.IsKept() {
-		rec.Container.StartedAt = c.Started
-	}
-	if as.Task != nil {
-		rec.Run.StartedAt = c.Started
-	} else {
-		rec.HealthyAt, rec.Unready = c.Started, as.App.Readiness != nil
-	}
 	a.restoreVolumeClaims(as)
 	return rec
 }
 
-// pollUsage updates the CPU and memory usage of running instances.
+// pollUsage updates the CPU and memory usage of the instances that are awake.
 func (a *Agent) pollUsage(ctx context.Context) {
 	for backoff.Tick(ctx, usageInterval) {
-		a.mu.Lock()
-		all := make([]*instance, 0, len(a.instances))
-		for _, in := range a.instances {
-			all = append(all, in)
-		}
-		a.mu.Unlock()
-		for _, in := range all {
-			in.updateUsage(ctx)
+		for _, in := range a.allInstances() {
+			if !in.state().Asleep() {
+				in.measureUsage(ctx)
+			}
 		}
 	}
 }
-
-// errUnwanted is the cancellation cause of an instance that has to stop.
-var errUnwanted = errors.New("no longer wanted")
 
 // clusterDomain returns the cluster's domain, as last received from the brain.
 func (a *Agent) clusterDomain() string {

@@ -10,6 +10,7 @@ import (
 
 	"lattice/app"
 	"lattice/cells"
+	"lattice/cells/agent/lifecycle"
 	"lattice/internal/diskspace"
 )
 
@@ -26,30 +27,36 @@ func explainError(err error, cell string) string {
 type causedError struct {
 	error
 	cause app.Cause
+	kind  lifecycle.FailureKind
 }
 
 func (e *causedError) Unwrap() error { return e.error }
 
-// An exitError says that the process ended by itself, and how.
-type exitError struct {
-	reason string
-	cause  app.Cause
-}
+// failureOf describes the error of a job, or returns nil for no error.
+func failureOf(err error, cell string) *lifecycle.Failure {
+	if err == nil {
+		return nil
+	}
 
-func (e *exitError) Error() string { return e.reason }
+	f := &lifecycle.Failure{Reason: explainError(err, cell), Cause: causeOf(err)}
+	if caused, ok := errors.AsType[*causedError](err); ok { // the error is worded for users already
+		f.Reason = err.Error()
+		f.Kind = caused.kind
+	} else if errors.Is(err, cells.ErrImage) || errors.Is(err, cells.ErrCommand) || errors.Is(err, cells.ErrMaybeStarted) {
+		f.Kind = lifecycle.FailureFinal
+	}
+	return f
+}
 
 // causeOf classifies err. A full disk is not the image's fault, even if the
 // error occurred while pulling it.
 func causeOf(err error) app.Cause {
 	var caused *causedError
-	var end *exitError
 	switch {
 	case isDiskFull(err):
 		return app.CauseCellDisk
 	case errors.As(err, &caused):
 		return caused.cause
-	case errors.As(err, &end):
-		return end.cause
 	case errors.Is(err, cells.ErrImage):
 		return app.CauseImage
 	case errors.Is(err, cells.ErrCommand):

@@ -74,12 +74,9 @@ func (a *Agent) retiredInstances(w wire.CellDesiredState) map[string]bool {
 
 	retired := map[string]bool{}
 	for id, in := range a.instances {
-		in.mu.Lock()
-		as := &in.rec.Assignment
-		if in.rec.Store == w.StoreID && as.Task == nil && !wanted[as.App.Name] {
+		if s := in.state(); s.Store == w.StoreID && !s.IsTask() && !wanted[s.Assignment.App.Name] {
 			retired[id] = true
 		}
-		in.mu.Unlock()
 	}
 	return retired
 }

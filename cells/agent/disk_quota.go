@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/cells/agent/health"
+	"lattice/cells/agent/lifecycle"
 	"lattice/internal/backoff"
 	"lattice/internal/safefs"
 )
@@ -18,6 +20,7 @@ const (
 	minDiskScanInterval       = 2 * time.Second  // for instances with a disk limit
 	maxDiskScanInterval       = time.Minute      // for instances with a disk limit
 	unlimitedDiskScanInterval = 30 * time.Second // for instances without a limit, where the figure is only displayed
+	maxUnlimitedScanInterval  = 5 * time.Minute
 	// the pause is this many times the duration of the last scan, so that scans take at most 0.1 % of the time
 	diskScanPauseFactor = 1000
 	diskScanTimeout     = 10 * time.Second // per scan
@@ -27,22 +30,20 @@ const (
 
 // enforceDiskQuota measures the disk usage of the container periodically and
 // returns an error when it exceeds the limit.
-func (in *instance) enforceDiskQuota(ctx context.Context) error {
-	a := in.assignment().App
+func (in *instance) enforceDiskQuota(ctx context.Context, s *lifecycle.State) error {
+	a := &s.Assignment.App
 	warned := false
-	for d := firstDiskScanDelay; backoff.Sleep(ctx, jitter(d)) && in.awaitAwake(ctx); {
-		used, took, err := in.scanDisk(ctx)
+	for d := firstDiskScanDelay; backoff.Sleep(ctx, health.Jitter(d)) && in.awaitAwake(ctx); {
+		used, took, err := in.scanDisk(ctx, s.GUID)
 		switch {
 		case errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil && a.DiskMB > 0 && !warned:
 			warned = true
 			in.agent.cfg.Log.Warn("instance has too many files to enforce its disk limit",
-				"app", a.Name, "instance", in.rec.Assignment.Index, "took", took)
+				"app", a.Name, "instance", s.Assignment.Index, "took", took)
 		case errors.Is(err, safefs.ErrTooDeep) && a.DiskMB > 0: // or it could hide any amount of data down there
-			return &causedError{fmt.Errorf("its disk usage can't be measured: %w", safefs.ErrTooDeep), app.CauseDisk}
+			return &causedError{error: fmt.Errorf("its disk usage can't be measured: %w", safefs.ErrTooDeep), cause: app.CauseDisk}
 		case err == nil:
-			in.mu.Lock()
-			in.status.DiskBytes = used
-			in.mu.Unlock()
+			in.send(lifecycle.DiskMeasured{Bytes: used})
 			if err := checkDiskQuota(used, a.DiskMB); err != nil {
 				return err
 			}
@@ -54,7 +55,7 @@ func (in *instance) enforceDiskQuota(ctx context.Context) error {
 
 // scanDisk returns the total size of the container's files in bytes, and how
 // long it took to measure it.
-func (in *instance) scanDisk(ctx context.Context) (used int64, took time.Duration, err error) {
+func (in *instance) scanDisk(ctx context.Context, guid string) (used int64, took time.Duration, err error) {
 	select {
 	case in.agent.diskScanSlots <- struct{}{}:
 		defer func() { <-in.agent.diskScanSlots }()
@@ -64,44 +65,28 @@ func (in *instance) scanDisk(ctx context.Context) (used int64, took time.Duratio
 	start := time.Now()
 	ctx, cancel := context.WithTimeout(ctx, diskScanTimeout)
 	defer cancel()
-	used, err = in.agent.cfg.Runtime.DiskUsage(ctx, in.rec.GUID)
+	used, err = in.agent.cfg.Runtime.DiskUsage(ctx, guid)
 	return used, time.Since(start), err
 }
 
-// updateUsage is measureUsage, unless the instance sleeps.
-func (in *instance) updateUsage(ctx context.Context) {
-	if !in.isAsleep() {
-		in.measureUsage(ctx)
-	}
-}
-
-// measureUsage updates the instance's memory and CPU usage.
+// measureUsage updates the memory and CPU usage of an instance that has finished starting.
 func (in *instance) measureUsage(ctx context.Context) {
-	v := in.snapshot()
-	if v.State != app.Running {
+	s := in.state()
+	if s.GUID == "" || (s.HealthyAt.IsZero() && !s.IsTask()) {
 		return
 	}
-	u, err := in.agent.cfg.Runtime.Usage(ctx, v.GUID)
-	if err != nil {
-		return // the container is ending, or the next update will succeed
+
+	// After an error, either the container is ending, or the next update will succeed.
+	if usage, err := in.agent.cfg.Runtime.Usage(ctx, s.GUID); err == nil {
+		in.send(lifecycle.Measured{GUID: s.GUID, Usage: usage})
 	}
-	now := time.Now()
-	in.mu.Lock()
-	defer in.mu.Unlock()
-	if in.status.GUID != v.GUID {
-		return // it has crashed in the meantime
-	}
-	if !in.lastTime.IsZero() && u.CPU >= in.lastCPU && !in.rec.isAsleep() {
-		in.status.CPUPercent = 100 * float64(u.CPU-in.lastCPU) / float64(now.Sub(in.lastTime))
-	}
-	in.status.MemoryBytes, in.lastCPU, in.lastTime = u.MemoryBytes, u.CPU, now
 }
 
 // nextDiskScan returns how long to wait after a scan that took the given time.
 func nextDiskScan(took time.Duration, limited bool) time.Duration {
 	least, most := minDiskScanInterval, maxDiskScanInterval
 	if !limited {
-		least, most = unlimitedDiskScanInterval, maxRestartDelay
+		least, most = unlimitedDiskScanInterval, maxUnlimitedScanInterval
 	}
 	return min(max(took*diskScanPauseFactor, least), most)
 }
@@ -113,5 +98,6 @@ func checkDiskQuota(used int64, limitMB int) error {
 	if limitMB <= 0 || used <= int64(limitMB)*mib {
 		return nil
 	}
-	return &causedError{fmt.Errorf("used %d MiB of disk, the limit is %d MiB", int64(math.Ceil(float64(used)/mib)), limitMB), app.CauseDisk}
+	usedMB := int64(math.Ceil(float64(used) / mib))
+	return &causedError{error: fmt.Errorf("used %d MiB of disk, the limit is %d MiB", usedMB, limitMB), cause: app.CauseDisk}
 }

@@ -7,7 +7,6 @@
 // an outage it continues to check and restart instances. Containers survive a
 // restart of the agent, which then resumes supervising them.
 //
-// Start reading at Agent.Run and instance.run. The restart policy is in
-// restart_policy.go, the schedule of health checks in probe_schedule.go. Idle
-// instances sleep, see sleep.go.
+// Start reading at Agent.Run and instance.run. Package lifecycle makes all decisions about an instance, and jobs.go lists
+// the functions that carry them out. Package health runs the checks.
 package agent

@@ -2,186 +2,148 @@ package agent
 
 import (
 	"context"
-	"fmt"
-	"sync"
+	"errors"
 	"time"
 
 	"lattice/app"
-	"lattice/internal/backoff"
+	"lattice/cells/agent/health"
+	"lattice/cells/agent/lifecycle"
 )
 
-// monitorHealth probes the instance until it becomes healthy, and then until it
-// fails its health check. It returns the reason. It also keeps the instance's
-// readiness up to date.
-func (in *instance) monitorHealth(ctx context.Context) error {
-	a, firstLook := in.assignment().App, randomOffset(listenersInterval)
+// monitorHealth takes a process through its start, and then keeps its readiness and listeners up to date. It returns why
+// the process has to be stopped, or the error of ctx. No check ever stops a Compose service.
+func (in *instance) monitorHealth(ctx context.Context, s *lifecycle.State) error {
+	isNew := s.HealthyAt.IsZero()
+	var err error
+	if isNew {
+		err = in.finishStarting(ctx, s)
+	} else if s.SleepsStopped() {
+		err = in.finishWaking(ctx, s)
+	}
+	if err != nil {
+		return err
+	}
+
+	listeners := func(ctx context.Context, s *lifecycle.State) error { return in.watchListeners(ctx, s, isNew) }
+	return firstError(ctx, in.state(), in.watchLiveness, in.watchReadiness, listeners)
+}
+
+func (in *instance) finishStarting(ctx context.Context, s *lifecycle.State) error {
+	a := &s.Assignment.App
 	if a.Compose {
-		return in.monitorService(ctx, a)
-	}
-	if in.rec.HealthyAt.IsZero() {
-		if err := in.waitUntilHealthy(ctx, a); err != nil {
-			return err
-		}
-		in.markHealthy(a.ReadinessCheck() != nil)
-		firstLook = listenersDelay
-	}
-	ctx, stop := context.WithCancel(ctx)
-	var watching sync.WaitGroup
-	defer func() { stop(); watching.Wait() }()
-	watching.Go(func() { in.watchListeners(ctx, firstLook) })
-	if c := a.ReadinessCheck(); c != nil {
-		watching.Go(func() { in.watchReadiness(ctx, *c) })
-	}
-	return in.watchLiveness(ctx, a.Check)
-}
-
-func (in *instance) waitUntilHealthy(ctx context.Context, a app.App) error {
-	limit := startTimeout(a)
-	began := time.Now()
-	c, most := startupCheck(a)
-	reported, work := "", in.watchWork(a, c)
-	for d := nextStartupDelay(c, 0, most); ; d = nextStartupDelay(c, d, most) {
-		err := in.probe(ctx, c)
-		if err == nil {
-			return nil
-		}
-		took := time.Since(began)
-		if took > limit && !work.atWork(time.Now()) {
-			if in.snapshot().Cause == app.CauseAtWork {
-				limit = took.Round(time.Second)
-			}
-			return &causedError{fmt.Errorf("not healthy within %s: %w", limit, in.explainFailure(ctx, c, err)), app.CauseStartTimeout}
-		}
-		if took >= most { // it takes long enough for the user to notice
-			err = in.explainFailure(ctx, c, err)
-			why, cause := "not healthy yet: "+err.Error(), app.CauseStarting
-			if took > limit {
-				why, cause = work.explain(err), app.CauseAtWork
-			}
-			if why != reported {
-				reported = why
-				in.updateStatus(func(v *app.Instance) { v.Reason, v.Cause = why, cause })
-			}
-		}
-		sleep := backoff.Sleep
-		if took > limit/2 {
-			sleep = work.sleep
-		}
-		if !sleep(ctx, d) {
-			return ctx.Err()
-		}
-	}
-}
-
-func startTimeout(a app.App) time.Duration {
-	if a.StartTimeout > 0 {
-		return time.Duration(a.StartTimeout)
-	}
-	return app.DefaultStartTimeout
-}
-
-// markHealthy records that the instance passed its startup check. An instance
-// with a readiness check gets no traffic until that check has passed as well.
-func (in *instance) markHealthy(unready bool) {
-	in.healthyAt = time.Now()
-	now := in.healthyAt.UTC()
-	defer in.tryPersist(func(r *record) { r.HealthyAt, r.Unready = now, unready }) // requests needn't wait for the disk
-	text := "the instance is healthy"
-	if unready {
-		text += "; it gets no traffic until it is ready"
-	}
-	in.logEvent(app.SourceHealth, text)
-	in.updateStatus(func(v *app.Instance) {
-		v.State, v.Since, v.Unready, v.Reason, v.Cause = app.Running, now, unready, in.rec.Reason, in.rec.Cause
-	})
-}
-
-// watchLiveness returns once the health check has failed or ctx is done.
-func (in *instance) watchLiveness(ctx context.Context, c app.Check) error {
-	if c.Type == app.CheckNone {
-		<-ctx.Done()
+		in.send(lifecycle.Started{HookFailure: in.runPostStart(ctx, s)})
 		return ctx.Err()
 	}
-	every := probeInterval(c, app.DefaultCheckInterval)
-	s := healthThreshold{healthy: true, threshold: failureThreshold(c)}
-	for d := randomOffset(every); backoff.Sleep(ctx, d); d = jitter(every) {
-		err := in.probe(ctx, c)
-		if s.record(err == nil) {
-			return &causedError{
-				fmt.Errorf("no longer healthy, %s: %w", failedChecks(s.failures), in.explainFailure(ctx, c, err)), app.CauseUnhealthy,
-			}
+
+	err := failedCheck(health.Watch(ctx, in.target(s), health.Startup(a), func(v health.Verdict) {
+		in.send(lifecycle.Noted{Reason: v.Reason, Cause: v.Cause})
+	}))
+	if err == nil {
+		in.send(lifecycle.Started{})
+	}
+	return err
+}
+
+func (in *instance) watchLiveness(ctx context.Context, s *lifecycle.State) error {
+	a := &s.Assignment.App
+	if a.Compose || a.Check.Type == app.CheckNone {
+		return nil
+	}
+	return failedCheck(health.Watch(ctx, in.target(s), health.Liveness(a.Check), ignoreVerdict))
+}
+
+func (in *instance) watchReadiness(ctx context.Context, s *lifecycle.State) error {
+	a := &s.Assignment.App
+	if a.ReadinessCheck() == nil {
+		return nil
+	}
+
+	t := in.target(s)
+	policy := health.Readiness(a, !s.Unready)
+	if a.Compose {
+		ports := s.Attachment.Ports
+		hasPorts := len(a.Ports) > 0 || len(ports) > 1 || (len(ports) == 1 && ports[0].Container != app.DefaultPort)
+		policy = health.Docker(a, s.Health, hasPorts)
+		t.began = t.began.Add(-max(0, time.Since(s.HealthyAt))) // the start period doesn't begin again with the agent
+	}
+
+	return failedCheck(health.Watch(ctx, t, policy, func(v health.Verdict) {
+		if v.Log != "" {
+			in.logEvent(app.SourceHealth, v.Log)
 		}
-	}
-	return ctx.Err()
+		in.send(lifecycle.Checked{Status: v.Status, Note: lifecycle.Noted{Reason: v.Reason, Cause: v.Cause}})
+	}))
 }
 
-func failedChecks(n int) string {
-	if n == 1 {
-		return "a check failed"
+func ignoreVerdict(health.Verdict) {}
+
+// failedCheck turns the results of health.Watch into one error.
+func failedCheck(v health.Verdict, err error) error {
+	if v.Status == app.HealthUnhealthy {
+		return &causedError{error: errors.New(v.Reason), cause: v.Cause}
 	}
-	return fmt.Sprintf("%d checks failed in a row", n)
+	return err
 }
 
-// watchReadiness keeps the instance's readiness up to date until ctx is done.
-func (in *instance) watchReadiness(ctx context.Context, c app.Check) {
-	s := healthThreshold{healthy: !in.rec.Unready, threshold: failureThreshold(c)}
-	starting, begun, limit := !s.healthy, time.Now(), max(startTimeout(in.assignment().App), minReadyTimeout)
-	var d time.Duration
-	if s.healthy {
-		d = randomOffset(probeInterval(c, app.DefaultCheckInterval))
+// A target is a health.Target for one check of one process.
+type target struct {
+	in        *instance
+	s         *lifecycle.State // at the start of the check
+	began     time.Time
+	frozenFor time.Duration // before began
+
+	scannedAt time.Time // see Explain
+	closed    []app.ClosedPort
+}
+
+func (in *instance) target(s *lifecycle.State) *target {
+	now := time.Now()
+	return &target{in: in, s: s, began: now, frozenFor: in.state().FrozenFor(now)}
+}
+
+func (t *target) Age() time.Duration {
+	now := time.Now()
+	return now.Sub(t.began) - (t.in.state().FrozenFor(now) - t.frozenFor)
+}
+
+func (t *target) Sample(ctx context.Context) health.Sample {
+	cfg := &t.in.agent.cfg
+	usage, _ := cfg.Runtime.Usage(ctx, t.s.GUID) // fails if the container has ended
+	sample := health.Sample{CPU: usage.CPU, DiskBytes: cfg.Runtime.DiskIO(t.s.GUID)}
+	if cfg.LastLogSeq != nil {
+		sample.Lines = cfg.LastLogSeq(t.s.GUID)
 	}
-	work := in.watchWork(in.assignment().App, c)
-	for sleep := backoff.Sleep; sleep(ctx, d); {
-		err := in.probe(ctx, c)
+	return sample
+}
+
+// Probe repeats a probe that has failed while the container was frozen, or cut off for want of a lease.
+func (t *target) Probe(ctx context.Context, c app.Check) error {
+	in := t.in
+	for {
+		if in.state().SleepsFrozen() && !in.awaitAwake(ctx) {
+			return ctx.Err()
+		}
+		if err := in.awaitLease(ctx, func(string) {}); err != nil {
+			return err
+		}
+		before, err := in.enter(ctx, lifecycle.NeedCheck)
 		if err != nil {
-			err = in.explainFailure(ctx, c, err)
+			return err
 		}
-		if ctx.Err() != nil {
-			return
+
+		mayFallAsleep := before.SleepOrder() != nil && !before.HealthyAt.IsZero() && !before.Asleep()
+		if mayFallAsleep {
+			in.measureWork(ctx, t.s.GUID, 1)
 		}
-		switch changed := s.record(err == nil); {
-		case changed && s.healthy:
-			starting = false
-			in.markReady()
-		case changed:
-			in.markUnready(s.failures, err)
-		case starting && time.Since(begun) > limit && work.atWork(time.Now()):
-			in.reportUnready(app.CauseAtWork, work.explain(err))
-		case !s.healthy && starting && time.Since(begun) > limit:
-			in.reportUnready(app.CauseReadyTimeout, fmt.Sprintf("not ready within %s: %v", limit, err))
-		case !s.healthy && (!starting || time.Since(begun) > unreadyNotice):
-			in.reportUnready(app.CauseUnready, "not ready: "+err.Error())
-			// it takes long enough for the user to notice
-		case !s.healthy && d >= min(startupInterval(c), probeInterval(c, app.DefaultCheckInterval)):
-			in.reportUnready("", "not ready: "+err.Error())
+		err = in.agent.prober.Probe(ctx, c, &before.Assignment.App, t.s.Attachment, t.s.Domain)
+		if mayFallAsleep {
+			in.measureWork(ctx, t.s.GUID, -1)
 		}
-		d = readinessDelay(c, d, s.healthy, starting && time.Since(begun) < limit)
-		if sleep = backoff.Sleep; starting && time.Since(begun) > limit-app.DefaultStartTimeout {
-			sleep = work.sleep
+
+		after := in.send(lifecycle.Left{})
+		wasDisturbed := after.FrozenSince(before) || in.agent.lapsedLease(after) != ""
+		if err == nil || ctx.Err() != nil || !wasDisturbed {
+			return err
 		}
 	}
-}
-
-func (in *instance) markReady() {
-	in.tryPersist(func(r *record) { r.Unready = false })
-	in.logEvent(app.SourceHealth, "the instance is ready")
-	in.updateStatus(func(v *app.Instance) { v.Unready, v.Reason, v.Cause = false, in.rec.Reason, in.rec.Cause })
-}
-
-func (in *instance) markUnready(missed int, err error) {
-	in.tryPersist(func(r *record) { r.Unready = true })
-	in.logEvent(app.SourceHealth, fmt.Sprintf("the instance is no longer ready and gets no traffic: %s: %v", failedChecks(missed), err))
-	in.reportUnready(app.CauseUnready, "not ready: "+err.Error())
-}
-
-// reportUnready reports why the readiness check fails.
-func (in *instance) reportUnready(cause app.Cause, reason string) {
-	before := in.snapshot()
-	if before.Unready && before.Reason == reason && before.Cause == cause {
-		return // already reported
-	}
-	if cause != "" && before.Unready && before.Cause != cause { // a starting instance takes too long
-		in.logEvent(app.SourceHealth, reason)
-	}
-	in.updateStatus(func(v *app.Instance) { v.Unready, v.Reason, v.Cause = true, reason, cause })
 }

@@ -14,6 +14,8 @@ import (
 	"lattice/app"
 	"lattice/app/sessions"
 	"lattice/cells"
+	"lattice/cells/agent/health"
+	"lattice/cells/agent/lifecycle"
 )
 
 const (
@@ -26,20 +28,33 @@ const (
 	maxHookLines = 1000 // of each stream of a hook that get into the log
 )
 
-// runPreStop runs the hooks before the stop signal. The container is stopped even if they fail.
-func (in *instance) runPreStop() {
-	a := in.assignment().App
-	ctx, cancel := context.WithTimeout(context.Background(), max(preStopTimeout, time.Duration(a.StopGrace)))
+// A hookStarter starts the command of a hook in the container.
+type hookStarter func(cells.Command) (cells.Process, error)
+
+// runPostStart runs the post_start hooks, and returns why one has failed, or "".
+func (in *instance) runPostStart(ctx context.Context, s *lifecycle.State) string {
+	return in.runHooks(ctx, "post_start", s.Assignment.App.PostStart, func(cmd cells.Command) (cells.Process, error) {
+		return in.exec(ctx, lifecycle.NeedCheck, s.GUID, cmd)
+	})
+}
+
+// runPreStop runs the hooks before the stop signal. The container is stopped even if they fail. Nothing freezes it meanwhile.
+func (in *instance) runPreStop(ctx context.Context, s *lifecycle.State) {
+	a := &s.Assignment.App
+	ctx, cancel := context.WithTimeout(ctx, max(preStopTimeout, time.Duration(a.StopGrace)))
 	defer cancel()
-	in.runHooks(ctx, "pre_stop", a.PreStop)
+
+	in.runHooks(ctx, "pre_stop", a.PreStop, func(cmd cells.Command) (cells.Process, error) {
+		return in.agent.cfg.Runtime.Exec(ctx, s.GUID, cmd)
+	})
 }
 
 // runHooks runs hooks of a kind, such as post_start, until one fails. It logs and returns why; "" means that none has
 // failed, or that the container has ended.
-func (in *instance) runHooks(ctx context.Context, kind string, hooks []app.Hook) (failure string) {
+func (in *instance) runHooks(ctx context.Context, kind string, hooks []app.Hook, start hookStarter) (failure string) {
 	for i, h := range hooks {
 		name := fmt.Sprintf("%s hook %d", kind, i+1)
-		switch err := in.runHook(ctx, name, h); {
+		switch err := in.runHook(ctx, name, h, start); {
 		case errors.Is(err, app.ErrNotFound), errors.Is(err, context.Canceled):
 			return ""
 		case err != nil:
@@ -52,9 +67,9 @@ func (in *instance) runHooks(ctx context.Context, kind string, hooks []app.Hook)
 }
 
 // runHook runs a hook to its end, or ends it when ctx is done. What it starts in the background keeps running.
-func (in *instance) runHook(ctx context.Context, name string, h app.Hook) error {
+func (in *instance) runHook(ctx context.Context, name string, h app.Hook, start hookStarter) error {
 	r := sessions.ForHook(h)
-	p, err := in.agent.cfg.Runtime.Exec(ctx, in.rec.GUID, cells.Command{Args: r.Command, Env: r.Env, User: r.User, Dir: r.Dir})
+	p, err := start(cells.Command{Args: r.Command, Env: r.Env, User: r.User, Dir: r.Dir})
 	if err != nil {
 		return err
 	}
@@ -97,7 +112,7 @@ func (in *instance) logHookOutput(name string, r io.Reader) (last string) {
 			}
 			return last
 		}
-		if last = cmp.Or(lastLine(string(line)), last); n < maxHookLines {
+		if last = cmp.Or(health.LastLine(string(line)), last); n < maxHookLines {
 			in.logEvent(app.SourceCell, name+": "+string(line))
 		}
 	}

@@ -75,13 +75,11 @@ func (a *Agent) imagesInUse() []string {
 	defer a.mu.Unlock()
 	all := slices.Clone(a.standbyImages)
 	for _, in := range a.instances {
-		in.mu.Lock()
-		a := &in.rec.Assignment.App
+		a := &in.state().Assignment.App
 		all = append(all, a.PinnedImage())
 		for _, digest := range a.FileDigests() {
 			all = append(all, app.FilesImage(digest))
 		}
-		in.mu.Unlock()
 	}
 	return all
 }

@@ -4,9 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"lattice/app"
 	"lattice/cells"
+	"lattice/cells/agent/lifecycle"
+	"lattice/internal/backoff"
 )
 
 // A visit is a request for the files of a kept container that has no process.
@@ -25,42 +28,64 @@ func (a *Agent) VisitFiles(ctx context.Context, id string, use func(guid string)
 	if in == nil {
 		return fmt.Errorf("the container was removed: %w", app.ErrNotFound)
 	}
-	v := visit{use, make(chan error, 1)}
-	select {
-	case in.visits <- v:
-		return <-v.done
-	case <-ctx.Done():
+	if _, err := in.sendWhen(ctx, (*lifecycle.State).AcceptsVisit, lifecycle.Visited{}); err != nil {
 		return errors.New("the container has been started in the meantime, or another copy is under way: try again")
 	}
+
+	v := visit{use, make(chan error, 1)}
+	in.visits <- v
+	return <-v.done
 }
 
-// serveVisit is called instead of a start.
-func (in *instance) serveVisit(ctx context.Context, v visit) error {
-	a, rt := in.assignment().App, in.agent.cfg.Runtime
-	defer func() {
-		in.agent.volumeClaims.endUse(in.status.ID)
-		if in.snapshot().State == app.Completed { // one that waits for its restart keeps them
-			in.agent.releaseVolumes(in.status.ID)
-		}
-	}()
+// serveVisit is lifecycle.JobVisit.
+func (in *instance) serveVisit(ctx context.Context, state *lifecycle.State) (err error) {
+	v := <-in.visits
+	defer func() { v.done <- err }()
+	defer in.agent.volumeClaims.endUse(in.id)
+
+	a := state.Assignment.App
+	rt := in.agent.cfg.Runtime
 	img, p, err := in.prepareFiles(ctx, a)
 	if err != nil {
 		return err
 	}
-	p.guid, p.index = app.NewGUID(), in.rec.Assignment.Index
-	p.lease = cells.Attachment{GUID: p.guid, App: a.Name}
+	p.guid, p.index = app.NewGUID(), state.Assignment.Index
+	p.attachment = cells.Attachment{GUID: p.guid, App: a.Name}
 	a.Command, a.Args, a.Devices = []string{cells.HelperPath, "idle"}, nil, nil
 	a.NoNetwork, a.Init, a.TTY, a.StdinOpen, a.Origin.Attached = true, nil, false, false, false
 	s, err := buildSpec(a, img, p)
 	if err != nil {
 		return err
 	}
-	s.Kept = in.status.ID
+	s.Kept = in.id
 	if err := rt.Start(ctx, s); err != nil {
 		return err
 	}
 	v.use(p.guid)
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), removeTimeout)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), runtimeTimeout)
 	defer cancel()
 	return rt.Remove(ctx, p.guid)
+}
+
+// removeUnownedKept deletes kept files that have lost their record, and that the brain doesn't ask for either. The caller must
+// hold a.mu, and have added the instances that the brain asks for.
+func (a *Agent) removeUnownedKept(ctx context.Context) {
+	for _, id := range a.foundKept {
+		if a.instances[id] == nil && a.damaged[id] == "" {
+			a.cfg.Log.Warn("removing the files of a container that has no record", "id", id)
+			a.running.Go(func() { a.removeKept(ctx, id) })
+		}
+	}
+	a.foundKept = nil
+}
+
+// removeKept deletes the files of a kept container. It retries until ctx is done.
+func (a *Agent) removeKept(ctx context.Context, id string) {
+	for wait := (backoff.Backoff{First: time.Second, Longest: time.Minute}); ctx.Err() == nil; wait.Sleep(ctx) {
+		err := a.cfg.Runtime.RemoveKept(ctx, id)
+		if err == nil {
+			return
+		}
+		a.cfg.Log.Error("can't remove the files of a container, will retry", "id", id, "err", err)
+	}
 }

@@ -119,7 +119,7 @@ func TestInstanceFollowsItsLease(t *testing.T) {
 
 	h.left.Store(0)
 	if in := b.waitFor(t, "it's frozen", lacksLease); in.StateText() != "PAUSED" || !in.Unready {
-		t.Errorf("without a lease: %+v", in)
+		t.Errorf("without a attachment: %+v", in)
 	}
 	stop()
 	if !h.frozen.Load() {
@@ -129,7 +129,7 @@ func TestInstanceFollowsItsLease(t *testing.T) {
 	b.waitFor(t, "it's frozen for the next process", lacksLease)
 	h.left.Store(int64(time.Hour))
 	if in := b.waitFor(t, "it's thawed", runs); in.GUID != first.GUID || in.Crashes > 0 || h.frozen.Load() {
-		t.Errorf("with a new lease: %+v; frozen: %v", in, h.frozen.Load())
+		t.Errorf("with a new attachment: %+v; frozen: %v", in, h.frozen.Load())
 	}
 
 	h.left.Store(0)

@@ -5,59 +5,140 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
+	"os"
 	"slices"
 	"sync"
 	"time"
 
 	"lattice/app"
 	"lattice/cells"
+	"lattice/cells/agent/lifecycle"
 )
 
-// shownPause is how long a pause must last to be reported. Snapshots for copies cause a shorter one every few seconds.
-const shownPause = 250 * time.Millisecond
+// This file operates the freezer, and lets others wait for it. lifecycle/holds.go decides when a container is frozen.
 
-// WhilePaused calls do while the containers that use any of the volumes are paused, and no other one can get them. A volume is
-// named by its ID, a mounted directory by its path. why appears in the instances' status, and is a noun such as "a backup".
+// sleepFreezeTimeout is short, because a process that waits for a disk can't be frozen, and requests would wait meanwhile.
+const sleepFreezeTimeout = time.Second
+
+// setFreezer is lifecycle.JobFreeze, and the only function that freezes a container.
+func (in *instance) setFreezer(ctx context.Context, s *lifecycle.State) (err error) {
+	cfg := &in.agent.cfg
+	ctx, cancel := context.WithTimeout(ctx, runtimeTimeout)
+	defer cancel()
+
+	switch s.FreezeTarget() {
+	case lifecycle.Thawed:
+		err = cfg.Runtime.Resume(ctx, s.GUID)
+	case lifecycle.Frozen:
+		if cfg.Sleeper != nil {
+			cfg.Sleeper.ClearAlarm(s.GUID)
+		}
+		err = cfg.Runtime.Pause(ctx, s.GUID)
+	case lifecycle.FrozenUntilTraffic:
+		var alarm *os.File
+		if tap := in.tap.Load(); tap != nil {
+			alarm = (*tap).File()
+		}
+		if err = cfg.Sleeper.SetAlarm(s.GUID, alarm); err == nil { // first, in case this process is killed
+			ctx, cancel := context.WithTimeout(ctx, sleepFreezeTimeout)
+			defer cancel()
+
+			err = cfg.Runtime.Pause(ctx, s.GUID)
+		}
+	}
+
+	if errors.Is(err, app.ErrNotFound) {
+		return nil // the process has ended
+	}
+	return err
+}
+
+// enter waits until the holds allow a need, and returns the state at that moment. Unless there is an error, the caller must
+// send lifecycle.Left soon.
+func (in *instance) enter(ctx context.Context, need lifecycle.Need) (*lifecycle.State, error) {
+	var rule lifecycle.Rule
+	var hold lifecycle.Hold
+	s, err := in.sendWhen(ctx, func(s *lifecycle.State) bool {
+		rule, hold = s.Rule(need)
+		return rule == lifecycle.Proceed || rule == lifecycle.Refuse
+	}, lifecycle.Entered{})
+
+	switch {
+	case rule == lifecycle.Refuse:
+		in.send(lifecycle.Left{})
+		return nil, app.Invalid("%s is paused: 'ltc compose unpause' lets it continue", s.Status().Name())
+	case err != nil:
+		return nil, stillPaused(hold, err)
+	}
+	return s, nil
+}
+
+// stillPaused explains why a wait for a running container has ended with err.
+func stillPaused(hold lifecycle.Hold, err error) error {
+	switch hold {
+	case "":
+		return err
+	case lifecycle.HoldSleep:
+		return fmt.Errorf("the instance sleeps, and hasn't woken in time: try again (%w)", err)
+	}
+	return fmt.Errorf("the instance is still paused for %s: try again later (%w)", hold, err)
+}
+
+// Exec is cells.Runtime.Exec for a user's command. Exec waits while Lattice has paused the container, and returns
+// app.ErrInvalid if a user has. Call KeepAwake first.
+func (a *Agent) Exec(ctx context.Context, guid string, cmd cells.Command) (cells.Process, error) {
+	in := a.instanceWith(guid)
+	if in == nil { // such as the container of VisitFiles
+		return a.cfg.Runtime.Exec(ctx, guid, cmd)
+	}
+	return in.exec(ctx, lifecycle.NeedExec, guid, cmd)
+}
+
+func (in *instance) exec(ctx context.Context, need lifecycle.Need, guid string, cmd cells.Command) (cells.Process, error) {
+	if _, err := in.enter(ctx, need); err != nil {
+		return nil, err
+	}
+	defer in.send(lifecycle.Left{})
+
+	return in.agent.cfg.Runtime.Exec(ctx, guid, cmd)
+}
+
+// WhilePaused calls do while the containers that use any of the volumes are paused, and no other container can get the volumes.
+// A volume is named by its ID, and a mounted directory by its path. why is a noun for the instances' status, such as "a backup".
 //
-// It first waits for other pauses, starts and health checks. The pause ends when do returns, when ctx is done, or after limit,
-// even if do is stuck. In the last two cases the context of do ends, and the result is an error whatever do returns:
-// cells.ErrPauseTooLong after limit.
+// WhilePaused first waits for starts, stops and health checks that are under way. The pause ends when do returns, when ctx is
+// done or the agent stops, or after limit, even if do is stuck. If the pause ends first, do's context ends, and the result is
+// an error whatever do returns: cells.ErrPauseTooLong after limit.
 func (a *Agent) WhilePaused(ctx context.Context, volumes []string, why string, limit time.Duration, do func(context.Context) error) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	defer context.AfterFunc(a.life, func() { cancel(errInstanceEnded) })()
+
 	claimants, err := a.volumeClaims.freeze(ctx, volumes)
 	if err != nil {
 		return err
 	}
-	unfreeze := sync.OnceFunc(func() { a.volumeClaims.unfreeze(volumes) })
-	defer unfreeze()
-	users := a.usersOf(claimants)
-	if err := holdAll(ctx, users); err != nil {
+
+	c := capture{id: app.NewGUID(), why: why}
+	c.users = slices.DeleteFunc(a.allInstances(), func(in *instance) bool { return !claimants[in.id] })
+	resume := sync.OnceFunc(func() {
+		c.end(context.WithoutCancel(ctx))
+		a.volumeClaims.unfreeze(volumes)
+	})
+	defer resume()
+
+	if err := c.announce(ctx); err != nil {
 		return err
 	}
-	resumeAll := func() { _ = inParallel(users, func(in *instance) error { in.resume(); return nil }) }
-	if err := inParallel(users, (*instance).recordPause); err != nil { // a busy disk can take long, so none is paused yet
-		resumeAll()
-		return err
-	}
-	if len(users) > 0 {
+	if len(c.users) > 0 {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeoutCause(ctx, limit, cells.ErrPauseTooLong)
 		defer cancel()
 	}
-	shown := make(chan struct{})
-	show := time.AfterFunc(shownPause, func() { showPause(users, why); close(shown) })
-	resume := sync.OnceFunc(func() {
-		if !show.Stop() {
-			<-shown
-			showPause(users, "")
-		}
-		resumeAll()
-		unfreeze()
-	})
-	defer resume()
-	if err := inParallel(users, func(in *instance) error { return in.pause(ctx) }); err != nil {
-		return cmp.Or(context.Cause(ctx), fmt.Errorf("pause the instances: %w", err))
+	if err := c.begin(ctx); err != nil {
+		return err
 	}
+
 	stop := context.AfterFunc(ctx, resume)
 	err = do(ctx)
 	if !stop() {
@@ -66,104 +147,54 @@ func (a *Agent) WhilePaused(ctx context.Context, volumes []string, why string, l
 	return err
 }
 
-// usersOf returns the instances among the holders of claims, sorted by ID.
-func (a *Agent) usersOf(claimants map[string]bool) (users []*instance) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	for _, id := range slices.Sorted(maps.Keys(claimants)) {
-		if in := a.instances[id]; in != nil {
-			users = append(users, in)
+// A capture takes several instances through the steps of lifecycle.HoldCapture together.
+type capture struct {
+	id    string
+	why   string
+	users []*instance
+}
+
+// announce returns when all users can be frozen at once.
+func (c capture) announce(ctx context.Context) error {
+	// A stop can take long, and the other users' checks and commands shouldn't wait meanwhile.
+	if err := c.awaitAll(ctx, func(s *lifecycle.State) bool { return !s.InTransition() }); err != nil {
+		return err
+	}
+	c.sendAll(lifecycle.CaptureAnnounced{ID: c.id, Why: c.why})
+	return c.awaitAll(ctx, (*lifecycle.State).Quiet)
+}
+
+// begin returns when no user can write.
+func (c capture) begin(ctx context.Context) error {
+	c.sendAll(lifecycle.CaptureBegan{ID: c.id})
+
+	var failed error
+	err := c.awaitAll(ctx, func(s *lifecycle.State) bool {
+		still, failure := s.Captured(c.id)
+		if failure != nil {
+			failed = fmt.Errorf("pause the instances: %s", failure.Reason)
+		}
+		return still || failed != nil
+	})
+	return cmp.Or(err, failed)
+}
+
+func (c capture) end(ctx context.Context) {
+	c.sendAll(lifecycle.CaptureEnded{ID: c.id})
+	_ = c.awaitAll(ctx, func(s *lifecycle.State) bool { return !s.Thawing() }) // an instance that has ended needs no thaw
+}
+
+func (c capture) sendAll(e lifecycle.Event) {
+	for _, in := range c.users {
+		in.send(e)
+	}
+}
+
+func (c capture) awaitAll(ctx context.Context, condition func(*lifecycle.State) bool) error {
+	for _, in := range c.users {
+		if _, err := in.await(ctx, condition); err != nil {
+			return err
 		}
 	}
-	return users
-}
-
-// holdAll locks pauseMu of all instances, in their order, or of none. While it waits for one, no other is paused yet.
-func holdAll(ctx context.Context, all []*instance) error {
-	held := make(chan struct{})
-	go func() {
-		for _, in := range all {
-			in.pauseMu.Lock()
-		}
-		select {
-		case held <- struct{}{}:
-		case <-ctx.Done():
-			for _, in := range all {
-				in.pauseMu.Unlock()
-			}
-		}
-	}()
-	select {
-	case <-held:
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
-}
-
-func inParallel(all []*instance, f func(*instance) error) error {
-	errs := make([]error, len(all))
-	var running sync.WaitGroup
-	for i, in := range all {
-		running.Go(func() { errs[i] = f(in) })
-	}
-	running.Wait()
-	return errors.Join(errs...)
-}
-
-func showPause(all []*instance, why string) {
-	for _, in := range all {
-		in.mu.Lock()
-		paused := in.rec.Paused
-		in.mu.Unlock()
-		if paused || why == "" {
-			in.updateStatus(func(v *app.Instance) { v.PausedFor = why })
-		}
-	}
-}
-
-// recordPause notes that the container will be paused, so that the next process of this cell resumes it. The caller
-// holds pauseMu, and must call resume in any case.
-func (in *instance) recordPause() error {
-	in.mu.Lock()
-	still := !in.rec.hasProcess() || in.rec.Container.Paused || in.rec.isFrozen() || in.rec.sleepsFrozen()
-	in.mu.Unlock()
-	if still {
-		return nil
-	}
-	return in.persist(func(r *record) { r.Paused = true })
-}
-
-// endEarlierPause resumes the container, if it still exists and an earlier process was killed during a pause. If that fails, it
-// keeps trying in the background. It must be called before the instance runs.
-func (in *instance) endEarlierPause(ctx context.Context, exists bool) {
-	if in.rec.Paused && exists {
-		if err := in.agent.cfg.Runtime.Resume(ctx, in.rec.GUID); err != nil && !errors.Is(err, app.ErrNotFound) {
-			in.pauseMu.Lock()
-			in.agent.running.Go(in.resume)
-			return
-		}
-	}
-	in.rec.Paused = false
-}
-
-// pause pauses the container if recordPause has found it running.
-func (in *instance) pause(ctx context.Context) error {
-	in.mu.Lock()
-	guid, running := in.rec.GUID, in.rec.Paused
-	in.mu.Unlock()
-	if !running {
-		return nil
-	}
-	if ctx.Err() != nil {
-		return context.Cause(ctx)
-	}
-	// A request that was given up could still take effect after the one to resume.
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), removeTimeout)
-	defer cancel()
-	err := in.agent.cfg.Runtime.Pause(ctx, guid)
-	if errors.Is(err, app.ErrNotFound) {
-		return nil // it has ended
-	}
-	return err
+	return nil
 }

@@ -8,49 +8,19 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"time"
 
-	"lattice/app"
 	"lattice/app/redact"
-	"lattice/app/wire"
-	"lattice/cells"
+	"lattice/cells/agent/lifecycle"
 	"lattice/internal/atomicfile"
 	"lattice/internal/keyfile"
 	"lattice/internal/salvage"
 )
 
-// A record is the checkpoint of an instance: what the agent saves to disk so
-// that it can continue after a restart, even without the brain.
-type record struct {
-	Store        string            `json:"store"` // ID of the store that assigned the instance
-	Assignment   wire.Assignment   `json:"assignment"`
-	GUID         string            `json:"guid,omitempty"` // of the container; empty: there is none
-	Attachment   cells.Attachment  `json:"lease,omitzero"`
-	Domain       string            `json:"domain,omitempty"` // of the cluster when the container started; empty: the cell didn't know it
-	StopSignal   string            `json:"stop_signal,omitempty"`
-	HealthyAt    time.Time         `json:"healthy_at,omitzero"` // since when the container has been healthy
-	Unready      bool              `json:"unready,omitempty"`   // healthy, but not ready
-	crashCounter                   // crashes so far
-	Paused       bool              `json:"paused,omitempty"` // by WhilePaused
-	Frozen       string            `json:"frozen,omitempty"` // the GUID of a container that is frozen for want of a lease
-	Run          app.AttemptStatus `json:"run,omitzero"`     // for tasks; StartedAt is saved before the container starts
-	Reason       string            `json:"reason,omitempty"`
-	Cause        app.Cause         `json:"cause,omitempty"`
-	RetryAt      time.Time         `json:"retry_at,omitzero"`
-	Ended        *app.Instance     `json:"ended,omitempty"` // as it is reported, if the process has ended and isn't started again
+// A recordFile is a record as it is on the disk.
+type recordFile struct {
+	lifecycle.Record
 
-	Began bool `json:"began,omitempty"` // it has got past Assignment.Update, so changes to its volumes may be its own
-
-	// For a running Compose service, see app.Instance.
-	Health      app.HealthStatus `json:"health,omitempty"`
-	HookFailure string           `json:"hook_failure,omitempty"`
-
-	Sleep sleepRecord `json:"sleep,omitzero"`
-
-	keptState
-
-	// Encrypted is set only on the disk, for a record with secrets: it is the whole record, and the
-	// other fields are redacted.
+	// Encrypted is the whole record if the record has secrets. The other fields are then redacted.
 	Encrypted []byte `json:"encrypted,omitempty"`
 }
 
@@ -64,10 +34,10 @@ func (r recordStore) path(id string) string { return filepath.Join(r.dir, id+".j
 
 // save writes the record, and returns when it is on the disk: after a power cut, the cell starts its instances again
 // without the brain, and never starts a task twice.
-func (r recordStore) save(rec record) error {
+func (r recordStore) save(rec lifecycle.Record) error {
 	data, err := json.Marshal(rec)
 	if err == nil && len(redact.SecretsIn(rec)) > 0 {
-		redacted := redact.ForViewer(rec)
+		redacted := recordFile{Record: redact.ForViewer(rec)}
 		redacted.Encrypted = r.key.Encrypt(data, rec.Assignment.ID)
 		data, err = json.Marshal(redacted)
 	}
@@ -94,7 +64,7 @@ func DeleteAppRecords(dir string) error {
 	}
 	errs := []error{err}
 	for _, rec := range recs {
-		if rec.Assignment.Task == nil && !rec.Container.IsKept() {
+		if !rec.IsTask() && !rec.IsKept() {
 			errs = append(errs, r.remove(rec.Assignment.ID))
 		}
 	}
@@ -120,7 +90,7 @@ type damagedRecord struct {
 
 // load returns all records. Unreadable files are reported in the error and stay
 // where they are.
-func (r recordStore) load() ([]record, error) {
+func (r recordStore) load() ([]lifecycle.Record, error) {
 	if err := atomicfile.MkdirAll(r.dir, 0o700); err != nil {
 		return nil, fmt.Errorf("create the agent's directory: %w", err)
 	}
@@ -128,7 +98,7 @@ func (r recordStore) load() ([]record, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read instances: %w", err)
 	}
-	var recs []record
+	var recs []lifecycle.Record
 	var errs []error // each a damagedRecord
 	for _, f := range files {
 		if !strings.HasSuffix(f.Name(), ".json") {
@@ -147,24 +117,26 @@ func (r recordStore) load() ([]record, error) {
 }
 
 // read returns the record in a file of r.dir.
-func (r recordStore) read(name string) (rec record, err error) {
+func (r recordStore) read(name string) (rec lifecycle.Record, err error) {
 	data, err := os.ReadFile(filepath.Join(r.dir, name))
-	if err == nil {
-		err = json.Unmarshal(data, &rec)
-	}
-	switch {
-	case err != nil || r.key == nil:
-		return rec, err
-	case rec.Encrypted == nil && len(redact.SecretsIn(rec)) > 0: // version 0.1.0 wrote it
-		_ = r.save(rec) // on a full disk, the next change encrypts it
-		return rec, nil
-	case rec.Encrypted == nil:
-		return rec, nil
-	}
-	if data, err = r.key.Decrypt(rec.Encrypted, rec.Assignment.ID); err != nil {
+	if err != nil {
 		return rec, err
 	}
-	var whole record
-	err = json.Unmarshal(data, &whole)
-	return whole, err
+
+	var file recordFile
+	if err := json.Unmarshal(data, &file); err != nil {
+		return rec, err
+	}
+	if file.Assignment == nil {
+		return rec, errors.New("it has no assignment")
+	}
+	if file.Encrypted == nil || r.key == nil {
+		return file.Record, nil
+	}
+
+	if data, err = r.key.Decrypt(file.Encrypted, file.Assignment.ID); err != nil {
+		return rec, err
+	}
+	err = json.Unmarshal(data, &rec)
+	return rec, err
 }

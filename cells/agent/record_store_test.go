@@ -2,7 +2,6 @@ package agent
 
 import (
 	"bytes"
-	"encoding/json"
 	"errors"
 	"os"
 	"path/filepath"
@@ -12,6 +11,7 @@ import (
 
 	"lattice/app"
 	"lattice/app/wire"
+	"lattice/cells/agent/lifecycle"
 	"lattice/internal/keyfile"
 )
 
@@ -19,9 +19,9 @@ func TestDeleteAppRecordsKeepsTasks(t *testing.T) {
 	dir := t.TempDir()
 	r := recordStore{dir: dir}
 	started := time.Now().UTC()
-	for _, rec := range []record{
-		{Assignment: wire.Assignment{ID: "app"}, GUID: "g"},
-		{Assignment: wire.Assignment{ID: "task", Task: &app.TaskAssignment{}}, GUID: "h", Run: app.AttemptStatus{StartedAt: started}},
+	for _, rec := range []lifecycle.Record{
+		{Assignment: &wire.Assignment{ID: "app"}, GUID: "g"},
+		{Assignment: &wire.Assignment{ID: "task", Task: &app.TaskAssignment{}}, GUID: "h", Run: app.AttemptStatus{StartedAt: started}},
 	} {
 		if err := r.save(rec); err != nil {
 			t.Fatal(err)
@@ -54,14 +54,13 @@ func TestRecordsHaveNoSecretsInClear(t *testing.T) {
 		t.Fatal(err)
 	}
 	r := recordStore{t.TempDir(), key}
-	want := record{GUID: "g", StopSignal: "SIGINT", Assignment: wire.Assignment{ID: "p1"}}
+	want := lifecycle.Record{GUID: "g", StopSignal: "SIGINT", Assignment: &wire.Assignment{ID: "p1"}}
 	want.Assignment.App.Env = map[string]string{"KEY": "marker"}
-	plain, _ := json.Marshal(want) // as version 0.1.0 wrote it
-	if err := os.WriteFile(r.path("p1"), plain, 0o600); err != nil {
+	if err := r.save(want); err != nil {
 		t.Fatal(err)
 	}
 	for range 2 {
-		if got, err := r.load(); err != nil || !reflect.DeepEqual(got, []record{want}) {
+		if got, err := r.load(); err != nil || !reflect.DeepEqual(got, []lifecycle.Record{want}) {
 			t.Errorf("got %+v, %v; want %+v", got, err, want)
 		}
 		if data, err := os.ReadFile(r.path("p1")); err != nil || bytes.Contains(data, []byte("marker")) {

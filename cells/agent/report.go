@@ -11,6 +11,7 @@ import (
 
 	"lattice/app"
 	"lattice/app/wire"
+	"lattice/cells/agent/health"
 	"lattice/internal/backoff"
 )
 
@@ -47,7 +48,7 @@ func (a *Agent) report(ctx context.Context) {
 			return
 		case <-a.reportNeeded:
 		case <-volumesChanged:
-		case <-time.After(jitter(max(wire.MinReportInterval, time.Duration(a.reportInterval.Load())))):
+		case <-time.After(health.Jitter(max(wire.MinReportInterval, time.Duration(a.reportInterval.Load())))):
 		}
 		start := time.Now()
 		volumesChanged = a.cfg.Volumes.Changed()
@@ -136,7 +137,7 @@ func (a *Agent) Movable() (n, bound int) {
 	defer a.mu.Unlock()
 	for _, in := range a.instances {
 		as := in.assignment()
-		switch s := in.snapshot(); {
+		switch s := in.state().Status(); {
 		case s.Stray, s.State == app.Completed:
 		case len(as.Volumes) > 0, as.App.Global, slices.ContainsFunc(as.App.BoundPaths(), isLocal):
 			bound++
@@ -154,11 +155,8 @@ func (a *Agent) Instances() []app.Instance {
 	a.mu.Lock()
 	views := make([]app.Instance, 0, len(a.instances))
 	for _, in := range a.instances {
-		v := in.snapshot()
-		if in.describeLease(&v); v.State != app.Running {
-			v.Health, v.NotListening, v.HookFailure = "", false, ""
-		}
-		if v.Host = host; v.IP != "" && in.assignment().App.HostNetwork {
+		v := in.state().Status()
+		if v.Host = host; v.IP != "" && in.state().Assignment.App.HostNetwork {
 			v.IP = host // its lease has the address that the machine had when it started
 		}
 		if ip, err := netip.ParseAddr(v.IP); err == nil && !a.cfg.PrivateNetwork.HasHostPorts(ip) {

@@ -79,7 +79,7 @@ func newCell(t *testing.T, seed uint64) *cell {
 
 	c.cfg = agent.Config{
 		ID: "cell", Dir: filepath.Join(dir, "instances"), SecretDir: filepath.Join(dir, "secrets"), SecretKey: key,
-		Runtime: c.host, Network: c.host, Gates: c.host, Freezer: c.host, Traffic: c.host, Images: c.host, ImageAge: time.Hour,
+		Runtime: c.host, Network: c.host, Gates: c.host, Sleeper: c.host, Traffic: c.host, Images: c.host, ImageAge: time.Hour,
 		Brain: c.brain, Volumes: c.volumes, Leases: c.leases, Dial: c.host.DialProbe,
 		HostStatus: func() app.HostStatus { return app.HostStatus{} },
 		LogEvent:   c.logEvent,

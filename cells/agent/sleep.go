@@ -1,412 +1,160 @@
 package agent
 
 import (
-	"cmp"
 	"context"
-	"errors"
-	"fmt"
-	"os"
-	"sync"
+	"slices"
+	"sync/atomic"
 	"time"
 
 	"lattice/app"
-	"lattice/cells"
+	"lattice/cells/agent/lifecycle"
 	"lattice/internal/backoff"
+	"lattice/internal/notify"
 )
 
-// An idle instance sleeps: its container is frozen or stopped, but it stays Running, with its address and its routes. So
-// routers and other apps needn't know, and their first packet wakes it, with or without a brain. sleep_state.go decides,
-// sleep_use.go finds out who uses the instance, and sleep_stop.go has what only concerns stopping.
+// lifecycle/sleep.go decides when an instance sleeps. This file tells it about the instance's group and sessions, and
+// sleep_use.go about traffic and work. sleep_stop.go has the jobs for sleeping without a container.
 
 const (
-	maxReclaimDelay = 2 * time.Minute // a frozen container stays in RAM for as long as it was idle, up to this
-	sleepRetryDelay = 10 * time.Second
-	freezeSettling  = 2 * time.Second // for the other cells to freeze the rest of a group
+	// maxReclaimDelay limits how long a frozen container stays in RAM. Up to this limit, it stays as long as it was idle.
+	maxReclaimDelay = 2 * time.Minute
+
+	// checksDelay is the time from waking to the first check or scan. Until then, the app needs the CPU and the disk more.
+	checksDelay = 500 * time.Millisecond
 )
 
-// A sleeper puts one container to sleep and wakes it. One goroutine at a time may use it.
-type sleeper struct {
-	*instance
-	tap     cells.Tap // nil: none is open
-	reading sync.WaitGroup
-	policy  app.SleepPolicy // from which the idle time counts
-	unready bool            // in the last step
-	heldAt  time.Time       // since when connections wait; zero: they don't
-
-	checked  time.Time       // activity.usedAt when nothing was found to be open
-	clients  map[string]bool // the apps of its group that had a connection to it then
-	yielding time.Time       // since when it lets others stop first; zero: it doesn't
-
-	stopReclaim func() // nil: it isn't frozen
+// A sleepGroup has the instances on this cell whose apps have the same app.SleepGroup, whether they sleep or not.
+type sleepGroup struct {
+	key     string
+	changed notify.Broadcast            // a member's status or phase, or the connection to the brain
+	members atomic.Pointer[[]*instance] // replaced under Agent.mu, and never modified
 }
 
-// close releases what s has opened. The container stays as it is. ctx is the instance's.
-func (s *sleeper) close(ctx context.Context) {
-	s.endReclaim()
-	s.closeTap()
-	ending := ctx.Err() == nil || errors.Is(context.Cause(ctx), errUnwanted) || errors.Is(context.Cause(ctx), errOrdered)
-	if ending && s.asSleeping().stopped { // otherwise the next process of this cell goes on with the hold
-		if err := s.endHold(); err != nil {
-			s.agent.cfg.Log.Warn("can't clean up after a sleeping instance", "guid", s.rec.GUID, "err", err)
-		}
+// joinSleepGroup sets in.group. The caller must hold a.mu.
+func (a *Agent) joinSleepGroup(in *instance) {
+	key := app.SleepGroup(in.state().Assignment.App.Name)
+	if a.sleepGroups[key] == nil {
+		a.sleepGroups[key] = &sleepGroup{key: key}
+		a.sleepGroups[key].members.Store(new([]*instance))
 	}
+
+	in.group = a.sleepGroups[key]
+	members := append(slices.Clip(*in.group.members.Load()), in)
+	in.group.members.Store(&members)
 }
 
-// sleeping says how a container sleeps.
-type sleeping struct{ frozen, stopped bool }
+// leaveSleepGroup undoes joinSleepGroup. The caller must hold a.mu.
+func (a *Agent) leaveSleepGroup(in *instance) {
+	g := in.group
+	members := slices.DeleteFunc(slices.Clone(*g.members.Load()), func(other *instance) bool { return other == in })
+	g.members.Store(&members)
+	g.changed.Notify()
 
-func (in *instance) asSleeping() sleeping {
-	in.mu.Lock()
-	defer in.mu.Unlock()
-	return sleeping{in.rec.sleepsFrozen(), in.rec.sleepsStopped()}
-}
-
-// watch freezes and thaws the running container until ctx is done. It returns errFellAsleep if the container has to be stopped.
-func (s *sleeper) watch(ctx context.Context) error {
-	if s.agent.cfg.Freezer == nil {
-		<-ctx.Done()
-		return ctx.Err()
-	}
-	switch was := s.asSleeping(); {
-	case was.stopped:
-		if err := s.finishWaking(ctx); err != nil {
-			return err
-		}
-	case was.frozen:
-		s.resumeSleep(ctx)
-	default:
-		s.updateActivity(func(a *activity) { *a = activity{usedAt: time.Now(), sessions: a.sessions} })
-	}
-	for {
-		assigned, changed := s.recordChanged.Changed(), s.group.changed.Changed()
-		if s.assignment().Sleep == nil && !s.isAsleep() {
-			s.closeTap()
-			s.policy, changed = app.SleepPolicy{}, nil
-		}
-		wait, err := s.step(ctx)
-		if errors.Is(err, errFellAsleep) {
-			return err
-		}
-		if err != nil && ctx.Err() == nil && !errors.Is(err, app.ErrNotFound) {
-			s.agent.cfg.Log.Warn("can't put an instance to sleep or wake it", "app", s.status.App, "instance", s.status.Index, "err", err)
-		}
-		var due <-chan time.Time
-		if err != nil {
-			if wait = time.Second; !s.isAsleep() {
-				s.setSleepState(app.SleepAwake, "it couldn't be put to sleep: "+err.Error())
-				wait, changed = sleepRetryDelay, nil
-			}
-		}
-		if wait > 0 {
-			due = time.After(wait)
-		}
-		select {
-		case <-assigned:
-		case <-changed:
-		case <-due:
-		case <-ctx.Done():
-			return ctx.Err()
-		}
+	if len(members) == 0 {
+		delete(a.sleepGroups, g.key)
 	}
 }
 
-// step brings the container into the state that it should be in. It returns when to look again if nothing changes; 0: never.
-func (s *sleeper) step(ctx context.Context) (wait time.Duration, err error) {
-	if err := s.followPolicy(); err != nil {
-		return 0, err
-	}
-	in := s.sleepInput()
-	if s.unready && !in.unready { // its idle time begins now
-		in.usedAt = time.Now()
-		s.updateActivity(func(a *activity) { a.usedAt = in.usedAt })
-	}
-	s.unready = in.unready
-	state, keptAwakeBy := in.decide(time.Now())
-	if state != app.SleepAwake && !in.asleep && !s.checked.Equal(in.usedAt) {
-		s.pauseMu.Lock() // so that no check has a connection
-		by, err := s.openUse(ctx)
-		if s.pauseMu.Unlock(); err != nil {
-			return 0, err
+// others returns the states of the group's other members.
+func (in *instance) others() (all []*lifecycle.State) {
+	for _, other := range *in.group.members.Load() {
+		if other != in {
+			all = append(all, other.state())
 		}
-		if by != "" {
-			s.use(by)
-			s.updateActivity(func(a *activity) { a.openAt = a.usedAt })
-			return time.Duration(in.order.After), nil
-		}
-		s.checked = in.usedAt
 	}
-	if state != app.SleepAsleep || in.asleep {
-		s.yielding = time.Time{}
-	} else if first, wait := s.yield(in.order); wait > 0 {
-		s.setSleepState(app.SleepIdle, first+" stops first")
-		return wait, nil
-	}
-	switch {
-	case state == app.SleepAsleep && !in.asleep:
-		return 0, s.fallAsleep(ctx, in)
-	case state != app.SleepAsleep && in.asleep:
-		err = s.thaw(wokenBy(in, state), state, keptAwakeBy)
-	case !in.asleep:
-		s.setSleepState(state, keptAwakeBy)
-	}
-	if state == app.SleepAwake && in.order != nil && keptAwakeBy == "" {
-		wait = max(time.Millisecond, time.Until(in.usedAt.Add(time.Duration(in.order.After))))
-	}
-	return wait, err
+	return all
 }
 
-// followPolicy opens the tap if the instance may sleep, and restarts its idle timer if its settings have changed.
-func (s *sleeper) followPolicy() error {
-	as := s.assignment()
-	if as.Sleep == nil {
+// followGroup tells an instance that may sleep about its group. The result is closed when the group changes; it is nil for
+// an instance that never sleeps.
+func (in *instance) followGroup() <-chan struct{} {
+	s := in.state()
+	if s.SleepOrder() == nil {
 		return nil
 	}
-	if s.policy != as.Sleep.SleepPolicy && (s.policy.After != 0 || !s.isAsleep()) {
-		s.updateActivity(func(a *activity) {
-			if a.usedAt = time.Now(); s.policy.After != 0 {
-				a.usedBy = "a change of its settings"
-			}
-		})
-		s.agent.changed() // routers have to know whether it stops
+
+	changed := in.group.changed.Changed()
+	if group, isNew := s.GroupAmong(in.others(), in.agent.connected.Load()); isNew {
+		in.send(group)
 	}
-	s.policy = as.Sleep.SleepPolicy
-	return s.openTap()
+	return changed
 }
 
-func (s *sleeper) openTap() error {
-	a := s.assignment().App
-	if s.tap != nil || a.NoNetwork {
-		return nil
+// setConnected records whether the agent follows a brain.
+func (a *Agent) setConnected(connected bool) {
+	if a.connected.Swap(connected) == connected {
+		return
 	}
-	var ports []int
-	for _, p := range s.rec.Attachment.Ports {
-		ports = append(ports, p.Container)
-	}
-	for _, r := range a.PortRoutes {
-		ports = append(ports, cmp.Or(r.Port, r.ExternalPort))
-	}
-	tap, err := s.agent.cfg.Traffic.Tap(s.rec.Attachment, ports)
-	if err == nil {
-		s.tap = tap
-		s.reading.Go(func() { s.readTap(tap) })
-	}
-	return err
-}
 
-func (s *sleeper) closeTap() {
-	if s.tap != nil {
-		s.tap.Close()
-		s.reading.Wait()
-		s.tap = nil
+	a.mu.Lock()
+	defer a.mu.Unlock()
+
+	for _, g := range a.sleepGroups {
+		g.changed.Notify()
 	}
 }
 
-// wokenBy returns a noun for why a sleeping instance should now be in another state.
-func wokenBy(in sleepInput, state app.SleepState) string {
-	switch {
-	case in.order == nil:
-		return "a change of its settings"
-	case state == app.SleepAwake:
-		return cmp.Or(in.usedBy, "its readiness check")
+// KeepAwake wakes the instance that has a container, and returns when Lattice no longer keeps the container from running.
+// The instance stays awake until done is called. KeepAwake only fails if ctx is done or the agent stops.
+func (a *Agent) KeepAwake(ctx context.Context, guid string) (done func(), err error) {
+	in := a.instanceWith(guid)
+	if in == nil {
+		return func() {}, nil
 	}
-	return cmp.Or(in.busyHere, in.order.Busy, "its project")
-}
 
-func (in *instance) updateActivity(change func(*activity)) {
-	in.mu.Lock()
-	defer in.mu.Unlock()
-	change(&in.activity)
-}
+	in.send(lifecycle.SessionOpened{})
+	done = func() { in.send(lifecycle.SessionClosed{}) }
 
-// setSleepState reports a decision, if it is a new one.
-func (in *instance) setSleepState(state app.SleepState, keptAwakeBy string) {
-	changed := false
-	in.updateActivity(func(a *activity) {
-		changed = cmp.Or(a.state, app.SleepAwake) != state || a.keptAwakeBy != keptAwakeBy
-		a.state, a.keptAwakeBy = state, keptAwakeBy
+	var hold lifecycle.Hold
+	_, err = in.await(ctx, func(s *lifecycle.State) bool {
+		var rule lifecycle.Rule
+		rule, hold = s.Rule(lifecycle.NeedExec)
+		return rule == lifecycle.Proceed || rule == lifecycle.Refuse
 	})
-	if changed {
-		in.updateStatus(func(*app.Instance) {})
+	if err != nil {
+		done()
+		return nil, stillPaused(hold, err)
 	}
+	return done, nil
 }
 
-// fallAsleep freezes the container, or returns errFellAsleep, unless it was used since the decision.
-func (s *sleeper) fallAsleep(ctx context.Context, in sleepInput) error {
-	s.pauseMu.Lock()
-	defer s.pauseMu.Unlock()
-	stop := in.order.Stop && s.tap != nil && s.rec.Attachment.HasNetwork() && len(s.agent.containersInNetwork(s.rec.GUID)) == 1
-	s.updateUsage(ctx)
-	asleep := false
-	err := s.persist(func(r *record) { // first, so that the next process of this cell knows
-		a := &s.activity
-		if asleep = a.sessions == 0 && a.usedAt.Equal(in.usedAt) && !r.isFrozen() && !r.Container.Paused; asleep {
-			size := max(s.status.MemoryBytes, r.Sleep.AwakeBytes) // much of it may still be in swap
-			r.Sleep = sleepRecord{GUID: r.GUID, Stopped: stop, Since: time.Now().UTC(), WokenBy: r.Sleep.WokenBy, AwakeBytes: size}
-			a.state, a.settled = app.SleepIdle, time.Now().Add(freezeSettling)
+// awaitAwake returns once the instance has been awake for a moment, or false if ctx is done.
+func (in *instance) awaitAwake(ctx context.Context) bool {
+	for in.state().Asleep() {
+		if _, err := in.await(ctx, func(s *lifecycle.State) bool { return !s.Asleep() }); err != nil {
+			return false
 		}
-	})
-	by := ""
-	switch {
-	case !asleep:
-		s.group.changed.Notify()
-		return nil
-	case err == nil && stop:
-		by, err = s.holdUnused(ctx)
-	case err == nil:
-		err = s.freeze(ctx)
+		backoff.Sleep(ctx, checksDelay)
 	}
-	if err != nil || by != "" {
-		if s.tryPersist(func(r *record) { r.Sleep.GUID = "" }); by != "" {
-			s.use(by)
-		}
-		s.updateStatus(func(*app.Instance) {})
-		return errors.Join(err, s.endHold())
-	}
-	s.updateStatus(func(v *app.Instance) { v.CPUPercent = 0 })
-	s.logEvent(app.SourceCell, fmt.Sprintf("the instance sleeps, after %s without use", in.order.After))
-	if stop {
-		return errFellAsleep
-	}
-	return nil
+	return ctx.Err() == nil
 }
 
-// freeze freezes the container, and lets its memory be reclaimed later.
-func (s *sleeper) freeze(ctx context.Context) error {
-	var alarm *os.File
-	if s.tap != nil {
-		alarm = s.tap.File()
-	}
-	// An agent that is shutting down must not wake a container that an earlier process has frozen.
-	if err := s.agent.cfg.Freezer.Freeze(context.WithoutCancel(ctx), s.rec.GUID, alarm); err != nil {
-		return err
-	}
-	ctx, cancel := context.WithCancel(ctx)
-	var reclaiming sync.WaitGroup
-	delay := min(time.Duration(s.policy.After), maxReclaimDelay)
-	reclaiming.Go(func() { s.reclaim(ctx, delay) })
-	s.stopReclaim = func() { cancel(); reclaiming.Wait() }
-	return nil
-}
-
-// reclaim moves the frozen container's memory to swap after a delay, or as soon as the host has some.
-func (in *instance) reclaim(ctx context.Context, delay time.Duration) {
+// reclaim moves the frozen container's memory to swap after a delay, or as soon as the host has swap.
+func (in *instance) reclaim(ctx context.Context, s *lifecycle.State) error {
 	in.measureUsage(ctx)
-	for guid := in.snapshot().GUID; !in.sleepRecord().Swapped; delay = maxReclaimDelay {
-		if !backoff.Sleep(ctx, delay) {
-			return
-		}
+
+	delay := maxReclaimDelay
+	if order := s.SleepOrder(); order != nil {
+		delay = min(delay, time.Duration(order.After))
+	}
+
+	for ; backoff.Sleep(ctx, delay); delay = maxReclaimDelay {
 		select {
 		case in.agent.reclaimSlot <- struct{}{}:
 		case <-ctx.Done():
-			return
+			return ctx.Err()
 		}
-		swapped, err := in.agent.cfg.Freezer.Reclaim(ctx, guid)
-		if <-in.agent.reclaimSlot; ctx.Err() != nil {
-			return
-		}
-		if err != nil {
-			in.agent.cfg.Log.Warn("can't move a sleeping instance to swap", "guid", guid, "err", err)
+		swapped, err := in.agent.cfg.Sleeper.Reclaim(ctx, s.GUID)
+		<-in.agent.reclaimSlot
+
+		if err != nil && ctx.Err() == nil {
+			in.agent.cfg.Log.Warn("can't move a sleeping instance to swap", "guid", s.GUID, "err", err)
 		}
 		if swapped {
 			in.measureUsage(ctx)
-			in.mu.Lock()
-			in.rec.Sleep.Swapped = true // not worth a write: the next process reclaims it again
-			in.mu.Unlock()
-			in.agent.changed()
+			in.send(lifecycle.Swapped{})
+			return nil
 		}
 	}
-}
-
-func (in *instance) sleepRecord() sleepRecord {
-	in.mu.Lock()
-	defer in.mu.Unlock()
-	return in.rec.Sleep
-}
-
-func (s *sleeper) endReclaim() {
-	if s.stopReclaim != nil {
-		s.stopReclaim()
-		s.stopReclaim = nil
-	}
-}
-
-// resumeSleep takes over a container that an earlier process has frozen.
-func (s *sleeper) resumeSleep(ctx context.Context) {
-	err := s.followPolicy() // first, so that no packet is missed
-	if err == nil && !s.agent.cfg.Freezer.IsFrozen(s.rec.GUID) {
-		s.use("a connection while Lattice wasn't running")
-		return
-	}
-	by := ""
-	if err == nil {
-		err = s.freeze(ctx)
-	}
-	if err == nil {
-		by, err = s.openUse(ctx)
-	}
-	if err != nil && ctx.Err() == nil {
-		s.agent.cfg.Log.Warn("an instance can't go on sleeping", "guid", s.rec.GUID, "err", err)
-		by = "a restart of Lattice"
-	}
-	if by != "" {
-		s.use(by)
-	}
-}
-
-// thaw wakes the frozen container. It waits for pauses, and leaves one frozen that lacks a lease.
-func (s *sleeper) thaw(by string, state app.SleepState, keptAwakeBy string) error {
-	s.pauseMu.RLock()
-	defer s.pauseMu.RUnlock()
-	s.freezeMu.Lock()
-	defer s.freezeMu.Unlock()
-	if s.asVolumeUser().frozen {
-		return nil // setFrozen tells the group when that ends
-	}
-	s.endReclaim()
-	s.updateActivity(func(a *activity) { a.state, a.keptAwakeBy = state, keptAwakeBy })
-	return s.thawSleeper(by)
-}
-
-// thawSleeper thaws the container if it sleeps frozen. The caller must hold in.freezeMu.
-func (in *instance) thawSleeper(by string) error {
-	if !in.asSleeping().frozen {
-		return nil
-	}
-	if err := in.agent.cfg.Freezer.Thaw(in.rec.GUID); err != nil {
-		return err
-	}
-	in.recordWaking(by)
-	return nil
-}
-
-// recordWaking reports that the container runs again.
-func (in *instance) recordWaking(by string) {
-	in.updateStatus(func(*app.Instance) { // before the record is written, because the rest of its group waits for it
-		in.rec.Sleep = sleepRecord{Since: time.Now().UTC(), WokenBy: by, AwakeBytes: in.rec.Sleep.AwakeBytes}
-		in.activity.waking = false
-	})
-	in.logEvent(app.SourceCell, "the instance is awake, woken by "+by)
-	in.tryPersist(func(*record) {})
-}
-
-// wakeToStop wakes a frozen container that is about to be stopped, and with it its group, which it may need until it has ended.
-func (in *instance) wakeToStop() {
-	was := in.asSleeping()
-	if was.stopped || in.agent.cfg.Freezer == nil {
-		return
-	}
-	if was.frozen {
-		in.pauseMu.RLock() // a backup relies on it being frozen
-		defer in.pauseMu.RUnlock()
-	}
-	in.freezeMu.Lock()
-	defer in.freezeMu.Unlock()
-	in.use("a stop")
-	in.setSleepState(app.SleepAwake, "")
-	if in.asVolumeUser().frozen { // see thawForStop
-		return
-	}
-	if err := in.thawSleeper("a stop"); err != nil {
-		in.agent.cfg.Log.Warn("can't wake an instance to stop it", "guid", in.rec.GUID, "err", err)
-	}
+	return ctx.Err()
 }

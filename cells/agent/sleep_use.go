@@ -7,176 +7,132 @@ import (
 	"net/netip"
 	"os"
 	"slices"
+	"sync"
 	"time"
 
 	"lattice/app"
 	"lattice/cells"
+	"lattice/cells/agent/lifecycle"
 	"lattice/internal/backoff"
 )
 
-const (
-	// tapPause is the time between two looks at the packets to an instance that is awake, so that a busy one costs little.
-	tapPause = 100 * time.Millisecond
-	// checksDelay is the time from waking to the first check or scan. Until then, the app needs the CPU and the disk more.
-	checksDelay = 500 * time.Millisecond
-)
+// tapPause is the time between two looks at the packets to an instance that is awake, so that a busy instance costs little.
+const tapPause = 100 * time.Millisecond
 
-// use records that something from outside of its group has used the instance. That wakes it. by is a noun.
-func (in *instance) use(by string) {
-	in.mu.Lock()
-	a := &in.activity
-	a.usedAt, a.usedBy = time.Now(), by
-	idle := a.state != "" && a.state != app.SleepAwake || in.rec.isAsleep()
-	in.mu.Unlock()
-	if idle {
-		in.group.changed.Notify()
-	}
-}
-
-// KeepAwake wakes the instance with a container if it sleeps, and returns when the container runs. It stays awake until done is
-// called. The only errors are those of ctx.
-func (a *Agent) KeepAwake(ctx context.Context, guid string) (done func(), err error) {
-	a.mu.Lock()
-	var found *instance
-	for _, in := range a.instances {
-		in.mu.Lock()
-		if in.rec.GUID == guid {
-			found = in
+// watchUse is lifecycle.JobTap.
+func (in *instance) watchUse(ctx context.Context, s *lifecycle.State) error {
+	if !s.Assignment.App.NoNetwork {
+		tap, err := in.agent.cfg.Traffic.Tap(s.Attachment, serverPorts(s))
+		if err != nil {
+			return err
 		}
-		in.mu.Unlock()
-	}
-	a.mu.Unlock()
-	if found == nil {
-		return func() {}, nil
-	}
-	return found.keepAwake(ctx, "a session")
-}
 
-// keepAwake is Agent.KeepAwake. by is a noun.
-func (in *instance) keepAwake(ctx context.Context, by string) (done func(), err error) {
-	count := func(n int) {
-		in.mu.Lock()
-		in.activity.sessions += n
-		in.activity.usedAt, in.activity.usedBy = time.Now(), by
-		in.mu.Unlock()
-		in.group.changed.Notify()
+		var reading sync.WaitGroup
+		reading.Go(func() { in.readTap(ctx, tap) })
+		in.tap.Store(&tap)
+		defer reading.Wait()
+		defer tap.Close()
+		defer in.tap.Store(nil)
 	}
-	count(1)
-	if in.awaitWaking(ctx); ctx.Err() != nil {
-		count(-1)
-		return nil, ctx.Err()
-	}
-	return func() { count(-1) }, nil
-}
 
-// wakeForOrders is keepAwake for the orders after taken, if they need a running process. It gives up when changed is closed: waking
-// may take long, and a stop must not wait for it.
-func (in *instance) wakeForOrders(ctx context.Context, o app.Orders, taken uint64, changed <-chan struct{}) (done func(), ok bool) {
-	if in.assignment().App.Stopped || o.Pause <= taken && (o.Kill <= taken || o.Signal == "SIGKILL") {
-		return func() {}, true
-	}
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	go func() {
-		select {
-		case <-changed:
-			cancel()
-		case <-ctx.Done():
+	if s.SleepsFrozen() { // an earlier process has frozen the container
+		if by := in.usedMeanwhile(ctx, s); by != "" {
+			in.send(lifecycle.Used{By: by})
 		}
-	}()
-	done, err := in.keepAwake(ctx, "a signal or a pause")
-	return done, err == nil
-}
+	}
+	in.send(lifecycle.TapOpened{})
 
-func (in *instance) isAsleep() bool {
-	in.mu.Lock()
-	defer in.mu.Unlock()
-	return in.rec.isAsleep()
-}
-
-// awaitWaking returns once the instance doesn't sleep, or ctx is done. It reports whether it had to wait.
-func (in *instance) awaitWaking(ctx context.Context) (waited bool) {
-	for in.isAsleep() && ctx.Err() == nil {
-		if changed := in.group.changed.Changed(); in.isAsleep() {
-			select {
-			case <-changed:
-			case <-ctx.Done():
-			}
+	for in.awaitAwake(ctx) {
+		interval := time.Second
+		if order := in.state().SleepOrder(); order != nil {
+			interval = lifecycle.WorkInterval(time.Duration(order.After))
 		}
-		waited = true
+		in.measureWork(ctx, s.GUID, 0)
+		backoff.Sleep(ctx, interval)
 	}
-	return waited
+	return ctx.Err()
 }
 
-// awaitAwake is awaitWaking for checks and scans. It returns false if ctx is done.
-func (in *instance) awaitAwake(ctx context.Context) bool {
-	for in.awaitWaking(ctx) && backoff.Sleep(ctx, checksDelay) {
+// serverPorts returns the ports on which the container is known to listen.
+func serverPorts(s *lifecycle.State) (ports []int) {
+	for _, p := range s.Attachment.Ports {
+		ports = append(ports, p.Container)
 	}
-	return ctx.Err() == nil
+	for _, r := range s.Assignment.App.PortRoutes {
+		ports = append(ports, cmp.Or(r.Port, r.ExternalPort))
+	}
+	return ports
 }
 
-// readTap records the use of the instance until the tap is closed.
-func (in *instance) readTap(tap cells.Tap) {
+// usedMeanwhile returns a noun for what has used a frozen container while no agent was running, or "".
+func (in *instance) usedMeanwhile(ctx context.Context, s *lifecycle.State) string {
+	if !in.agent.cfg.Sleeper.IsFrozen(s.GUID) {
+		return "a connection while Lattice wasn't running"
+	}
+
+	found, err := in.openConnections(ctx, s)
+	if err != nil && ctx.Err() == nil {
+		in.agent.cfg.Log.Warn("an instance can't go on sleeping", "guid", s.GUID, "err", err)
+		return "a restart of Lattice"
+	}
+	return found.UsedBy
+}
+
+// measureWork sends lifecycle.Worked.
+func (in *instance) measureWork(ctx context.Context, guid string, probes int) {
+	rt := in.agent.cfg.Runtime
+	usage, _ := rt.Usage(context.WithoutCancel(ctx), guid) // fails if the container has ended
+	in.send(lifecycle.Worked{CPU: usage.CPU, DiskBytes: rt.DiskIO(guid), Probes: probes})
+}
+
+// readTap reports the use of the instance until the tap is closed.
+func (in *instance) readTap(ctx context.Context, tap cells.Tap) {
 	for {
 		from, lost, err := tap.Read()
 		if errors.Is(err, os.ErrClosed) {
 			return
 		}
 		if err != nil {
-			in.agent.cfg.Log.Warn("can't tell whether an instance is in use", "app", in.status.App, "err", err)
-			time.Sleep(time.Second)
+			in.agent.cfg.Log.Warn("can't tell whether an instance is in use", "app", in.state().Assignment.App.Name, "err", err)
+			backoff.Sleep(ctx, time.Second)
 		}
 		if lost || err != nil {
-			in.use("heavy traffic")
+			in.send(lifecycle.Used{By: "heavy traffic"})
 		}
-		for _, ip := range from {
-			if by, member := in.identify(ip); member == "" || in.countsAsUse() {
-				in.use(by)
-			}
-		}
-		for pause := time.After(tapPause); pause != nil; {
-			changed := in.group.changed.Changed()
-			if in.isAsleep() {
-				break
-			}
-			select {
-			case <-changed:
-			case <-pause:
-				pause = nil
-			}
-		}
-	}
-}
 
-// countsAsUse records a packet from the instance's own group, and reports whether it shows that the group has woken on another
-// cell. The brain would also say so, but later, and there may be none.
-func (in *instance) countsAsUse() bool {
-	in.mu.Lock()
-	a, order := &in.activity, in.rec.Assignment.Sleep
-	a.peerAt = time.Now()
-	spread := in.rec.isAsleep() && order != nil && order.Elsewhere != ""
-	settled := a.peerAt.After(a.settled)
-	in.mu.Unlock()
-	if spread {
-		in.group.changed.Notify()
+		for _, ip := range from {
+			if by, member := in.identify(ip); member == "" {
+				in.send(lifecycle.Used{By: by})
+			} else {
+				in.send(lifecycle.PeerSent{By: by})
+			}
+		}
+
+		pause, cancel := context.WithTimeout(ctx, tapPause)
+		_, _ = in.await(pause, (*lifecycle.State).Asleep) // either way, it's time to read again
+		cancel()
 	}
-	return spread && settled
 }
 
 // identify returns a noun for what comes from an address, and the name of its app if that is in the same group.
 func (in *instance) identify(ip netip.Addr) (by, member string) {
-	as, private := in.assignment(), in.agent.cfg.PrivateNetwork
-	if ip.IsLoopback() || ip.String() == in.snapshot().IP {
+	s := in.state()
+	as := s.Assignment
+	private := in.agent.cfg.PrivateNetwork
+	if ip.IsLoopback() || ip == s.Attachment.IP {
 		return "itself", as.App.Name
 	}
 	name := private.AppAt(ip, app.ProjectOf(as.App.Name))
 	if name == "" && as.Sleep != nil { // the routes don't have it yet
-		others := in.others(as.Sleep)
-		if i := slices.IndexFunc(others, func(v app.Instance) bool { return v.IP == ip.String() }); i >= 0 {
-			name = others[i].App
+		for _, other := range in.others() {
+			if s.SleepsWith(other) && other.Attachment.IP == ip {
+				name = other.Assignment.App.Name
+			}
 		}
 	}
-	switch machine := netip.PrefixFrom(ip, app.CellSubnetBits).Masked().Addr().Next(); {
+
+	machine := netip.PrefixFrom(ip, app.CellSubnetBits).Masked().Addr().Next()
+	switch {
 	case as.Sleep != nil && slices.Contains(as.Sleep.Group, name):
 		return "a connection from " + name, name
 	case name != "" && app.ProjectOf(name) == app.ProjectOf(as.App.Name):
@@ -189,49 +145,63 @@ func (in *instance) identify(ip netip.Addr) (by, member string) {
 	return "a request or connection through a router", ""
 }
 
-// openUse returns a noun for something that uses the instance although it sends nothing, or "". It also sets s.clients.
-func (s *sleeper) openUse(ctx context.Context) (string, error) {
-	if name := s.sharerOutside(); name != "" {
-		return name + ", which shares its network", nil
-	}
-	ns, err := s.agent.cfg.Freezer.NetNS(ctx, s.rec.GUID)
+// inspect is lifecycle.JobInspect.
+func (in *instance) inspect(ctx context.Context, s *lifecycle.State) error {
+	in.measureUsage(ctx)
+	found, err := in.openConnections(ctx, s)
 	if err != nil {
-		return "", err
+		return err
 	}
-	open, err := s.agent.cfg.Traffic.Accepted(ns)
+
+	found.OwnsNetwork = in.tap.Load() != nil && s.Attachment.HasNetwork() && len(in.agent.containersInNetwork(s.GUID)) == 1
+	in.send(found)
+	return nil
+}
+
+// openConnections finds out who uses the instance without sending anything. The error is app.ErrNotFound without a process.
+func (in *instance) openConnections(ctx context.Context, s *lifecycle.State) (found lifecycle.Inspected, err error) {
+	if name := in.sharerOutside(s); name != "" {
+		found.UsedBy = name + ", which shares its network"
+		return found, nil
+	}
+
+	ns, err := in.agent.cfg.Sleeper.NetNS(ctx, s.GUID)
+	if err != nil {
+		return found, err
+	}
+	open, err := in.agent.cfg.Traffic.Accepted(ns)
 	if errors.Is(err, os.ErrNotExist) {
-		return "", app.ErrNotFound // it has just ended
+		return found, app.ErrNotFound
 	}
 	if errors.Is(err, errors.ErrUnsupported) {
-		return "", errors.New("the kernel can't list open connections: it needs CONFIG_INET_TCP_DIAG")
+		return found, errors.New("the kernel can't list open connections: it needs CONFIG_INET_TCP_DIAG")
 	}
-	s.clients = map[string]bool{}
+
 	for _, c := range open {
 		if c.ClientClosed && !c.Unanswered && !c.Sending { // such as a port check's
 			continue
 		}
-		by, member := s.identify(c.Client.Addr())
+
+		by, member := in.identify(c.Client.Addr())
 		if member == "" {
-			return by + " that is still open", nil
+			found.UsedBy = by + " that is still open"
+			return found, nil
 		}
-		s.clients[member] = true
+		if !slices.Contains(found.Clients, member) {
+			found.Clients = append(found.Clients, member)
+		}
 	}
-	return "", err
+	return found, err
 }
 
-// sharerOutside returns an app that has the same network as the instance, and doesn't sleep with it, or "". They reach each
-// other at localhost, which no tap sees.
-func (in *instance) sharerOutside() (name string) {
-	order, network := in.assignment().Sleep, cmp.Or(in.rec.Attachment.NetworkOf, in.rec.GUID)
-	in.agent.mu.Lock()
-	defer in.agent.mu.Unlock()
-	for _, other := range in.agent.instances {
-		other.mu.Lock()
-		if other != in && cmp.Or(other.rec.Attachment.NetworkOf, other.rec.GUID) == network &&
-			(order == nil || !slices.Contains(order.Group, other.status.App)) {
-			name = other.status.App
+// sharerOutside returns an app that has the same network as the instance and doesn't sleep with it, or "". The two reach
+// each other at localhost, which no tap sees.
+func (in *instance) sharerOutside(s *lifecycle.State) string {
+	network := cmp.Or(s.Attachment.NetworkOf, s.GUID)
+	for _, other := range in.agent.allInstances() {
+		if o := other.state(); other != in && cmp.Or(o.Attachment.NetworkOf, o.GUID) == network && !s.SleepsWith(o) {
+			return o.Assignment.App.Name
 		}
-		other.mu.Unlock()
 	}
-	return name
+	return ""
 }

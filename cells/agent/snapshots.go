@@ -12,6 +12,7 @@ import (
 	"lattice/app/sessions"
 	"lattice/app/wire"
 	"lattice/cells"
+	"lattice/cells/agent/lifecycle"
 )
 
 // snapshotPauseLimit is how long instances are paused for a snapshot at most, whatever the brain and other cells do.
@@ -109,11 +110,9 @@ func (a *Agent) takeSnapshots(ctx context.Context, ids []string, s app.Snapshot,
 // protectData carries out Assignment.Update before the first start of an instance that has claimed its volumes. It returns
 // false if the instance must not start on their data: then it has waited until its assignment changed, and has to claim them again.
 func (in *instance) protectData(ctx context.Context) (mayStart bool, err error) {
-	changed := in.recordChanged.Changed()
-	in.mu.Lock()
-	as, began := in.rec.Assignment, in.rec.Began
-	in.mu.Unlock()
-	if as.Update.Name == "" || began {
+	before := in.state()
+	as := *before.Assignment
+	if as.Update.Name == "" || before.Began {
 		return true, nil
 	}
 	missing, written, err := in.agent.compareWithUpdate(as)
@@ -124,14 +123,9 @@ func (in *instance) protectData(ctx context.Context) (mayStart bool, err error) 
 		in.agent.releaseVolumes(as.ID)
 		why := fmt.Sprintf("it isn't started, because the update has changed volume %s: %s",
 			strings.Join(written, ", "), app.DataChangedAdvice(as.App.Name))
-		in.updateStatus(func(v *app.Instance) { v.Reason, v.Cause = why, app.CauseDataChanged })
-		defer in.updateStatus(func(v *app.Instance) { v.Reason, v.Cause = "", "" })
-		select {
-		case <-changed:
-			return false, nil
-		case <-ctx.Done():
-			return false, ctx.Err()
-		}
+		in.note(why, app.CauseDataChanged)
+		_, err := in.await(ctx, func(s *lifecycle.State) bool { return s.Assignment != before.Assignment })
+		return false, err
 	}
 	if len(missing) > 0 && as.Update.Take {
 		s := app.Snapshot{Name: as.Update.Name, Kind: app.SnapshotUpdate, App: as.App.Name, Revision: as.App.Revision}

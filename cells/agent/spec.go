@@ -55,7 +55,7 @@ func commandLine(a app.App, img cells.Image) ([]string, error) {
 type runtimeInfo struct {
 	guid, host, domain string
 	index              int
-	lease              cells.Attachment
+	attachment         cells.Attachment
 	mounts             []cells.Mount
 	secrets            []cells.SecretFile
 	services           string // VCAP_SERVICES
@@ -83,7 +83,7 @@ func buildSpec(a app.App, img cells.Image, p runtimeInfo) (cells.Spec, error) {
 		MemoryMB: a.MemoryMB, CPUWeight: a.CPUWeight, MaxPIDs: cmp.Or(options.PIDsLimit, app.MaxPIDs),
 		Volumes: withoutMounts(img.Volumes, a, p.files),
 		Mounts:  p.mounts, HostMounts: p.hostMounts, Secrets: p.secrets, Files: p.files, Privileged: a.Privileged,
-		Attachment: p.lease, Nameserver: p.nameserver, ContainerOptions: options,
+		Attachment: p.attachment, Nameserver: p.nameserver, ContainerOptions: options,
 		Attachable: a.Compose, Attached: a.Compose && a.Origin.Attached,
 	}, nil
 }
@@ -158,15 +158,15 @@ func environment(a app.App, img cells.Image, p runtimeInfo) ([]string, error) {
 			users = append(users, k+"="+a.Env[k])
 		}
 	}
-	host, ports := p.host, slices.Clone(p.lease.Ports)
+	host, ports := p.host, slices.Clone(p.attachment.Ports)
 	if p.private {
-		host = p.lease.IP.String()
+		host = p.attachment.IP.String()
 		for i := range ports {
 			ports[i].Host = ports[i].Container
 		}
 	}
 	insisted := []string{
-		"INSTANCE_GUID=" + p.guid, "CF_INSTANCE_GUID=" + p.guid, "CF_INSTANCE_IP=" + host, "CF_INSTANCE_INTERNAL_IP=" + p.lease.IP.String(),
+		"INSTANCE_GUID=" + p.guid, "CF_INSTANCE_GUID=" + p.guid, "CF_INSTANCE_IP=" + host, "CF_INSTANCE_INTERNAL_IP=" + p.attachment.IP.String(),
 		"CF_INSTANCE_PORT=", "CF_INSTANCE_ADDR=", "CF_INSTANCE_PORTS=[]",
 	}
 	if !fromCF || !p.task { // there, profile scripts use it to do something in the first instance only
@@ -256,8 +256,8 @@ func vcapApplication(a app.App, p runtimeInfo) (string, error) {
 		"instance_id": p.guid, "instance_index": p.index,
 		"host": "0.0.0.0",
 	}
-	if len(p.lease.Ports) > 0 {
-		about["port"] = p.lease.Ports[0].Container
+	if len(p.attachment.Ports) > 0 {
+		about["port"] = p.attachment.Ports[0].Container
 	}
 	if own, ok := a.Env["VCAP_APPLICATION"]; ok && json.Unmarshal([]byte(own), &about) != nil {
 		return own, nil

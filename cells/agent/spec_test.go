@@ -14,13 +14,14 @@ import (
 	"lattice/app"
 	"lattice/app/wire"
 	"lattice/cells"
+	"lattice/cells/agent/lifecycle"
 )
 
 func TestBuildSpec(t *testing.T) {
 	img := cells.Image{Name: "img", Entrypoint: []string{"/run"}, Cmd: []string{"-v"}, Env: []string{"PATH=/bin", "PORT=1", "A=image"},
 		User: "web", Dir: "/srv", Ports: []int{80, 443}, StopSignal: "SIGQUIT"}
 	p := runtimeInfo{guid: "g", host: "10.1.1.1", domain: "d.test", index: 2,
-		lease: cells.Attachment{
+		attachment: cells.Attachment{
 			GUID: "g", IP: netip.MustParseAddr("172.30.0.5"), Ports: []app.PortMapping{{Container: 80, Host: 61000}, {Container: 443, Host: 61001}},
 		}}
 	for _, c := range []struct {
@@ -75,7 +76,7 @@ func TestEnvironment(t *testing.T) {
 		AppStatus: app.AppStatus{Revision: 3},
 		Routing:   app.Routing{Routes: []app.Route{{Host: "www"}, {Host: "x.y", Path: "/z"}}}}
 	p := runtimeInfo{guid: "g", host: "10.1.1.1", domain: "d.test", index: 2,
-		lease: cells.Attachment{IP: netip.MustParseAddr("172.30.0.5"), Ports: []app.PortMapping{{Container: 80, Host: 61000}}}}
+		attachment: cells.Attachment{IP: netip.MustParseAddr("172.30.0.5"), Ports: []app.PortMapping{{Container: 80, Host: 61000}}}}
 	env, err := environment(a, cells.Image{Env: []string{"PORT=1", "A=image", "B=image"}}, p)
 	if err != nil {
 		t.Fatal(err)
@@ -154,8 +155,9 @@ func TestDamagedRecordsAreSkipped(t *testing.T) {
 	if recs, err := r.load(); err != nil || len(recs) != 0 {
 		t.Fatalf("new directory: %v, %v", recs, err)
 	}
-	want := record{Store: "s", Assignment: wire.Assignment{ID: "p1"}, GUID: "g", crashCounter: crashCounter{Crashes: 2, FailedStarts: 1},
-		Attachment: cells.Attachment{GUID: "g", IP: netip.MustParseAddr("172.30.0.5"), Ports: []app.PortMapping{{Container: 80, Host: 61000}}}}
+	want := lifecycle.Record{Store: "s", Assignment: &wire.Assignment{ID: "p1"}, GUID: "g",
+		CrashCounter: lifecycle.CrashCounter{Crashes: 2, FailedStarts: 1},
+		Attachment:   cells.Attachment{GUID: "g", IP: netip.MustParseAddr("172.30.0.5"), Ports: []app.PortMapping{{Container: 80, Host: 61000}}}}
 	if err := r.save(want); err != nil {
 		t.Fatal(err)
 	}
@@ -170,5 +172,14 @@ func TestDamagedRecordsAreSkipped(t *testing.T) {
 	}
 	if err := errors.Join(r.remove("p1"), r.remove("p1")); err != nil {
 		t.Errorf("removing twice: %v", err)
+	}
+}
+
+func TestServiceGetsOnlyItsVariables(t *testing.T) {
+	a := app.App{Name: "api", Spec: app.Spec{Compose: true, MemoryMB: 64, Env: map[string]string{"A": "file", "VCAP_APPLICATION": "own"}}}
+	lease := cells.Attachment{IP: netip.MustParseAddr("10.0.0.2"), Ports: []app.PortMapping{{Container: 8080}}}
+	s, err := buildSpec(a, cells.Image{Cmd: []string{"api"}, Env: []string{"A=image", "B=image"}}, runtimeInfo{attachment: lease})
+	if want := []string{defaultPath, "A=file", "B=image", "VCAP_APPLICATION=own"}; err != nil || !slices.Equal(s.Env, want) {
+		t.Errorf("got %q, %v, want %q", s.Env, err, want)
 	}
 }

@@ -7,74 +7,125 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"lattice/app"
 	"lattice/cells"
+	"lattice/cells/agent/lifecycle"
 )
 
-// start pulls the image, prepares volumes and network, and starts the
-// container.
-func (in *instance) start(ctx context.Context) error {
-	a, cfg := in.assignment().App, in.agent.cfg
-	in.healthyAt = time.Time{}
-	in.updateStatus(func(v *app.Instance) {
-		v.State, v.Since, v.RetryAt, v.Unready = app.Claimed, time.Now().UTC(), time.Time{}, false
-		v.Listeners, v.ClosedPorts, in.listenersAt = nil, nil, time.Time{}
-		in.rec.Sleep, in.activity = sleepRecord{}, activity{sessions: in.activity.sessions}
-	})
-	if err := in.awaitLeaseToStart(ctx); err != nil {
+// start is lifecycle.JobStart. An instance that wakes keeps its container's ID and its address.
+func (in *instance) start(ctx context.Context, s *lifecycle.State) error {
+	if err := in.makeRoomForBuild(ctx, s); err != nil {
+		return &causedError{error: buildRoomError(in.agent.cfg.ID, err), kind: lifecycle.FailureFinal}
+	}
+
+	img, p, err := in.prepare(ctx, s)
+	if err != nil {
 		return err
 	}
-	var img cells.Image
-	var p runtimeInfo
-	var err error
-	for mayStart := false; !mayStart; {
-		if img, p, err = in.prepareFiles(ctx, a); err == nil {
-			mayStart, err = in.protectData(ctx)
-		}
-		if err != nil {
-			return err
-		}
+	if s.Asleep() {
+		p.guid = s.GUID
+		p.attachment = s.Attachment
+		return in.launch(ctx, s, img, p)
 	}
-	if p.guid = app.NewGUID(); in.isKept() {
-		p.guid = app.NewRunGUID(in.status.ID)
+
+	p.guid = app.NewGUID()
+	if s.IsKept() {
+		p.guid = app.NewRunGUID(in.id)
 	}
-	if p.lease, err = in.reserveNetwork(ctx, p.guid, in.containerPorts(img)); err != nil {
+	if p.attachment, err = in.reserveNetwork(ctx, p.guid, containerPorts(s, img)); err != nil {
 		return fmt.Errorf("allocate an address for the instance: %w", err)
 	}
-	if err := in.persistAndStart(ctx, a, img, in.withCell(a, p)); err != nil {
-		return errors.Join(err, cfg.Network.Release(context.WithoutCancel(ctx), p.guid))
+	if err := in.launch(ctx, s, img, p); err != nil {
+		return errors.Join(err, in.agent.cfg.Network.Release(context.WithoutCancel(ctx), p.guid))
 	}
-	in.logEvent(app.SourceCell, "started the container "+p.guid)
 	return nil
 }
 
-// withCell returns p with what the cell knows about the instance. p must have its lease.
-func (in *instance) withCell(a app.App, p runtimeInfo) runtimeInfo {
-	p.host, p.domain, p.index = in.agent.host(), cmp.Or(in.agent.clusterDomain(), in.rec.Domain), in.rec.Assignment.Index
-	p.nameserver, p.private, p.task = in.agent.nameserver(a), in.agent.cfg.PrivateNetwork.Contains(p.lease.IP), in.isTask()
-	return p
+// prepare returns the image and the mounts, once the instance may start on the data of its volumes.
+func (in *instance) prepare(ctx context.Context, s *lifecycle.State) (img cells.Image, p runtimeInfo, err error) {
+	err = in.awaitLease(ctx, func(reason string) { in.note("waiting: "+reason, app.CauseLease) })
+	for mayStart := false; err == nil && !mayStart; {
+		in.note("", "")
+		if img, p, err = in.prepareFiles(ctx, s.Assignment.App); err != nil || s.Asleep() {
+			break
+		}
+		mayStart, err = in.protectData(ctx)
+	}
+	return img, p, err
 }
 
-// containerSpec is buildSpec with what depends on the kind of instance.
-func (in *instance) containerSpec(a app.App, img cells.Image, p runtimeInfo) (cells.Spec, error) {
-	s, err := buildSpec(a, img, p)
+// note reports what the instance is waiting for. An empty reason withdraws the note.
+func (in *instance) note(reason string, cause app.Cause) {
+	in.send(lifecycle.Noted{Reason: reason, Cause: cause})
+}
+
+// launch has the container recorded, and then starts it.
+func (in *instance) launch(ctx context.Context, s *lifecycle.State, img cells.Image, p runtimeInfo) error {
+	agent := in.agent
+	a := s.Assignment.App
+	p.domain = cmp.Or(agent.clusterDomain(), s.Domain)
+	spec, err := agent.containerSpec(s, img, p)
 	if err != nil {
-		return s, err
+		return err
 	}
-	if in.isKept() {
-		s.Kept, s.Hostname = in.status.ID, cmp.Or(s.Hostname, composeHostname(a, in.snapshot()))
+
+	done, err := agent.acquireStartSlot(ctx, func() bool { return !s.Asleep() && (s.LikelyToFail() || agent.lastStartFailed(a)) })
+	if err != nil {
+		return err
 	}
-	if s.Build = in.buildKind(); s.Build != "" {
-		s.BuildCache = in.rec.Assignment.Task.Build.CacheName(app.ProjectOf(a.Name))
+	defer done()
+
+	in.send(lifecycle.Prepared{
+		GUID: p.guid, Attachment: p.attachment, Domain: p.domain, StopSignal: spec.StopSignal, Command: strings.Join(spec.Args, " "),
+	})
+	s, err = in.await(ctx, func(s *lifecycle.State) bool { return s.Phase == lifecycle.Launching })
+	if err != nil {
+		return err
 	}
-	return s, nil
+	if err := agent.closeGate(s); err != nil {
+		return err
+	}
+
+	if s.IsTask() {
+		ctx = context.WithoutCancel(ctx) // the task would not be started again
+	}
+	err = agent.cfg.Runtime.Start(ctx, spec)
+	agent.recordStart(a, err)
+
+	if err == nil && slices.ContainsFunc(p.mounts, func(m cells.Mount) bool { return m.Files != "" }) {
+		agent.listVolumes() // conflicts are reported before the instance is healthy
+	}
+	return err
+}
+
+// containerSpec is buildSpec with the facts about the cell and the kind of instance.
+func (a *Agent) containerSpec(s *lifecycle.State, img cells.Image, p runtimeInfo) (cells.Spec, error) {
+	as := s.Assignment
+	p.host = a.host()
+	p.index = as.Index
+	p.nameserver = a.nameserver(as.App)
+	p.private = a.cfg.PrivateNetwork.Contains(p.attachment.IP)
+	p.task = s.IsTask()
+
+	spec, err := buildSpec(as.App, img, p)
+	if err != nil {
+		return spec, err
+	}
+
+	if s.IsKept() {
+		spec.Kept = as.ID
+		spec.Hostname = cmp.Or(spec.Hostname, composeHostname(as.App, s.Status()))
+	}
+	if spec.Build = buildKind(s); spec.Build != "" {
+		spec.BuildCache = as.Task.Build.CacheName(app.ProjectOf(as.App.Name))
+	}
+	return spec, nil
 }
 
 // prepareFiles pulls the image, and returns it with all that is mounted into the container.
 func (in *instance) prepareFiles(ctx context.Context, a app.App) (img cells.Image, p runtimeInfo, err error) {
-	progress := func(p app.PullProgress) { in.updateStatus(func(v *app.Instance) { v.Pull = &p }) }
+	progress := func(p app.PullProgress) { in.send(lifecycle.Pulling{Progress: &p}) }
 	if img, err = in.agent.cfg.Runtime.Pull(ctx, a.PinnedImage(), progress); err != nil {
 		return img, p, err
 	}
@@ -82,9 +133,8 @@ func (in *instance) prepareFiles(ctx context.Context, a app.App) (img cells.Imag
 		return img, p, err
 	}
 	in.agent.recordImage(a.PinnedImage())
-	in.mu.Lock()
-	in.status.Pull = nil // reported with the next change
-	in.mu.Unlock()
+	in.send(lifecycle.Pulling{})
+
 	if p.mounts, err = in.prepareVolumes(ctx); err != nil {
 		return img, p, err
 	}
@@ -114,80 +164,72 @@ func (in *instance) pullFiles(ctx context.Context, progress func(app.PullProgres
 
 // containerPorts returns the container ports of the instance. A task only has
 // the ports it asks for.
-func (in *instance) containerPorts(img cells.Image) []int {
-	a := in.assignment().App
-	if in.isTask() {
+func containerPorts(s *lifecycle.State, img cells.Image) []int {
+	a := s.Assignment.App
+	if s.IsTask() {
 		return a.Ports
 	}
 	return appPorts(a, img)
 }
 
-// persistAndStart saves the record and then starts the container, so that after
-// a crash of this process every container is accounted for. If the record can't
-// be saved, nothing is started. A task is started even if ctx ends in the
-// meantime, because it would not be started again.
-func (in *instance) persistAndStart(ctx context.Context, a app.App, img cells.Image, p runtimeInfo) error {
-	s, err := in.containerSpec(a, img, p)
-	if err != nil {
-		return err
-	}
-	done, err := in.agent.acquireStartSlot(ctx, func() bool { return in.rec.likelyToFail() || in.agent.lastStartFailed(a) })
-	if err != nil {
-		return err
-	}
-	defer done()
-	in.pauseMu.RLock()
-	defer in.pauseMu.RUnlock()
-	err = in.persist(func(r *record) {
-		r.GUID, r.Attachment, r.Domain, r.StopSignal, r.HealthyAt, r.Unready, r.RetryAt = p.guid,
-			p.lease, p.domain, s.StopSignal, time.Time{}, false, time.Time{}
-		r.Began = len(r.Assignment.Volumes) > 0
-		if in.isTask() {
-			r.Run.StartedAt = time.Now().UTC()
-		}
-		if s.Kept != "" {
-			r.Container.StartedAt, r.Container.Command = time.Now().UTC(), fmt.Sprintf("%.1000s", strings.Join(s.Args, " "))
-		}
-	})
-	if err == nil {
-		err = in.closeGate()
-	}
-	if err != nil {
-		in.mu.Lock()
-		defer in.mu.Unlock()
-		in.rec.GUID, in.rec.Attachment, in.rec.Run = "", cells.Attachment{}, app.AttemptStatus{}
-		return err
-	}
-	if in.isTask() {
-		ctx = context.WithoutCancel(ctx)
-	}
-	if a.Compose && p.lease.HasNetwork() { // so that other cells know its address by the time that it connects to them
-		in.updateStatus(func(v *app.Instance) { v.IP = p.lease.IP.String() })
-	}
-	err = in.agent.cfg.Runtime.Start(ctx, s)
-	if in.agent.recordStart(a, err); err != nil {
-		return err
-	}
-	if slices.ContainsFunc(p.mounts, func(m cells.Mount) bool { return m.Files != "" }) {
-		in.agent.listVolumes() // conflicts are reported before the instance is healthy
-	}
-	in.updateStatus(func(v *app.Instance) {
-		v.GUID, v.StartedAt, v.Command = p.guid, in.rec.Container.StartedAt, in.rec.Container.Command
-		in.setAddresses(p.lease)
-		if run := in.rec.Run; in.isTask() {
-			v.State, v.Since, v.Task = app.Running, run.StartedAt, &run
-		}
-	})
-	return nil
-}
-
 // buildKind returns the kind of image build that the container runs, if any.
-func (in *instance) buildKind() cells.BuildKind {
-	switch t := in.rec.Assignment.Task; {
+func buildKind(s *lifecycle.State) cells.BuildKind {
+	switch t := s.Assignment.Task; {
 	case t == nil || t.Build == nil:
 		return ""
 	case t.Build.Builder != "":
 		return cells.BuildBuildpacks
 	}
 	return cells.BuildDockerfile
+}
+
+// acquireStartSlot waits until a container may be started. The caller must call
+// done after the start. Starts that are likely to fail (doubtful returns true)
+// run one at a time, so that a thousand crash-looping instances don't starve
+// the others.
+func (a *Agent) acquireStartSlot(ctx context.Context, doubtful func() bool) (done func(), err error) {
+	slots := []chan struct{}{a.startSlots}
+	if doubtful() {
+		slots = []chan struct{}{a.retrySlots, a.startSlots}
+	}
+	for i, slot := range slots {
+		select {
+		case slot <- struct{}{}:
+		case <-ctx.Done():
+			releaseSlots(slots[:i])
+			return nil, ctx.Err()
+		}
+	}
+	if len(slots) == 1 && doubtful() { // other starts failed while this one was waiting
+		releaseSlots(slots)
+		return a.acquireStartSlot(ctx, doubtful)
+	}
+	return func() { releaseSlots(slots) }, nil
+}
+
+func releaseSlots(slots []chan struct{}) {
+	for _, slot := range slots {
+		<-slot
+	}
+}
+
+// recordStart remembers whether the last start of an app failed: the next start
+// of the same revision is likely to end the same way.
+func (a *Agent) recordStart(of app.App, err error) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if err != nil {
+		a.failedStarts[of.Name] = of.Revision
+	} else {
+		delete(a.failedStarts, of.Name)
+	}
+}
+
+// lastStartFailed reports whether the last start of the app's current revision
+// failed.
+func (a *Agent) lastStartFailed(of app.App) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	revision, ok := a.failedStarts[of.Name]
+	return ok && revision == of.Revision
 }

@@ -12,6 +12,7 @@ import (
 
 	"lattice/app"
 	"lattice/cells"
+	"lattice/cells/agent/lifecycle"
 )
 
 // StopAll stops the running containers of a cell whose agent isn't running, each with its signal and grace. An app gets its signal
@@ -23,7 +24,7 @@ func StopAll(ctx context.Context, rt cells.Runtime, dir string, killed func(c ce
 		return err
 	}
 	recs, _ := recordStore{dir: dir}.load()
-	byGUID, apps := map[string]record{}, []app.App{}
+	byGUID, apps := map[string]lifecycle.Record{}, []app.App{}
 	for _, rec := range recs {
 		byGUID[rec.GUID], apps = rec, append(apps, rec.Assignment.App)
 	}
@@ -43,11 +44,11 @@ func StopAll(ctx context.Context, rt cells.Runtime, dir string, killed func(c ce
 					running[other].Wait()
 				}
 			}
-			rec := byGUID[c.GUID]
-			if rec.Paused || rec.Container.Paused || rec.isFrozen() {
-				_ = rt.Resume(ctx, c.GUID) // otherwise it's killed after its grace
+			rec, recorded := byGUID[c.GUID]
+			grace := app.DefaultStopGrace
+			if recorded {
+				grace = cmp.Or(time.Duration(rec.Assignment.App.StopGrace), grace)
 			}
-			grace := cmp.Or(time.Duration(rec.Assignment.App.StopGrace), app.DefaultStopGrace)
 			forced, err := rt.Stop(ctx, c.GUID, rec.StopSignal, grace)
 			if err != nil {
 				errs[i] = fmt.Errorf("stop %s/%d: %w", c.App, c.Index, err)

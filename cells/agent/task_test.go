@@ -17,6 +17,7 @@ import (
 	"lattice/app"
 	"lattice/app/wire"
 	"lattice/cells"
+	"lattice/cells/agent/lifecycle"
 	"lattice/cells/volumes"
 	"lattice/internal/backoff"
 )
@@ -366,7 +367,7 @@ func TestTaskStartIsRetriedOnlyIfItNeverRan(t *testing.T) {
 		runs  bool
 	}{
 		{errors.New("a leftover is in the way"), 1, true},
-		{errors.New("a leftover is in the way"), maxStartAttempts, false},
+		{errors.New("a leftover is in the way"), lifecycle.MaxStartAttempts, false},
 		{cells.ErrMaybeStarted, 1, false},
 		{cells.ErrCommand, 1, false},
 	} {

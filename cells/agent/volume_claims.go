@@ -14,6 +14,7 @@ import (
 	"lattice/app"
 	"lattice/app/wire"
 	"lattice/cells"
+	"lattice/cells/agent/lifecycle"
 	"lattice/internal/backoff"
 	"lattice/internal/notify"
 )
@@ -198,9 +199,7 @@ func (in *instance) prepareVolumes(ctx context.Context) ([]cells.Mount, error) {
 	slices.SortFunc(volumes, func(a, b app.Volume) int { return strings.Compare(a.Path, b.Path) })
 	for _, c := range claimsOf(as) {
 		err := in.agent.volumeClaims.acquire(ctx, c, as.ID, func() {
-			in.updateStatus(func(v *app.Instance) {
-				v.Reason, v.Cause = "waiting for the previous instance to release "+c.data.String(), app.CauseVolume
-			})
+			in.note("waiting for the previous instance to release "+c.data.String(), app.CauseVolume)
 		})
 		if err != nil {
 			return nil, err
@@ -286,7 +285,7 @@ func (in *instance) openVolume(v app.Volume) (dir string, err error) {
 
 // keepImageVolumes saves what a container wrote to volumes of its image, if it
 // started before they were assigned. Such a container may have run through several upgrades, and has the only copy of its data.
-func (in *instance) keepImageVolumes(ctx context.Context) error {
+func (in *instance) keepImageVolumes(ctx context.Context, guid string) error {
 	as := in.assignment()
 	for _, v := range as.App.NamedVolumes() {
 		i := slices.IndexFunc(as.Volumes, func(o app.AssignedVolume) bool { return o.Name == v.Source && !o.MustExist })
@@ -295,7 +294,7 @@ func (in *instance) keepImageVolumes(ctx context.Context) error {
 		}
 		dir, err := in.agent.cfg.Volumes.Open(as.Volumes[i].ID, v.Key(as.App.Name, as.Index), false)
 		if err == nil {
-			err = in.agent.cfg.Runtime.KeepVolume(ctx, in.rec.GUID, v.Path, dir)
+			err = in.agent.cfg.Runtime.KeepVolume(ctx, guid, v.Path, dir)
 		}
 		if err != nil {
 			return err
@@ -417,17 +416,16 @@ func (a *Agent) volumesActiveAt(now time.Time) map[string]time.Time {
 	defer a.mu.Unlock()
 	last := map[string]time.Time{}
 	for _, in := range a.instances {
-		in.mu.Lock()
 		at := now
-		if in.rec.sleepsFrozen() || in.activity.removed {
-			at = in.rec.Sleep.Since
+		s := in.state()
+		if s.SleepsFrozen() || s.Phase == lifecycle.Dormant {
+			at = s.Sleep.Since
 		}
-		for _, v := range in.rec.Assignment.Volumes {
+		for _, v := range s.Assignment.Volumes {
 			if at.After(last[v.ID]) {
 				last[v.ID] = at
 			}
 		}
-		in.mu.Unlock()
 	}
 	return last
 }

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"lattice/app"
-	"lattice/internal/backoff"
 	"lattice/internal/diskspace"
 )
 
@@ -73,49 +72,4 @@ func (a *Agent) explainNoRoom(err error) error {
 		return fmt.Errorf("cell %s: %w; free up space there, or choose another cell", a.cfg.ID, err)
 	}
 	return err
-}
-
-// resume ends a pause. It retries until it succeeds.
-func (in *instance) resume() {
-	defer in.pauseMu.Unlock()
-	in.mu.Lock()
-	guid, paused := in.rec.GUID, in.rec.Paused
-	in.mu.Unlock()
-	if !paused {
-		return
-	}
-	for wait := (backoff.Backoff{First: 100 * time.Millisecond, Longest: 10 * time.Second}); ; wait.Sleep(context.Background()) {
-		ctx, cancel := context.WithTimeout(context.Background(), removeTimeout)
-		err := in.agent.cfg.Runtime.Resume(ctx, guid)
-		cancel()
-		if err == nil || errors.Is(err, app.ErrNotFound) {
-			break
-		}
-		in.agent.cfg.Log.Error("can't resume a paused container, will retry", "guid", guid, "err", err)
-	}
-	in.tryPersist(func(r *record) { r.Paused = false })
-}
-
-// probeOnce runs a health check, unless the container is paused or asleep: then it waits.
-func (in *instance) probeOnce(ctx context.Context, c app.Check) error {
-	for {
-		in.awaitUnpaused(ctx)
-		if !in.awaitAwake(ctx) {
-			return ctx.Err()
-		}
-		if in.pauseMu.RLock(); !in.isAsleep() {
-			defer in.pauseMu.RUnlock()
-			return in.runProbe(ctx, c)
-		}
-		in.pauseMu.RUnlock()
-	}
-}
-
-// runProbe runs a health check now. The caller must hold in.pauseMu for reading.
-func (in *instance) runProbe(ctx context.Context, c app.Check) error {
-	var as routedRequest
-	if c.Type == app.CheckHTTP {
-		as = newRoutedRequest(in.assignment().App, c, in.rec.Attachment, in.rec.Domain)
-	}
-	return in.agent.prober.probe(ctx, c, in.rec.Attachment, as)
 }

@@ -8,13 +8,14 @@ import (
 	"slices"
 
 	"lattice/app"
+	"lattice/cells/agent/lifecycle"
 )
 
 // An instance keeps its claim on a volume between two containers, but only uses the volume while it has one. Before a volume's
 // directory is replaced, by a new epoch, a conversion or a new mount, the volume is recalled: its users stop, and wait.
 
 // errVolumeRecalled is why a container is stopped whose volume is recalled.
-var errVolumeRecalled = &causedError{errors.New("stopping for a change to its volume"), app.CauseVolume}
+var errVolumeRecalled = &causedError{errors.New("stopping for a change to its volume"), app.CauseVolume, lifecycle.FailureRecalled}
 
 // tryUse records that a holder uses all of the volumes, unless one is recalled.
 func (c *volumeClaims) tryUse(holder string, ids []string) bool {
@@ -94,23 +95,23 @@ func (a *Agent) UseVolumes(ctx context.Context, ids []string) (done func(), err 
 // useVolumes waits until the instance may use all of its volumes. It takes all at once, or it could hold up the recall that it's
 // waiting for. The use ends when its container is removed.
 func (in *instance) useVolumes(ctx context.Context) error {
-	a, before, told := in.agent, in.snapshot(), ""
+	a := in.agent
+	told := ""
 	for {
-		released, changed, assigned := a.volumeClaims.released.Changed(), a.cfg.Volumes.Changed(), in.recordChanged.Changed()
-		in.mu.Lock()
-		as, began, reason := in.rec.Assignment, in.rec.Began, ""
-		in.mu.Unlock()
+		released, changed, assigned := a.volumeClaims.released.Changed(), a.cfg.Volumes.Changed(), in.changed.Changed()
+		s := in.state()
+		as := s.Assignment
+
+		reason := ""
 		for _, v := range as.Volumes {
 			if err := a.cfg.Volumes.Ready(v.ID, v.Epoch); err != nil {
 				reason = fmt.Sprintf("waiting for volume %s: %v", v.Name, err)
-			} else if as.Update.Take && !began && a.cfg.Volumes.Converting(v.ID) {
+			} else if as.Update.Take && !s.Began && a.cfg.Volumes.Converting(v.ID) {
 				reason = fmt.Sprintf("waiting for the conversion of volume %s, to take a snapshot before the update", v.Name)
 			}
 		}
 		if reason == "" && a.volumeClaims.tryUse(as.ID, volumeIDs(as.Volumes)) {
-			if told != "" {
-				in.updateStatus(func(v *app.Instance) { v.Reason, v.Cause = before.Reason, before.Cause })
-			}
+			in.note("", "")
 			return nil
 		}
 		if reason == "" {
@@ -118,7 +119,7 @@ func (in *instance) useVolumes(ctx context.Context) error {
 		}
 		if reason != told {
 			told = reason
-			in.updateStatus(func(v *app.Instance) { v.Reason, v.Cause = reason, app.CauseVolume })
+			in.note(reason, app.CauseVolume)
 		}
 		select {
 		case <-released:
@@ -139,15 +140,14 @@ func (in *instance) isImage(v app.Volume) bool {
 
 // watchVolumes returns errVolumeRecalled when the container has to be stopped for one of its volumes, or the error of ctx.
 // Without volumes it returns nil at once.
-func (in *instance) watchVolumes(ctx context.Context) error {
-	as := in.assignment()
+func (in *instance) watchVolumes(ctx context.Context, s *lifecycle.State) error {
+	as := s.Assignment
 	if len(as.Volumes) == 0 {
 		return nil
 	}
 	for c := in.agent.volumeClaims; ; {
 		released := c.released.Changed()
 		if c.isRecalled(as.ID) {
-			in.setPaused(ctx, false) // or it couldn't handle its stop signal
 			return errVolumeRecalled
 		}
 		select {
@@ -203,7 +203,7 @@ func (a *Agent) checkInterruptible(holders []string) error {
 		if in == nil {
 			return errors.New("it's being backed up or moved")
 		}
-		switch v := in.snapshot(); {
+		switch v := in.state().Status(); {
 		case v.Task != nil:
 			return fmt.Errorf("the task %s is using it", v.App)
 		case v.State != app.Running:

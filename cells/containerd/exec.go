@@ -151,7 +151,7 @@ func (r *Runtime) killLeftoverExec(ctx context.Context, guid, id string) error {
 		return nil
 	}
 	if err == nil {
-		err = r.Thaw(guid) // or it couldn't end
+		err = r.thaw(ctx, guid) // or it couldn't end
 	}
 	if err != nil {
 		return err

@@ -33,7 +33,7 @@ func (r *Runtime) List(ctx context.Context) ([]cells.Container, error) {
 		if err != nil {
 			return nil, err
 		}
-		c.Running = states[rec.ID].GetStatus() == task.Status_RUNNING
+		c.Running = states[rec.ID].GetStatus() == task.Status_RUNNING && !r.IsFrozen(rec.ID)
 		out = append(out, c)
 	}
 	return out, nil
@@ -95,6 +95,9 @@ func (r *Runtime) restoreContainers(ctx context.Context, exits map[string]cells.
 			continue
 		}
 		r.ids.restore(cmp.Or(rec.Labels[labelIDOwner], c.App), c.GUID, uint32(base))
+		if state == task.Status_PAUSED || state == task.Status_PAUSING {
+			r.pausedTasks.Store(c.GUID, true)
+		}
 		if state == task.Status_RUNNING || state == task.Status_PAUSED {
 			r.pinRootfs(c.GUID, states[rec.ID].Pid)
 		}

@@ -18,7 +18,7 @@ import (
 // step fails, so that the next call has less to do.
 func (r *Runtime) Remove(ctx context.Context, guid string) error {
 	ctx = r.context(ctx)
-	err := r.Thaw(guid)
+	err := r.thaw(ctx, guid)
 	if err == nil {
 		err = r.deleteTask(ctx, guid)
 	}

@@ -9,89 +9,32 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
-	"strings"
 	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
 
 	"lattice/cells"
-	"lattice/internal/backoff"
 )
 
 const (
-	freezeTimeout = time.Second // a process that waits for a disk or an NFS server can't be frozen
-	freezeRetry   = time.Millisecond
-	reclaimStep   = 4 << 20 // bytes; Linux 6.1 finishes a write to memory.reclaim in spite of signals, and waking waits for that
+	reclaimStep = 4 << 20 // bytes; Linux 6.1 finishes a write to memory.reclaim in spite of signals, and waking waits for that
 )
 
-var _ cells.Freezer = (*Runtime)(nil)
+var _ cells.Sleeper = (*Runtime)(nil)
 
-// A freezer is the interface of a cgroup's freezer, in version 1 or 2.
-type freezer struct {
-	control, freeze, thaw string // a file, and what to write to it
-	state, frozen         string // a file, and a line of it once all processes are frozen
-}
-
-func (r *Runtime) freezerOf(guid string) freezer {
-	if cgroupV2() {
-		return freezer{r.cgroupFile(guid, "", "cgroup.freeze"), "1", "0", r.cgroupFile(guid, "", "cgroup.events"), "frozen 1\n"}
-	}
-	state := r.cgroupFile(guid, "freezer", "freezer.state")
-	return freezer{state, "FROZEN", "THAWED", state, "FROZEN\n"}
-}
-
-// Freeze implements cells.Freezer.
-func (r *Runtime) Freeze(ctx context.Context, guid string, alarm *os.File) error {
-	f := r.freezerOf(guid)
-	err := r.startWaker(guid, f, alarm) // first, in case this process is killed
-	ctx, cancel := context.WithTimeoutCause(ctx, freezeTimeout, errors.New("one of its processes is busy in the kernel"))
-	defer cancel()
-	for pause := freezeRetry; err == nil; pause *= 2 {
-		// With version 1, writing again catches the processes that were just being started.
-		if err = writeCgroup(f.control, f.freeze); err == nil && r.IsFrozen(guid) {
-			return nil
-		}
-		if err == nil && !backoff.Sleep(ctx, pause) {
-			err = context.Cause(ctx)
-		}
-	}
-	return errors.Join(fmt.Errorf("freeze container %s: %w", guid, err), r.Thaw(guid))
-}
-
-// IsFrozen implements cells.Freezer.
-func (r *Runtime) IsFrozen(guid string) bool {
-	f := r.freezerOf(guid)
-	state, _ := os.ReadFile(f.state) // without one, there is no container
-	return strings.Contains(string(state), f.frozen)
-}
-
-// Thaw implements cells.Freezer. It leaves a container alone that Pause has frozen.
-func (r *Runtime) Thaw(guid string) error {
-	if _, err := os.Lstat(r.wakerFIFO(guid)); errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	f := r.freezerOf(guid)
-	if err := writeCgroup(f.control, f.thaw); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("thaw container %s: %w", guid, err)
-	}
-	if cgroupV2() { // what is in swap stays there until it's needed
-		if limit, err := cgroupNumber(r.cgroupFile(guid, "", "memory.max")); err == nil && limit > 0 {
-			_ = writeCgroup(r.cgroupFile(guid, "", "memory.swap.max"), "0") // the kernel may lack it
-		}
-	}
+// ClearAlarm implements cells.Sleeper.
+func (r *Runtime) ClearAlarm(guid string) {
 	r.dismissWaker(guid)
-	if err := os.Remove(r.wakerFIFO(guid)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("thaw container %s: %w", guid, err)
-	}
-	return nil
+	_ = os.Remove(r.wakerFIFO(guid)) // usually there is none, and a leftover does no harm
 }
 
-// wakerFIFO returns the path of a FIFO that exists from Freeze to Thaw. Writing to it ends the container's waker.
+// wakerFIFO returns the path of a FIFO that exists from SetAlarm to ClearAlarm. Writing to it ends the container's waker.
 func (r *Runtime) wakerFIFO(guid string) string { return filepath.Join(r.cfg.State, "wakers", guid) }
 
-// startWaker starts the process that thaws the container if this one can't, in place of an earlier one; see cells/init.
-func (r *Runtime) startWaker(guid string, f freezer, alarm *os.File) error {
+// SetAlarm implements cells.Sleeper. SetAlarm starts a waker, a small process that thaws the container; see cells/init.
+func (r *Runtime) SetAlarm(guid string, alarm *os.File) error {
+	f := r.freezerOf(guid)
 	path := r.wakerFIFO(guid)
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return err
@@ -153,7 +96,7 @@ func (r *Runtime) dismissWaker(guid string) {
 	}
 }
 
-// Reclaim implements cells.Freezer.
+// Reclaim implements cells.Sleeper.
 func (r *Runtime) Reclaim(ctx context.Context, guid string) (swapped bool, err error) {
 	var host unix.Sysinfo_t
 	if err := unix.Sysinfo(&host); err != nil || host.Freeswap == 0 { // dropping its cached files would only make it wake slowly
@@ -173,7 +116,7 @@ func (r *Runtime) Reclaim(ctx context.Context, guid string) (swapped bool, err e
 	return true, nil
 }
 
-// reclaimV2 lets the container use swap until Thaw, and moves its memory there.
+// reclaimV2 lets the container use swap until it is thawed, and moves its memory there.
 func (r *Runtime) reclaimV2(ctx context.Context, guid string) error {
 	// What stays in swap after waking doesn't count for memory.max, so without a limit a leak could fill the swap, sleep by sleep.
 	limit, err := os.ReadFile(r.cgroupFile(guid, "", "memory.max"))

@@ -34,7 +34,7 @@ func TestFreezeAndThaw(t *testing.T) {
 	defer ring.Close()
 
 	for range 2 { // as after a restart
-		mustAll(t, r.Freeze(t.Context(), "sleeper", alarm))
+		mustAll(t, r.SetAlarm("sleeper", alarm), r.Pause(t.Context(), "sleeper"))
 	}
 	eventually(t, func() bool { return len(wakers(cfg)) == 1 })
 	if raw, _ := alarm.SyscallConn(); raw.Control(func(fd uintptr) {
@@ -46,19 +46,22 @@ func TestFreezeAndThaw(t *testing.T) {
 	}
 	_, err = r.Reclaim(t.Context(), "sleeper")
 	before := lines(t, cfg, "sleeper")
-	mustAll(t, err, r.Thaw("sleeper"), r.Thaw("sleeper"), r.Thaw("unknown"))
+	mustAll(t, err, r.Resume(t.Context(), "sleeper"), r.Resume(t.Context(), "sleeper"))
 	eventually(t, func() bool { return len(wakers(cfg)) == 0 && lines(t, cfg, "sleeper") > before })
 
-	mustAll(t, r.Pause(t.Context(), "sleeper"), r.Thaw("sleeper"))
+	mustAll(t, r.SetAlarm("sleeper", alarm), r.Pause(t.Context(), "sleeper"))
+	r.ClearAlarm("sleeper")
+	r.ClearAlarm("unknown")
+	eventually(t, func() bool { return len(wakers(cfg)) == 0 })
 	if !r.IsFrozen("sleeper") {
-		t.Error("Thaw has ended a pause")
+		t.Error("ClearAlarm has ended a pause")
 	}
-	mustAll(t, r.Resume(t.Context(), "sleeper"), r.Freeze(t.Context(), "sleeper", alarm))
+	mustAll(t, r.SetAlarm("sleeper", alarm))
 	if killed, err := r.Stop(t.Context(), "sleeper", "SIGTERM", time.Minute); killed || err != nil {
 		t.Errorf("stopping it while it's frozen: killed %v, %v", killed, err)
 	}
 	mustAll(t, r.Remove(t.Context(), "sleeper"))
-	if err := r.Freeze(t.Context(), "sleeper", nil); !errors.Is(err, os.ErrNotExist) {
+	if err := r.SetAlarm("sleeper", nil); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("freezing a container that is gone: %v", err)
 	}
 	eventually(t, func() bool { return len(wakers(cfg)) == 0 })

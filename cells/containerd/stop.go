@@ -70,13 +70,13 @@ func (r *Runtime) Stop(ctx context.Context, guid, name string, grace time.Durati
 	if err != nil {
 		return false, app.Invalid("unknown stop signal %q", name)
 	}
-	if err := r.Thaw(guid); err != nil {
-		return false, err
-	}
 	ctx = r.context(ctx)
 	ended, cancel := r.exited(ctx, guid)
 	defer cancel()
 	if err := r.sendSignal(ctx, guid, sig); err != nil {
+		return false, err
+	}
+	if err := r.thaw(ctx, guid); err != nil { // only now, so that a container that is killed writes nothing more
 		return false, err
 	}
 	over, err := waitFor(ctx, grace, ended)

@@ -56,6 +56,9 @@ type Network interface {
 type Sleepers interface {
 	// KeepAwake returns when the container doesn't sleep, and keeps it awake until done is called. ctx limits the wait.
 	KeepAwake(ctx context.Context, guid string) (done func(), err error)
+
+	// Exec is Runtime.Exec, but waits while Lattice has paused the container.
+	Exec(ctx context.Context, guid string, cmd cells.Command) (cells.Process, error)
 }
 
 // Config configures a Server. All fields but Sleepers are required.
@@ -158,7 +161,7 @@ func (s *Server) handle(ctx context.Context, link sessions.Conn, w sessions.Pend
 		defer cancel()
 		done, err := s.cfg.Sleepers.KeepAwake(waking, w.GUID)
 		if err != nil {
-			return sessions.End{Code: sessions.FailedCode, Reason: "the instance sleeps, and hasn't woken in time: try again"}
+			return sessions.End{Code: sessions.FailedCode, Reason: err.Error()}
 		}
 		defer done()
 	}

@@ -80,17 +80,6 @@ func (s *taskService) Create(ctx context.Context, r *taskapi.CreateTaskRequest) 
 	return res, nil
 }
 
-// Pause goes on if containerd dies meanwhile. Otherwise runc could be killed after it has frozen the container, which would then
-// count as running, and couldn't be resumed.
-func (s *taskService) Pause(ctx context.Context, r *taskapi.PauseRequest) (*emptypb.Empty, error) {
-	return s.TTRPCTaskService.Pause(context.WithoutCancel(ctx), r)
-}
-
-// Resume goes on if containerd dies meanwhile, like Pause.
-func (s *taskService) Resume(ctx context.Context, r *taskapi.ResumeRequest) (*emptypb.Empty, error) {
-	return s.TTRPCTaskService.Resume(context.WithoutCancel(ctx), r)
-}
-
 // procPath returns a path by which this process can open f again.
 func procPath(f *os.File) string { return fmt.Sprint("/proc/self/fd/", f.Fd()) }
 

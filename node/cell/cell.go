@@ -14,6 +14,7 @@ import (
 	"lattice/auth"
 	"lattice/cells"
 	"lattice/cells/agent"
+	"lattice/cells/agent/health"
 	"lattice/cells/exec"
 	"lattice/cells/grants"
 	"lattice/cells/layerpeer"
@@ -54,7 +55,7 @@ type Cell struct {
 	grants   *grants.Issuer // nil: the host has none
 	volumes  *volumes.Volumes
 	runtime  Runtime       // nil until Open
-	freezer  cells.Freezer // nil: the host has none
+	sleeper  cells.Sleeper // nil: the host has none
 	traffic  cells.Traffic // the same
 	agent    *agent.Agent
 	copies   *replication.Replicator
@@ -92,7 +93,7 @@ func (c *Cell) Open(ctx context.Context) error {
 		return err
 	}
 	c.runtime, c.net, c.netd, c.devices.list = host.Runtime, host.Network, host.Netd, host.Devices
-	c.grants, c.freezer, c.traffic = host.Grants, host.Freezer, host.Traffic
+	c.grants, c.sleeper, c.traffic = host.Grants, host.Sleeper, host.Traffic
 	c.appArmorProblem, c.followResolvers = host.AppArmorProblem, host.FollowResolvers
 	c.uptime, c.watchLogs = host.Uptime, host.WatchLogs
 	if c.volumes, err = volumes.Open(c.dir("volumes"), c.cfg.StateDir); err != nil {
@@ -145,13 +146,13 @@ func (c *Cell) Connect(s *auth.Credentials, url string, members *cluster.Cluster
 	}
 	c.openLeases()
 	c.agent = agent.New(agent.Config{
-		Leases: c.leases, Gates: c.net, Freezer: c.freezer, Traffic: c.traffic,
+		Leases: c.leases, Gates: c.net, Sleeper: c.sleeper, Traffic: c.traffic,
 		ID: c.cfg.ID, Dir: c.dir("instances"), Runtime: c.runtime, Network: c.net, Volumes: c.volumes,
 		SecretDir: c.dir("secrets"), SecretKey: key, Problems: c.problems, Host: func() string { return members.Host().String() },
 		Brain: c.client, LogEvent: c.events.Event, LastLogSeq: c.lastLogSeq, HostStatus: c.hostStatus, HostResources: c.hostResources,
 		Images: c.runtime, ImageAge: c.cfg.ImageAge, Disk: c.disk, SetDraining: c.routes.SetDraining,
 		OnChange: c.routes.InstancesChanged.Notify, PrivateNetwork: c.routes.Network, Log: c.log.With("part", "agent"),
-		Dial:            c.cfg.Net.Dialer(agent.ProbeDialer()),
+		Dial:            c.cfg.Net.Dialer(health.ProbeDialer()),
 		DescribeVolumes: func(all []app.ReportedVolume) { c.copies.Describe(all) },
 	})
 	c.agent.HoldStopped(context.Background())

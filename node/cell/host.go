@@ -34,8 +34,8 @@ type Host struct {
 	// them. nil: there are none.
 	Devices func() (names, problems []string)
 
-	// Freezer and Traffic let idle instances sleep. If they're nil, none does.
-	Freezer cells.Freezer
+	// Sleeper and Traffic let idle instances sleep. If they're nil, none does.
+	Sleeper cells.Sleeper
 	Traffic cells.Traffic
 
 	Grants *grants.Issuer // nil: directories of Compose projects are always copied
@@ -116,7 +116,7 @@ func Containerd(
 	issuer.CanMapOwners = rt.CanMapOwners
 	return Host{
 		Runtime: rt, Network: net, Devices: containerd.Devices, AppArmorProblem: rt.AppArmorProblem, FollowResolvers: rt.FollowResolvers,
-		Grants: issuer, Freezer: rt, Traffic: net,
+		Grants: issuer, Sleeper: rt, Traffic: net,
 		Netd: &control.Process{Program: filepath.Join(bin, "lattice-netd"), Dir: netdDir(cfg.Common), Log: log.With("part", "private network")},
 	}, nil
 }

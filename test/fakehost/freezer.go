@@ -2,10 +2,7 @@ package fakehost
 
 import (
 	"context"
-	"errors"
 	"os"
-
-	"lattice/app"
 )
 
 // Pause freezes a container. It is no error if the container is frozen already.
@@ -60,11 +57,8 @@ func (c *container) thaw() {
 	c.pending = nil
 }
 
-// Freeze is Pause, but a packet thaws the container once its tap is closed.
-func (h *Host) Freeze(ctx context.Context, guid string, _ *os.File) error {
-	if err := h.Pause(ctx, guid); err != nil {
-		return err
-	}
+// SetAlarm lets a packet thaw the container once its tap is closed.
+func (h *Host) SetAlarm(guid string, _ *os.File) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	c, err := h.running(guid)
@@ -75,12 +69,14 @@ func (h *Host) Freeze(ctx context.Context, guid string, _ *os.File) error {
 	return nil
 }
 
-// Thaw is Resume for a container that may have ended.
-func (h *Host) Thaw(guid string) error {
-	if err := h.Resume(context.Background(), guid); !errors.Is(err, app.ErrNotFound) {
-		return err
+// ClearAlarm undoes SetAlarm.
+func (h *Host) ClearAlarm(guid string) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+
+	if c, err := h.running(guid); err == nil {
+		c.hasWaker = false
 	}
-	return nil
 }
 
 // IsFrozen reports whether a container exists and is frozen.

@@ -1,4 +1,4 @@
-package agent
+package health
 
 import (
 	"strings"
@@ -43,7 +43,7 @@ func TestProbeDefaults(t *testing.T) {
 		{"a command", app.App{Spec: app.Spec{Check: app.Check{Type: app.CheckCommand, Interval: app.Duration(time.Minute)}}}, time.Second},
 		{"a startup check with an interval", app.App{Spec: app.Spec{Startup: &own}}, time.Minute},
 	} {
-		if _, got := startupCheck(c.app); got != c.want {
+		if _, got := StartupCheck(&c.app); got != c.want {
 			t.Errorf("%s: probed every %v, want %v", c.name, got, c.want)
 		}
 	}
@@ -91,11 +91,15 @@ func TestHealthThreshold(t *testing.T) {
 		{false, 3, "----+--", "....G.."},
 		{false, 3, "+---+", "G..BG"},
 	} {
-		s := healthThreshold{healthy: c.good, threshold: c.limit}
+		s := tally{check: app.Check{Failures: c.limit}, status: app.HealthUnhealthy}
+		if c.good {
+			s.status = app.HealthHealthy
+		}
+
 		var got strings.Builder
 		for _, p := range c.probes {
-			switch changed := s.record(p == '+'); {
-			case changed && s.healthy:
+			switch changed := s.add(p == '+'); {
+			case changed && s.status == app.HealthHealthy:
 				got.WriteByte('G')
 			case changed:
 				got.WriteByte('B')
@@ -113,12 +117,12 @@ func TestProbeJitter(t *testing.T) {
 	const every = 5 * time.Second
 	seen := map[time.Duration]bool{}
 	for range 1000 {
-		d := jitter(every)
+		d := Jitter(every)
 		if d < every*9/10 || d > every*11/10 {
 			t.Fatalf("%v is far from %v", d, every)
 		}
 		seen[d] = true
-		if d := randomOffset(every); d < 0 || d >= every {
+		if d := RandomOffset(every); d < 0 || d >= every {
 			t.Fatalf("%v is not in the first %v", d, every)
 		}
 	}

@@ -1,4 +1,4 @@
-package agent
+package health
 
 import (
 	"cmp"
@@ -23,10 +23,10 @@ type routedRequest struct {
 
 // newRoutedRequest returns how requests reach the port of the check: by its first route, else by the
 // app's. domain is the cluster's; empty: unknown.
-func newRoutedRequest(a app.App, c app.Check, l cells.Attachment, domain string) routedRequest {
+func newRoutedRequest(a *app.App, c app.Check, l cells.Attachment, domain string) routedRequest {
 	r, route := routedRequest{host: c.Host}, app.Route{Host: a.DefaultHost(0)}
 	if len(a.Routes) > 0 {
-		i := slices.IndexFunc(a.Routes, func(to app.Route) bool { return cmp.Or(to.Port, l.Ports[0].Container) == probePort(c, l) })
+		i := slices.IndexFunc(a.Routes, func(to app.Route) bool { return cmp.Or(to.Port, l.Ports[0].Container) == Port(c, l) })
 		route = a.Routes[max(i, 0)]
 		r.h2c = i >= 0 && route.Options != nil && route.Options.Protocol == app.ProtocolH2C
 	}

@@ -1,4 +1,4 @@
-package agent
+package lifecycle
 
 import (
 	"fmt"
@@ -17,9 +17,9 @@ const (
 	CrashReset         = 5 * time.Minute // an instance that was healthy for this long starts with a clean slate
 )
 
-// crashCounter counts the crashes of an instance since it was last healthy for
+// CrashCounter counts the crashes of an instance since it was last healthy for
 // CrashReset.
-type crashCounter struct {
+type CrashCounter struct {
 	Crashes int `json:"crashes"`
 	// the part of Crashes where no process was started: no image, no such command, a full disk
 	FailedStarts int `json:"failed_starts,omitempty"`
@@ -27,9 +27,9 @@ type crashCounter struct {
 
 // afterCrash returns the counter after one more crash. ran says whether there
 // was a process, healthy for how long it had been healthy.
-func (c crashCounter) afterCrash(ran bool, healthy time.Duration) crashCounter {
+func (c CrashCounter) afterCrash(ran bool, healthy time.Duration) CrashCounter {
 	if healthy >= CrashReset {
-		c = crashCounter{}
+		c = CrashCounter{}
 	}
 	c.Crashes++
 	if !ran {
@@ -41,16 +41,16 @@ func (c crashCounter) afterCrash(ran bool, healthy time.Duration) crashCounter {
 // restartDelay returns how long to wait after the last crash. Crashes and
 // failed starts back off separately: an app that crashes after its registry was
 // down for a long time is still restarted immediately.
-func (c crashCounter) restartDelay(ran bool) time.Duration {
+func (c CrashCounter) restartDelay(ran bool) time.Duration {
 	if !ran {
 		return backoff.Delay(c.FailedStarts, minStartRetryDelay, maxRestartDelay)
 	}
 	return backoff.Delay(c.Crashes-c.FailedStarts-immediateRestarts, minCrashDelay, maxRestartDelay)
 }
 
-// likelyToFail reports whether the next start will probably fail like the
+// LikelyToFail reports whether the next start will probably fail like the
 // previous ones, so that other instances should start first.
-func (c crashCounter) likelyToFail() bool { return c.FailedStarts > 0 || c.Crashes > immediateRestarts }
+func (c CrashCounter) LikelyToFail() bool { return c.FailedStarts > 0 || c.Crashes > immediateRestarts }
 
 // remainingDelay returns the time left until at, a wall clock time that an
 // earlier process saved. It never exceeds maxRestartDelay, even if the clock

@@ -1,4 +1,4 @@
-package agent
+package lifecycle
 
 import (
 	"strings"
@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/app/wire"
 )
 
 // TestRestartDelay plays sequences of crashes: c is a crash of a process, C a
@@ -22,7 +23,7 @@ func TestRestartDelay(t *testing.T) {
 		{"long life after failed starts", "fffCf", "1s 2s 4s 0s 1s"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			var count crashCounter
+			var count CrashCounter
 			var got []string
 			for _, end := range c.ends {
 				healthy := CrashReset - 1
@@ -37,12 +38,12 @@ func TestRestartDelay(t *testing.T) {
 			}
 		})
 	}
-	for t1, want := range map[crashCounter]bool{{}: false, {Crashes: 3}: false, {Crashes: 4}: true, {Crashes: 1, FailedStarts: 1}: true} {
-		if got := t1.likelyToFail(); got != want {
+	for t1, want := range map[CrashCounter]bool{{}: false, {Crashes: 3}: false, {Crashes: 4}: true, {Crashes: 1, FailedStarts: 1}: true} {
+		if got := t1.LikelyToFail(); got != want {
 			t.Errorf("%+v: likely to fail %v, want %v", t1, got, want)
 		}
 	}
-	if got := (crashCounter{Crashes: 1 << 30}).restartDelay(true); got != maxRestartDelay {
+	if got := (CrashCounter{Crashes: 1 << 30}).restartDelay(true); got != maxRestartDelay {
 		t.Errorf("after very many crashes: %v", got)
 	}
 }
@@ -69,17 +70,16 @@ func TestClockChange(t *testing.T) {
 			t.Errorf("%s: was %v ago, want %v", c.name, got, c.since)
 		}
 	}
-	agent := New(Config{ID: "c1"})
 	for _, jump := range []time.Duration{0, -time.Hour, time.Hour} { // how far the clock was moved while the cell was down
-		rec := record{RetryAt: now.Add(20*time.Second - jump), crashCounter: crashCounter{Crashes: 5}}
-		in := newInstance(agent, rec)
-		if wait := time.Until(in.retryAt); wait > maxRestartDelay || jump == 0 && (wait < 15*time.Second || wait > 20*time.Second) {
+		as := &wire.Assignment{}
+		s, _ := Restore(Record{Assignment: as, RetryAt: now.Add(20*time.Second - jump)}, Cell{}, FoundNothing, now)
+		if wait := s.retryAt.Sub(now); wait > maxRestartDelay || (jump == 0 && wait != 20*time.Second) {
 			t.Errorf("clock set by %v: the next start is in %v", jump, wait)
 		}
-		rec = record{GUID: "g", HealthyAt: now.Add(-time.Minute - jump)}
-		in = newInstance(agent, rec)
-		if in.healthyAt.After(time.Now()) || in.status.State != app.Running {
-			t.Errorf("clock set by %v: healthy since %v, %s", jump, in.healthyAt, in.status.State)
+
+		s, _ = Restore(Record{Assignment: as, GUID: "g", HealthyAt: now.Add(-time.Minute - jump)}, Cell{}, FoundContainer, now)
+		if s.process.healthyAt.After(now) || s.Status().State != app.Running {
+			t.Errorf("clock set by %v: healthy since %v, %s", jump, s.process.healthyAt, s.Status().State)
 		}
 	}
 }

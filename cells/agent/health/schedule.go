@@ -1,4 +1,4 @@
-package agent
+package health
 
 import (
 	"math/rand/v2"
@@ -64,57 +64,34 @@ func readinessDelay(c app.Check, last time.Duration, ready, starting bool) time.
 	every := probeInterval(c, app.DefaultCheckInterval)
 	switch {
 	case ready:
-		return jitter(every)
+		return Jitter(every)
 	case starting:
 		return nextStartupDelay(c, last, min(every, startupInterval(c)))
 	}
-	return jitter(min(every, app.DefaultCheckInterval))
+	return Jitter(min(every, app.DefaultCheckInterval))
 }
 
-// randomOffset returns a random part of the interval, so that instances that
+// RandomOffset returns a random part of the interval, so that instances that
 // were started or restored together are not all probed at the same moment.
-func randomOffset(every time.Duration) time.Duration { return rand.N(every) }
+func RandomOffset(every time.Duration) time.Duration { return rand.N(every) }
 
-// jitter returns the interval, varied by up to 10 %, so that probes don't
+// Jitter returns the interval, varied by up to 10 %, so that probes don't
 // synchronize.
-func jitter(every time.Duration) time.Duration {
+func Jitter(every time.Duration) time.Duration {
 	return every - every/10 + rand.N(every/5+1)
 }
 
-// startupCheck returns the check, and its interval, that decides when a
+// StartupCheck returns the check, and its interval, that decides when a
 // starting instance is healthy.
-func startupCheck(a app.App) (app.Check, time.Duration) {
+func StartupCheck(a *app.App) (app.Check, time.Duration) {
 	if a.Startup != nil {
 		return *a.Startup, probeInterval(*a.Startup, startupInterval(*a.Startup))
 	}
 	return a.Check, startupInterval(a.Check)
 }
 
-// healthThreshold turns single probe results into a stable verdict.
-type healthThreshold struct {
-	healthy   bool
-	failures  int // consecutive
-	threshold int // this many consecutive failures make it unhealthy; one success makes it healthy
-}
-
-// record adds the result of a probe and reports whether healthy has changed.
-func (h *healthThreshold) record(passed bool) bool {
-	if passed {
-		h.failures = 0
-		changed := !h.healthy
-		h.healthy = true
-		return changed
-	}
-	h.failures++
-	if h.healthy && h.failures >= h.threshold {
-		h.healthy = false
-		return true
-	}
-	return false
-}
-
-// probePort returns the container port to probe.
-func probePort(c app.Check, l cells.Attachment) int {
+// Port returns the container port to probe.
+func Port(c app.Check, l cells.Attachment) int {
 	if c.Port != 0 {
 		return c.Port
 	}

@@ -1,4 +1,4 @@
-package agent
+package health
 
 import (
 	"context"
@@ -38,7 +38,7 @@ func TestProbeHTTP(t *testing.T) {
 		}
 	})
 	port := l.Ports[0].Container
-	p := newProber(nil, nil)
+	p := NewProber(nil, nil)
 	for _, c := range []struct {
 		path, statuses, want string
 	}{
@@ -50,7 +50,7 @@ func TestProbeHTTP(t *testing.T) {
 		{"/slow", "", fmt.Sprintf("GET /slow on port %d: no answer in time", port)},
 	} {
 		check := app.Check{Type: app.CheckHTTP, Path: c.path, StatusCodes: c.statuses, Timeout: app.Duration(200 * time.Millisecond)}
-		if got := fmt.Sprint(p.probe(t.Context(), check, l, routedRequest{})); got != c.want {
+		if got := fmt.Sprint(p.Probe(t.Context(), check, &app.App{}, l, "")); got != c.want {
 			t.Errorf("GET %s: got %s, want %s", c.path, got, c.want)
 		}
 	}
@@ -63,16 +63,16 @@ func TestProbePort(t *testing.T) {
 	}
 	at := netip.MustParseAddrPort(ln.Addr().String())
 	l := cells.Attachment{IP: at.Addr(), Ports: []app.PortMapping{{Container: int(at.Port())}}}
-	p := newProber(nil, nil)
-	if err := p.probe(t.Context(), app.Check{Type: app.CheckPort}, l, routedRequest{}); err != nil {
+	p := NewProber(nil, nil)
+	if err := p.Probe(t.Context(), app.Check{Type: app.CheckPort}, &app.App{}, l, ""); err != nil {
 		t.Errorf("open port: %v", err)
 	}
 	ln.Close()
 	want := fmt.Sprintf("port %d: connection refused", at.Port())
-	if got := fmt.Sprint(p.probe(t.Context(), app.Check{Type: app.CheckPort}, l, routedRequest{})); got != want {
+	if got := fmt.Sprint(p.Probe(t.Context(), app.Check{Type: app.CheckPort}, &app.App{}, l, "")); got != want {
 		t.Errorf("closed port: got %s, want %s", got, want)
 	}
-	if err := p.probe(t.Context(), app.Check{Type: app.CheckNone}, l, routedRequest{}); err != nil {
+	if err := p.Probe(t.Context(), app.Check{Type: app.CheckNone}, &app.App{}, l, ""); err != nil {
 		t.Errorf("no check: %v", err)
 	}
 }
@@ -82,16 +82,16 @@ func TestProbePort(t *testing.T) {
 func TestSlowProbesDoNotBlockOthers(t *testing.T) {
 	hang := serve(t, func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })
 	good := serve(t, func(http.ResponseWriter, *http.Request) {})
-	p := newProber(nil, nil)
+	p := NewProber(nil, nil)
 	check := app.Check{Type: app.CheckHTTP, Path: "/", Timeout: app.Duration(5 * time.Minute)}
 	ctx, stop := context.WithCancel(t.Context())
 	var all sync.WaitGroup
 	for range 2 * maxProbes {
-		all.Go(func() { p.probe(ctx, check, hang, routedRequest{}) })
+		all.Go(func() { p.Probe(ctx, check, &app.App{}, hang, "") })
 	}
 	start := time.Now()
 	for range 10 {
-		if err := p.probe(t.Context(), check, good, routedRequest{}); err != nil {
+		if err := p.Probe(t.Context(), check, &app.App{}, good, ""); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -161,7 +161,7 @@ func TestRoutedRequest(t *testing.T) {
 	} {
 		tt.check.Type, tt.check.Timeout = app.CheckHTTP, app.Duration(10*time.Second)
 		a := app.App{Name: "web.shop", Routing: app.Routing{Routes: tt.routes}}
-		if err := newProber(nil, nil).probe(t.Context(), tt.check, tt.at, newRoutedRequest(a, tt.check, tt.at, tt.domain)); err != nil {
+		if err := NewProber(nil, nil).Probe(t.Context(), tt.check, &a, tt.at, tt.domain); err != nil {
 			t.Errorf("%s: %v", tt.name, err)
 		} else if got := <-seen; got != tt.want {
 			t.Errorf("%s: got %s, want %s", tt.name, got, tt.want)

@@ -1,7 +1,6 @@
-package agent
+package health
 
 import (
-	"context"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -9,12 +8,12 @@ import (
 	"lattice/app"
 )
 
-// Each case is an instance that never becomes healthy, and is watched as waitUntilHealthy does.
+// Each case is an instance that never becomes healthy.
 func TestAStartGetsMoreTimeWhileItIsAtWork(t *testing.T) {
 	const s, minute = time.Second, time.Minute
-	type did func(age time.Duration, probes int) workSample
+	type did func(age time.Duration, probes int) Sample
 	printing := func(every, until time.Duration) did {
-		return func(age time.Duration, _ int) workSample { return workSample{lines: uint64(min(age, until) / every)} }
+		return func(age time.Duration, _ int) Sample { return Sample{Lines: uint64(min(age, until) / every)} }
 	}
 	for name, c := range map[string]struct {
 		did     did
@@ -27,25 +26,25 @@ func TestAStartGetsMoreTimeWhileItIsAtWork(t *testing.T) {
 		"a line every 25 s":    {printing(25*s, 10*minute), false, 11 * minute},
 		"an HTTP check":        {printing(s, 75*s), true, 135 * s},
 		"for ever":             {printing(s, 100*time.Hour), false, app.MaxWorkingStart + 30*s},
-		"logs its probes":      {func(_ time.Duration, n int) workSample { return workSample{lines: uint64(n)} }, true, minute},
-		"an idle runtime":      {func(age time.Duration, _ int) workSample { return workSample{cpu: age / 100} }, false, minute},
+		"logs its probes":      {func(_ time.Duration, n int) Sample { return Sample{Lines: uint64(n)} }, true, minute},
+		"an idle runtime":      {func(age time.Duration, _ int) Sample { return Sample{CPU: age / 100} }, false, minute},
 		"computes": {
-			func(age time.Duration, _ int) workSample { return workSample{cpu: min(age, 3*minute) / 10} }, false, 4 * minute,
+			func(age time.Duration, _ int) Sample { return Sample{CPU: min(age, 3*minute) / 10} }, false, 4 * minute,
 		},
 		"writes": {
-			func(age time.Duration, _ int) workSample { return workSample{diskBytes: int64(min(age, 3*minute))} }, false, 4 * minute,
+			func(age time.Duration, _ int) Sample { return Sample{DiskBytes: int64(min(age, 3*minute))} }, false, 4 * minute,
 		},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			began, probes := time.Now(), 0
-			w := &workWatch{began: began, noticed: c.noticed, sample: func(context.Context) workSample {
-				sample := c.did(time.Since(began), probes)
-				sample.at = time.Now()
-				return sample
-			}}
-			time.Sleep(app.DefaultStartTimeout / 2)
-			for ; time.Since(began) <= app.DefaultStartTimeout || w.atWork(time.Now()); probes++ {
-				w.sleep(t.Context(), app.DefaultStartupInterval)
+			a := &app.App{Spec: app.Spec{ImageVolumes: []string{"/data"}, Check: app.Check{Type: app.CheckPort}}}
+			if c.noticed {
+				a.Check.Type = app.CheckHTTP
+			}
+
+			began := time.Now()
+			v, _ := Watch(t.Context(), &script{began: began, did: c.did}, Startup(a), func(Verdict) {})
+			if v.Cause != app.CauseStartTimeout {
+				t.Errorf("%s: got %+v", name, v)
 			}
 			if got := time.Since(began); got < min(c.want-3*s, app.MaxWorkingStart) || got > c.want+5*s {
 				t.Errorf("%s: given up after %v, want %v", name, got, c.want)
@@ -66,8 +65,7 @@ func TestOnlyInstancesWithDataAndTheDefaultTimeoutAreWatched(t *testing.T) {
 		"of its image":  {app.Spec{ImageVolumes: []string{"/data"}}, true},
 		"a timeout set": {app.Spec{ImageVolumes: []string{"/data"}, StartTimeout: app.Duration(time.Hour)}, false},
 	} {
-		in := &instance{agent: &Agent{}}
-		if got := in.watchWork(app.App{Spec: c.spec}.WithDefaults(), app.Check{}) != nil; got != c.want {
+		if got := newWorkWatch(new(app.App{Spec: c.spec}.WithDefaults()), app.Check{}) != nil; got != c.want {
 			t.Errorf("%s: watched is %t", name, got)
 		}
 	}

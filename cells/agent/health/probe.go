@@ -1,4 +1,4 @@
-package agent
+package health
 
 import (
 	"cmp"
@@ -17,27 +17,28 @@ import (
 	"lattice/internal/netstack"
 )
 
-// prober runs health checks. HTTP and port checks run in this process, only
+// A Prober runs health checks. HTTP and port checks run in this process, only
 // commands run inside the container. At most maxProbes probes start at the same
 // time, and at most maxExecProbes commands. A slow probe gives up its slot
 // early, so that hanging instances don't delay the checks of others.
-type prober struct {
+type Prober struct {
 	runtime    cells.Runtime
 	dial       netstack.DialFunc
 	probeSlots chan struct{}
 	execSlots  chan struct{}
 }
 
-func newProber(rt cells.Runtime, dial netstack.DialFunc) *prober {
+// NewProber returns the Prober for all containers of a cell.
+func NewProber(rt cells.Runtime, dial netstack.DialFunc) *Prober {
 	if dial == nil {
 		dial = new(ProbeDialer()).DialContext
 	}
-	return &prober{runtime: rt, dial: dial, probeSlots: make(chan struct{}, maxProbes), execSlots: make(chan struct{}, maxExecProbes)}
+	return &Prober{runtime: rt, dial: dial, probeSlots: make(chan struct{}, maxProbes), execSlots: make(chan struct{}, maxExecProbes)}
 }
 
-// probe returns nil if the check passes, otherwise a short error that says what
-// is wrong. as is how HTTP requests look.
-func (p *prober) probe(ctx context.Context, c app.Check, l cells.Attachment, as routedRequest) error {
+// Probe returns nil if the check passes, otherwise a short error that says what
+// is wrong. domain is the cluster's domain, and may be empty.
+func (p *Prober) Probe(ctx context.Context, c app.Check, a *app.App, l cells.Attachment, domain string) error {
 	if c.Type == app.CheckNone {
 		return nil
 	}
@@ -54,16 +55,16 @@ func (p *prober) probe(ctx context.Context, c app.Check, l cells.Attachment, as 
 	defer cancel()
 	switch c.Type {
 	case app.CheckHTTP:
-		return p.probeHTTP(ctx, l.IP, probePort(c, l), c, as)
+		return p.probeHTTP(ctx, l.IP, Port(c, l), c, newRoutedRequest(a, c, l, domain))
 	case app.CheckCommand:
 		return p.probeCommand(ctx, l.GUID, c)
 	}
-	return p.probeTCP(ctx, l.IP, probePort(c, l))
+	return p.ProbeTCP(ctx, l.IP, Port(c, l))
 }
 
 // acquireSlot waits for a free slot. done releases it; after slowProbeTime it
 // is released automatically.
-func (p *prober) acquireSlot(ctx context.Context, t app.CheckType) (done func(), err error) {
+func (p *Prober) acquireSlot(ctx context.Context, t app.CheckType) (done func(), err error) {
 	slots := p.probeSlots
 	if t == app.CheckCommand {
 		slots = p.execSlots
@@ -88,7 +89,8 @@ func ProbeDialer() net.Dialer {
 	}}
 }
 
-func (p *prober) probeTCP(ctx context.Context, ip netip.Addr, port int) error {
+// ProbeTCP returns nil if a port accepts a connection.
+func (p *Prober) ProbeTCP(ctx context.Context, ip netip.Addr, port int) error {
 	c, err := p.dial(ctx, "tcp", netip.AddrPortFrom(ip, uint16(port)).String())
 	if err != nil {
 		return fmt.Errorf("port %d: %s", port, shortError(err))
@@ -96,7 +98,7 @@ func (p *prober) probeTCP(ctx context.Context, ip netip.Addr, port int) error {
 	return c.Close()
 }
 
-func (p *prober) probeHTTP(ctx context.Context, ip netip.Addr, port int, c app.Check, as routedRequest) error {
+func (p *Prober) probeHTTP(ctx context.Context, ip netip.Addr, port int, c app.Check, as routedRequest) error {
 	accepted, err := app.ParseStatusCodes(c.StatusCodes)
 	if err != nil {
 		return err
@@ -113,7 +115,7 @@ func (p *prober) probeHTTP(ctx context.Context, ip netip.Addr, port int, c app.C
 	return nil
 }
 
-func (p *prober) probeCommand(ctx context.Context, guid string, c app.Check) error {
+func (p *Prober) probeCommand(ctx context.Context, guid string, c app.Check) error {
 	args := c.Exec
 	if len(args) == 0 {
 		args = []string{"/bin/sh", "-c", c.Command}
@@ -127,7 +129,7 @@ func (p *prober) probeCommand(ctx context.Context, guid string, c app.Check) err
 		return fmt.Errorf("the check %q: %s", command, strings.TrimPrefix(shortError(err), cells.ErrCommand.Error()+": "))
 	}
 	if code != 0 {
-		return fmt.Errorf("the check %q ended with exit code %d: %s", command, code, cmp.Or(lastLine(output), "no output"))
+		return fmt.Errorf("the check %q ended with exit code %d: %s", command, code, cmp.Or(LastLine(output), "no output"))
 	}
 	return nil
 }
@@ -138,9 +140,9 @@ const (
 	maxShownOutput  = 300
 )
 
-// lastLine returns the last line with text, which usually has the reason. What a progress bar has
+// LastLine returns the last line with text, which usually has the reason. What a progress bar has
 // overwritten isn't part of it.
-func lastLine(output string) string {
+func LastLine(output string) string {
 	output = strings.TrimSpace(output)
 	return truncate(output[strings.LastIndexAny(output, "\r\n")+1:], maxShownOutput)
 }
