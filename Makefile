@@ -217,21 +217,27 @@ LONG_TESTS = ^($(shell sed 's/\#.*//' test/e2e/long.txt | xargs | tr ' ' '|'))$$
 GO_TEST = GOGC=400 $(GO) test -exec 'env -u GOGC' -count=1 -vet=off
 
 # All packages but test/e2e and test/sequences. The slowest start first.
-UNIT_TESTS = $$($(GO) list ./router ./cli ./test/clustertest ./cells/containerd ./logs/drain ./... | grep -v -e /test/e2e -e /test/sequences)
+SLOWEST    = ./test/clustertest ./cli ./cells/containerd ./router ./registry ./cloudfoundry ./logs/drain ./store/volumebackup
+UNIT_TESTS = $$($(GO) list $(SLOWEST) ./... | grep -v -e /test/e2e -e /test/sequences)
 
 .PHONY: test
 test: ## lint, unit tests, and end-to-end tests of the main features with real containers
 	@$(call announce,$(TEST_PACKAGES),$(TEST_TOOLS))
 	@$(call timed,dependencies and build,$(MAKE) --jobs=2 test-deps build)
-	@$(MAKE) test-unit build/e2e.test build/sequences.test
-	@$(MAKE) --jobs=4 test-e2e test-sequences lint NICE='nice -n 19'
+	@tool/meanwhile '$(MAKE) lint' $(MAKE) test-main
+
+.PHONY: test-main
+test-main: test-unit
+	@$(MAKE) --jobs=3 test-e2e test-sequences
 
 .PHONY: test-long
 test-long: ## the other tests: race detector, upgrades, machines with systemd, long faults, other systems
 	@$(call announce,$(TEST_PACKAGES) $(LONG_TEST_PACKAGES),$(TEST_TOOLS) $(LONG_TEST_TOOLS))
 	@[ -e $(OLDER) ] || $(call need-revision,$(OLDER:$(CACHE)/base/%/bin/lattice=%))
 	@$(call timed,dependencies and build,$(MAKE) --jobs=2 test-long-deps build)
-	@$(MAKE) test-e2e-long test-s3 test-gitea test-bundle test-clients test-race
+	@tool/meanwhile '$(MAKE) compile-race test-clients' $(MAKE) test-e2e-long
+	@$(MAKE) --jobs=3 test-s3 test-gitea test-bundle
+	@$(MAKE) test-race
 
 .PHONY: test-fast
 test-fast: ## vet and the tests that need neither root nor containers
@@ -240,15 +246,26 @@ test-fast: ## vet and the tests that need neither root nor containers
 # Many tests mostly wait, so more run at once than there may be cores. Some need root and real containers.
 .PHONY: test-unit
 test-unit:
-	@$(call timed,unit tests,$(GO_TEST) -p 4 -parallel 4 -timeout 20m $(UNIT_TESTS))
+	@$(call timed,unit tests,$(GO_TEST) -p 6 -parallel 4 -timeout 20m $(UNIT_TESTS))
 
-RACE_TEST = CGO_ENABLED=1 $(GO_TEST) -race -timeout 30m
+# By default, the race detector makes every process sleep for a second before it exits.
+RACE_TEST = CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(GO_TEST) -race -timeout 30m
+
+# Neither these packages nor their tests start goroutines, so the race detector would only slow them down.
+SEQUENTIAL = lattice $(addprefix lattice/,app app/appdiff app/buildpacks app/ownership app/vcap app/wire apply/manifest apply/yaml \
+  diagnose/alertrules diagnose/explain examples/hello/image router/http1/message scheduler/cron scheduler/placement scheduler/simulate)
+RACE_TESTS = $$(printf '%s\n' $(UNIT_TESTS) | grep -vx $(addprefix -e ,$(SEQUENTIAL) lattice/test/clustertest))
+
+# This fills Go's build cache for test-race.
+.PHONY: compile-race
+compile-race:
+	@$(call timed,compiling for the race detector,CGO_ENABLED=1 GOGC=400 $(GO) list -race -test -export $(RACE_TESTS) ./test/clustertest >/dev/null)
 
 # With the race detector, a cluster of three brains needs a whole core, or its connections time out. So the clusters run last, and two at
 # a time. TestProjectsAreIsolated makes one request after another, which would take it over ten minutes.
 .PHONY: test-race test-race-clusters
 test-race:
-	@$(call timed,unit tests with the race detector,$(RACE_TEST) $$(echo $(UNIT_TESTS) | xargs -n 1 | grep -v /test/clustertest))
+	@$(call timed,unit tests with the race detector,$(RACE_TEST) -p 4 $(RACE_TESTS))
 	@$(MAKE) test-race-clusters
 
 test-race-clusters:
@@ -294,9 +311,16 @@ test-e2e-compose: build/e2e.test
 test-e2e-others: build/e2e.test
 	@$(call timed,end-to-end tests,$(E2E) -test.parallel 5 -test.skip '^TestComposeFiles$$|$(LONG_TESTS)')
 
-.PHONY: test-e2e-long
-test-e2e-long: build/e2e.test
-	@$(call timed,long end-to-end tests,$(E2E) -test.parallel 4 -test.run '$(LONG_TESTS)')
+# The same goes for the longest of the long tests, which mostly waits.
+.PHONY: test-e2e-long test-e2e-long-rows test-e2e-long-others
+test-e2e-long:
+	@$(call timed,long end-to-end tests,$(MAKE) --jobs=2 test-e2e-long-rows test-e2e-long-others)
+
+test-e2e-long-rows: build/e2e.test
+	@$(E2E) -test.run '^TestDeploysLoseNoRows$$'
+
+test-e2e-long-others: build/e2e.test
+	@$(E2E) -test.parallel 6 -test.run '$(LONG_TESTS)' -test.skip '^TestDeploysLoseNoRows$$'
 
 SEQUENCES = env -C test/sequences PATH="$$($(GO) env GOROOT)/bin:$$PATH" ../../build/sequences.test
 
@@ -314,7 +338,7 @@ fmt: $(PRETTIER) ## format the Go code with gofmt and the dashboard with Prettie
 
 .PHONY: lint
 lint: ## gofmt, Prettier, go vet and staticcheck
-	@$(call timed,lint,GOGC=400 $(NICE) $(MAKE) lint-all)
+	@$(call timed,lint,GOGC=400 $(MAKE) lint-all)
 
 .PHONY: lint-all
 lint-all: $(PRETTIER)
