@@ -53,6 +53,7 @@ type fakeBrain struct {
 	program    fakeProgram
 	plays      map[string][]step // by what was asked: create, scale, remove, update, …
 	playing    sync.WaitGroup
+	lockstep   *lockstep // nil: steps only wait for their time
 	stop       chan struct{}
 	journal    *events.Journal
 	findings   []app.Finding
@@ -202,6 +203,7 @@ func (b *fakeBrain) play(moment, name string) {
 	if !ok {
 		steps = b.defaultSteps(moment, name)
 	}
+	pace := b.lockstep
 	b.playing.Go(func() {
 		for _, st := range steps {
 			select {
@@ -210,6 +212,9 @@ func (b *fakeBrain) play(moment, name string) {
 				return
 			}
 			b.runStep(cmp.Or(st.App, name), st)
+			if pace != nil {
+				b.awaitWatcher(pace)
+			}
 		}
 	})
 }
@@ -317,6 +322,7 @@ func (b *fakeBrain) Create(ctx context.Context, a app.App) (app.App, error) {
 func (b *fakeBrain) Status(name string) (app.Status, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	b.lockstep.noteRead()
 	if s, ok := b.apps[name]; ok {
 		return *s, nil
 	}

@@ -28,6 +28,7 @@ func TestMain(m *testing.M) {
 //
 //	brain FILE            gives the fake brain its apps, cells and steps
 //	exits CODE ARGS...    runs a program that must end with CODE
+//	[!] lockstep          lets the fake brain wait until a command has seen each step
 //	perm PATH MODE        checks the permission of a file
 func TestScripts(t *testing.T) {
 	testscript.Run(t, testscript.Params{
@@ -53,9 +54,10 @@ func TestScripts(t *testing.T) {
 			return nil
 		},
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){
-			"brain": loadBrain,
-			"exits": exits,
-			"perm":  perm,
+			"brain":    loadBrain,
+			"exits":    exits,
+			"lockstep": setLockstep,
+			"perm":     perm,
 		},
 	})
 }

@@ -134,7 +134,8 @@ func TestUnsafeRequestsReuseConnectionsOfSteadyApps(t *testing.T) {
 	if n := send("POST", 100); n < 99 {
 		t.Errorf("a new app got 100 POSTs over %d connections, want one for each", n)
 	}
-	send("GET", 100_000)
+	r.CountRequests("web", 99_000)
+	send("GET", 1000)
 	if n := send("POST", 100); n > 50 {
 		t.Errorf("a steady app got 100 POSTs over %d connections, want few", n)
 	}

@@ -36,3 +36,10 @@ func (t *Table) Guards(host, rawPath string) []string {
 	}
 	return all
 }
+
+// CountRequests adds n successful requests to the statistics of an app, which is much faster than sending them.
+func (r *Router) CountRequests(app string, n int) {
+	for range n {
+		r.statsOfApp(app).record(200, 0)
+	}
+}

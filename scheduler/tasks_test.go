@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"lattice/app"
@@ -133,28 +134,30 @@ func TestTaskLifecycle(t *testing.T) {
 }
 
 func TestTaskRetries(t *testing.T) {
-	s := start(t, storetest.Open(t), newFakeMembers(aliveCell("a", 512)), time.Minute)
-	submit(t, s, job("once"))
-	submit(t, s, job("twice", func(x *app.Task) { x.Retries = 1 }))
-	reportAttempt(t, s, "a", attempt(t, s, "a", "once"), app.Completed, exits(3))
-	if x := waitTaskState(t, s, "once", app.Completed); !x.Failed ||
-		*x.ExitCode != 3 || x.Reason != "exited with code 3" || len(x.Attempts) != 1 {
-		t.Errorf("%+v", x)
-	}
-	first := attempt(t, s, "a", "twice")
-	reportAttempt(t, s, "a", first, app.Completed, exits(3))
-	if x := waitTaskState(t, s, "twice", app.Pending); !strings.Contains(x.Reason, "attempt 1 of 2 failed: exited with code 3") ||
-		!x.RetryAt.After(x.Attempts[0].At) {
-		t.Errorf("%+v", x)
-	}
-	second := attempt(t, s, "a", "twice")
-	if second.ID == first.ID || second.Task.AlreadyStarted {
-		t.Errorf("the same attempt again: %+v", second)
-	}
-	reportAttempt(t, s, "a", second, app.Completed, exits(0))
-	if x := waitTaskState(t, s, "twice", app.Completed); x.Failed || len(x.Attempts) != 2 || !x.Attempts[0].Failed {
-		t.Errorf("%+v", x)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		s := start(t, storetest.Open(t), newFakeMembers(aliveCell("a", 512)), time.Minute)
+		submit(t, s, job("once"))
+		submit(t, s, job("twice", func(x *app.Task) { x.Retries = 1 }))
+		reportAttempt(t, s, "a", attempt(t, s, "a", "once"), app.Completed, exits(3))
+		if x := waitTaskState(t, s, "once", app.Completed); !x.Failed ||
+			*x.ExitCode != 3 || x.Reason != "exited with code 3" || len(x.Attempts) != 1 {
+			t.Errorf("%+v", x)
+		}
+		first := attempt(t, s, "a", "twice")
+		reportAttempt(t, s, "a", first, app.Completed, exits(3))
+		if x := waitTaskState(t, s, "twice", app.Pending); !strings.Contains(x.Reason, "attempt 1 of 2 failed: exited with code 3") ||
+			!x.RetryAt.After(x.Attempts[0].At) {
+			t.Errorf("%+v", x)
+		}
+		second := attempt(t, s, "a", "twice")
+		if second.ID == first.ID || second.Task.AlreadyStarted {
+			t.Errorf("the same attempt again: %+v", second)
+		}
+		reportAttempt(t, s, "a", second, app.Completed, exits(0))
+		if x := waitTaskState(t, s, "twice", app.Completed); x.Failed || len(x.Attempts) != 2 || !x.Attempts[0].Failed {
+			t.Errorf("%+v", x)
+		}
+	})
 }
 
 func TestTaskOnLostCellFails(t *testing.T) {
@@ -315,73 +318,77 @@ func TestAdoptStrayTask(t *testing.T) {
 }
 
 func TestTasksExpire(t *testing.T) {
-	s := start(t, storetest.Open(t), newFakeMembers(aliveCell("a", 512)), time.Minute)
-	submit(t, s, job("brief", func(x *app.Task) { x.TTL = app.Duration(time.Second) }))
-	submit(t, s, job("called", func(x *app.Task) { x.TTL, x.CallbackURL = app.Duration(time.Second), "http://x" }))
-	submit(t, s, job("long"))
-	for _, name := range []string{"brief", "called", "long"} {
-		if _, err := s.CancelTask(context.Background(), name); err != nil {
+	synctest.Test(t, func(t *testing.T) {
+		s := start(t, storetest.Open(t), newFakeMembers(aliveCell("a", 512)), time.Minute)
+		submit(t, s, job("brief", func(x *app.Task) { x.TTL = app.Duration(time.Second) }))
+		submit(t, s, job("called", func(x *app.Task) { x.TTL, x.CallbackURL = app.Duration(time.Second), "http://x" }))
+		submit(t, s, job("long"))
+		for _, name := range []string{"brief", "called", "long"} {
+			if _, err := s.CancelTask(context.Background(), name); err != nil {
+				t.Fatal(err)
+			}
+		}
+		gone := func(name string) func() bool {
+			return func() bool { _, err := s.Task(name); return errors.Is(err, app.ErrNotFound) }
+		}
+		until(t, s, "brief is gone", gone("brief"))
+		due, _ := s.DueCallbacks(time.Now())
+		if len(due) != 1 || due[0].Name != "called" {
+			t.Fatalf("a task was deleted before its webhook was called: %+v", due)
+		}
+		if err := s.RecordCallback(due[0], app.CallbackStatus{Attempts: 1, Delivered: true}); err != nil {
 			t.Fatal(err)
 		}
-	}
-	gone := func(name string) func() bool {
-		return func() bool { _, err := s.Task(name); return errors.Is(err, app.ErrNotFound) }
-	}
-	until(t, s, "brief is gone", gone("brief"))
-	due, _ := s.DueCallbacks(time.Now())
-	if len(due) != 1 || due[0].Name != "called" {
-		t.Fatalf("a task was deleted before its webhook was called: %+v", due)
-	}
-	if err := s.RecordCallback(due[0], app.CallbackStatus{Attempts: 1, Delivered: true}); err != nil {
-		t.Fatal(err)
-	}
-	until(t, s, "called is gone", gone("called"))
-	if _, err := s.Task("long"); err != nil {
-		t.Error(err)
-	}
+		until(t, s, "called is gone", gone("called"))
+		if _, err := s.Task("long"); err != nil {
+			t.Error(err)
+		}
+	})
 }
 
 func TestScheduleConcurrency(t *testing.T) {
-	ctx := asAdmin(t)
-	s := start(t, storetest.Open(t), newFakeMembers(aliveCell("a", 1<<20)), time.Minute)
-	for _, c := range []app.ConcurrencyPolicy{app.AllowConcurrent, app.ForbidConcurrent, app.ReplaceConcurrent} {
-		sch := app.Schedule{Name: string(c), Cron: "@every 1s", Concurrency: c, KeepTasks: 1, Task: job("x")}.WithDefaults()
-		if err := sch.Validate(); err != nil {
-			t.Fatal(err)
-		}
-		if _, err := s.CreateSchedule(ctx, sch); err != nil {
-			t.Fatal(err)
-		}
-		if _, err := s.CreateSchedule(ctx, sch); !errors.Is(err, app.ErrExists) {
-			t.Errorf("created twice: %v", err)
-		}
-	}
-	tasks := func(schedule string, state app.State) (n int) {
-		for _, x := range s.Tasks() {
-			if x.Schedule == schedule && x.State == state {
-				n++
+	synctest.Test(t, func(t *testing.T) {
+		ctx := asAdmin(t)
+		s := start(t, storetest.Open(t), newFakeMembers(aliveCell("a", 1<<20)), time.Minute)
+		for _, c := range []app.ConcurrencyPolicy{app.AllowConcurrent, app.ForbidConcurrent, app.ReplaceConcurrent} {
+			sch := app.Schedule{Name: string(c), Cron: "@every 1s", Concurrency: c, KeepTasks: 1, Task: job("x")}.WithDefaults()
+			if err := sch.Validate(); err != nil {
+				t.Fatal(err)
+			}
+			if _, err := s.CreateSchedule(ctx, sch); err != nil {
+				t.Fatal(err)
+			}
+			if _, err := s.CreateSchedule(ctx, sch); !errors.Is(err, app.ErrExists) {
+				t.Errorf("created twice: %v", err)
 			}
 		}
-		return n
-	}
-	until(t, s, "two at the same time", func() bool { return tasks("allow", app.Claimed) >= 2 })
-	until(t, s, "one was skipped", func() bool {
-		sch, _ := s.Schedule("forbid")
-		return sch.Runs == 1 && len(sch.History) > 1 && strings.Contains(sch.History[1].Note, "forbid-1 has not ended")
-	})
-	until(t, s, "two were replaced, of which one is kept", func() bool {
-		sch, _ := s.Schedule("replace")
-		return sch.Runs >= 3 && sch.History[0].Failed && strings.Contains(sch.History[0].Reason, "replaced") &&
-			tasks("replace", app.Completed) == 1 && tasks("replace", app.Claimed)+tasks("replace", app.Pending) == 1
-	})
-	for _, name := range []string{"allow", "forbid", "replace"} {
-		if err := s.RemoveSchedule(ctx, name); err != nil {
-			t.Error(err)
+		tasks := func(schedule string, state app.State) (n int) {
+			for _, x := range s.Tasks() {
+				if x.Schedule == schedule && x.State == state {
+					n++
+				}
+			}
+			return n
 		}
-	}
-	if _, err := s.Task("forbid-1"); err != nil {
-		t.Errorf("a task is gone with its schedule: %v", err)
-	}
+		until(t, s, "two at the same time", func() bool { return tasks("allow", app.Claimed) >= 2 })
+		until(t, s, "one was skipped", func() bool {
+			sch, _ := s.Schedule("forbid")
+			return sch.Runs == 1 && len(sch.History) > 1 && strings.Contains(sch.History[1].Note, "forbid-1 has not ended")
+		})
+		until(t, s, "two were replaced, of which one is kept", func() bool {
+			sch, _ := s.Schedule("replace")
+			return sch.Runs >= 3 && sch.History[0].Failed && strings.Contains(sch.History[0].Reason, "replaced") &&
+				tasks("replace", app.Completed) == 1 && tasks("replace", app.Claimed)+tasks("replace", app.Pending) == 1
+		})
+		for _, name := range []string{"allow", "forbid", "replace"} {
+			if err := s.RemoveSchedule(ctx, name); err != nil {
+				t.Error(err)
+			}
+		}
+		if _, err := s.Task("forbid-1"); err != nil {
+			t.Errorf("a task is gone with its schedule: %v", err)
+		}
+	})
 }
 
 // A brain that was down while a schedule was due catches up with a single task, in the

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"lattice/app"
@@ -20,102 +21,104 @@ import (
 // The locations of volumes survive a restart of the brain. Reports of cells are trusted for
 // volumes that the store doesn't know.
 func TestVolumesPersist(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "brain.db")
-	open := func() *store.Store {
-		st, err := store.Open(path)
-		if err != nil {
+	synctest.Test(t, func(t *testing.T) {
+		path := filepath.Join(t.TempDir(), "brain.db")
+		open := func() *store.Store {
+			st, err := store.Open(path)
+			if err != nil {
+				t.Fatal(err)
+			}
+			return st
+		}
+		st := open()
+		g := newFakeMembers(aliveCell("a", 1024), aliveCell("b", 1024))
+		s, end := run(t, st, g)
+		ctx := asAdmin(t)
+		web := webApp(2)
+		web.Volumes = []app.Volume{{Source: "data", Path: "/data"}}
+		if _, err := s.Create(ctx, web); err != nil {
 			t.Fatal(err)
 		}
-		return st
-	}
-	st := open()
-	g := newFakeMembers(aliveCell("a", 1024), aliveCell("b", 1024))
-	s, end := run(t, st, g)
-	ctx := asAdmin(t)
-	web := webApp(2)
-	web.Volumes = []app.Volume{{Source: "data", Path: "/data"}}
-	if _, err := s.Create(ctx, web); err != nil {
-		t.Fatal(err)
-	}
-	until(t, s, "two placed", func() bool { return placedOn(s, "web") == "a b" })
-	w, err := s.DesiredState("a")
-	if err != nil || len(w.Assignments) != 1 || len(w.Assignments[0].Volumes) != 1 || w.Assignments[0].Volumes[0].MustExist {
-		t.Fatalf("work %+v %v, want one volume to be made", w, err)
-	}
-	id := w.Assignments[0].Volumes[0].ID
-	mine := app.ReportedVolume{ID: id, VolumeKey: app.VolumeKey{App: "web", Name: "data"}, Bytes: 7}
-	report(t, s, "a", mine)
-	until(t, s, "it is known to be made", func() bool {
-		w, _ := s.DesiredState("a")
-		return len(w.Assignments) == 1 && w.Assignments[0].Volumes[0].MustExist
-	})
-	if v := s.Volumes().List(); len(v) != 2 || v[0].State != app.VolumeInUse || v[0].Bytes != 7 || v[0].Cell != "a" || v[1].Provisioned {
-		t.Errorf("got %+v", v)
-	}
-	if err := s.Volumes().RemoveVolume(ctx, id); !errors.Is(err, app.ErrConflict) ||
-		!strings.Contains(err.Error(), "web/data/0 is in use by instance 0 of app web") {
-		t.Errorf("remove one in use: %v", err)
-	}
-
-	end()
-	if err := st.Close(); err != nil {
-		t.Fatal(err)
-	}
-	st = open()
-	defer st.Close()
-	g.Set(aliveCell("b", 1024)) // a is gone
-	s, end = run(t, st, g)
-	defer end()
-	until(t, s, "the first waits for its volume", func() bool {
-		x, _ := s.Status("web")
-		return x.Instances[0].State == app.Unclaimed && strings.Contains(x.Instances[0].Reason, "volume web/data/0 is on cell a, which is gone")
-	})
-	g.Set(aliveCell("a", 1024), aliveCell("b", 1024))
-	until(t, s, "it is where it was, with the same placement", func() bool {
-		now, _ := s.DesiredState("a")
-		return placedOn(s, "web") == "a b" && len(now.Assignments) == 1 && now.Assignments[0].ID == w.Assignments[0].ID
-	})
-
-	// A user moves the directory to b, where it is found.
-	if _, err := s.Scale(ctx, "web", 0); err != nil {
-		t.Fatal(err)
-	}
-	until(t, s, "none is placed", func() bool { return placedOn(s, "web") == "" })
-	report(t, s, "b", mine)
-	report(t, s, "a")
-	until(t, s, "it has moved", func() bool {
-		return len(s.Volumes().List()) == 2 && s.Volumes().List()[0].Cell == "b" && s.Volumes().List()[0].State == app.VolumeKept
-	})
-
-	// Cell a has a volume that the store doesn't know, and a duplicate of one it does.
-	old := app.ReportedVolume{ID: "0123456789", VolumeKey: app.VolumeKey{App: "gone", Name: "data"}}
-	twin := mine
-	twin.ID = "9876543210"
-	report(t, s, "a", old, twin)
-	until(t, s, "the one is an orphan, the other a spare", func() bool {
-		v := s.Volumes().List()
-		return len(v) == 4 && v[0].App == "gone" && v[0].State == app.VolumeOrphan && v[1].Cell == "a" && v[1].State == app.VolumeSpare
-	})
-	for _, id := range []string{old.ID, twin.ID} {
-		if err := s.Volumes().RemoveVolume(ctx, id); err != nil {
-			t.Error(err)
+		until(t, s, "two placed", func() bool { return placedOn(s, "web") == "a b" })
+		w, err := s.DesiredState("a")
+		if err != nil || len(w.Assignments) != 1 || len(w.Assignments[0].Volumes) != 1 || w.Assignments[0].Volumes[0].MustExist {
+			t.Fatalf("work %+v %v, want one volume to be made", w, err)
 		}
-	}
-	if w, _ := s.DesiredState("a"); len(w.DeleteVolumes) != 2 {
-		t.Errorf("work %+v, want two volumes to be deleted", w)
-	}
-	report(t, s, "a")
-	until(t, s, "they are gone", func() bool { return len(s.Volumes().List()) == 2 })
-	if err := s.Volumes().RemoveVolume(ctx, old.ID); !errors.Is(err, app.ErrNotFound) {
-		t.Errorf("remove one that isn't there: %v", err)
-	}
-	report(t, s, "b")
-	until(t, s, "what was there is lost", func() bool { return s.Volumes().List()[0].State == app.VolumeLost })
-	if err := s.Remove(ctx, "web", true); err != nil {
-		t.Fatal(err)
-	}
-	report(t, s, "b")
-	until(t, s, "all are gone with the app", func() bool { return len(s.Volumes().List()) == 0 })
+		id := w.Assignments[0].Volumes[0].ID
+		mine := app.ReportedVolume{ID: id, VolumeKey: app.VolumeKey{App: "web", Name: "data"}, Bytes: 7}
+		report(t, s, "a", mine)
+		until(t, s, "it is known to be made", func() bool {
+			w, _ := s.DesiredState("a")
+			return len(w.Assignments) == 1 && w.Assignments[0].Volumes[0].MustExist
+		})
+		if v := s.Volumes().List(); len(v) != 2 || v[0].State != app.VolumeInUse || v[0].Bytes != 7 || v[0].Cell != "a" || v[1].Provisioned {
+			t.Errorf("got %+v", v)
+		}
+		if err := s.Volumes().RemoveVolume(ctx, id); !errors.Is(err, app.ErrConflict) ||
+			!strings.Contains(err.Error(), "web/data/0 is in use by instance 0 of app web") {
+			t.Errorf("remove one in use: %v", err)
+		}
+
+		end()
+		if err := st.Close(); err != nil {
+			t.Fatal(err)
+		}
+		st = open()
+		defer st.Close()
+		g.Set(aliveCell("b", 1024)) // a is gone
+		s, end = run(t, st, g)
+		defer end()
+		until(t, s, "the first waits for its volume", func() bool {
+			x, _ := s.Status("web")
+			return x.Instances[0].State == app.Unclaimed && strings.Contains(x.Instances[0].Reason, "volume web/data/0 is on cell a, which is gone")
+		})
+		g.Set(aliveCell("a", 1024), aliveCell("b", 1024))
+		until(t, s, "it is where it was, with the same placement", func() bool {
+			now, _ := s.DesiredState("a")
+			return placedOn(s, "web") == "a b" && len(now.Assignments) == 1 && now.Assignments[0].ID == w.Assignments[0].ID
+		})
+
+		// A user moves the directory to b, where it is found.
+		if _, err := s.Scale(ctx, "web", 0); err != nil {
+			t.Fatal(err)
+		}
+		until(t, s, "none is placed", func() bool { return placedOn(s, "web") == "" })
+		report(t, s, "b", mine)
+		report(t, s, "a")
+		until(t, s, "it has moved", func() bool {
+			return len(s.Volumes().List()) == 2 && s.Volumes().List()[0].Cell == "b" && s.Volumes().List()[0].State == app.VolumeKept
+		})
+
+		// Cell a has a volume that the store doesn't know, and a duplicate of one it does.
+		old := app.ReportedVolume{ID: "0123456789", VolumeKey: app.VolumeKey{App: "gone", Name: "data"}}
+		twin := mine
+		twin.ID = "9876543210"
+		report(t, s, "a", old, twin)
+		until(t, s, "the one is an orphan, the other a spare", func() bool {
+			v := s.Volumes().List()
+			return len(v) == 4 && v[0].App == "gone" && v[0].State == app.VolumeOrphan && v[1].Cell == "a" && v[1].State == app.VolumeSpare
+		})
+		for _, id := range []string{old.ID, twin.ID} {
+			if err := s.Volumes().RemoveVolume(ctx, id); err != nil {
+				t.Error(err)
+			}
+		}
+		if w, _ := s.DesiredState("a"); len(w.DeleteVolumes) != 2 {
+			t.Errorf("work %+v, want two volumes to be deleted", w)
+		}
+		report(t, s, "a")
+		until(t, s, "they are gone", func() bool { return len(s.Volumes().List()) == 2 })
+		if err := s.Volumes().RemoveVolume(ctx, old.ID); !errors.Is(err, app.ErrNotFound) {
+			t.Errorf("remove one that isn't there: %v", err)
+		}
+		report(t, s, "b")
+		until(t, s, "what was there is lost", func() bool { return s.Volumes().List()[0].State == app.VolumeLost })
+		if err := s.Remove(ctx, "web", true); err != nil {
+			t.Fatal(err)
+		}
+		report(t, s, "b")
+		until(t, s, "all are gone with the app", func() bool { return len(s.Volumes().List()) == 0 })
+	})
 }
 
 // run is like start, but returns a function that stops the Scheduler.
