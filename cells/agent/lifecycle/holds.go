@@ -181,7 +181,7 @@ func (m *machine) setFreezer(actual Freeze) {
 	}
 }
 
-// afterFreeze handles the end of JobFreeze. After a failure, the holds that are optional give up, and the others try again.
+// afterFreeze handles the end of JobFreeze. After a failure, sleep and a user's pause give up, captures are told, and the job is retried.
 func (m *machine) afterFreeze(failure *Failure) {
 	if !m.hasProcess() {
 		return
@@ -245,7 +245,7 @@ type capture struct {
 	failure *Failure
 }
 
-func (c capture) holds() bool { return !c.since.IsZero() && c.failure == nil }
+func (c capture) holds() bool { return !c.since.IsZero() }
 
 func (m *machine) changeCaptures(change func(*capture)) {
 	m.freezer.captures = slices.Clone(m.freezer.captures)

@@ -270,7 +270,7 @@ func (taskPolicy) finish(m *machine, reason string) {
 
 // enforceTimeout stops a task that has run for too long.
 func (m *machine) enforceTimeout() {
-	if !m.IsTask() || !m.hasProcess() || len(m.Holds()) > 0 || m.runs(JobFreeze) {
+	if !m.IsTask() || !m.hasProcess() || len(m.Holds()) > 0 || !m.freezerIsSettled() {
 		return
 	}
 

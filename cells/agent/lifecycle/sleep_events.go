@@ -140,11 +140,12 @@ func WorkInterval(sleepAfter time.Duration) time.Duration { return min(sleepAfte
 
 // work adds up what a container does apart from answering health checks.
 type work struct {
-	last   Worked
-	probes int       // that are running
-	since  time.Time // the start of the current interval; zero before the first sample
-	cpu    time.Duration
-	disk   int64
+	last      Worked
+	probes    int       // that are running
+	since     time.Time // the start of the current interval; zero before the first sample
+	cpu       time.Duration
+	disk      int64
+	frozenFor time.Duration // State.FrozenFor at the start of the interval
 
 	seenAt time.Time // the end of the last interval with work
 	sign   string
@@ -169,6 +170,7 @@ func (e Worked) apply(m *machine) {
 		return
 	}
 
+	frozenFor := m.FrozenFor(m.now)
 	switch interval := m.now.Sub(w.since); {
 	case m.Asleep():
 	case w.cpu > interval/workCPUShare:
@@ -177,9 +179,12 @@ func (e Worked) apply(m *machine) {
 	case float64(w.disk) > workDiskRate*interval.Seconds():
 		w.seenAt = m.now
 		w.sign = "using the disk"
+	case !w.seenAt.IsZero(): // a container that is paused hasn't finished its work
+		w.seenAt = w.seenAt.Add(frozenFor - w.frozenFor)
 	}
 
 	w.since = m.now
+	w.frozenFor = frozenFor
 	w.cpu = 0
 	w.disk = 0
 }
