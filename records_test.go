@@ -189,6 +189,8 @@ var allRights = map[string]string{
 	"node/brain/metrics.go":         "the port for metrics shows all projects",
 	"node/leader/deploys/revert.go": "it only brings back what was there before a deploy",
 	"scheduler/hosts.go":            "it judges the names in projects that have no limited editors",
+
+	"scheduler/schedulertest/schedulertest.go": "only tests use it",
 }
 
 func TestFewPlacesActWithAllRights(t *testing.T) {
