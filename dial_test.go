@@ -51,6 +51,7 @@ func mayDial() map[string]string {
 		"test/acmetest":                   "for tests",
 		"test/bench":                      "for tests",
 		"test/clustertest":                "for tests",
+		"test/fakehost":                   "for tests",
 		"test/e2e":                        "for tests",
 		"test/exectest":                   "for tests",
 		"test/lab":                        "for tests",

@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"unicode/utf8"
 )
 
 const module = "lattice/"
@@ -269,8 +270,8 @@ func TestLinesFitOnAScreen(t *testing.T) {
 			t.Fatal(err)
 		}
 		for i, line := range strings.Split(string(text), "\n") {
-			if len(line) > limit {
-				t.Errorf("%s:%d has %d characters: break lines at %d", f.name, i+1, len(line), limit)
+			if width := utf8.RuneCountInString(line); width > limit {
+				t.Errorf("%s:%d has %d characters: break lines at %d", f.name, i+1, width, limit)
 			}
 		}
 	}

@@ -65,7 +65,7 @@ func trustedPaths() map[string]string {
 			internal/sockets cells/network cells/netd/...
 			router/certs/... router/error_pages.go internal/restic/process_linux.go:killFirstOnOOM
 			cells/containerd/cgroup.go cells/containerd/user_namespace.go cells/containerd/container_files.go:readHostFile
-			cells/containerd/disk_io.go cells/containerd/sleep.go
+			cells/containerd/disk_io.go cells/containerd/sleep.go cells/containerd/pause.go
 			cells/containerd/listeners.go:processes cells/containerd/spec.go:swapAccounting cells/containerd/rootfs.go:openRoot
 			cells/containerd/start.go:chownOutput cells/containerd/devices.go:withoutNeedlessIDMaps cells/containerd/usage.go:memoryUsage
 			cells/containerd/granted_mounts.go:isPrivileged cells/grants/issuer_linux.go:hardLinksProtected
@@ -76,9 +76,9 @@ func trustedPaths() map[string]string {
 			internal/atomicfile internal/boltcheck internal/keyfile internal/salvage auth store/volumebackup node/brain node/cell
 			node/replica/backup node/routing/routesync api/downloads logs/drain/set.go node/replica/standby node/leader/history
 			internal/diskspace/remove.go
-			store store/etcd/... cluster events logs registry exec/sshd/old_files.go cloudfoundry/packages.go:receiveBits
+			store store/etcd/... cluster events logs registry cloudfoundry/packages.go:receiveBits
 			cells/logship cells/shim cells/volume_files.go cells/agent/record_store.go cells/agent/secrets.go
-			apply/build_services.go:buildFromSource node/leader/deploys/sandbox.go node/replica/state internal/table/import.go
+			apply/build_services.go:buildFromSource node/leader/deploys/sandbox.go node/replica/state
 			node/replica/quorum cells/lease
 			cells/containerd/blobs.go cells/containerd/bundled.go cells/containerd/unbundled.go cells/containerd/containerd.go
 			cells/containerd/server.go cells/containerd/shim_pool.go cells/containerd/orphan_shims.go cells/containerd/snapshotter.go
