@@ -143,18 +143,21 @@ func testSleep(t *testing.T, mode string) {
 	h.asleep("db.shop")
 
 	// Neither a killed brain nor a killed cell keeps an app from waking, and a restart wakes none.
-	h.asleep("hello")
+	// The brain comes back last, because it would replace the instances of a cell that takes long to restart.
+	before := h.asleep("hello")
 	h.asleep("echo")
+	asleep := containerState(echo.GUID)
 	brain.kill()
 	cell.echoes(echo).Close()
-	h.up("--zone", "z1")
-	h.asleep("echo")
-	before := h.asleep("hello")
+	eventually(t, 2*time.Minute, "echo sleeps again", func() string { return strings.TrimPrefix(containerState(echo.GUID), asleep) })
+
 	cellProc.kill()
 	if mode == "freeze" {
 		cell.echoes(echo).Close()
 	}
 	cell.waitReady(cell.start("cell", "--zone", "z2"))
+	h.up("--zone", "z1")
+	h.asleep("echo")
 	has(t, h.ltc("exec", "echo", "--", "echo", "there"), "there")
 	if after := h.asleep("hello"); after.GUID != hello.GUID || after.Crashes != 0 || !after.Sleep.Since.Equal(before.Sleep.Since) {
 		t.Errorf("before the restart: %+v, %+v\nafter it: %+v, %+v", before, before.Sleep, after, after.Sleep)
