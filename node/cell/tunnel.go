@@ -12,11 +12,16 @@ import (
 	"lattice/node/config"
 	"lattice/node/host/address"
 	"lattice/node/routing/routesync"
+	"lattice/node/run"
 )
 
 // OpenNetd returns the tunnel for a machine without containers. If this process
 // may not configure the network, a separate service must run it.
 func OpenNetd(c config.Common, log *slog.Logger) (routesync.Netd, error) {
+	if err := run.CheckDataDir(c.DataDir); err != nil {
+		return nil, err
+	}
+
 	p := &control.Process{Dir: netdDir(c), Log: log.With("part", "private network")}
 	if !hasCapability(unix.CAP_NET_ADMIN) {
 		return p, nil

@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -160,4 +161,28 @@ func TestUpgradeKeepsImageVolumes(t *testing.T) {
 		}
 		return ""
 	})
+}
+
+func TestUpgradeLeavesTooOldDataAlone(t *testing.T) {
+	t.Parallel()
+	h := newLab(t, "brain").host("brain")
+	file := filepath.Join(h.data(), "brain", "secrets.json")
+	if err := errors.Join(os.MkdirAll(filepath.Dir(file), 0o700), os.WriteFile(file, nil, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	defer os.Remove(file)
+	list := func() []string {
+		out, err := h.command("find", h.data(), "-printf", `%p %s %C@\n`).Output()
+		if err != nil {
+			t.Fatal(err)
+		}
+		return strings.Split(string(out), "\n")
+	}
+
+	before := list()
+	for _, command := range []string{"up", "up --detach", "brain", "cell --join 10.99.0.2 --token x", "tunnel", "down"} {
+		_, _, refusal := h.lattice(strings.Fields(command)...)
+		has(t, refusal, app.UpgradePath)
+		sameLines(t, "after "+command, before, list())
+	}
 }
