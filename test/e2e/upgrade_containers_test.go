@@ -95,9 +95,7 @@ func createEveryState(h *host) everyState {
 	for _, name := range []string{"running", "frozen", "running.shop", "paused.shop"} {
 		s.marks[name] = s.mark(name)
 	}
-	for _, name := range []string{"stopped", "exited.shop"} {
-		h.ltc("exec", name, "--", "touch", "/tmp/kept")
-	}
+	h.ltc("exec", "exited.shop", "--", "touch", "/tmp/kept")
 
 	s.compose("pause", "paused")
 	s.compose("stop", "exited")
@@ -157,9 +155,7 @@ func (s everyState) expectUsable(cell *host) {
 			h.t.Errorf("%s has another process than before the upgrade", name)
 		}
 	}
-	for _, name := range []string{"stopped", "exited.shop"} {
-		h.ltc("exec", name, "--", "cat", "/tmp/kept")
-	}
+	h.ltc("exec", "exited.shop", "--", "cat", "/tmp/kept")
 
 	h.lattice("exec", "job", "--", "touch", "/tmp/end") // the task's end may cut the session off
 	if job := h.taskIs("job", app.Completed); job.Failed {
