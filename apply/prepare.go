@@ -29,6 +29,9 @@ func (e *Engine) Prepare(ctx context.Context, f *Files, o Options) (*Deployment,
 	if err != nil {
 		return nil, err
 	}
+	if err := e.checkProtocol(ctx, first.Steps); err != nil {
+		return nil, err
+	}
 	if !o.Preview {
 		if err := e.confirmDirectory(f, liveApps(state.Apps)); err != nil {
 			return nil, err
@@ -46,6 +49,18 @@ func (e *Engine) Prepare(ctx context.Context, f *Files, o Options) (*Deployment,
 		err = e.switchCopies(ctx, d)
 	}
 	return d, err
+}
+
+// checkProtocol returns an error if the brain is too old for one of the steps, so that a deploy doesn't stop halfway.
+func (e *Engine) checkProtocol(ctx context.Context, steps []Step) error {
+	for _, s := range steps {
+		hasCopy := slices.ContainsFunc(s.Want.Volumes, func(v app.Volume) bool { return v.CopyOf != "" })
+		hasNewFields := hasCopy || s.Want.AllowOverlap || len(s.Want.DataPeers) > 0 || len(s.Want.FileProtections) > 0
+		if hasNewFields && s.Action != Keep {
+			return e.Brain.RequireProtocol(ctx, app.Protocol3, "deploying "+s.App+" with this version of "+e.program())
+		}
+	}
+	return nil
 }
 
 // PrepareCreate is for callers that create the apps one by one, and must not change existing ones. Unless dryRun is set,

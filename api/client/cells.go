@@ -67,7 +67,7 @@ func (c *Client) Volumes(ctx context.Context) ([]app.VolumeStatus, error) {
 
 // ForgetHostPath lets the apps of a project start on other cells than the one that has their host path.
 func (c *Client) ForgetHostPath(ctx context.Context, project string, r api.ForgetPathRequest) error {
-	if err := c.requireProtocol(ctx, app.Protocol3, "forgetting a host path"); err != nil {
+	if err := c.RequireProtocol(ctx, app.Protocol3, "forgetting a host path"); err != nil {
 		return err
 	}
 

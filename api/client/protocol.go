@@ -27,8 +27,8 @@ func (c *Client) Info(ctx context.Context) (api.Info, error) {
 
 func (c *Client) tooOld() error { return app.TooOld("the brain at " + c.URL()) }
 
-// requireProtocol returns errors.ErrUnsupported unless the brain has the protocol that a feature needs.
-func (c *Client) requireProtocol(ctx context.Context, need app.PeerProtocol, feature string) error {
+// RequireProtocol returns errors.ErrUnsupported unless the brain has the protocol that a feature needs.
+func (c *Client) RequireProtocol(ctx context.Context, need app.PeerProtocol, feature string) error {
 	info, err := c.Info(ctx)
 	if err == nil && info.Protocol.Lacks(need) {
 		return api.Errorf(errors.ErrUnsupported, "%s isn't available while the brain runs version %s: upgrade Lattice on all machines",
@@ -39,7 +39,7 @@ func (c *Client) requireProtocol(ctx context.Context, need app.PeerProtocol, fea
 
 // explainMalformed adds advice to the error of a brain that couldn't decode a request, if the brain is older than this client.
 func (c *Client) explainMalformed(ctx context.Context, refusal error) error {
-	err := c.requireProtocol(ctx, app.CurrentProtocol, "a feature of this request")
+	err := c.RequireProtocol(ctx, app.CurrentProtocol, "a feature of this request")
 	if errors.Is(err, errors.ErrUnsupported) || errors.Is(err, app.ErrConflict) {
 		return fmt.Errorf("%v (the brain says: %w)", err, refusal)
 	}

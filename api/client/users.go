@@ -30,7 +30,7 @@ func (c *Client) RemoveUser(ctx context.Context, name string) error {
 
 // DryRunChangeUser returns what ChangeUser would do. The error is errors.ErrUnsupported if the brain is too old for that.
 func (c *Client) DryRunChangeUser(ctx context.Context, name string, r api.UserChange) (api.NewUser, error) {
-	if err := c.requireProtocol(ctx, app.Protocol3, "a dry run for users"); err != nil { // older brains would make the change
+	if err := c.RequireProtocol(ctx, app.Protocol3, "a dry run for users"); err != nil { // older brains would make the change
 		return api.NewUser{}, err
 	}
 	return call(ctx, c, api.DryRunChangeUser.At(name), r)
@@ -38,7 +38,7 @@ func (c *Client) DryRunChangeUser(ctx context.Context, name string, r api.UserCh
 
 // DryRunRemoveUser returns what RemoveUser would do. The error is errors.ErrUnsupported if the brain is too old for that.
 func (c *Client) DryRunRemoveUser(ctx context.Context, name string) (api.RemovedUser, error) {
-	if err := c.requireProtocol(ctx, app.Protocol3, "a dry run for users"); err != nil { // older brains would make the change
+	if err := c.RequireProtocol(ctx, app.Protocol3, "a dry run for users"); err != nil { // older brains would make the change
 		return api.RemovedUser{}, err
 	}
 	return call(ctx, c, api.DryRunRemoveUser.At(name), nil)

@@ -44,7 +44,7 @@ func (c *Client) RestoreVolume(
 
 // UndoRestore puts a volume that a restore has replaced back in its place. The result names what that has replaced in turn.
 func (c *Client) UndoRestore(ctx context.Context, id string, r api.VolumeUndoRequest) (app.VolumeProgress, error) {
-	if err := c.requireProtocol(ctx, app.Protocol3, "undoing a restore"); err != nil {
+	if err := c.RequireProtocol(ctx, app.Protocol3, "undoing a restore"); err != nil {
 		return app.VolumeProgress{}, err
 	}
 

@@ -57,8 +57,11 @@ func TestUpgradeKeepsComposeProjects(t *testing.T) {
 	}
 	h.pushImage("10.99.0.1:5000/box:1", newer)
 
-	old.stop()
 	l.binary = now
+	_, _, refusal := h.lattice(in("blog", "up", "-d")...)
+	has(t, refusal, "deploying db.blog with this version")
+
+	old.stop()
 	h.up()
 	h.running("db.shop", 1, func(string) bool { return true })
 	has(t, h.ltc(in("shop", "cp", "db:/named/file", "-")...), "named\n")
