@@ -94,13 +94,21 @@ func (a *Agent) Exec(ctx context.Context, guid string, cmd cells.Command) (cells
 	return in.exec(ctx, lifecycle.NeedExec, guid, cmd)
 }
 
+// exec starts a command once the holds allow a need. A hold that can't wait may freeze the container just before the command
+// starts. The runtime then refuses the command, and exec tries again.
 func (in *instance) exec(ctx context.Context, need lifecycle.Need, guid string, cmd cells.Command) (cells.Process, error) {
-	if _, err := in.enter(ctx, need); err != nil {
-		return nil, err
-	}
-	defer in.send(lifecycle.Left{})
+	for {
+		before, err := in.enter(ctx, need)
+		if err != nil {
+			return nil, err
+		}
 
-	return in.agent.cfg.Runtime.Exec(ctx, guid, cmd)
+		p, err := in.agent.cfg.Runtime.Exec(ctx, guid, cmd)
+		after := in.send(lifecycle.Left{})
+		if err == nil || !after.FrozenSince(before) {
+			return p, err
+		}
+	}
 }
 
 // WhilePaused calls do while the containers that use any of the volumes are paused, and no other container can get the volumes.

@@ -154,11 +154,10 @@ func TestSessionInAFrozenContainer(t *testing.T) {
 		p.want("a session only ends sleep", p.frozen() == (reason != "sleep"))
 		release()
 
-		switch err := <-result; reason {
-		case "sleep", "backup":
+		if err := <-result; reason == "user" {
+			p.want("the session is refused", errors.Is(err, app.ErrInvalid))
+		} else {
 			p.must(err)
-		case "user":
-			p.want("the session is refused", err != nil)
 		}
 	})
 }
@@ -220,6 +219,24 @@ func TestBackupAtAnyMomentFailsNoHook(t *testing.T) {
 			p.wantHistory(fakehost.Exit, "0")
 			c.wantLogged("pre_stop has run", 1)
 			c.wantLogged("post_start has run", 2)
+		})
+	}
+}
+
+// These holders don't wait for a command that is being started, so the runtime refuses the command.
+func TestFreezeThatOvertakesAHookOnlyDelaysIt(t *testing.T) {
+	for _, reason := range []string{"user", "lease"} {
+		subScenario(t, reason, func(c *cell) {
+			c.host.Delay = func(op fakehost.Op) time.Duration {
+				return map[fakehost.Op]time.Duration{fakehost.Exec: time.Second}[op]
+			}
+			p := c.place("db", asService, withVolume, withHooks)
+			time.Sleep(500 * time.Millisecond)
+			release := freezes[reason](p)
+			release()
+
+			p.awaitStart(1)
+			c.wantLogged("post_start has run", 1)
 		})
 	}
 }

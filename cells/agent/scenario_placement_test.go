@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"lattice/app"
+	"lattice/cells"
 	"lattice/test/fakehost"
 
 	"lattice/app/wire"
@@ -256,9 +257,15 @@ func (p *placement) session() <-chan error {
 		ctx, cancel := context.WithTimeout(p.Context(), 10*time.Minute)
 		defer cancel()
 		done, err := p.agent.KeepAwake(ctx, guid)
+		if err != nil {
+			result <- err
+			return
+		}
+		defer done()
+
+		process, err := p.agent.Exec(ctx, guid, cells.Command{Args: []string{"sleep", "0"}})
 		if err == nil {
-			_, _, err = p.host.ExecSync(ctx, guid, []string{"exit", "0"})
-			done()
+			_, err = process.Wait()
 		}
 		result <- err
 	}()
