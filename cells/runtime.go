@@ -230,6 +230,6 @@ type Container struct {
 	App        string
 	Index      int
 	Attachment Attachment
-	Running    bool
+	Running    bool // false if the process has ended or is frozen
 	Started    time.Time
 }

@@ -44,7 +44,11 @@ func (r *Runtime) Exec(ctx context.Context, guid string, cmd cells.Command) (cel
 	p := &execProcess{runtime: r, guid: guid, dir: filepath.Join(r.cfg.State, "exec", guid+sessionMark+rand.Text()),
 		stdout: &outputReader{ended: ended}, stderr: &outputReader{ended: ended}, ended: ended}
 	if err := p.start(ctx, task, process); err != nil {
-		return nil, errors.Join(newStartError(cells.Spec{GUID: guid, Args: cmd.Args, Dir: cmd.Dir, User: cmd.User}, err), p.removeFIFOs())
+		err = newStartError(cells.Spec{GUID: guid, Args: cmd.Args, Dir: cmd.Dir, User: cmd.User}, err)
+		if now, _ := task.Status(ctx); now.Status == client.Stopped { // a task outlives its process
+			err = fmt.Errorf("exec in container %s: it has ended: %w", guid, app.ErrNotFound)
+		}
+		return nil, errors.Join(err, p.removeFIFOs())
 	}
 	return p, nil
 }

@@ -243,7 +243,8 @@ func (h *Host) List(context.Context) ([]cells.Container, error) {
 	var all []cells.Container
 	for guid, c := range h.containers {
 		s := c.main.Spec
-		all = append(all, cells.Container{GUID: guid, App: s.App, Index: s.Index, Attachment: s.Attachment, Running: c.isRunning(), Started: c.started})
+		running := c.isRunning() && c.thawed == nil
+		all = append(all, cells.Container{GUID: guid, App: s.App, Index: s.Index, Attachment: s.Attachment, Running: running, Started: c.started})
 	}
 	return all, nil
 }

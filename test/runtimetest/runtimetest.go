@@ -210,7 +210,7 @@ func testPause(c container) {
 	c.want("resume without a pause", c.Resume(c.ctx, c.guid), nil)
 	c.want("pause", c.Pause(c.ctx, c.guid), nil)
 	c.want("pause again", c.Pause(c.ctx, c.guid), nil)
-	c.wantListed(true)
+	c.wantListed(false)
 	if usage, err := c.Usage(c.ctx, c.guid); err != nil || usage.MemoryBytes == 0 {
 		c.t.Errorf("got the usage %+v and the error %v", usage, err)
 	}
