@@ -231,7 +231,13 @@ func (u *Users) updateOne(name string, fn func(*account)) (user User, err error)
 			return fmt.Errorf("user %.100q %w", name, app.ErrNotFound)
 		}
 		fn(&a)
-		a.Changed = time.Now().UTC()
+
+		// Sessions end when this time changes, so it must advance even if the clock doesn't.
+		if now := time.Now().UTC(); now.After(a.Changed) {
+			a.Changed = now
+		} else {
+			a.Changed = a.Changed.Add(time.Nanosecond)
+		}
 		user, changes[name] = a.user(), &a
 		return nil
 	})

@@ -28,6 +28,7 @@ import (
 
 	"lattice/app"
 	"lattice/internal/netstack"
+	"lattice/internal/notify"
 )
 
 // KeySize is the length of a gossip key in bytes (AES-256).
@@ -85,12 +86,12 @@ type Cluster struct {
 	mayBeTwin     atomic.Bool // Join reached nobody, so another node may have this one's name
 
 	meta    *atomic.Pointer[[]byte] // this node's, encoded
-	metaMu  sync.Mutex              // held while meta is being sent, so that an older one can't overtake it
+	metaMu  notify.Mutex            // held while meta is being sent, so that an older one can't overtake it
 	current Meta                    // guarded by metaMu
 
 	keysMu sync.Mutex // held while the keys change
 
-	closeMu sync.Mutex    // held while leaving or closing: memberlist panics if it leaves after it was closed
+	closeMu notify.Mutex  // held while leaving or closing: memberlist panics if it leaves after it was closed
 	closed  chan struct{} // closed by Close; guarded by closeMu
 }
 

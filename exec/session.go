@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"lattice/app"
@@ -29,7 +30,7 @@ type Session struct {
 	connected chan struct{} // closed when link is set
 	link      sessions.Conn // set once, under broker.mu
 	closed    chan struct{} // closed by Close
-	once      sync.Once
+	closing   atomic.Bool
 
 	mu     sync.Mutex // guards the fields below
 	result *sessions.End
@@ -82,12 +83,15 @@ func (s *Session) Send(ch sessions.Channel, data []byte) error {
 
 // Close ends the session and kills its program if it is still running.
 func (s *Session) Close() error {
-	s.once.Do(s.finish)
+	if !s.closing.Swap(true) {
+		s.finish()
+	}
+	<-s.closed
 	return nil
 }
 
 // Abort is the same as Close.
-func (s *Session) Abort() { s.once.Do(s.finish) }
+func (s *Session) Abort() { s.Close() }
 
 func (s *Session) finish() {
 	s.mu.Lock()

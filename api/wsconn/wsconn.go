@@ -8,13 +8,13 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/coder/websocket"
 
 	"lattice/app/sessions"
+	"lattice/internal/notify"
 )
 
 // A Conn is an sessions.Conn over a WebSocket. A frame is a binary
@@ -23,7 +23,7 @@ type Conn struct {
 	conn        *websocket.Conn
 	idleTimeout time.Duration // maximum time without a message from the peer; 0: no limit
 
-	receiveMu sync.Mutex // guards buf, and is held while receiving
+	receiveMu notify.Mutex // guards buf, and is held while receiving
 	buf       []byte
 
 	idleTimer      *time.Timer // closes the connection
@@ -31,7 +31,7 @@ type Conn struct {
 	closed         atomic.Bool
 	ended          atomic.Bool // the session's last frame has been sent
 
-	sendMu sync.Mutex // guards out, and is held while sending
+	sendMu notify.Mutex // guards out, and is held while sending
 	out    []byte
 }
 

@@ -134,3 +134,19 @@ func TestSizeIsDue(t *testing.T) {
 		}
 	}
 }
+
+// The brain lists a deleted volume until all its copies are gone, which can take days.
+func TestDeletingAVolumeDoesNotWakeItsOwnLoop(t *testing.T) {
+	v, err := volumes.Open(t.TempDir(), t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	a := New(Config{ID: "c", Volumes: v, Log: slog.New(slog.DiscardHandler)})
+	a.volumeClaims.setToDelete([]string{"aaaaaaaa"})
+	<-a.volumeClaims.wake
+
+	a.deleteVolumes()
+	if len(a.volumeClaims.wake) > 0 {
+		t.Error("syncVolumes would run again at once")
+	}
+}

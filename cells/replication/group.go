@@ -14,6 +14,7 @@ import (
 	"lattice/app"
 	"lattice/internal/backoff"
 	"lattice/internal/diskspace"
+	"lattice/internal/notify"
 )
 
 // maxPause limits how long the users of several volumes are frozen for a snapshot.
@@ -27,7 +28,7 @@ type group struct {
 	cancel  context.CancelFunc
 	done    chan struct{} // closed when it no longer deletes snapshots
 
-	snapshotting sync.Mutex // held while snapshots are taken or deleted; guards head
+	snapshotting notify.Mutex // held while snapshots are taken or deleted; guards head
 	head         head
 
 	links     map[string]*link // by cell; guarded by r.mu

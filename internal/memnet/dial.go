@@ -119,7 +119,7 @@ func (h *Host) connect(to netip.AddrPort) (net.Conn, error) {
 		return nil, connectError(to, syscall.ECONNREFUSED)
 	}
 
-	client, server := newPair(n.ephemeral(h.ip), to, func() time.Duration { return n.delay(r) })
+	client, server := newPair(n.ephemeral(h.ip), to, func() time.Duration { return n.delay(r, to) })
 	n.track(client, r)
 	ln.waiting <- server
 	return client, nil

@@ -25,8 +25,9 @@ type Network struct {
 	maxDelay time.Duration
 	observer *Host
 
-	randomMu sync.Mutex // guards random
-	random   *rand.Rand
+	delayMu   sync.Mutex // guards random and expedited
+	expedited []netip.AddrPort
+	random    *rand.Rand
 
 	mu        sync.Mutex // guards the fields below, and the faults of all hosts
 	hosts     map[netip.Addr]*Host
@@ -117,7 +118,7 @@ func (h *Host) CloseWhenCut(c net.Conn) {
 	h.net.mu.Lock()
 	defer h.net.mu.Unlock()
 
-	h.net.track(c, route{from: h.net.routes[c].to, to: h})
+	h.net.track(c, route{to: h})
 }
 
 // isLocal reports whether traffic on r is exempt from faults and delays.
@@ -184,13 +185,24 @@ func isClosed(c net.Conn) bool {
 	return false
 }
 
+// Expedite turns delays off for connections to an address, including open ones. A child process stops the virtual clock,
+// so it would wait forever for delayed data.
+func (n *Network) Expedite(to netip.AddrPort) {
+	n.delayMu.Lock()
+	defer n.delayMu.Unlock()
+	n.expedited = append(n.expedited, to)
+}
+
 // delay returns how long the next write or packet on r takes. Most delays are short, and a few come close to maxDelay.
-func (n *Network) delay(r route) time.Duration {
+func (n *Network) delay(r route, to netip.AddrPort) time.Duration {
 	if n.isLocal(r) {
 		return 0
 	}
 
-	n.randomMu.Lock()
-	defer n.randomMu.Unlock()
+	n.delayMu.Lock()
+	defer n.delayMu.Unlock()
+	if slices.Contains(n.expedited, to) {
+		return 0
+	}
 	return time.Duration(math.Pow(n.random.Float64(), 4) * float64(n.maxDelay))
 }

@@ -65,7 +65,7 @@ func (c *packetConn) WriteTo(p []byte, addr net.Addr) (int, error) {
 		return len(p), nil
 	}
 	if r := (route{c.host, receiver.host}); !n.isCut(r) {
-		receiver.deliver(segment{data: slices.Clone(p), from: c.at, arrives: time.Now().Add(n.delay(r))})
+		receiver.deliver(segment{data: slices.Clone(p), from: c.at, arrives: time.Now().Add(n.delay(r, to))})
 	}
 	return len(p), nil
 }

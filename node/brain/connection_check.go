@@ -12,6 +12,7 @@ import (
 	"lattice/cells/network"
 	"lattice/diagnose/doctor"
 	"lattice/exec"
+	"lattice/internal/notify"
 )
 
 const (
@@ -22,7 +23,7 @@ const (
 
 // A connectionCheck is the last check of the connections. Cells do one at a time, so requests that overlap share it.
 type connectionCheck struct {
-	mu     sync.Mutex // held during a check; guards what follows
+	mu     notify.Mutex // held during a check; guards what follows
 	ended  time.Time
 	result doctor.Connections
 }

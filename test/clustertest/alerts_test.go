@@ -35,7 +35,7 @@ type alertMessage struct {
 
 func newInbox(t *testing.T) *inbox {
 	in := &inbox{}
-	in.Server = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	in.Server = clustertest.NewServer(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		in.mu.Lock()
 		defer in.mu.Unlock()
 		m := alertMessage{at: time.Now()}
@@ -92,8 +92,9 @@ var crasher = app.App{
 	Name: "crasher", Spec: app.Spec{Image: clustertest.Image, Command: []string{"exit", "3"}}, Scale: app.Scale{Instances: 1},
 }
 
-func TestAlerts(t *testing.T) {
-	t.Parallel()
+func TestAlerts(t *testing.T) { clustertest.Virtual(t, testAlerts) }
+
+func testAlerts(t *testing.T) {
 	c, ctx := clustertest.New(t), t.Context()
 	cell, admin, editor := c.AddCell("a"), caller{c.Client, c.Ready.Token}, addUser(t, c, "editor", "shop")
 	all, shop, beats := newInbox(t), newInbox(t), newInbox(t)

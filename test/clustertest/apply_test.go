@@ -35,7 +35,10 @@ secrets: {key: {environment: KEY}}
 
 // The life of a Compose project, without the command line and outside of the working directory.
 func TestApplyDeploysAComposeProject(t *testing.T) {
-	t.Parallel()
+	clustertest.Virtual(t, testApplyDeploysAComposeProject)
+}
+
+func testApplyDeploysAComposeProject(t *testing.T) {
 	c, dir, ctx := clustertest.New(t), t.TempDir(), t.Context()
 	c.AddCell("a")
 	c.Program("migrate", func(*clustertest.Process) int { return 0 })

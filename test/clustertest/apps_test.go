@@ -15,8 +15,9 @@ import (
 	"lattice/test/clustertest"
 )
 
-func TestCreateAndScale(t *testing.T) {
-	t.Parallel()
+func TestCreateAndScale(t *testing.T) { clustertest.Virtual(t, testCreateAndScale) }
+
+func testCreateAndScale(t *testing.T) {
 	c := clustertest.New(t)
 	c.AddCell("a")
 	c.AddCell("b")
@@ -41,8 +42,9 @@ func containers(c *clustertest.Cluster, name string) map[string]string {
 	return all
 }
 
-func TestBrainWithCell(t *testing.T) {
-	t.Parallel()
+func TestBrainWithCell(t *testing.T) { clustertest.Virtual(t, testBrainWithCell) }
+
+func testBrainWithCell(t *testing.T) {
 	c := clustertest.NewWithCell(t)
 	c.AddCell("a")
 	c.Create("web", 2, app.Spec{})
@@ -59,8 +61,9 @@ func TestBrainWithCell(t *testing.T) {
 }
 
 // All instances of all apps that name a volume of their project find the same files.
-func TestAppsShareAVolume(t *testing.T) {
-	t.Parallel()
+func TestAppsShareAVolume(t *testing.T) { clustertest.Virtual(t, testAppsShareAVolume) }
+
+func testAppsShareAVolume(t *testing.T) {
 	c := clustertest.New(t)
 	c.AddCell("a")
 	c.AddCell("b")
@@ -109,7 +112,10 @@ func TestAppsShareAVolume(t *testing.T) {
 }
 
 func TestVolumeKeepsInstanceOnItsCell(t *testing.T) {
-	t.Parallel()
+	clustertest.Virtual(t, testVolumeKeepsInstanceOnItsCell)
+}
+
+func testVolumeKeepsInstanceOnItsCell(t *testing.T) {
 	c := clustertest.New(t)
 	c.AddCell("a")
 	c.AddCell("b")
@@ -149,8 +155,9 @@ func TestVolumeKeepsInstanceOnItsCell(t *testing.T) {
 
 // An app and a task that ignore the stop signal are killed after their grace, and an event says
 // so, with what helps.
-func TestKilledAfterItsGrace(t *testing.T) {
-	t.Parallel()
+func TestKilledAfterItsGrace(t *testing.T) { clustertest.Virtual(t, testKilledAfterItsGrace) }
+
+func testKilledAfterItsGrace(t *testing.T) {
 	c := clustertest.New(t)
 	c.AddCell("a")
 	c.Program("stubborn", func(p *clustertest.Process) int {
@@ -193,7 +200,10 @@ func TestKilledAfterItsGrace(t *testing.T) {
 
 // A command that failed can be repeated with the mistake corrected, and nothing of the first try is left.
 func TestFailedCreateCanBeRepeated(t *testing.T) {
-	t.Parallel()
+	clustertest.Virtual(t, testFailedCreateCanBeRepeated)
+}
+
+func testFailedCreateCanBeRepeated(t *testing.T) {
 	c := clustertest.New(t)
 	c.AddCell("a")
 	create := func(command ...string) error {

@@ -70,7 +70,10 @@ func (a *apiTour) watchAudit(who caller, req *http.Request, id string) (check fu
 }
 
 func TestAuditOfDryRunsAndTheRegistry(t *testing.T) {
-	t.Parallel()
+	clustertest.Virtual(t, testAuditOfDryRunsAndTheRegistry)
+}
+
+func testAuditOfDryRunsAndTheRegistry(t *testing.T) {
 	c := clustertest.New(t)
 	ann := addUser(t, c, "editor", "shop")
 	must(0, c.PushImage("cluster/shop/web", ann.token))(t)
@@ -115,7 +118,10 @@ func TestAuditOfDryRunsAndTheRegistry(t *testing.T) {
 }
 
 func TestChangesRefuseUnknownBodies(t *testing.T) {
-	t.Parallel()
+	clustertest.Virtual(t, testChangesRefuseUnknownBodies)
+}
+
+func testChangesRefuseUnknownBodies(t *testing.T) {
 	c := clustertest.New(t)
 	ann := addUser(t, c, "editor", "shop")
 	for _, tt := range []struct {

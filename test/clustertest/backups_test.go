@@ -36,7 +36,10 @@ func backupFails(t *testing.T, c *clustertest.Cluster, volume string) bool {
 }
 
 func TestAPlanCoversLaterVolumesAndOutlastsACell(t *testing.T) {
-	t.Parallel()
+	clustertest.Virtual(t, testAPlanCoversLaterVolumesAndOutlastsACell)
+}
+
+func testAPlanCoversLaterVolumesAndOutlastsACell(t *testing.T) {
 	c, ctx, scope := clustertest.New(t), t.Context(), app.BackupScope{Project: "shop"}
 	c.AddCell("a")
 	b := c.AddCell("b")
@@ -83,7 +86,10 @@ func TestAPlanCoversLaterVolumesAndOutlastsACell(t *testing.T) {
 }
 
 func TestPlansOfOlderVersionsGoOnWithArchives(t *testing.T) {
-	t.Parallel()
+	clustertest.Virtual(t, testPlansOfOlderVersionsGoOnWithArchives)
+}
+
+func testPlansOfOlderVersionsGoOnWithArchives(t *testing.T) {
 	c, ctx := clustertest.New(t), t.Context()
 	a := c.AddCell("a")
 	written := createKeeper(t, c, "db", "")
@@ -131,7 +137,10 @@ func TestPlansOfOlderVersionsGoOnWithArchives(t *testing.T) {
 }
 
 func TestEditorsCannotDeleteTheBackupsOfAnAdminsPlan(t *testing.T) {
-	t.Parallel()
+	clustertest.Virtual(t, testEditorsCannotDeleteTheBackupsOfAnAdminsPlan)
+}
+
+func testEditorsCannotDeleteTheBackupsOfAnAdminsPlan(t *testing.T) {
 	c, ctx := clustertest.New(t), t.Context()
 	c.AddCell("a")
 	c.SetPassphrase()

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strconv"
 	"testing"
+	"time"
 
 	"github.com/spf13/pflag"
 
@@ -128,7 +129,7 @@ func (n *Node) portFlags() []string {
 	// etcd is a process of its own, so only a relay can cut its connections.
 	peer := Port(n.t)
 	behindRelay := netip.AddrPortFrom(m.ip.Next(), uint16(peer)).String()
-	go n.relayPeers(cuttableListener{Listen(n.t, m.addr(peer)), m}, behindRelay)
+	go n.relayPeers(Listen(n.t, m.addr(peer)), behindRelay)
 	return append(n.routerFlags(), "--api", n.API, "--ssh", n.SSH, "--peer", behindRelay)
 }
 
@@ -187,40 +188,63 @@ func (c *Cluster) afterCommit() error {
 
 // relayPeers passes the connections of other brains' etcd on to addr, until ln is closed.
 func (n *Node) relayPeers(ln net.Listener, addr string) {
+	var settings *tls.Config
 	for {
 		in, err := ln.Accept()
 		if err != nil {
 			return
 		}
-		go n.relayPeer(in, addr)
+		if settings == nil {
+			if settings, err = n.relayTLS(); err != nil { // the brain hasn't joined yet
+				in.Close()
+				continue
+			}
+		}
+		go n.relayPeer(in, addr, settings)
+	}
+}
+
+func (n *Node) relayTLS() (*tls.Config, error) {
+	key, err := keyfile.Read(filepath.Join(n.DataDir, "brain", store.KeyFile))
+	if err != nil {
+		return nil, err
+	}
+	relay, err := auth.NewPeer(key, "relay")
+	if err != nil {
+		return nil, err
+	}
+	return relay.TLSConfig()
+}
+
+// waitWhileCut holds a connection of etcd back for up to a second. If it failed at once, etcd's retries would keep a CPU busy.
+func (m *machine) waitWhileCut() {
+	for end := time.Now().Add(time.Second); m.IsCut() && time.Now().Before(end); {
+		time.Sleep(50 * time.Millisecond)
 	}
 }
 
 // relayPeer decrypts the connection, because only its certificate says which machine it comes from.
-func (n *Node) relayPeer(raw net.Conn, addr string) {
+func (n *Node) relayPeer(raw net.Conn, addr string, settings *tls.Config) {
 	defer raw.Close()
-	key, err := keyfile.Read(filepath.Join(n.DataDir, "brain", store.KeyFile))
+	n.machine.waitWhileCut()
+	n.machine.CloseWhenCut(raw)
+	member, err := net.Dial("tcp", addr)
 	if err != nil {
 		return
 	}
-	relay, _ := auth.NewPeer(key, "relay") // TLSConfig fails, too
-	settings, err := relay.TLSConfig()
-	if err != nil {
-		return
-	}
+	defer member.Close()
+
 	in := tls.Server(raw, settings)
 	if in.Handshake() != nil {
 		return
 	}
 	sender := in.ConnectionState().PeerCertificates[0].Subject.CommonName
 	if from := n.machine.net.find(func(m *machine) bool { return m.brain != nil && m.brain.Name == sender }); from != nil {
-		from.CloseWhenCut(raw)
+		from.waitWhileCut()
+		from.CloseWhenCut(member)
 	}
-	out, err := tls.Dial("tcp", addr, settings)
-	if err != nil {
-		return
-	}
-	defer out.Close()
+
+	out := tls.Client(member, settings)
 	go func() {
 		_, _ = io.Copy(out, in)
 		out.Close()

@@ -247,7 +247,10 @@ func brainFaults(t *testing.T, c *clustertest.Cluster) []brainFault {
 
 // After a task is created, the next write is that of its attempt, its start or its end.
 func TestUnknownResultsStartNothingTwice(t *testing.T) {
-	t.Parallel()
+	clustertest.Virtual(t, testUnknownResultsStartNothingTwice)
+}
+
+func testUnknownResultsStartNothingTwice(t *testing.T) {
 	c := clustertest.NewWithCell(t)
 	tasks := countStarts(c)
 	var acknowledged []string
@@ -269,7 +272,10 @@ func TestUnknownResultsStartNothingTwice(t *testing.T) {
 }
 
 func TestCellsRefuseASupersededBrain(t *testing.T) {
-	t.Parallel()
+	clustertest.Virtual(t, testCellsRefuseASupersededBrain)
+}
+
+func testCellsRefuseASupersededBrain(t *testing.T) {
 	c := clustertest.New(t)
 	a := c.AddCell("a")
 	c.Create("web", 1, app.Spec{})

@@ -105,12 +105,15 @@ func hasCopy(t *testing.T, n *clustertest.Node, text string) bool {
 }
 
 func TestOnlyRoutersGetSharedCertificates(t *testing.T) {
-	t.Parallel()
+	clustertest.Virtual(t, testOnlyRoutersGetSharedCertificates)
+}
+
+func testOnlyRoutersGetSharedCertificates(t *testing.T) {
 	c := clustertest.New(t)
 	for id, flags := range map[string][]string{"router": {"--router"}, "plain": nil} {
 		n := c.AddCell(id, flags...)
 		credentials := must(auth.OpenCredentials(filepath.Join(n.DataDir, "cell", "join.json")))(t)
-		cell := must(client.New(client.Config{URL: c.Ready.API, CA: c.Ready.CA, Certificate: credentials.Certificate}))(t)
+		cell := must(client.New(client.Config{Net: clustertest.Net(t), URL: c.Ready.API, CA: c.Ready.CA, Certificate: credentials.Certificate}))(t)
 		defer cell.Close()
 		_, err := cell.ShareACME(t.Context(), id, wire.ACMERequest{Operation: wire.ACMEList})
 		if id == "router" && err != nil || id == "plain" && !errors.Is(err, app.ErrUnauthorized) {

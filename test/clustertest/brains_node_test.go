@@ -8,7 +8,6 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
-	"runtime"
 	"runtime/pprof"
 	"slices"
 	"strings"
@@ -19,7 +18,6 @@ import (
 	"lattice/api"
 	"lattice/app"
 	"lattice/test/clustertest"
-	"lattice/test/porttest"
 )
 
 func waitRouted(c *clustertest.Cluster, name string, routers ...*clustertest.Node) {
@@ -131,8 +129,8 @@ func checkUnreachableEvent(t *testing.T, c *clustertest.Cluster, standby *cluste
 		<-p.Stopped
 		return 0
 	})
-	closed := porttest.Reserve(t)
-	c.Create("half", 1, app.Spec{Ports: []int{porttest.Reserve(t), closed}, Command: []string{"half"}})
+	closed := clustertest.Port(t)
+	c.Create("half", 1, app.Spec{Ports: []int{clustertest.Port(t), closed}, Command: []string{"half"}})
 	c.Wait("an event names the standby's router", func() (found bool) {
 		standby.Get(app.App{Name: "half"}.DefaultHost(closed), "/")
 		err := c.Events(t.Context(), app.EventQuery{Kind: app.EventInstanceUnreachable, Limit: 10}, false, func(e app.Event) error {
@@ -144,7 +142,9 @@ func checkUnreachableEvent(t *testing.T, c *clustertest.Cluster, standby *cluste
 }
 
 // It isn't parallel, so that all goroutines are its own.
-func TestHundredTermsInOneProcess(t *testing.T) {
+func TestHundredTermsInOneProcess(t *testing.T) { clustertest.Virtual(t, testHundredTermsInOneProcess) }
+
+func testHundredTermsInOneProcess(t *testing.T) {
 	c := clustertest.NewWithCell(t)
 	c.Create("web", 2, app.Spec{})
 	before := c.Status("web").Instances
@@ -176,7 +176,7 @@ func TestHundredTermsInOneProcess(t *testing.T) {
 		c.WaitRunning("web", 2)
 	}
 	endTerms(5)
-	goroutines := runtime.NumGoroutine()
+	goroutines := clustertest.Goroutines(t)
 	endTerms(95)
 	const spare = 30 // for idle connections; a leak adds at least one in each term
 	defer func() {
@@ -184,7 +184,7 @@ func TestHundredTermsInOneProcess(t *testing.T) {
 			_ = pprof.Lookup("goroutine").WriteTo(t.Output(), 1)
 		}
 	}()
-	c.Wait("the goroutines of past terms have ended", func() bool { return runtime.NumGoroutine() < goroutines+spare })
+	c.Wait("the goroutines of past terms have ended", func() bool { return clustertest.Goroutines(t) < goroutines+spare })
 	if !slices.EqualFunc(before, c.Status("web").Instances, func(a, b app.Instance) bool { return a.GUID == b.GUID }) {
 		t.Error("instances were replaced")
 	}

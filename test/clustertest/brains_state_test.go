@@ -212,7 +212,10 @@ func TestBackupsOfSeveralBrains(t *testing.T) {
 }
 
 func TestCellsOutlastTheLossOfTheStore(t *testing.T) {
-	t.Parallel()
+	clustertest.Virtual(t, testCellsOutlastTheLossOfTheStore)
+}
+
+func testCellsOutlastTheLossOfTheStore(t *testing.T) {
 	c := clustertest.New(t)
 	c.AddCell("a")
 	c.Create("web", 1, app.Spec{})

@@ -9,7 +9,10 @@ import (
 )
 
 func TestViewersDoNotReadTheLogsOfBuilds(t *testing.T) {
-	t.Parallel()
+	clustertest.Virtual(t, testViewersDoNotReadTheLogsOfBuilds)
+}
+
+func testViewersDoNotReadTheLogsOfBuilds(t *testing.T) {
 	c := clustertest.New(t)
 	c.AddCell("a")
 	c.Create("build-server.shop", 1, app.Spec{})

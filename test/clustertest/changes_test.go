@@ -12,8 +12,9 @@ import (
 	"lattice/test/clustertest"
 )
 
-func TestRollout(t *testing.T) {
-	t.Parallel()
+func TestRollout(t *testing.T) { clustertest.Virtual(t, testRollout) }
+
+func testRollout(t *testing.T) {
 	c := clustertest.New(t)
 	c.AddCell("a")
 	b := c.AddCell("b", "--router")
@@ -80,8 +81,9 @@ func requestAll(t *testing.T, name string, routers ...*clustertest.Node) (stop f
 	return func() { close(done); clients.Wait() }
 }
 
-func TestDrain(t *testing.T) {
-	t.Parallel()
+func TestDrain(t *testing.T) { clustertest.Virtual(t, testDrain) }
+
+func testDrain(t *testing.T) {
 	c := clustertest.New(t)
 	c.AddCell("a")
 	b := c.AddCell("b")
@@ -104,8 +106,9 @@ func TestDrain(t *testing.T) {
 	c.Wait("the cell gets new instances", func() bool { return runningOn(c, "web")["b"] > 0 })
 }
 
-func TestEvacuateOnStop(t *testing.T) {
-	t.Parallel()
+func TestEvacuateOnStop(t *testing.T) { clustertest.Virtual(t, testEvacuateOnStop) }
+
+func testEvacuateOnStop(t *testing.T) {
 	c := clustertest.New(t)
 	c.AddCell("a")
 	b := c.AddCell("b", "--evacuate-on-stop")
@@ -120,9 +123,11 @@ func TestEvacuateOnStop(t *testing.T) {
 	c.Wait("the cell accepts instances again", func() bool { s := c.Cell("b"); return s.State == app.CellAlive && !s.Draining })
 }
 
-func TestSessions(t *testing.T) {
-	t.Parallel()
+func TestSessions(t *testing.T) { clustertest.Virtual(t, testSessions) }
+
+func testSessions(t *testing.T) {
 	c := clustertest.New(t)
+	c.Expedite()
 	c.AddCell("a")
 	c.Create("web", 1, app.Spec{})
 	port := c.Status("web").Instances[0].Ports[0].Container
@@ -159,8 +164,9 @@ func TestSessions(t *testing.T) {
 	}
 }
 
-func TestLogsAndEvents(t *testing.T) {
-	t.Parallel()
+func TestLogsAndEvents(t *testing.T) { clustertest.Virtual(t, testLogsAndEvents) }
+
+func testLogsAndEvents(t *testing.T) {
 	c := clustertest.New(t)
 	a := c.AddCell("a", "--router")
 	c.Create("web", 1, app.Spec{})

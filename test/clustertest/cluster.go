@@ -15,6 +15,7 @@ import (
 	"io"
 	"log/slog"
 	"net/http"
+	"net/netip"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -134,7 +135,7 @@ func (c *Cluster) startBrain(run func(ctx context.Context, ready func(brain.Read
 }
 
 func (c *Cluster) brainFlags() []string {
-	return append(c.Brain.portFlags(), "--network", c.network.prefix+".0.0/16", "--domain", domain)
+	return append(c.Brain.portFlags(), "--network", c.network.prefix+".128.0/17", "--domain", domain)
 }
 
 // routerFlags chooses the ports of the node's router.
@@ -233,12 +234,17 @@ func (c *Cluster) Restore(saved []byte) {
 	}
 }
 
+// Expedite turns off the delays between the brain's API and the cells. Tests in virtual time need that if a child process
+// waits for data from there, because the clock stands still while the process runs.
+func (c *Cluster) Expedite() { c.network.Expedite(netip.MustParseAddrPort(c.Brain.API)) }
+
 // Passphrase is the one that SetPassphrase sets.
 const Passphrase = "correct horse battery staple"
 
 // SetPassphrase makes backups of volumes possible.
 func (c *Cluster) SetPassphrase() {
 	c.t.Helper()
+	c.Expedite() // for restic
 	if err := c.SetBackupPassphrase(c.t.Context(), Passphrase); err != nil {
 		c.t.Fatal(err)
 	}

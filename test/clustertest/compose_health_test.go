@@ -30,7 +30,10 @@ func setSpec(t *testing.T, c *clustertest.Cluster, name string, spec app.Spec) {
 }
 
 func TestUnhealthyInstancesGetRequestsIfNoneIsHealthy(t *testing.T) {
-	t.Parallel()
+	clustertest.Virtual(t, testUnhealthyInstancesGetRequestsIfNoneIsHealthy)
+}
+
+func testUnhealthyInstancesGetRequestsIfNoneIsHealthy(t *testing.T) {
 	c, dir := clustertest.NewWithCell(t), t.TempDir()
 	spec := composeSpec("hello")
 	spec.Readiness = &app.Check{
@@ -61,7 +64,10 @@ func TestUnhealthyInstancesGetRequestsIfNoneIsHealthy(t *testing.T) {
 }
 
 func TestUpdateOfAServiceWithoutCheckWaitsUntilItListens(t *testing.T) {
-	t.Parallel()
+	clustertest.Virtual(t, testUpdateOfAServiceWithoutCheckWaitsUntilItListens)
+}
+
+func testUpdateOfAServiceWithoutCheckWaitsUntilItListens(t *testing.T) {
 	c, listen := clustertest.NewWithCell(t), make(chan struct{})
 	c.Program("slow", func(p *clustertest.Process) int {
 		select {
@@ -91,7 +97,10 @@ func TestUpdateOfAServiceWithoutCheckWaitsUntilItListens(t *testing.T) {
 }
 
 func TestFailedChecksAndHooksKeepTheOldVersion(t *testing.T) {
-	t.Parallel()
+	clustertest.Virtual(t, testFailedChecksAndHooksKeepTheOldVersion)
+}
+
+func testFailedChecksAndHooksKeepTheOldVersion(t *testing.T) {
 	c := clustertest.NewWithCell(t)
 	c.Create("web", 1, composeSpec("old"))
 	unhealthy, hooked := composeSpec("new"), composeSpec("new")
@@ -110,8 +119,9 @@ func TestFailedChecksAndHooksKeepTheOldVersion(t *testing.T) {
 	}
 }
 
-func TestHooksRunInOrder(t *testing.T) {
-	t.Parallel()
+func TestHooksRunInOrder(t *testing.T) { clustertest.Virtual(t, testHooksRunInOrder) }
+
+func testHooksRunInOrder(t *testing.T) {
 	c, file := clustertest.NewWithCell(t), filepath.Join(t.TempDir(), "hooks")
 	hook := func(word string) app.Hook {
 		return app.Hook{Command: []string{"sh", "-c", "echo $WORD >>" + file}, Env: map[string]string{"WORD": word}}

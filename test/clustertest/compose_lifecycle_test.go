@@ -42,8 +42,9 @@ func waitContainer(c *clustertest.Cluster, name, state string, exits int) (in ap
 }
 
 // A cell is away for so long that it counts as dead. No other one can take over.
-func TestServicesAfterAReboot(t *testing.T) {
-	t.Parallel()
+func TestServicesAfterAReboot(t *testing.T) { clustertest.Virtual(t, testServicesAfterAReboot) }
+
+func testServicesAfterAReboot(t *testing.T) {
 	c := clustertest.New(t)
 	cell := c.AddCell("a")
 	for _, name := range []string{"runs", "stopped", "paused"} {
@@ -80,8 +81,9 @@ func TestServicesAfterAReboot(t *testing.T) {
 	}
 }
 
-func TestServicesOnALostMachine(t *testing.T) {
-	t.Parallel()
+func TestServicesOnALostMachine(t *testing.T) { clustertest.Virtual(t, testServicesOnALostMachine) }
+
+func testServicesOnALostMachine(t *testing.T) {
 	c := clustertest.New(t)
 	lost := c.AddCell("a")
 	createService(t, c, "runs", app.RestartOnFailure)
@@ -114,7 +116,10 @@ func TestServicesOnALostMachine(t *testing.T) {
 }
 
 func TestVolumeTransfersKeepTheContainer(t *testing.T) {
-	t.Parallel()
+	clustertest.Virtual(t, testVolumeTransfersKeepTheContainer)
+}
+
+func testVolumeTransfersKeepTheContainer(t *testing.T) {
 	c, ctx := clustertest.New(t), t.Context()
 	c.AddCell("a")
 	spec := composeSpec("")
@@ -137,8 +142,9 @@ func TestVolumeTransfersKeepTheContainer(t *testing.T) {
 }
 
 // An order is carried out once, although the cell and the brain restart and send it again.
-func TestOrdersAreTakenOnce(t *testing.T) {
-	t.Parallel()
+func TestOrdersAreTakenOnce(t *testing.T) { clustertest.Virtual(t, testOrdersAreTakenOnce) }
+
+func testOrdersAreTakenOnce(t *testing.T) {
 	c := clustertest.New(t)
 	cell := c.AddCell("a")
 	createService(t, c, "web", app.RestartAlways)
@@ -159,7 +165,10 @@ func TestOrdersAreTakenOnce(t *testing.T) {
 }
 
 func TestStoppedServicesCountWithoutTheirMemory(t *testing.T) {
-	t.Parallel()
+	clustertest.Virtual(t, testStoppedServicesCountWithoutTheirMemory)
+}
+
+func testStoppedServicesCountWithoutTheirMemory(t *testing.T) {
 	c, ctx := clustertest.New(t), t.Context()
 	c.AddCell("a")
 	create := func(name string, memoryMB int) error {
@@ -188,7 +197,10 @@ func TestStoppedServicesCountWithoutTheirMemory(t *testing.T) {
 }
 
 func TestAnonymousVolumesBecomeOrphans(t *testing.T) {
-	t.Parallel()
+	clustertest.Virtual(t, testAnonymousVolumesBecomeOrphans)
+}
+
+func testAnonymousVolumesBecomeOrphans(t *testing.T) {
 	c, ctx := clustertest.NewWithCell(t), t.Context()
 	spec := composeSpec("")
 	spec.Volumes = []app.Volume{{Source: app.PathVolume("/anonymous"), Path: "/anonymous"}, {Source: "named", Path: "/named", Shared: true}}

@@ -40,7 +40,10 @@ func TestAnExitedServiceCannotTakeItsPortBack(t *testing.T) {
 }
 
 func TestServicesThatIgnoreAStopCanOnlyDoubleTheQuota(t *testing.T) {
-	t.Parallel()
+	clustertest.Virtual(t, testServicesThatIgnoreAStopCanOnlyDoubleTheQuota)
+}
+
+func testServicesThatIgnoreAStopCanOnlyDoubleTheQuota(t *testing.T) {
 	c, ctx := clustertest.New(t), t.Context()
 	c.AddCell("a")
 	c.Program("stubborn", func(p *clustertest.Process) int { <-p.Killed; return 137 })
@@ -70,7 +73,10 @@ func TestServicesThatIgnoreAStopCanOnlyDoubleTheQuota(t *testing.T) {
 
 // The hook would run when an admin starts the service.
 func TestHooksCannotUseImagesOfOtherProjects(t *testing.T) {
-	t.Parallel()
+	clustertest.Virtual(t, testHooksCannotUseImagesOfOtherProjects)
+}
+
+func testHooksCannotUseImagesOfOtherProjects(t *testing.T) {
 	ann := addUser(t, clustertest.New(t), "editor", "shop")
 	a := app.App{Name: "web.shop", Spec: composeSpec("")}
 	a.Image, a.PreStart = "cluster/shop/web", []app.Hook{{Image: "cluster/blog/web"}}

@@ -56,8 +56,9 @@ func readFiles(ctx context.Context, from archive.Remote, digest string) string {
 
 // Config files are on all cells, are kept as long as a revision needs them and in backups, and
 // viewers can neither read them nor guess their content.
-func TestConfigFiles(t *testing.T) {
-	t.Parallel()
+func TestConfigFiles(t *testing.T) { clustertest.Virtual(t, testConfigFiles) }
+
+func testConfigFiles(t *testing.T) {
 	c := clustertest.New(t)
 	c.AddCell("a")
 	c.AddCell("b")

@@ -22,7 +22,10 @@ import (
 // down: everything else works when they are back, the damaged ones are reported, and no instance is
 // stopped.
 func TestDamagedFilesDontAffectOthers(t *testing.T) {
-	t.Parallel()
+	clustertest.Virtual(t, testDamagedFilesDontAffectOthers)
+}
+
+func testDamagedFilesDontAffectOthers(t *testing.T) {
 	certificates := t.TempDir()
 	write := func(path, text string) {
 		t.Helper()

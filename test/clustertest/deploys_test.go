@@ -14,7 +14,6 @@ import (
 	"lattice/app"
 	"lattice/test/clustertest"
 	"lattice/test/gittest"
-	"lattice/test/porttest"
 )
 
 // beginDeploy lets the brain deploy to the project shop. files are names and contents in turns.
@@ -171,7 +170,7 @@ func TestFailedRenameGuardsTheData(t *testing.T) {
 	must(0, c.PushImage("cluster/shop/web", c.Ready.Token))(t)
 	const file = "{volumes: {data: {}}, services: {%s: {image: cluster/shop/web, command: [notebook], restart: always, " +
 		"ports: ['%d:8080'], volumes: ['data:/data'], environment: {%s}}}}"
-	port := porttest.Reserve(t)
+	port := clustertest.Port(t)
 	failRename := func(convert string) {
 		t.Helper()
 		commit := syncCommit(t, c, repo, fmt.Sprintf(file, "new", port, "FAIL: '1', CONVERT: '"+convert+"'"))
@@ -206,7 +205,7 @@ func TestCommitRenamesAService(t *testing.T) {
 	t.Parallel()
 	c, ctx, repo := clustertest.NewWithCell(t), t.Context(), gittest.New(t)
 	must(0, c.PushImage("cluster/shop/web", c.Ready.Token))(t)
-	cancelled, port := make(chan struct{}), porttest.Reserve(t)
+	cancelled, port := make(chan struct{}), clustertest.Port(t)
 	c.Program("linger", func(p *clustertest.Process) int {
 		select {
 		case <-cancelled:

@@ -11,7 +11,6 @@ import (
 	"lattice/app"
 	"lattice/test/acmetest"
 	"lattice/test/clustertest"
-	"lattice/test/porttest"
 )
 
 // The CA reaches no router. Only the first brain is given the options, and the cell has no credentials.
@@ -20,7 +19,7 @@ func TestCertificatesByDNSChallenge(t *testing.T) {
 	knot := acmetest.StartNameServer(t, "example.com", map[string]string{
 		"example.com": "_acme-challenge.late CNAME delegated", "example.org": "shop A 127.0.0.1",
 	})
-	closed := porttest.Reserve(t)
+	closed := clustertest.Port(t)
 	ca := acmetest.StartCA(t, string(knot), closed, closed)
 	key := acmetest.WriteFile(t, "hmac-sha256:lattice:"+acmetest.Secret)
 	flags := []string{"--acme-url", ca.URL, "--acme-ca", ca.TrustFile, "--acme-dns", "rfc2136://" + string(knot)}

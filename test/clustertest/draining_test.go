@@ -8,8 +8,10 @@ import (
 	"strconv"
 	"sync"
 	"testing"
+	"time"
 
 	"lattice/app"
+	"lattice/internal/backoff"
 	"lattice/test/clustertest"
 )
 
@@ -18,6 +20,7 @@ import (
 func startUpload(t *testing.T, router, name string) (finish func() (status int, body string)) {
 	t.Helper()
 	body, rest := io.Pipe()
+	t.Cleanup(func() { rest.Close() })
 	req, err := http.NewRequestWithContext(t.Context(), "POST", "http://"+router+"/", body)
 	if err != nil {
 		t.Fatal(err)
@@ -25,7 +28,7 @@ func startUpload(t *testing.T, router, name string) (finish func() (status int, 
 	req.Host = name + ".lattice.test"
 	answered := make(chan *http.Response, 1)
 	go func() {
-		res, err := http.DefaultClient.Do(req)
+		res, err := clustertest.HTTPClient(t).Do(req)
 		if err != nil {
 			t.Error(err)
 		}
@@ -53,8 +56,9 @@ func startUpload(t *testing.T, router, name string) (finish func() (status int, 
 }
 
 // An update waits until the uploads through all routers have ended, and shows that.
-func TestUpdateWaitsForUploads(t *testing.T) {
-	t.Parallel()
+func TestUpdateWaitsForUploads(t *testing.T) { clustertest.Virtual(t, testUpdateWaitsForUploads) }
+
+func testUpdateWaitsForUploads(t *testing.T) {
 	c := clustertest.New(t)
 	edge := c.AddCell("a", "--router")
 	c.AddCell("b")
@@ -101,17 +105,16 @@ func TestUpdateWaitsForUploads(t *testing.T) {
 func TestRequestsWaitForTheNextInstance(t *testing.T) {
 	t.Parallel()
 	volumes := []app.Volume{{Source: "data", Path: "/data"}}
-	t.Run("volume", func(t *testing.T) { updateDuringRequests(t, app.Spec{Volumes: volumes}, app.RolloutOptions{}) })
-	t.Run("readiness check", func(t *testing.T) {
+	runVirtual(t, "volume", func(t *testing.T) { updateDuringRequests(t, app.Spec{Volumes: volumes}, app.RolloutOptions{}) })
+	runVirtual(t, "readiness check", func(t *testing.T) {
 		slow := &app.Check{Type: app.CheckCommand, Command: "sleep 0.1"}
 		updateDuringRequests(t, app.Spec{Volumes: volumes, Readiness: slow}, app.RolloutOptions{})
 	})
-	t.Run("recreate", func(t *testing.T) { updateDuringRequests(t, app.Spec{}, app.RolloutOptions{Strategy: app.Recreate}) })
+	runVirtual(t, "recreate", func(t *testing.T) { updateDuringRequests(t, app.Spec{}, app.RolloutOptions{Strategy: app.Recreate}) })
 }
 
 // updateDuringRequests updates an app with one instance a few times, while the routers of the brain and of its cell get requests.
 func updateDuringRequests(t *testing.T, spec app.Spec, options app.RolloutOptions) {
-	t.Parallel()
 	c := clustertest.New(t)
 	edge := c.AddCell("a", "--router")
 	c.Create("db", 1, spec)
@@ -120,7 +123,7 @@ func updateDuringRequests(t *testing.T, spec app.Spec, options app.RolloutOption
 	var clients sync.WaitGroup
 	for _, node := range []*clustertest.Node{c.Brain, edge} {
 		clients.Go(func() {
-			for ctx.Err() == nil {
+			for backoff.Sleep(ctx, 5*time.Millisecond) {
 				if status, body := node.Get("db", "/"); status != 200 {
 					t.Errorf("got %d %q from %s", status, body, node.HTTP)
 					return

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"net/http/httptest"
 	"net/http/httputil"
 	"net/url"
 	"os"
@@ -27,7 +26,6 @@ import (
 	"lattice/app"
 	"lattice/apply"
 	"lattice/test/clustertest"
-	"lattice/test/porttest"
 )
 
 // A following is a cluster, and Debian's docker-registry behind a proxy that records requests. For the repository private, the
@@ -43,7 +41,7 @@ type following struct {
 }
 
 func newFollowing(t *testing.T, c *clustertest.Cluster) *following {
-	f, dir := &following{Cluster: c, t: t, direct: fmt.Sprint("127.0.0.1:", porttest.Reserve(t))}, t.TempDir()
+	f, dir := &following{Cluster: c, t: t, direct: fmt.Sprint("127.0.0.1:", clustertest.Port(t))}, t.TempDir()
 	config := filepath.Join(dir, "config.yml")
 	must(0, os.WriteFile(config, fmt.Appendf(nil, "version: 0.1\nstorage: {filesystem: {rootdirectory: %s}}\nhttp: {addr: '%s'}\n",
 		dir, f.direct), 0o600))(t)
@@ -55,7 +53,7 @@ func newFollowing(t *testing.T, c *clustertest.Cluster) *following {
 		return err == nil && resp.Body.Close() == nil
 	})
 	proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: f.direct})
-	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	srv := clustertest.NewServer(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		f.mu.Lock()
 		f.requests = append(f.requests, r.Method+" "+r.URL.Path)
 		busy := f.busy

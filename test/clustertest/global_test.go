@@ -10,8 +10,9 @@ import (
 	"lattice/test/clustertest"
 )
 
-func TestGlobalApp(t *testing.T) {
-	t.Parallel()
+func TestGlobalApp(t *testing.T) { clustertest.Virtual(t, testGlobalApp) }
+
+func testGlobalApp(t *testing.T) {
 	c := clustertest.New(t)
 	a := c.AddCell("a")
 	b := c.AddCell("b", "--drain-on-stop", "--drain-on-stop-timeout", "1h")
@@ -58,7 +59,10 @@ func TestGlobalApp(t *testing.T) {
 }
 
 func TestAppsGoWhereTheHostsFolderIs(t *testing.T) {
-	t.Parallel()
+	clustertest.Virtual(t, testAppsGoWhereTheHostsFolderIs)
+}
+
+func testAppsGoWhereTheHostsFolderIs(t *testing.T) {
 	c := clustertest.New(t)
 	c.AddCell("a")
 	media := app.App{

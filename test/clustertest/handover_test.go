@@ -81,8 +81,7 @@ func (w *writerProject) waitOn(name, cell string) {
 func TestOldAndNewNeverOverlap(t *testing.T) {
 	t.Parallel()
 	for _, source := range []string{"data", "/srv/db"} {
-		t.Run(filepath.Base(source), func(t *testing.T) {
-			t.Parallel()
+		runVirtual(t, filepath.Base(source), func(t *testing.T) {
 			w, ctx := newWriterProject(t), t.Context()
 			w.AddCell("a", "--allow-path", "/srv")
 			w.must(w.deploy(apply.Options{}, source, "db"))
@@ -123,7 +122,10 @@ func TestOldAndNewNeverOverlap(t *testing.T) {
 }
 
 func TestServiceStaysWithItsHostPath(t *testing.T) {
-	t.Parallel()
+	clustertest.Virtual(t, testServiceStaysWithItsHostPath)
+}
+
+func testServiceStaysWithItsHostPath(t *testing.T) {
 	w, ctx := newWriterProject(t), t.Context()
 	w.AddCell("b", "--allow-path", "/srv")
 	w.must(w.deploy(apply.Options{}, "/srv/db", "db"))
@@ -145,7 +147,10 @@ func TestServiceStaysWithItsHostPath(t *testing.T) {
 }
 
 func TestSharedPathIsHandedToAnotherCell(t *testing.T) {
-	t.Parallel()
+	clustertest.Virtual(t, testSharedPathIsHandedToAnotherCell)
+}
+
+func testSharedPathIsHandedToAnotherCell(t *testing.T) {
 	w := newWriterProject(t)
 	w.AddCell("b", "--allow-path", "/srv:shared")
 	w.must(w.deploy(apply.Options{}, "/srv/db", "db"))
@@ -160,7 +165,10 @@ func TestSharedPathIsHandedToAnotherCell(t *testing.T) {
 }
 
 func TestRenameWithItsDirectoryAndBack(t *testing.T) {
-	t.Parallel()
+	clustertest.Virtual(t, testRenameWithItsDirectoryAndBack)
+}
+
+func testRenameWithItsDirectoryAndBack(t *testing.T) {
 	w := newWriterProject(t)
 	w.AddCell("a", "--allow-path", "/srv")
 	w.must(w.deploy(apply.Options{}, "/srv/db", "db"))

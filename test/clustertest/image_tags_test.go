@@ -4,7 +4,6 @@ import (
 	"errors"
 	"log/slog"
 	"net/http"
-	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
@@ -32,7 +31,7 @@ type upstream struct {
 
 func newUpstream(t *testing.T) *upstream {
 	u, inner := &upstream{}, memory.New(memory.Logger(slog.NewLogLogger(slog.DiscardHandler, slog.LevelError)))
-	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	srv := clustertest.NewServer(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		u.requests.Add(1)
 		inner.ServeHTTP(w, r)
 	}))
@@ -44,13 +43,14 @@ func newUpstream(t *testing.T) *upstream {
 // release points the tag db:1 at a version, and returns its digest.
 func (u *upstream) release(t *testing.T, version string) string {
 	img := must(mutate.Config(empty.Image, v1.Config{Cmd: []string{"serve"}, Env: []string{"GREETING=" + version}}))(t)
-	must(0, remote.Write(must(name.ParseReference(u.host+"/db:1"))(t), img))(t)
+	must(0, remote.Write(must(name.ParseReference(u.host+"/db:1"))(t), img, remote.WithTransport(clustertest.HTTPClient(t).Transport)))(t)
 	return must(img.Digest())(t).String()
 }
 
 // A service from before projects had tags keeps its version through down and up, and no registry is asked for it.
-func TestComposeKeepsItsImages(t *testing.T) {
-	t.Parallel()
+func TestComposeKeepsItsImages(t *testing.T) { clustertest.Virtual(t, testComposeKeepsItsImages) }
+
+func testComposeKeepsItsImages(t *testing.T) {
 	c, u, dir, ctx := clustertest.New(t), newUpstream(t), t.TempDir(), t.Context()
 	c.AddCell("a")
 	first := u.release(t, "1")
@@ -90,8 +90,9 @@ func TestComposeKeepsItsImages(t *testing.T) {
 	up("after update --pull", third)
 }
 
-func TestMovedTagInTheCluster(t *testing.T) {
-	t.Parallel()
+func TestMovedTagInTheCluster(t *testing.T) { clustertest.Virtual(t, testMovedTagInTheCluster) }
+
+func testMovedTagInTheCluster(t *testing.T) {
 	c, dir, ctx := clustertest.New(t), t.TempDir(), t.Context()
 	c.AddCellOn(amd64, "a")
 	must(0, os.WriteFile(filepath.Join(dir, "web.yaml"), []byte("name: web\nimage: cluster/web"), 0o600))(t)
@@ -125,8 +126,9 @@ func TestMovedTagInTheCluster(t *testing.T) {
 	}
 }
 
-func TestTagsStayInTheirProject(t *testing.T) {
-	t.Parallel()
+func TestTagsStayInTheirProject(t *testing.T) { clustertest.Virtual(t, testTagsStayInTheirProject) }
+
+func testTagsStayInTheirProject(t *testing.T) {
 	c, ctx := clustertest.New(t), t.Context()
 	ann := c.ClientWithToken(must(c.AddUser(ctx, api.UserRequest{Name: "ann", Role: "editor", Projects: []string{"shop"}}))(t).Token)
 	theirs := api.TagName{Project: "bank", Name: "postgres"}

@@ -17,7 +17,6 @@ import (
 	"lattice/app"
 	"lattice/test/clustertest"
 	"lattice/test/gittest"
-	"lattice/test/porttest"
 )
 
 // setUpWork has a user store work of every kind in the project shop.
@@ -115,7 +114,10 @@ func TestUserLeaves(t *testing.T) {
 }
 
 func TestRemovedUserCannotFinishARequest(t *testing.T) {
-	t.Parallel()
+	clustertest.Virtual(t, testRemovedUserCannotFinishARequest)
+}
+
+func testRemovedUserCannotFinishARequest(t *testing.T) {
 	c := clustertest.New(t)
 	body, rest := io.Pipe()
 	finish := func() {
@@ -144,7 +146,7 @@ func TestCommitOnlyHasWhatWasGranted(t *testing.T) {
 	c, ctx, repo := clustertest.NewWithCell(t), t.Context(), gittest.New(t)
 	ann := addAdmin(t, c, "ann")
 	must(0, c.PushImage("cluster/shop/web", ann.token))(t)
-	ports := fmt.Sprintf("    ports: ['%d:80']\n", porttest.Reserve(t))
+	ports := fmt.Sprintf("    ports: ['%d:80']\n", clustertest.Port(t))
 	commit := repo.Commit("compose.yaml", shopFile("1")+ports)
 	must(ann.PutRepository(ctx, repositoryOf(repo, "shop")))(t)
 	if st := waitForCommit(t, c, commit); !strings.Contains(st.Error, "ltc projects allow shop ports") {
@@ -164,7 +166,10 @@ func TestCommitOnlyHasWhatWasGranted(t *testing.T) {
 }
 
 func TestAddingADrainAgainTakesItOver(t *testing.T) {
-	t.Parallel()
+	clustertest.Virtual(t, testAddingADrainAgainTakesItOver)
+}
+
+func testAddingADrainAgainTakesItOver(t *testing.T) {
 	c, ctx := clustertest.NewWithCell(t), t.Context()
 	drain := app.LogDrain{Name: "out", LogReceiver: app.LogReceiver{URL: newInbox(t).URL}}
 	must(addAdmin(t, c, "ann").PutLogDrain(ctx, drain, false))(t)

@@ -23,8 +23,9 @@ import (
 // beginRequest sends the head of a request on a new connection, which stays open until the test ends.
 func beginRequest(t *testing.T, c *clustertest.Cluster, request, token string, length int) net.Conn {
 	t.Helper()
-	conn, err := tls.Dial("tcp", strings.TrimPrefix(c.Ready.API, "https://"), &tls.Config{InsecureSkipVerify: true})
-	if err != nil {
+	raw := must(clustertest.Net(t).Dialer(net.Dialer{})(t.Context(), "tcp", c.Brain.API))(t)
+	conn := tls.Client(raw, &tls.Config{InsecureSkipVerify: true})
+	if err := conn.Handshake(); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { conn.Close() })
@@ -48,6 +49,10 @@ func firstStatus(t *testing.T, conn net.Conn) int {
 }
 
 func TestStrangersDisplaceOnlyAnonymousConnections(t *testing.T) {
+	clustertest.Virtual(t, testStrangersDisplaceOnlyAnonymousConnections)
+}
+
+func testStrangersDisplaceOnlyAnonymousConnections(t *testing.T) {
 	c := clustertest.New(t)
 	viewer := addUser(t, c, "viewer", "shop")
 	stream := beginRequest(t, c, "GET /api/v1/events?follow=true", viewer.token, 0)
@@ -82,6 +87,10 @@ func TestStrangersDisplaceOnlyAnonymousConnections(t *testing.T) {
 }
 
 func TestOpenRequestsAreLimitedForEachUser(t *testing.T) {
+	clustertest.Virtual(t, testOpenRequestsAreLimitedForEachUser)
+}
+
+func testOpenRequestsAreLimitedForEachUser(t *testing.T) {
 	c := clustertest.New(t)
 	for _, tt := range []struct {
 		request               string
@@ -106,6 +115,10 @@ func TestOpenRequestsAreLimitedForEachUser(t *testing.T) {
 }
 
 func TestUnreadResponsesAreLimitedForEachUser(t *testing.T) {
+	clustertest.Virtual(t, testUnreadResponsesAreLimitedForEachUser)
+}
+
+func testUnreadResponsesAreLimitedForEachUser(t *testing.T) {
 	c := clustertest.New(t)
 	for i := range 40 { // more than fits into the buffers of a connection
 		a := app.App{Name: fmt.Sprint("app", i, ".shop"), Spec: app.Spec{Image: clustertest.Image, Env: map[string]string{}}}
@@ -140,7 +153,9 @@ func TestUnreadResponsesAreLimitedForEachUser(t *testing.T) {
 }
 
 // As with 'ltc compose logs -f' in a large project.
-func TestManyStreamsAtOnce(t *testing.T) {
+func TestManyStreamsAtOnce(t *testing.T) { clustertest.Virtual(t, testManyStreamsAtOnce) }
+
+func testManyStreamsAtOnce(t *testing.T) {
 	c := clustertest.New(t)
 	ann := addUser(t, c, "editor", "shop")
 	for _, path := range []string{"events?follow=true", "live", "logs?follow=true", "apps?watch=true"} {
@@ -159,7 +174,9 @@ func TestManyStreamsAtOnce(t *testing.T) {
 	}
 }
 
-func TestUploadsWaitForTheirTurn(t *testing.T) {
+func TestUploadsWaitForTheirTurn(t *testing.T) { clustertest.Virtual(t, testUploadsWaitForTheirTurn) }
+
+func testUploadsWaitForTheirTurn(t *testing.T) {
 	c := clustertest.New(t)
 	ann := addUser(t, c, "editor", "shop")
 	var uploads []net.Conn
@@ -178,6 +195,10 @@ func TestUploadsWaitForTheirTurn(t *testing.T) {
 }
 
 func TestLoginsDisplaceOnlyTheirUser(t *testing.T) {
+	clustertest.Virtual(t, testLoginsDisplaceOnlyTheirUser)
+}
+
+func testLoginsDisplaceOnlyTheirUser(t *testing.T) {
 	c := clustertest.New(t)
 	viewer := addUser(t, c, "viewer", "shop")
 	post := func(path, body, session string) (status int, token string) {
@@ -196,6 +217,7 @@ func TestLoginsDisplaceOnlyTheirUser(t *testing.T) {
 		return resp.StatusCode, out.Token
 	}
 	login := func(token string) string {
+		time.Sleep(time.Millisecond) // the oldest login is displaced, so no two may have the same time
 		body, _ := json.Marshal(api.LoginRequest{Token: token})
 		_, session := post("/session", string(body), "")
 		return session

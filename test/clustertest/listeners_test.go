@@ -8,13 +8,13 @@ import (
 
 	"lattice/app"
 	"lattice/test/clustertest"
-	"lattice/test/porttest"
 )
 
 // TestClosedPort checks that a port on which an app should listen and doesn't is reported, until
 // it does.
-func TestClosedPort(t *testing.T) {
-	t.Parallel()
+func TestClosedPort(t *testing.T) { clustertest.Virtual(t, testClosedPort) }
+
+func testClosedPort(t *testing.T) {
 	c := clustertest.New(t)
 	c.AddCell("a")
 	open := make(chan struct{})
@@ -36,7 +36,7 @@ func TestClosedPort(t *testing.T) {
 		<-p.Stopped
 		return 0
 	})
-	port := porttest.Reserve(t)
+	port := clustertest.Port(t)
 	if _, err := c.CreateApp(t.Context(),
 		app.App{
 			Name:  "deaf",
@@ -45,7 +45,7 @@ func TestClosedPort(t *testing.T) {
 		}); err != nil {
 		t.Fatal(err)
 	}
-	c.Create("web", 1, app.Spec{Ports: []int{porttest.Reserve(t), porttest.Reserve(t)}, Command: []string{"half"}})
+	c.Create("web", 1, app.Spec{Ports: []int{clustertest.Port(t), clustertest.Port(t)}, Command: []string{"half"}})
 	instance := func() app.Instance { return c.Status("web").Instances[0] }
 	c.Wait("the closed port is reported", func() bool {
 		in := instance()

@@ -27,7 +27,7 @@ type logReceiver struct {
 
 func newLogReceiver(t *testing.T) *logReceiver {
 	r := &logReceiver{}
-	r.Server = httptest.NewServer(r)
+	r.Server = clustertest.NewServer(t, r)
 	t.Cleanup(r.Close)
 	return r
 }
@@ -67,8 +67,9 @@ func (r *logReceiver) texts() string {
 	return strings.Join(all, "\n")
 }
 
-func TestLogDrains(t *testing.T) {
-	t.Parallel()
+func TestLogDrains(t *testing.T) { clustertest.Virtual(t, testLogDrains) }
+
+func testLogDrains(t *testing.T) {
 	c := clustertest.New(t)
 	say := make(chan string)
 	c.Program("talk", func(p *clustertest.Process) int {

@@ -12,8 +12,9 @@ import (
 	"lattice/test/clustertest"
 )
 
-func TestLogsOfProjects(t *testing.T) {
-	t.Parallel()
+func TestLogsOfProjects(t *testing.T) { clustertest.Virtual(t, testLogsOfProjects) }
+
+func testLogsOfProjects(t *testing.T) {
 	c := clustertest.New(t)
 	c.Program("talk", func(p *clustertest.Process) int {
 		p.Println("hello")

@@ -25,7 +25,7 @@ type machine struct {
 // A network has the machines of one cluster.
 type network struct {
 	*world
-	prefix string // of all addresses, such as "127.7"
+	prefix string // of all addresses, such as "127.7"; machines have the lower half, and containers the upper
 
 	mu       sync.Mutex // guards what follows
 	machines []*machine

@@ -10,7 +10,10 @@ import (
 )
 
 func TestEditorsDoNotReachMountedDirectories(t *testing.T) {
-	t.Parallel()
+	clustertest.Virtual(t, testEditorsDoNotReachMountedDirectories)
+}
+
+func testEditorsDoNotReachMountedDirectories(t *testing.T) {
 	c, ctx := clustertest.New(t), t.Context()
 	ann := addUser(t, c, "editor")
 	create := func(who caller, name string, spec app.Spec) (app.App, error) {

@@ -12,8 +12,9 @@ import (
 )
 
 // An editor gets hosts only in her project's domains. What her apps have already stays, and doctor lists it.
-func TestDomainsOfProjects(t *testing.T) {
-	t.Parallel()
+func TestDomainsOfProjects(t *testing.T) { clustertest.Virtual(t, testDomainsOfProjects) }
+
+func testDomainsOfProjects(t *testing.T) {
 	c, ctx := clustertest.New(t), t.Context()
 	ann, bob := addUser(t, c, "editor", "shop"), addUser(t, c, "viewer", "bank")
 	routing := app.Routing{Routes: []app.Route{{Host: "*.org"}}}

@@ -3,6 +3,7 @@ package clustertest
 import (
 	"context"
 	"errors"
+	"net/netip"
 	"runtime/pprof"
 	"slices"
 	"strings"
@@ -47,7 +48,9 @@ const WithPeerPort = "--with-peer-port"
 // replacePeerPort returns flags with a real flag instead of WithPeerPort.
 func (n *Node) replacePeerPort(flags []string) []string {
 	if i := slices.Index(flags, WithPeerPort); i >= 0 {
-		flags[i] = "--layers=" + n.machine.freeAddr()
+		addr := n.machine.freeAddr()
+		n.machine.net.Expedite(netip.MustParseAddrPort(addr)) // for btrfs send and receive
+		flags[i] = "--layers=" + addr
 	}
 	return flags
 }

@@ -18,7 +18,10 @@ func createOneOff(t *testing.T, c *clustertest.Cluster, spec app.Spec, autoRemov
 }
 
 func TestOneOffIsRemovedWithoutAClient(t *testing.T) {
-	t.Parallel()
+	clustertest.Virtual(t, testOneOffIsRemovedWithoutAClient)
+}
+
+func testOneOffIsRemovedWithoutAClient(t *testing.T) {
 	c := clustertest.NewWithCell(t)
 	c.Program("job", func(*clustertest.Process) int { return 3 })
 	spec := composeSpec("")
@@ -32,7 +35,10 @@ func TestOneOffIsRemovedWithoutAClient(t *testing.T) {
 }
 
 func TestOneOffOfALostMachineRunsOnce(t *testing.T) {
-	t.Parallel()
+	clustertest.Virtual(t, testOneOffOfALostMachineRunsOnce)
+}
+
+func testOneOffOfALostMachineRunsOnce(t *testing.T) {
 	c := clustertest.New(t)
 	var runs atomic.Int32
 	c.Program("job", func(p *clustertest.Process) int { runs.Add(1); <-p.Stopped; return 0 })

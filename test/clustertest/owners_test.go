@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net"
 	"net/http"
-	"net/http/httptest"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -15,11 +14,11 @@ import (
 	"lattice/app"
 	"lattice/registry/archive"
 	"lattice/test/clustertest"
-	"lattice/test/porttest"
 )
 
-func TestConfigFilesHaveOwners(t *testing.T) {
-	t.Parallel()
+func TestConfigFilesHaveOwners(t *testing.T) { clustertest.Virtual(t, testConfigFilesHaveOwners) }
+
+func testConfigFilesHaveOwners(t *testing.T) {
 	c := clustertest.New(t)
 	c.AddCell("a")
 	ann, bob := addUser(t, c, "editor", "shop"), addUser(t, c, "editor", "bank")
@@ -77,7 +76,10 @@ func pushImageOf(t *testing.T, c *clustertest.Cluster, who caller, appName strin
 }
 
 func TestBrainsLoopbackNeedsAPermission(t *testing.T) {
-	t.Parallel()
+	clustertest.Virtual(t, testBrainsLoopbackNeedsAPermission)
+}
+
+func testBrainsLoopbackNeedsAPermission(t *testing.T) {
 	c := clustertest.New(t)
 	c.AddCell("a")
 	ann := addUser(t, c, "editor", "shop")
@@ -89,11 +91,11 @@ func TestBrainsLoopbackNeedsAPermission(t *testing.T) {
 	}
 	change(api.ProjectChange{Allow: []app.Permission{app.PermissionFolders}})
 	var connections atomic.Int64
-	inner := httptest.NewUnstartedServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+	inner := clustertest.NewUnstartedServer(t, http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	inner.Config.ConnState = func(net.Conn, http.ConnState) { connections.Add(1) }
 	inner.Start()
 	defer inner.Close()
-	open, closed := inner.Listener.Addr().String(), fmt.Sprint("127.0.0.1:", porttest.Reserve(t))
+	open, closed := inner.Listener.Addr().String(), fmt.Sprint("127.0.0.1:", clustertest.Port(t))
 	refused := func(text string) bool { return strings.Contains(text, "ltc projects allow shop host-network") }
 
 	answers := map[string]bool{}
@@ -159,8 +161,9 @@ func TestBrainsLoopbackNeedsAPermission(t *testing.T) {
 	})
 }
 
-func TestBuildsOfEditors(t *testing.T) {
-	t.Parallel()
+func TestBuildsOfEditors(t *testing.T) { clustertest.Virtual(t, testBuildsOfEditors) }
+
+func testBuildsOfEditors(t *testing.T) {
 	c := clustertest.New(t) // without a cell, builds wait
 	ann := addUser(t, c, "editor", "shop")
 	build := func(who caller, project string) (app.Task, error) {

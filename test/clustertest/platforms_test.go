@@ -101,7 +101,10 @@ func (c mixedCluster) wantGreetings(name string, platforms ...string) {
 }
 
 func TestAppsAndTasksGoWhereTheirImageRuns(t *testing.T) {
-	t.Parallel()
+	clustertest.Virtual(t, testAppsAndTasksGoWhereTheirImageRuns)
+}
+
+func testAppsAndTasksGoWhereTheirImageRuns(t *testing.T) {
 	c, ctx := newMixedCluster(t), t.Context()
 	const why = "its image only runs on linux/arm64; 1 cell is linux/amd64"
 
@@ -167,8 +170,9 @@ type noteLog struct {
 func (l *noteLog) Info(format string, args ...any) { l.text += fmt.Sprintf(format+"\n", args...) }
 func (l *noteLog) Warn(format string, args ...any) { l.Info(format, args...) }
 
-func TestComposePlatform(t *testing.T) {
-	t.Parallel()
+func TestComposePlatform(t *testing.T) { clustertest.Virtual(t, testComposePlatform) }
+
+func testComposePlatform(t *testing.T) {
 	c, dir, log := newMixedCluster(t), t.TempDir(), &noteLog{}
 	const file = "name: shop\nservices:\n  web: {image: cluster/both, platform: linux/arm64/v8, scale: 2, expose: [8080]}\n"
 	c.ok(nil, os.WriteFile(filepath.Join(dir, "compose.yaml"), []byte(file), 0o600))
@@ -193,8 +197,9 @@ func TestComposePlatform(t *testing.T) {
 	wantOn("pi")
 }
 
-func TestBuildsInAMixedCluster(t *testing.T) {
-	t.Parallel()
+func TestBuildsInAMixedCluster(t *testing.T) { clustertest.Virtual(t, testBuildsInAMixedCluster) }
+
+func testBuildsInAMixedCluster(t *testing.T) {
 	c, ctx := newMixedCluster(t), t.Context()
 	c.AddCellOn(arm64, "pi", "--disk-mb", "20000", "--memory-mb", "2048")
 	c.Program(app.HelperProgram, func(p *clustertest.Process) int {

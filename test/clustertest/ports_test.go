@@ -9,7 +9,6 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"net/http/httptest"
 	"strconv"
 	"strings"
 	"testing"
@@ -106,12 +105,13 @@ func TestSSH(t *testing.T) {
 	}
 }
 
-func TestTaskCallback(t *testing.T) {
-	t.Parallel()
+func TestTaskCallback(t *testing.T) { clustertest.Virtual(t, testTaskCallback) }
+
+func testTaskCallback(t *testing.T) {
 	c := clustertest.New(t)
 	c.AddCell("a")
 	received := make(chan app.Task, 1)
-	receiver := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+	receiver := clustertest.NewServer(t, http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		var task app.Task
 		body, err := io.ReadAll(r.Body)
 		if err == nil {

@@ -50,7 +50,10 @@ func newTwoProjects(t *testing.T) *clustertest.Cluster {
 // TestLimitedUsersSeeOnlyTheirProjects reads every path as a user of shop. Nothing of zebra may
 // be there, and whatever is asked about by name is like something that doesn't exist.
 func TestLimitedUsersSeeOnlyTheirProjects(t *testing.T) {
-	t.Parallel()
+	clustertest.Virtual(t, testLimitedUsersSeeOnlyTheirProjects)
+}
+
+func testLimitedUsersSeeOnlyTheirProjects(t *testing.T) {
 	c := newTwoProjects(t)
 	volumes, err := c.Volumes(t.Context())
 	if err != nil || len(volumes) != 4 {
@@ -123,7 +126,10 @@ func TestLimitedUsersSeeOnlyTheirProjects(t *testing.T) {
 }
 
 func TestLimitedEditorsChangeOnlyTheirProjects(t *testing.T) {
-	t.Parallel()
+	clustertest.Virtual(t, testLimitedEditorsChangeOnlyTheirProjects)
+}
+
+func testLimitedEditorsChangeOnlyTheirProjects(t *testing.T) {
 	c := newTwoProjects(t)
 	ann := addUser(t, c, "editor", "shop")
 	const image = "cluster/shop/web"
@@ -258,8 +264,9 @@ func TestLimitedEditorsChangeOnlyTheirProjects(t *testing.T) {
 	}
 }
 
-func TestChangedRightsEndStreams(t *testing.T) {
-	t.Parallel()
+func TestChangedRightsEndStreams(t *testing.T) { clustertest.Virtual(t, testChangedRightsEndStreams) }
+
+func testChangedRightsEndStreams(t *testing.T) {
 	c := newTwoProjects(t)
 	ann := addUser(t, c, "editor", "shop")
 	first, ended := make(chan int, 1), make(chan error, 1)
@@ -289,7 +296,10 @@ func TestChangedRightsEndStreams(t *testing.T) {
 }
 
 func TestEditorsHaveTheirOwnSSHKeys(t *testing.T) {
-	t.Parallel()
+	clustertest.Virtual(t, testEditorsHaveTheirOwnSSHKeys)
+}
+
+func testEditorsHaveTheirOwnSSHKeys(t *testing.T) {
 	c := clustertest.New(t)
 	ann, bob := addUser(t, c, "editor", "shop"), addUser(t, c, "editor", "blog")
 	if k, err := ann.AddSSHKey(t.Context(), api.SSHKeyRequest{Name: "laptop", Key: sshKey}); err != nil || k.User != "shop-editor" {

@@ -14,7 +14,6 @@ import (
 	"lattice/app"
 	"lattice/test/clustertest"
 	"lattice/test/gittest"
-	"lattice/test/porttest"
 )
 
 // shopFile returns a Compose file whose service web has a version.
@@ -185,7 +184,7 @@ func TestRepositoryHasItsUsersRights(t *testing.T) {
 	}
 
 	// What may pass is tried again. The failed deploy is its alert, so it's no problem of its own.
-	noRegistry := syncCommit(t, c, repo, fmt.Sprintf("services: {web: {image: '127.0.0.1:%d/web'}}\n", porttest.Reserve(t)))
+	noRegistry := syncCommit(t, c, repo, fmt.Sprintf("services: {web: {image: '127.0.0.1:%d/web'}}\n", clustertest.Port(t)))
 	c.Wait("the commit has failed", func() bool {
 		broken = must(c.Repository(ctx, "shop"))(t)
 		return broken.Commit == noRegistry && broken.IsSettled()

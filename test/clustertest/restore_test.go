@@ -9,8 +9,9 @@ import (
 	"lattice/test/clustertest"
 )
 
-func TestRestoredBrain(t *testing.T) {
-	t.Parallel()
+func TestRestoredBrain(t *testing.T) { clustertest.Virtual(t, testRestoredBrain) }
+
+func testRestoredBrain(t *testing.T) {
 	c := clustertest.New(t)
 	c.AddCell("a")
 	c.Create("web", 2, app.Spec{})

@@ -11,8 +11,9 @@ import (
 )
 
 // A restore keeps what it replaces, whether that is a plain volume of a project or an app's volume with snapshots.
-func TestARestoreCanBeUndone(t *testing.T) {
-	t.Parallel()
+func TestARestoreCanBeUndone(t *testing.T) { clustertest.Virtual(t, testARestoreCanBeUndone) }
+
+func testARestoreCanBeUndone(t *testing.T) {
 	c, ctx := clustertest.New(t), t.Context()
 	c.AddCell("a")
 	c.Program("notebook", notebook)
@@ -68,7 +69,10 @@ func TestARestoreCanBeUndone(t *testing.T) {
 }
 
 func TestCopiesGoOnAfterARestoreIsUndone(t *testing.T) {
-	t.Parallel()
+	clustertest.Virtual(t, testCopiesGoOnAfterARestoreIsUndone)
+}
+
+func testCopiesGoOnAfterARestoreIsUndone(t *testing.T) {
 	c, ctx := newSnapshotCluster(t), t.Context()
 	c.AddCell("a", clustertest.WithPeerPort)
 	c.AddCell("b", clustertest.WithPeerPort)

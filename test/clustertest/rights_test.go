@@ -224,8 +224,9 @@ func addUser(t *testing.T, c *clustertest.Cluster, role string, projects ...stri
 	return caller{c.ClientWithToken(u.Token), u.Token}
 }
 
-func TestRightsOnEveryPath(t *testing.T) {
-	t.Parallel()
+func TestRightsOnEveryPath(t *testing.T) { clustertest.Virtual(t, testRightsOnEveryPath) }
+
+func testRightsOnEveryPath(t *testing.T) {
 	c := clustertest.New(t)
 	join, err := c.CreateJoinToken(t.Context(), api.JoinTokenRequest{Uses: 10})
 	if err != nil {
@@ -323,7 +324,7 @@ func enroll(t *testing.T, c *clustertest.Cluster, id string) (*client.Client, ap
 	if err != nil {
 		t.Fatal(err)
 	}
-	cl, err := client.New(client.Config{URL: c.Ready.API, CA: c.Ready.CA, Certificate: func() *tls.Certificate { return cert }})
+	cl, err := client.New(client.Config{Net: clustertest.Net(t), URL: c.Ready.API, CA: c.Ready.CA, Certificate: func() *tls.Certificate { return cert }})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -331,8 +332,9 @@ func enroll(t *testing.T, c *clustertest.Cluster, id string) (*client.Client, ap
 	return cl, joined
 }
 
-func TestRegistryRights(t *testing.T) {
-	t.Parallel()
+func TestRegistryRights(t *testing.T) { clustertest.Virtual(t, testRegistryRights) }
+
+func testRegistryRights(t *testing.T) {
 	c := clustertest.New(t)
 	join, err := c.CreateJoinToken(t.Context(), api.JoinTokenRequest{Uses: 1})
 	if err != nil {
@@ -378,8 +380,9 @@ func TestRegistryRights(t *testing.T) {
 	}
 }
 
-func TestViewersSeeNoSecrets(t *testing.T) {
-	t.Parallel()
+func TestViewersSeeNoSecrets(t *testing.T) { clustertest.Virtual(t, testViewersSeeNoSecrets) }
+
+func testViewersSeeNoSecrets(t *testing.T) {
 	const secret = "top-secret"
 	c := clustertest.New(t)
 	c.AddCell("a")
@@ -454,7 +457,9 @@ func (x caller) read(t *testing.T, c *clustertest.Cluster, path string) string {
 
 // It runs alone: with the race detector, 16 MiB of JSON take so much CPU time that the nodes of
 // other tests would suspect each other.
-func TestBodyLimits(t *testing.T) {
+func TestBodyLimits(t *testing.T) { clustertest.Virtual(t, testBodyLimits) }
+
+func testBodyLimits(t *testing.T) {
 	c := clustertest.New(t)
 	cell, _ := enroll(t, c, "a")
 	_, err := c.CreateApp(t.Context(), app.App{

@@ -23,8 +23,9 @@ func printSecrets(p *clustertest.Process) int {
 	return 0
 }
 
-func TestSecrets(t *testing.T) {
-	t.Parallel()
+func TestSecrets(t *testing.T) { clustertest.Virtual(t, testSecrets) }
+
+func testSecrets(t *testing.T) {
 	c := clustertest.New(t)
 	c.Program("secrets", printSecrets)
 	cell := c.AddCell("a")

@@ -6,16 +6,16 @@ import (
 
 	"lattice/app"
 	"lattice/test/clustertest"
-	"lattice/test/porttest"
 )
 
 // An app that uses the network of another one runs on its cell, has its address, and starts again with it.
-func TestSharedNetwork(t *testing.T) {
-	t.Parallel()
+func TestSharedNetwork(t *testing.T) { clustertest.Virtual(t, testSharedNetwork) }
+
+func testSharedNetwork(t *testing.T) {
 	c := clustertest.New(t)
 	c.AddCell("a")
 	c.AddCell("b")
-	port := porttest.Reserve(t) // one that the other app doesn't use
+	port := clustertest.Port(t) // one that the other app doesn't use
 	torrent := app.App{
 		Name: "torrent.media", Spec: app.Spec{Image: clustertest.Image, NetworkOf: "vpn", Ports: []int{port}}, Scale: app.Scale{Instances: 1},
 	}

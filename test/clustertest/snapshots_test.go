@@ -87,8 +87,9 @@ func snapshotNames(t *testing.T, c *clustertest.Cluster, volume string, kind app
 	return names
 }
 
-func TestSnapshots(t *testing.T) {
-	t.Parallel()
+func TestSnapshots(t *testing.T) { clustertest.Virtual(t, testSnapshots) }
+
+func testSnapshots(t *testing.T) {
 	c, ctx := newSnapshotCluster(t, "a", "b"), t.Context()
 	for cell, name := range map[string]string{"a": "db", "b": "web"} {
 		spec := notebookSpec("data", "log")
@@ -181,8 +182,7 @@ func waitForChoice(t *testing.T, c *clustertest.Cluster, name string) {
 func TestAFailedUpdateLeavesTheChoiceToTheUser(t *testing.T) {
 	t.Parallel()
 	for _, compose := range []bool{false, true} {
-		t.Run(map[bool]string{false: "app", true: "service"}[compose], func(t *testing.T) {
-			t.Parallel()
+		runVirtual(t, map[bool]string{false: "app", true: "service"}[compose], func(t *testing.T) {
 			c, ctx := newSnapshotCluster(t), t.Context()
 			cell := c.AddCell("a")
 			spec := notebookSpec("data", "log")
@@ -230,7 +230,10 @@ func TestAFailedUpdateLeavesTheChoiceToTheUser(t *testing.T) {
 }
 
 func TestDataGoesBackWithTheRevision(t *testing.T) {
-	t.Parallel()
+	clustertest.Virtual(t, testDataGoesBackWithTheRevision)
+}
+
+func testDataGoesBackWithTheRevision(t *testing.T) {
 	c, ctx := newSnapshotCluster(t, "a"), t.Context()
 	c.Create("db", 1, notebookSpec("data"))
 	waitForNotes(c, "db", "/write/old", "old;")
@@ -255,7 +258,10 @@ func TestDataGoesBackWithTheRevision(t *testing.T) {
 }
 
 func TestAFailedUpdateWithoutSnapshotsSaysSo(t *testing.T) {
-	t.Parallel()
+	clustertest.Virtual(t, testAFailedUpdateWithoutSnapshotsSaysSo)
+}
+
+func testAFailedUpdateWithoutSnapshotsSaysSo(t *testing.T) {
 	c := clustertest.NewWithCell(t)
 	c.Program("notebook", notebook)
 	c.Create("db", 1, notebookSpec("data"))
@@ -269,7 +275,10 @@ func TestAFailedUpdateWithoutSnapshotsSaysSo(t *testing.T) {
 }
 
 func TestAnUpdateThatTurnsSnapshotsOnGetsOne(t *testing.T) {
-	t.Parallel()
+	clustertest.Virtual(t, testAnUpdateThatTurnsSnapshotsOnGetsOne)
+}
+
+func testAnUpdateThatTurnsSnapshotsOnGetsOne(t *testing.T) {
 	if err := btrfs.Check(); err != nil {
 		t.Skip(err)
 	}

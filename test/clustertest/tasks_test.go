@@ -9,8 +9,9 @@ import (
 	"lattice/test/clustertest"
 )
 
-func TestTask(t *testing.T) {
-	t.Parallel()
+func TestTask(t *testing.T) { clustertest.Virtual(t, testTask) }
+
+func testTask(t *testing.T) {
 	c := clustertest.New(t)
 	c.AddCell("a")
 	for _, tt := range []struct {
@@ -34,7 +35,10 @@ func TestTask(t *testing.T) {
 // A task must not be started again after its machine was lost, because it may
 // have done its work.
 func TestTaskOfLostMachineRunsOnce(t *testing.T) {
-	t.Parallel()
+	clustertest.Virtual(t, testTaskOfLostMachineRunsOnce)
+}
+
+func testTaskOfLostMachineRunsOnce(t *testing.T) {
 	c := clustertest.New(t)
 	a := c.AddCell("a")
 	var starts atomic.Int32

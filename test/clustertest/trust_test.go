@@ -14,8 +14,9 @@ import (
 	"lattice/test/clustertest"
 )
 
-func TestRevokedCell(t *testing.T) {
-	t.Parallel()
+func TestRevokedCell(t *testing.T) { clustertest.Virtual(t, testRevokedCell) }
+
+func testRevokedCell(t *testing.T) {
 	c := clustertest.New(t)
 	c.AddCell("a")
 	b := c.AddCell("b", "--router")
@@ -54,8 +55,9 @@ func TestRevokedCell(t *testing.T) {
 	}
 }
 
-func TestJoinTokens(t *testing.T) {
-	t.Parallel()
+func TestJoinTokens(t *testing.T) { clustertest.Virtual(t, testJoinTokens) }
+
+func testJoinTokens(t *testing.T) {
 	c := clustertest.New(t)
 	c.AddCell("a")
 	once, err := c.CreateJoinToken(t.Context(), api.JoinTokenRequest{Uses: 1})
@@ -86,8 +88,9 @@ func request(t *testing.T, cell string) api.JoinRequest {
 	return api.JoinRequest{Cell: cell, CSR: string(csr)}
 }
 
-func TestGossipKeyRotation(t *testing.T) {
-	t.Parallel()
+func TestGossipKeyRotation(t *testing.T) { clustertest.Virtual(t, testGossipKeyRotation) }
+
+func testGossipKeyRotation(t *testing.T) {
 	c := clustertest.New(t)
 	c.AddCell("a")
 	c.AddCell("b")
@@ -100,8 +103,9 @@ func TestGossipKeyRotation(t *testing.T) {
 	}
 }
 
-func TestCertificateRenewal(t *testing.T) {
-	t.Parallel()
+func TestCertificateRenewal(t *testing.T) { clustertest.Virtual(t, testCertificateRenewal) }
+
+func testCertificateRenewal(t *testing.T) {
 	const life = 24 * time.Second // the cell has the last third of it for the renewal
 	c := clustertest.New(t, "--certificate-life", life.String())
 	a := c.AddCell("a")
@@ -113,7 +117,10 @@ func TestCertificateRenewal(t *testing.T) {
 }
 
 func TestCellReturnsAfterItsCertificateHasExpired(t *testing.T) {
-	t.Parallel()
+	clustertest.Virtual(t, testCellReturnsAfterItsCertificateHasExpired)
+}
+
+func testCellReturnsAfterItsCertificateHasExpired(t *testing.T) {
 	c := clustertest.New(t, "--certificate-life", "6s")
 	stopped, cutOff := c.AddCell("stopped"), c.AddCell("cut-off")
 	stopped.Stop()
@@ -125,7 +132,7 @@ func TestCellReturnsAfterItsCertificateHasExpired(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	thief, err := client.New(client.Config{URL: c.Ready.API, CA: c.Ready.CA, Certificate: expired.Certificate})
+	thief, err := client.New(client.Config{Net: clustertest.Net(t), URL: c.Ready.API, CA: c.Ready.CA, Certificate: expired.Certificate})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -11,11 +11,11 @@ import (
 // Instances have host ports only as long as a router on another machine can't reach them
 // through the private network. No request fails while that changes.
 func TestHostPortsAreForRoutersWithoutTunnel(t *testing.T) {
+	t.Parallel()
 	for name, start := range map[string]func(testing.TB, ...string) *clustertest.Cluster{
 		"Brain": clustertest.New, "BrainWithCell": clustertest.NewWithCell,
 	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+		runVirtual(t, name, func(t *testing.T) {
 			c := start(t)
 			if name == "BrainWithCell" {
 				c.Create("alone", 1, app.Spec{})

@@ -68,7 +68,10 @@ func (s shop) volumes() map[string]string {
 }
 
 func TestAFailedMigrationKeepsTheOldVersionAndRunsOnce(t *testing.T) {
-	t.Parallel()
+	clustertest.Virtual(t, testAFailedMigrationKeepsTheOldVersionAndRunsOnce)
+}
+
+func testAFailedMigrationKeepsTheOldVersionAndRunsOnce(t *testing.T) {
 	s := newShop(t)
 	var good, bad atomic.Int32
 	s.Program("good", func(*clustertest.Process) int { good.Add(1); return 0 })
@@ -91,8 +94,9 @@ func TestAFailedMigrationKeepsTheOldVersionAndRunsOnce(t *testing.T) {
 }
 
 // Earlier versions ran one-shot services as tasks, and recorded nothing about volumes.
-func TestUpTakesOverAnOldProject(t *testing.T) {
-	t.Parallel()
+func TestUpTakesOverAnOldProject(t *testing.T) { clustertest.Virtual(t, testUpTakesOverAnOldProject) }
+
+func testUpTakesOverAnOldProject(t *testing.T) {
 	s, ctx := newShop(t), t.Context()
 	s.Program("migrate", func(*clustertest.Process) int { return 0 })
 	old := app.App{Name: "migrate.shop", ApplySet: "shop", Scale: app.Scale{Instances: 1}, Spec: app.Spec{
@@ -123,7 +127,10 @@ volumes: {data: }`))
 }
 
 func TestCopiesOfDirectoriesAndExternalVolumesOutlastEverything(t *testing.T) {
-	t.Parallel()
+	clustertest.Virtual(t, testCopiesOfDirectoriesAndExternalVolumesOutlastEverything)
+}
+
+func testCopiesOfDirectoriesAndExternalVolumesOutlastEverything(t *testing.T) {
 	s, ctx := newShop(t), t.Context()
 	const file = `services:
   db: {image: cluster/test, volumes: [./files:/files, data:/data, outside:/outside]}
@@ -146,7 +153,10 @@ volumes: {data: , outside: {external: true}}`
 }
 
 func TestAFailedServiceEndsInTheForegroundAndComesBackOtherwise(t *testing.T) {
-	t.Parallel()
+	clustertest.Virtual(t, testAFailedServiceEndsInTheForegroundAndComesBackOtherwise)
+}
+
+func testAFailedServiceEndsInTheForegroundAndComesBackOtherwise(t *testing.T) {
 	s, ctx := newShop(t), t.Context()
 	var runs atomic.Int32
 	s.Program("tests", func(p *clustertest.Process) int { runs.Add(1); p.Println("failed"); return 5 })

@@ -44,6 +44,8 @@ func Virtual(t *testing.T, test func(*testing.T)) {
 // t.Parallel. The clock starts at the real time, which files carry, and only moves while all goroutines wait for
 // channels, timers or Net. So test must not keep real sockets or processes open, or call t.Run.
 func VirtualWithSeed(t *testing.T, seed uint64, test func(*testing.T)) {
+	defer virtualSlots.take()()
+
 	var moved atomic.Bool
 	defer watchClock(t.Name(), &moved)()
 	defer func() {
@@ -58,7 +60,7 @@ func VirtualWithSeed(t *testing.T, seed uint64, test func(*testing.T)) {
 		time.Sleep(time.Until(now))
 		t.Cleanup(func() { time.Sleep(lingerTime) })
 		go func() {
-			for backoff.Tick(t.Context(), time.Second) {
+			for backoff.Tick(t.Context(), logPollInterval) {
 				moved.Store(true)
 			}
 		}()
@@ -93,4 +95,15 @@ func stacksOf(test string) string {
 	label := fmt.Sprintf(`"test":%q`, test)
 	all := strings.SplitAfter(stacks(), "\n\n")
 	return strings.Join(slices.DeleteFunc(all, func(stack string) bool { return !strings.Contains(stack, label) }), "")
+}
+
+// Goroutines is runtime.NumGoroutine for one test in virtual time.
+func Goroutines(t testing.TB) (total int) {
+	for line := range strings.Lines(stacksOf(t.Name())) {
+		count, _, _ := strings.Cut(line, " @ ")
+		if n, err := strconv.Atoi(count); err == nil {
+			total += n
+		}
+	}
+	return total
 }

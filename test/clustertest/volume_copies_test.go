@@ -89,8 +89,9 @@ func moveVolume(t *testing.T, c *clustertest.Cluster, name, cell string) {
 }
 
 // A group with an image and a plain directory moves as a whole, with its snapshots and with what the app writes as it stops.
-func TestMoveOfAMixedGroup(t *testing.T) {
-	t.Parallel()
+func TestMoveOfAMixedGroup(t *testing.T) { clustertest.Virtual(t, testMoveOfAMixedGroup) }
+
+func testMoveOfAMixedGroup(t *testing.T) {
 	c, _ := newDiary(t, map[string]app.VolumeSettings{"data": {Snapshots: new(true)}}, []string{"b"})
 	before := findVolume(t, c, "data")
 	must(c.TakeSnapshots(t.Context(), before.ID))(t)
@@ -106,8 +107,9 @@ func TestMoveOfAMixedGroup(t *testing.T) {
 	})
 }
 
-func TestDrainTakesVolumesAlong(t *testing.T) {
-	t.Parallel()
+func TestDrainTakesVolumesAlong(t *testing.T) { clustertest.Virtual(t, testDrainTakesVolumesAlong) }
+
+func testDrainTakesVolumesAlong(t *testing.T) {
 	c, nodes := newDiary(t, map[string]app.VolumeSettings{"data": {Copies: new(1)}}, []string{"b"}, "--drain-on-stop")
 	c.Wait("b is chosen", func() bool { return len(findVolume(t, c, "wal").Copies) == 1 && findVolume(t, c, "wal").Image != nil })
 	saved := c.Backup()
@@ -140,7 +142,10 @@ func TestDrainTakesVolumesAlong(t *testing.T) {
 
 // The volume's cell comes back when it's no longer a copy, with a snapshot that it never sent.
 func TestFormerPrimaryKeepsAnUnsentSnapshot(t *testing.T) {
-	t.Parallel()
+	clustertest.Virtual(t, testFormerPrimaryKeepsAnUnsentSnapshot)
+}
+
+func testFormerPrimaryKeepsAnUnsentSnapshot(t *testing.T) {
 	c, nodes := newDiary(t, map[string]app.VolumeSettings{"data": {Copies: new(1)}}, []string{"b"})
 	ctx, id := t.Context(), findVolume(t, c, "data").ID
 	must(c.TakeSnapshots(ctx, id))(t)
@@ -166,8 +171,9 @@ func TestFormerPrimaryKeepsAnUnsentSnapshot(t *testing.T) {
 	}
 }
 
-func TestFailoverOnRequest(t *testing.T) {
-	t.Parallel()
+func TestFailoverOnRequest(t *testing.T) { clustertest.Virtual(t, testFailoverOnRequest) }
+
+func testFailoverOnRequest(t *testing.T) {
 	c, nodes := newDiary(t, map[string]app.VolumeSettings{"data": {Copies: new(1)}}, []string{"b"})
 	waitForCopies(t, c)
 	id := findVolume(t, c, "wal").ID

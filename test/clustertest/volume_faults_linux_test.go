@@ -22,14 +22,6 @@ type drill struct {
 	stops atomic.Pointer[chan struct{}] // the next instance that stops takes it, and ends when it's closed
 }
 
-// startDrill skips the test outside of the soak: drills wait for real leases to end, for two minutes in all.
-func startDrill(t *testing.T) {
-	if os.Getenv("VOLUME_FAULTS") == "" {
-		t.Skip("run it with make volume-soak")
-	}
-	t.Parallel()
-}
-
 // newDrill adds cells and the app to a cluster.
 func newDrill(t *testing.T, c *clustertest.Cluster, autoFailover bool, cells ...string) *drill {
 	if err := btrfs.Check(); err != nil {
@@ -159,7 +151,10 @@ func (d *drill) move(v app.VolumeStatus) <-chan error {
 
 // The leader loses its power in the middle of a move, of a backup and of a failover. They share a cluster, which takes long to start.
 func TestVolumesOutlastTheLeader(t *testing.T) {
-	startDrill(t)
+	if os.Getenv("VOLUME_FAULTS") == "" {
+		t.Skip("run it with make volume-soak") // with etcd, it waits for leases in real time
+	}
+	t.Parallel()
 	c, ctx := clustertest.New(t, "--volume-backups", t.TempDir()), t.Context()
 	c.AddBrain("brain-second")
 	c.AddBrain("brain-third")
@@ -216,8 +211,9 @@ func TestVolumesOutlastTheLeader(t *testing.T) {
 }
 
 // The volume's cell can't reach its witnesses, although they and the brain reach it.
-func TestOneWayPartitions(t *testing.T) {
-	startDrill(t)
+func TestOneWayPartitions(t *testing.T) { clustertest.Virtual(t, testOneWayPartitions) }
+
+func testOneWayPartitions(t *testing.T) {
 	d := newDrill(t, clustertest.New(t), true, "a", "b", "c")
 	v := d.awaitProtection()
 	primary := d.cell(v.Cell)
@@ -239,7 +235,10 @@ func TestOneWayPartitions(t *testing.T) {
 // A witness is replaced, but doesn't hear of that, and the volume's cell is cut off before it has confirmed the change. So for all
 // that the brain knows, it still gets leases.
 func TestFailoverWaitsForAFormerWitness(t *testing.T) {
-	startDrill(t)
+	clustertest.Virtual(t, testFailoverWaitsForAFormerWitness)
+}
+
+func testFailoverWaitsForAFormerWitness(t *testing.T) {
 	d := newDrill(t, clustertest.New(t), true, "a", "b", "c", "d")
 	replaceWitness := func(v app.VolumeStatus, before func(*clustertest.Node)) *clustertest.Node {
 		old := d.cell(v.Witnesses[slices.IndexFunc(v.Witnesses, func(id string) bool { return id != v.Copies[0] })])

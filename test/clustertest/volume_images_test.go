@@ -17,7 +17,10 @@ import (
 // A volume is converted in both directions under apps that write all the time: nothing that they wrote is lost, no restart
 // counts as a crash, and a task is left to finish.
 func TestConversionRestartsAppsButWaitsForTasks(t *testing.T) {
-	t.Parallel()
+	clustertest.Virtual(t, testConversionRestartsAppsButWaitsForTasks)
+}
+
+func testConversionRestartsAppsButWaitsForTasks(t *testing.T) {
 	if err := btrfs.Check(); err != nil {
 		t.Skip(err)
 	}

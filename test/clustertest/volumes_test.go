@@ -44,8 +44,9 @@ func findVolume(t *testing.T, c *clustertest.Cluster, name string) app.VolumeSta
 
 // A volume moves with its instance, and a backup can be restored over it, on another cell, or as another
 // volume. What fails changes nothing.
-func TestVolumeTransfers(t *testing.T) {
-	t.Parallel()
+func TestVolumeTransfers(t *testing.T) { clustertest.Virtual(t, testVolumeTransfers) }
+
+func testVolumeTransfers(t *testing.T) {
 	c := clustertest.New(t)
 	c.AddCell("a")
 	c.AddCell("b")
@@ -153,7 +154,10 @@ func TestVolumeTransfers(t *testing.T) {
 }
 
 func TestPlannedBackupsDontWaitForOtherProjects(t *testing.T) {
-	t.Parallel()
+	clustertest.Virtual(t, testPlannedBackupsDontWaitForOtherProjects)
+}
+
+func testPlannedBackupsDontWaitForOtherProjects(t *testing.T) {
 	c := clustertest.New(t)
 	c.AddCell("a")
 	c.Program("keeper", keeper)
