@@ -34,6 +34,7 @@ const (
 	// 4. The project comes to rest, and serves if Lattice says that it does.
 	noRest         kind = "no rest"
 	healthyStopped kind = "healthy instance stopped first"
+	pauseNoticed   kind = "failure during a backup or sleep"
 )
 
 // A violation is the error of a step that has broken an invariant.

@@ -47,12 +47,12 @@ var fixedSequences = [][]string{
 	{
 		"1 host-nested checks: up protect/password protect/allow-list up variable/apply rename/up",
 		"1 project-dir project-file checks: up auto-update follow",
-		"1 namesakes: apply",
+		"1 namesakes: apply pause",
 		"1 members: apply crash variable/dashboard",
 	},
 	{
 		"3 host-dir checks: up drain image/up lose/home apply",
-		"3 named snapshots checks: push backup colleague/removed rename/push restore",
+		"3 named snapshots checks: push during-backup/exec colleague/removed rename/push restore",
 		"1 project-dir: up follow rollback/revision",
 	},
 }

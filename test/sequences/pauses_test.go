@@ -1,0 +1,110 @@
+package sequences
+
+import (
+	"errors"
+	"net/http"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"lattice/app"
+)
+
+func (r *run) canPause(string) bool { return !r.source.has("members") }
+
+// pause freezes the service until the next step is over.
+func (r *run) pause(string) error {
+	if err := r.recover(); err != nil {
+		return err
+	}
+
+	service := r.source // the next step may rename the service
+	if err := r.sh("ltc compose -p %s pause %s", service.project, service.service); err != nil {
+		return err
+	}
+
+	r.leave(true, func() error { return r.unpause(service) })
+	return nil
+}
+
+// unpause lets a service continue, unless a step has already stopped or replaced its containers.
+func (r *run) unpause(s source) error {
+	isResumed := func() bool {
+		st, _ := r.api.App(r.ctx, s.app())
+		return !slices.ContainsFunc(st.Instances, func(in app.Instance) bool { return in.Paused })
+	}
+
+	if !isResumed() {
+		_ = r.sh("ltc compose -p %s unpause %s", s.project, s.service) // refused if that step has been faster
+	}
+	return r.await("the service is no longer paused", isResumed)
+}
+
+// duringBackup runs a command while a backup has paused the service, or after the backup if no pause was seen. Both must succeed.
+func (r *run) duringBackup(command string) error {
+	if err := r.recover(); err != nil {
+		return err
+	}
+
+	var ended atomic.Bool
+	backup := make(chan error)
+	r.note("# run the second command while the backup has paused the service")
+	go func() {
+		err := r.backUp("")
+		ended.Store(true)
+		backup <- err
+	}()
+
+	for !ended.Load() && !slices.ContainsFunc(r.status().Instances, app.Instance.PausedBriefly) {
+		time.Sleep(20 * time.Millisecond)
+	}
+	if ended.Load() {
+		r.note("# no pause was seen")
+	}
+
+	var err error
+	switch command {
+	case "stop":
+		err = r.stop("")
+	case "restart":
+		err = r.sh("ltc restart %s", r.source.app())
+	case "exec":
+		err = r.exec()
+	}
+	return mustSucceed(errors.Join(err, <-backup))
+}
+
+// exec runs a command in the service's first container.
+func (r *run) exec() error { return r.sh("ltc exec %s -- /writer check", r.source.app()) }
+
+// mustSucceed turns a refusal into a violation.
+func mustSucceed(err error) error {
+	if errors.Is(err, errRefused) {
+		return violated(pauseNoticed, "%v", err)
+	}
+	return err
+}
+
+// wake lets the service fall asleep, and then uses it. The variant has the sleep mode and the kind of use.
+func (r *run) wake(variant string) error {
+	mode, use, _ := strings.Cut(variant, "-")
+	if err := r.sleep(mode); err != nil {
+		return err
+	}
+
+	if use == "exec" {
+		return mustSucceed(r.exec())
+	}
+
+	r.note("# request the service's URL")
+	code := 0
+	err := r.await("a request is answered", func() bool {
+		code = r.visit(r.visitor, password)
+		return code != 0
+	})
+	if err == nil && code != http.StatusOK {
+		return violated(pauseNoticed, "a request for the sleeping service got the status %d", code)
+	}
+	return err
+}
