@@ -17,7 +17,7 @@ import (
 	"lattice/app/wire"
 )
 
-// fakeEvents is api.Events with what it is asked for.
+// fakeEvents is server.Events with what it is asked for.
 type fakeEvents struct {
 	kept    []app.Event
 	asked   chan app.EventQuery

@@ -13,7 +13,7 @@ import (
 	"lattice/app"
 )
 
-// taskList is an api.Tasks that runs nothing.
+// taskList is an server.Tasks that runs nothing.
 type taskList struct {
 	changed func()
 

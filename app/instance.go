@@ -132,7 +132,7 @@ type Instance struct {
 	OpenRequests OpenRequests `json:"open_requests,omitzero"`
 	DrainUntil   time.Time    `json:"drain_until,omitzero"` // while it drains: when it is stopped at the latest
 
-	Crashes int           `json:"crashes"`           // in a row; reset after it has run for a while, see cells.CrashReset
+	Crashes int           `json:"crashes"`           // in a row; reset after it has run for a while, see lifecycle.CrashReset
 	Reason  string        `json:"reason,omitempty"`  // why it last crashed, or what it is waiting for
 	Cause   Cause         `json:"cause,omitempty"`   // of Reason
 	RetryAt time.Time     `json:"retry_at,omitzero"` // when a Crashed instance restarts

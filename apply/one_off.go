@@ -19,7 +19,7 @@ import (
 type OneOff struct {
 	Name       string // of the container; empty: PROJECT-SERVICE-run-RANDOM
 	AutoRemove bool   // it's removed with its anonymous volumes when it has ended
-	Attached   bool   // the caller opens a SessionAttach next
+	Attached   bool   // the caller opens a session of sessions.KindAttach next
 	UseAliases bool   // others also reach it by the names of the service
 }
 

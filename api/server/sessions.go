@@ -43,7 +43,7 @@ type ExecSessions interface {
 }
 
 // sessionRequestTimeout is how long a client may take to send its
-// SessionRequest.
+// sessions.Request.
 const sessionRequestTimeout = 15 * time.Second
 
 func (s *server) execApp(c *gin.Context) {

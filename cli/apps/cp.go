@@ -82,7 +82,7 @@ func skipWarner(st *cmdutil.Streams) func(name, why string) {
 	return func(name, why string) { st.Warn("skipped %s: %s", name, why) }
 }
 
-// copyTo copies a local file or directory to an instance, in a SessionWrite.
+// copyTo copies a local file or directory to an instance, in a session of sessions.KindWrite.
 func copyTo(ctx context.Context, st *cmdutil.Streams, in execTarget, from string, r sessions.Request) error {
 	if from != "-" {
 		if _, err := os.Lstat(from); err != nil {
@@ -144,7 +144,7 @@ func (w linkWriter) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// copyFrom copies a file or directory from an instance, in a SessionRead.
+// copyFrom copies a file or directory from an instance, in a session of sessions.KindRead.
 func copyFrom(ctx context.Context, st *cmdutil.Streams, in execTarget, from sessions.Request, to string, archive bool) error {
 	l, err := in.open(ctx, from)
 	if err != nil {

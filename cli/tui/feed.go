@@ -17,7 +17,7 @@ import (
 // retryPause is the pause before a broken stream is opened again.
 const retryPause = time.Second
 
-// A Source streams the state of the cluster, like api.Client.
+// A Source streams the state of the cluster, like client.Client.
 type Source interface {
 	WatchApps(ctx context.Context, fn func([]app.Status) error) error
 	WatchCells(ctx context.Context, fn func([]api.CellStatus) error) error

@@ -137,7 +137,7 @@ func (s appsAPI) Remove(ctx context.Context, name string, volumes bool) error {
 	return err
 }
 
-// tasksAPI implements api.Tasks. It adds pinned images and logins to the
+// tasksAPI implements server.Tasks. It adds pinned images and logins to the
 // scheduler's tasks.
 type tasksAPI struct {
 	*scheduler.Scheduler

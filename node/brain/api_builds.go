@@ -11,7 +11,7 @@ import (
 	"lattice/registry"
 )
 
-// buildsAPI implements api.Builds.
+// buildsAPI implements server.Builds.
 type buildsAPI struct{ l *leader }
 
 func (s buildsAPI) MaxSourceBytes() int64 { return int64(s.l.cfg.MaxBuildSourceMB) << 20 }

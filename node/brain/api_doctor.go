@@ -17,7 +17,7 @@ import (
 	"lattice/diagnose/doctor"
 )
 
-// doctorAPI implements api.Doctor.
+// doctorAPI implements server.Doctor.
 type doctorAPI struct{ l *leader }
 
 // Diagnose checks what only the brain can check about itself.

@@ -9,7 +9,7 @@ import (
 	"lattice/scheduler"
 )
 
-// secretsAPI implements api.Secrets. The scheduler and the store have secrets only encrypted.
+// secretsAPI implements server.Secrets. The scheduler and the store have secrets only encrypted.
 type secretsAPI struct {
 	*scheduler.Scheduler
 	key *keyfile.Key

@@ -209,7 +209,7 @@ func (l *leader) totalsByRouter() map[string]map[string]router.Totals {
 	return all
 }
 
-// routersAPI implements api.Routers, for the routers of all nodes.
+// routersAPI implements server.CellRouters, for the routers of all nodes.
 type routersAPI struct{ l *leader }
 
 // The time between two updates to a router.
@@ -297,7 +297,7 @@ func (c routersAPI) AppsCertificate(cell string, csr []byte) ([]byte, error) {
 	return c.l.appsCA.Sign(csr, c.l.cfg.CertificateLife)
 }
 
-// routesAPI implements api.Router: the status of routes, combined from all
+// routesAPI implements server.Routes: the status of routes, combined from all
 // routers.
 type routesAPI struct{ l *leader }
 

@@ -9,7 +9,7 @@ const IN = 0,
   OUT = 1,
   CONTROL = 3,
   END = 4,
-  CHUNK = 32 << 10; // as app.Channel and app.MaxFrame
+  CHUNK = 32 << 10; // as sessions.Channel and sessions.MaxFrame
 const colours = { background: '#101214', foreground: '#e7e8ea', cursor: '#a3adff', selectionBackground: '#3a4166' };
 
 // allowStyles makes xterm work with the page's content security policy, until the
