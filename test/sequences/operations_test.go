@@ -42,7 +42,7 @@ func operations() []operation {
 		{name: "sleep", variants: []string{"freeze", "stop"}, do: (*run).sleep},
 		{name: "wake", variants: []string{"freeze-request", "freeze-exec", "stop-request", "stop-exec"}, do: (*run).wake},
 		{name: "pause", possible: (*run).canPause, do: (*run).pause},
-		{name: "during-backup", variants: []string{"stop", "restart", "exec"}, possible: (*run).canBackUp, do: (*run).duringBackup},
+		{name: "during-backup", variants: []string{"stop", "restart", "exec"}, possible: (*run).canMeetBackup, do: (*run).duringBackup},
 		{name: "colleague", variants: []string{"removed", "demoted"}, do: (*run).colleagueLeaves},
 		{name: "crash", do: (*run).crash},
 		{name: "drain", possible: (*run).canDrain, do: (*run).drain},
@@ -171,7 +171,7 @@ func (r *run) canBackUp(string) bool {
 func (r *run) backUp(string) error {
 	mark := r.witness.mark()
 	began := time.Now()
-	if err := r.sh("ltc volumes backup %s", r.source.app()); err != nil {
+	if err := r.sh("ltc volumes backup %s --max-pause 1m", r.source.app()); err != nil {
 		return err
 	}
 

@@ -3,6 +3,8 @@ package sequences
 import (
 	"errors"
 	"net/http"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -41,12 +43,26 @@ func (r *run) unpause(s source) error {
 	return r.await("the service is no longer paused", isResumed)
 }
 
+// canMeetBackup leaves out volumes with snapshots, whose pause is too short to aim at.
+func (r *run) canMeetBackup(string) bool { return r.canBackUp("") && !r.source.has("snapshots") }
+
 // duringBackup runs a command while a backup has paused the service, or after the backup if no pause was seen. Both must succeed.
 func (r *run) duringBackup(command string) error {
 	if err := r.recover(); err != nil {
 		return err
 	}
 
+	began := time.Now()
+	hasBallast := func(w report) bool { return w.HasBallast && w.Service == r.source.service && w.Index == 0 }
+	r.note("# the service keeps changing a large file, which makes the pause long enough to aim at")
+	r.witness.locked(func() { r.witness.ballast = true })
+	defer r.witness.locked(func() { r.witness.ballast = false })
+	err := r.await("the large file exists", func() bool { return slices.ContainsFunc(r.witness.heardSince(began), hasBallast) })
+	if err != nil {
+		return err
+	}
+
+	instances := r.status().Instances
 	var ended atomic.Bool
 	backup := make(chan error)
 	r.note("# run the second command while the backup has paused the service")
@@ -56,14 +72,13 @@ func (r *run) duringBackup(command string) error {
 		backup <- err
 	}()
 
-	for !ended.Load() && !slices.ContainsFunc(r.status().Instances, app.Instance.PausedBriefly) {
-		time.Sleep(20 * time.Millisecond)
+	for !ended.Load() && !slices.ContainsFunc(instances, isFrozen) {
+		time.Sleep(5 * time.Millisecond)
 	}
 	if ended.Load() {
 		r.note("# no pause was seen")
 	}
 
-	var err error
 	switch command {
 	case "stop":
 		err = r.stop("")
@@ -73,6 +88,16 @@ func (r *run) duringBackup(command string) error {
 		err = r.exec()
 	}
 	return mustSucceed(errors.Join(err, <-backup))
+}
+
+// isFrozen asks the kernel, because Lattice doesn't report the first moments of a pause.
+func isFrozen(in app.Instance) bool {
+	v1, _ := filepath.Glob("/sys/fs/cgroup/freezer/lattice/*/" + in.GUID + "/freezer.self_freezing")
+	v2, _ := filepath.Glob("/sys/fs/cgroup/lattice/*/" + in.GUID + "/cgroup.freeze")
+	return slices.ContainsFunc(append(v1, v2...), func(path string) bool {
+		state, _ := os.ReadFile(path)
+		return string(state) == "1\n"
+	})
 }
 
 // exec runs a command in the service's first container.

@@ -52,7 +52,7 @@ var fixedSequences = [][]string{
 	},
 	{
 		"3 host-dir checks: up drain image/up lose/home apply",
-		"3 named snapshots checks: push during-backup/exec colleague/removed rename/push restore",
+		"3 named snapshots checks: push backup colleague/removed rename/push restore",
 		"1 project-dir: up follow rollback/revision",
 	},
 }

@@ -18,6 +18,7 @@ type report struct {
 	Index           int    `json:",string"`
 	Variable, Image string // together, its version
 	Stopping        bool   // it has got the stop signal
+	HasBallast      bool   // it has carried out orders.Ballast
 	Stores          []store
 
 	at time.Time
@@ -32,7 +33,7 @@ type store struct {
 }
 
 // orders are the answer to a report.
-type orders struct{ Crash, Idle bool }
+type orders struct{ Crash, Idle, Ballast bool }
 
 // A storeKey identifies data that must outlast containers, and the names of their services.
 type storeKey struct {
@@ -53,6 +54,7 @@ type witness struct {
 	writers  map[string]report     // the last report of each
 	ignored  string                // a kind of mount whose records aren't meant to last
 	idle     bool                  // writers don't write
+	ballast  bool                  // writers keep changing a large file
 	crashing *report               // the instance that fails for as long as it has this version
 	down     *report               // the instance that has crashed and isn't back yet
 	rolling  bool                  // no healthy instance may stop while one is down
@@ -109,7 +111,7 @@ func (w *witness) hear(r report) orders {
 	case w.rolling && w.down != nil && r.Stopping:
 		w.found(healthyStopped, "", "the healthy instance %d was stopped while instance %d was down", r.Index, w.down.Index)
 	}
-	return orders{Crash: crash, Idle: w.idle}
+	return orders{Crash: crash, Idle: w.idle, Ballast: w.ballast}
 }
 
 func (w *witness) checkStore(r report, s store) {

@@ -29,7 +29,7 @@ import (
 // report, store and orders are documented in witness_test.go.
 type report struct {
 	Writer, Service, Index, Variable, Image string
-	Stopping                                bool
+	Stopping, HasBallast                    bool
 	Stores                                  []*store
 }
 
@@ -41,7 +41,7 @@ type store struct {
 	file *os.File
 }
 
-type orders struct{ Crash, Idle bool }
+type orders struct{ Crash, Idle, Ballast bool }
 
 var client = http.Client{Timeout: 10 * time.Second}
 
@@ -93,6 +93,7 @@ func main() {
 		if !next.Idle {
 			r.write()
 		}
+		r.setBallast(next.Ballast)
 		next = r.send()
 	}
 }
@@ -157,6 +158,37 @@ func (r *report) write() {
 			s.read()
 		}
 	}
+}
+
+// setBallast changes or removes a large file beside the first store. A backup has to copy that file during its pause.
+func (r *report) setBallast(wanted bool) {
+	const megabytes = 256
+
+	r.HasBallast = wanted
+	if len(r.Stores) == 0 || r.Index != "0" {
+		return
+	}
+
+	path := r.Stores[0].path + ".ballast"
+	if !wanted {
+		os.Remove(path)
+		return
+	}
+
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o666)
+	if err != nil {
+		return // the pause is only shorter
+	}
+	defer f.Close()
+
+	if size, _ := f.Seek(0, io.SeekEnd); size == 0 {
+		megabyte := bytes.Repeat([]byte("x"), 1<<20)
+		for range megabytes {
+			f.Write(megabyte)
+			f.Sync() // dirty pages count towards the container's memory
+		}
+	}
+	f.WriteString("x")
 }
 
 // send reports to the witness and returns its orders. It ends the process if they say so.
