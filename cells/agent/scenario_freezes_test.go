@@ -299,3 +299,42 @@ func TestRequestWaitsForTheBackupOfASleeper(t *testing.T) {
 		c.must(<-answered)
 	})
 }
+
+func TestStartsThatWaitForABackupDelayNoOthers(t *testing.T) {
+	scenario(t, func(c *cell) {
+		c.place("db", withVolume, command("exit", "1"))
+		time.Sleep(time.Minute)
+		end := c.beginBackup()
+		time.Sleep(10 * time.Minute) // the back-off ends
+
+		other := c.place("web", command("exit", "1"))
+		time.Sleep(2 * time.Minute)
+		c.want("another app is restarted after its back-off", other.count(fakehost.Start) > 4)
+		c.must(end())
+	})
+}
+
+// slowExec is a runtime that takes ten seconds to start a command.
+type slowExec struct{ cells.Runtime }
+
+func (r slowExec) Exec(ctx context.Context, guid string, cmd cells.Command) (cells.Process, error) {
+	time.Sleep(10 * time.Second)
+	return r.Runtime.Exec(ctx, guid, cmd)
+}
+
+func TestFreezeThatOvertakesAHookDoesNotFailIt(t *testing.T) {
+	for _, reason := range []string{"user", "lease"} {
+		subScenario(t, reason, func(c *cell) {
+			c.cfg.Runtime = slowExec{c.host}
+			c.restart()
+			p := c.place("db", asService, withVolume, withHooks)
+			c.await("the process runs", func() bool { return p.status().GUID != "" })
+
+			release := freezes[reason](p)
+			time.Sleep(time.Minute)
+			release()
+			p.awaitReady()
+			p.wantLogged("post_start has run", 1)
+		})
+	}
+}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 
 	"lattice/app"
 	"lattice/cells"
@@ -70,6 +71,10 @@ func (in *instance) launch(ctx context.Context, s *lifecycle.State, img cells.Im
 		return err
 	}
 
+	// A capture can take hours. Waiting for it must neither occupy a start slot nor record a start.
+	if _, err := in.await(ctx, mayLaunch); err != nil {
+		return err
+	}
 	done, err := agent.acquireStartSlot(ctx, func() bool { return !s.Asleep() && (s.LikelyToFail() || agent.lastStartFailed(a)) })
 	if err != nil {
 		return err
@@ -79,7 +84,12 @@ func (in *instance) launch(ctx context.Context, s *lifecycle.State, img cells.Im
 	in.send(lifecycle.Prepared{
 		GUID: p.guid, Attachment: p.attachment, Domain: p.domain, StopSignal: spec.StopSignal, Command: strings.Join(spec.Args, " "),
 	})
-	s, err = in.await(ctx, func(s *lifecycle.State) bool { return s.Phase == lifecycle.Launching })
+	s, err = in.await(ctx, func(s *lifecycle.State) bool {
+		if !mayLaunch(s) {
+			done() // a capture has got in first
+		}
+		return s.Phase == lifecycle.Launching
+	})
 	if err != nil {
 		return err
 	}
@@ -97,6 +107,11 @@ func (in *instance) launch(ctx context.Context, s *lifecycle.State, img cells.Im
 		agent.listVolumes() // conflicts are reported before the instance is healthy
 	}
 	return err
+}
+
+func mayLaunch(s *lifecycle.State) bool {
+	rule, _ := s.Rule(lifecycle.NeedStart)
+	return rule == lifecycle.Proceed
 }
 
 // containerSpec is buildSpec with the facts about the cell and the kind of instance.
@@ -204,7 +219,7 @@ func (a *Agent) acquireStartSlot(ctx context.Context, doubtful func() bool) (don
 		releaseSlots(slots)
 		return a.acquireStartSlot(ctx, doubtful)
 	}
-	return func() { releaseSlots(slots) }, nil
+	return sync.OnceFunc(func() { releaseSlots(slots) }), nil
 }
 
 func releaseSlots(slots []chan struct{}) {

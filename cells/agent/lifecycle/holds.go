@@ -165,10 +165,22 @@ func (s *State) freezerIsSettled() bool {
 }
 
 func (s *State) mustChangeFreezer() bool {
+	// A freeze can hang on one process while the others already stand still, so it's given up when the last hold ends.
+	if s.runs(JobFreeze) {
+		return s.freezer.pending == Thawed || s.FreezeTarget() != Thawed
+	}
 	if s.freezerIsSettled() || s.runs(JobStop, JobKill) {
 		return false
 	}
 	return s.FreezeTarget() != FrozenUntilTraffic || (s.sleeper.tapOpen && s.heeds(JobTap) && !s.closing && s.Saved())
+}
+
+// forgetFailedFreezes keeps failures to freeze from delaying the thaw, or from counting as failures to thaw.
+func (m *machine) forgetFailedFreezes() {
+	if m.freezer.pending != Thawed && m.FreezeTarget() == Thawed {
+		m.jobs[JobFreeze].failures = 0
+		m.jobs[JobFreeze].retryAt = time.Time{}
+	}
 }
 
 func (m *machine) setFreezer(actual Freeze) {
@@ -182,7 +194,7 @@ func (m *machine) setFreezer(actual Freeze) {
 }
 
 // afterFreeze handles the end of JobFreeze. After a failure, sleep and a user's pause give up, captures are told, and the job is retried.
-func (m *machine) afterFreeze(failure *Failure) {
+func (m *machine) afterFreeze(failure *Failure, cancelled bool) {
 	if !m.hasProcess() {
 		return
 	}
@@ -192,6 +204,10 @@ func (m *machine) afterFreeze(failure *Failure) {
 	}
 
 	m.setFreezer(freezeUnknown)
+	if cancelled {
+		return
+	}
+
 	switch m.freezer.pending {
 	case FrozenUntilTraffic:
 		m.giveUpSleep(failure)
@@ -235,7 +251,11 @@ func (s *State) InTransition() bool {
 }
 
 // Quiet reports whether the container can be frozen without disturbing an operation.
-func (s *State) Quiet() bool { return s.freezer.operations == 0 && !s.InTransition() }
+// An operation that another hold has frozen already can't end, so nobody waits for it.
+func (s *State) Quiet() bool {
+	isFrozen := s.freezer.actual == Frozen && s.freezerIsSettled()
+	return (s.freezer.operations == 0 || isFrozen) && !s.InTransition()
+}
 
 // A capture is a backup's or a snapshot's request for unchanged data.
 type capture struct {

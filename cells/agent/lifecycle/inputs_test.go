@@ -41,6 +41,12 @@ var inputs = map[string]func(*world){
 	"connect":    func(w *world) { w.client = "a client" },
 	"disconnect": func(w *world) { w.client = "" },
 
+	"peer-may-stop": event(Group{Stoppers: []Stopper{{Name: "web/0", App: "web", Grace: time.Minute}}}),
+	"peer-connects": func(w *world) {
+		w.peers = []string{"web"}
+		w.send(PeerSent{By: "web"})
+	},
+
 	"no-image":     fault(JobStart, app.CauseImage, FailureFinal),
 	"no-command":   fault(JobStart, app.CauseCommand, FailureFinal),
 	"start-fails":  fault(JobStart, "", 0),

@@ -62,7 +62,7 @@ const (
 
 // uninterruptible lists the jobs that run to their end once they have begun.
 var uninterruptible = []Job{
-	JobFreeze, JobSave, JobSignal, JobStop, JobKill, JobHoldTraffic, JobReleaseTraffic, JobRemove, JobReleaseVolumes,
+	JobSave, JobSignal, JobStop, JobKill, JobHoldTraffic, JobReleaseTraffic, JobRemove, JobReleaseVolumes,
 }
 
 // A job that has failed and is still needed runs again after a delay, which doubles each time.
@@ -203,7 +203,7 @@ func (e Done) apply(m *machine) {
 			m.disk.dueAt = m.now.Add(maxJobRetryDelay)
 		}
 	case JobFreeze:
-		m.afterFreeze(e.Failure)
+		m.afterFreeze(e.Failure, before.cancelled)
 	case JobStart:
 		m.afterStart(e.Failure, before.cancelled)
 	case JobWatch:

@@ -81,6 +81,7 @@ func (m *machine) signalAndPause(o *app.Orders) bool {
 		return false
 	}
 	if m.mustSignal() || m.runs(JobSignal) {
+		m.use(usedByOrder) // the process needs time to handle the signal
 		m.releaseFor(NeedSignal)
 		return false
 	}

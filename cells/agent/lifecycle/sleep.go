@@ -185,6 +185,9 @@ func (m *machine) followSleep() {
 	state, keptAwakeBy := m.decideSleep()
 	if state != app.SleepAsleep {
 		z.yieldingAt = time.Time{}
+	} else if z.yieldingAt.IsZero() {
+		z.yieldingAt = m.now
+		z.inspection = nil // the group may have connected while the instance was idle
 	}
 
 	switch {
@@ -210,8 +213,6 @@ func (z *sleeper) show(state app.SleepState, keptAwakeBy string) {
 // need this instance until it has ended. The time limit is for instances that wait for each other.
 func (m *machine) stopsFirst() string {
 	z := &m.sleeper
-	z.yieldingAt = cmp.Or(z.yieldingAt, m.now)
-
 	for _, other := range z.group.Stoppers {
 		mayNeedUs := !m.SleepOrder().Stop || other.Depends || slices.Contains(z.inspection.Clients, other.App)
 		if mayNeedUs && !m.reached(z.yieldingAt.Add(2*other.Grace)) {

@@ -38,6 +38,7 @@ func (m *machine) settle() (State, []Action) {
 		m.advance()
 	}
 
+	m.forgetFailedFreezes()
 	m.scheduleJobs()
 	m.publish()
 	return m.State, m.actions

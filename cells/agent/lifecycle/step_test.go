@@ -68,8 +68,10 @@ var stories = []story{
 	{"sessions and connections keep it awake", "app freezes", "ssh 1m=running connect logout 1m=running disconnect 1m=sleeping", 1},
 	{"a group sleeps as one", "app freezes", "peer-busy 1m=running peer-idle=sleeping peer-busy=running", 1},
 	{"clients stop first", "app stops", "peer-stops 2m=running 30s=sleeping", 1},
+	{"also those that came late", "app stops", "peer-busy 1m peer-connects peer-may-stop=running peer-idle=sleeping", 1},
 	{"settings wake it", "app", "1m sleep-45s 44s=running 1s=sleeping no-sleep=running", 1},
 	{"orders wake a service", "service stops", "1m=sleeping pause=paused 1m=paused hup=running 1m=sleeping stop=stopped", 2},
+	{"a signal is a use", "service freezes", "29s hup 29s=running 1s=sleeping", 1},
 	{"no lease, no waking", "app freezes", "1m lapse request=paused:lease renew=running", 1},
 	{"a failure keeps it awake", "app stops", "hold-fails 31s=running 1m=sleeping", 1},
 }
@@ -168,6 +170,35 @@ func TestSignalIsSentOnce(t *testing.T) {
 	w.require(w.signals == 1, "a signal is sent once")
 }
 
+func TestUnfinishedFreezeEndsWithItsHold(t *testing.T) {
+	for name, steps := range map[string]string{
+		"a backup's time is up":      "backup 1s backed-up 0s",
+		"a backup fails":             "backup 1s freeze-fails 0s",
+		"a request":                  "30s request 0s",
+		"a new lease":                "lapse 1s renew 0s",
+		"a new lease after failures": "lapse 1s freeze-fails 1s freeze-fails 0s renew 0s",
+		"unpause":                    "pause 1s unpause 0s",
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := story{kind: "service freezes", steps: "0s"}.tell(t, 0, 0)
+			w.inKernel = true
+			for input := range strings.FieldsSeq(steps) {
+				w.input(input)
+			}
+			w.require(!w.container.frozen && w.s.allows(NeedExec), "the container is thawed at once")
+		})
+	}
+}
+
+func TestStopAfterAFailedFreezeWaitsForTheThaw(t *testing.T) {
+	w := story{kind: "service", steps: "0s stubborn"}.tell(t, 0, 0)
+	w.inKernel = true
+	for input := range strings.FieldsSeq("backup 1s stop 1s freeze-fails 1s") {
+		w.input(input)
+	}
+	w.require(w.s.runs(JobStop) && !w.container.frozen, "the hooks run in a thawed container")
+}
+
 func TestEveryNeedHasARuleForEveryHold(t *testing.T) {
 	for need := range NeedStart {
 		for _, hold := range []Hold{HoldUser, HoldCapture, HoldLease, HoldSleep, HoldDisk} {
@@ -186,6 +217,7 @@ func TestOperationsAndTheFreezer(t *testing.T) {
 
 	rule, hold := w.s.Rule(NeedExec)
 	w.require(rule == Refuse && hold == HoldUser, "commands are refused during a user's pause")
+	w.require(!before.Quiet() && w.s.Quiet(), "a backup doesn't wait for a frozen probe")
 	w.require(w.s.FrozenSince(&before) && w.s.FrozenFor(w.now) == time.Minute, "the probe learns of the pause")
 	w.require(len(before.Holds()) == 0 && !before.Status().Paused, "an earlier state stays as it was")
 }

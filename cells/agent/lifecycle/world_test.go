@@ -35,6 +35,8 @@ type world struct {
 	faults    map[Job]*Failure // each fails the next such job
 	stubborn  bool             // processes ignore their stop signal
 	client    string           // has an open connection
+	peers     []string         // the apps of the group that have an open connection
+	inKernel  bool             // one process can't be frozen, so a freeze stops the others and doesn't end
 
 	s         State
 	jobs      [JobCount]*worldJob
@@ -261,6 +263,9 @@ func (w *world) work(j Job, job *worldJob) []Event {
 	case JobFreeze:
 		if w.alive() {
 			w.container.frozen = job.s.FreezeTarget() != Thawed
+			if w.container.frozen && w.inKernel {
+				return nil
+			}
 		}
 	case JobStart:
 		return w.start(job)
@@ -281,7 +286,7 @@ func (w *world) work(j Job, job *worldJob) []Event {
 		}
 		return []Event{TapOpened{}}
 	case JobInspect:
-		return []Event{Inspected{UsedBy: w.client, OwnsNetwork: true}, done}
+		return []Event{Inspected{UsedBy: w.client, Clients: w.peers, OwnsNetwork: true}, done}
 	case JobReclaim:
 		return []Event{Swapped{}, done}
 	case JobHoldTraffic, JobReleaseTraffic:
