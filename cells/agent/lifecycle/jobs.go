@@ -116,6 +116,9 @@ func (m *machine) needs(j Job) bool {
 		return m.mustChangeFreezer()
 	case JobSave:
 		return m.disk.dirty && !isDeletable
+	case JobStart: // an interrupted launch is repeated, although its process may have begun
+		mustFinish := m.Phase == Launching && m.Assignment.App.Restart != app.RestartAlways
+		return m.isStarting() && !m.mustEnd() && (!m.closing || mustFinish)
 	case JobWait:
 		return m.hasProcess() && (!m.closing || m.runs(JobStop, JobKill) || m.process.stopped)
 	case JobReleaseTraffic:
@@ -127,8 +130,6 @@ func (m *machine) needs(j Job) bool {
 
 	mustStop := m.Phase == Stopping && m.hasProcess() && !m.process.stopped
 	switch j {
-	case JobStart:
-		return m.isStarting() && !m.mustEnd()
 	case JobWatch:
 		return m.Phase == Running && !m.stopsToSleep()
 	case JobSignal:

@@ -221,3 +221,15 @@ func TestOperationsAndTheFreezer(t *testing.T) {
 	w.require(w.s.FrozenSince(&before) && w.s.FrozenFor(w.now) == time.Minute, "the probe learns of the pause")
 	w.require(len(before.Holds()) == 0 && !before.Status().Paused, "an earlier state stays as it was")
 }
+
+func TestShutdownFinishesALaunchThatMustNotBeRepeated(t *testing.T) {
+	for kind, starts := range map[string]int{"service no": 1, "service": 0} {
+		w := newWorld(t, kind, 0)
+		for w.s.Phase != Launching && w.step() {
+		}
+
+		w.send(Shutdown{})
+		w.pass(0)
+		w.require(w.s.Finished() && w.starts == starts, fmt.Sprint("the agent ends after ", starts, " starts"))
+	}
+}
