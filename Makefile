@@ -261,15 +261,16 @@ RACE_TESTS = $$(printf '%s\n' $(UNIT_TESTS) | grep -vx $(addprefix -e ,$(SEQUENT
 compile-race:
 	@$(call timed,compiling for the race detector,CGO_ENABLED=1 GOGC=400 $(GO) list -race -test -export $(RACE_TESTS) ./test/clustertest >/dev/null)
 
-# With the race detector, a cluster of three brains needs a whole core, or its connections time out. So the clusters run last, and two at
-# a time. TestProjectsAreIsolated makes one request after another, which would take it over ten minutes.
+# The clusters in real time need their share of the CPUs, so they run last. Their etcd runs without the race detector, which checks it in
+# store/etcd. TestProjectsAreIsolated makes one request after another, which would take it over ten minutes.
 .PHONY: test-race test-race-clusters
 test-race:
 	@$(call timed,unit tests with the race detector,$(RACE_TEST) -p 4 $(RACE_TESTS))
 	@$(MAKE) test-race-clusters
 
-test-race-clusters:
-	@$(call timed,clusters with the race detector,$(RACE_TEST) -parallel 2 -skip '^TestProjectsAreIsolated$$' ./test/clustertest)
+test-race-clusters: export LATTICE_TEST_ETCD = $(abspath $(BUNDLE_BIN)/lattice-etcd)
+test-race-clusters: $(BUNDLE_BIN)/lattice-etcd
+	@$(call timed,clusters with the race detector,$(RACE_TEST) -parallel 3 -skip '^TestProjectsAreIsolated$$' ./test/clustertest)
 
 .PHONY: test-s3
 test-s3: $(S3_SERVER)

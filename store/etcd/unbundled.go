@@ -3,6 +3,7 @@
 package etcd
 
 import (
+	"cmp"
 	"os"
 
 	"lattice/store/etcd/server"
@@ -17,4 +18,7 @@ func init() {
 	}
 }
 
-func program(Unpack, string) (string, error) { return "/proc/self/exe", nil }
+// program returns this program, unless a test that runs with the race detector names a faster one.
+func program(Unpack, string) (string, error) {
+	return cmp.Or(os.Getenv("LATTICE_TEST_ETCD"), "/proc/self/exe"), nil
+}

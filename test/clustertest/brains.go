@@ -205,7 +205,7 @@ func (n *Node) relayPeers(ln net.Listener, addr string) {
 }
 
 func (n *Node) relayTLS() (*tls.Config, error) {
-	key, err := keyfile.Read(filepath.Join(n.DataDir, "brain", store.KeyFile))
+	key, err := keyfile.Read(filepath.Join(n.machine.dataDir(), "brain", store.KeyFile))
 	if err != nil {
 		return nil, err
 	}

@@ -113,7 +113,9 @@ func testOnlyRoutersGetSharedCertificates(t *testing.T) {
 	for id, flags := range map[string][]string{"router": {"--router"}, "plain": nil} {
 		n := c.AddCell(id, flags...)
 		credentials := must(auth.OpenCredentials(filepath.Join(n.DataDir, "cell", "join.json")))(t)
-		cell := must(client.New(client.Config{Net: clustertest.Net(t), URL: c.Ready.API, CA: c.Ready.CA, Certificate: credentials.Certificate}))(t)
+		cell := must(client.New(client.Config{
+			Net: clustertest.Net(t), URL: c.Ready.API, CA: c.Ready.CA, Certificate: credentials.Certificate,
+		}))(t)
 		defer cell.Close()
 		_, err := cell.ShareACME(t.Context(), id, wire.ACMERequest{Operation: wire.ACMEList})
 		if id == "router" && err != nil || id == "plain" && !errors.Is(err, app.ErrUnauthorized) {

@@ -171,12 +171,12 @@ func (c *Cluster) stop() {
 // parse parses flags, and those that each node needs.
 func (n *Node) parse(fs *pflag.FlagSet, flags ...[]string) *pflag.FlagSet {
 	n.t.Helper()
-	dir, m := n.t.TempDir(), n.machine
-	n.DataDir = filepath.Join(dir, "data")
+	m := n.machine
+	n.DataDir = m.dataDir()
 	all := slices.Concat(flags...)
 	n.hurries = slices.Contains(all, WithShortIntervals)
 	all = slices.DeleteFunc(all, func(flag string) bool { return flag == WithShortIntervals })
-	all = append(n.replacePeerPort(all), "--data-dir", n.DataDir, "--state-dir", filepath.Join(dir, "state"),
+	all = append(n.replacePeerPort(all), "--data-dir", n.DataDir, "--state-dir", filepath.Join(m.dir, "state"),
 		"--advertise", m.ip.String(), "--gossip", m.freeAddr(), "--image-disk", "100")
 	n.flags = all
 	if err := fs.Parse(all); err != nil {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"sync"
@@ -18,6 +19,7 @@ type machine struct {
 	*memnet.Host
 	net    *network
 	ip     netip.Addr
+	dir    string // for all its files
 	booted time.Time
 	brain  *Node // nil: it has none; guarded by net.mu
 }
@@ -51,7 +53,7 @@ func (n *network) add() *machine {
 	defer n.mu.Unlock()
 
 	ip := netip.MustParseAddr(fmt.Sprintf("%s.%d.1", n.prefix, len(n.machines)+1))
-	m := &machine{Host: n.AddHost(ip), net: n, ip: ip, booted: time.Now().Add(-time.Hour)}
+	m := &machine{Host: n.AddHost(ip), net: n, ip: ip, dir: n.t.TempDir(), booted: time.Now().Add(-time.Hour)}
 	n.machines = append(n.machines, m)
 	return m
 }
@@ -65,6 +67,8 @@ func (n *network) find(matches func(*machine) bool) *machine {
 	}
 	return nil
 }
+
+func (m *machine) dataDir() string { return filepath.Join(m.dir, "data") }
 
 func (m *machine) addr(port int) string { return netip.AddrPortFrom(m.ip, uint16(port)).String() }
 

@@ -24,7 +24,7 @@ func TestMain(m *testing.M) {
 			inRealTime = f.Value.(flag.Getter).Get().(int)
 		}
 	})
-	clustertest.Limit(cpus, inRealTime)
+	clustertest.Limit(min(cpus, max(1, inRealTime/2)), inRealTime)
 	if err := flag.Set("test.parallel", "1000"); err != nil {
 		panic(err)
 	}

@@ -324,7 +324,9 @@ func enroll(t *testing.T, c *clustertest.Cluster, id string) (*client.Client, ap
 	if err != nil {
 		t.Fatal(err)
 	}
-	cl, err := client.New(client.Config{Net: clustertest.Net(t), URL: c.Ready.API, CA: c.Ready.CA, Certificate: func() *tls.Certificate { return cert }})
+	cl, err := client.New(client.Config{
+		Net: clustertest.Net(t), URL: c.Ready.API, CA: c.Ready.CA, Certificate: func() *tls.Certificate { return cert },
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
