@@ -297,7 +297,7 @@ test-clients:
 	@$(call timed,ltc for macOS and Windows,GOOS=darwin $(BUILD) -o /dev/null . && GOOS=windows $(BUILD) -o /dev/null .)
 
 # The race detector would see nothing but the tests themselves.
-build/e2e.test build/sequences.test: build/%.test: FORCE
+build/e2e.test build/sequences.test build/clustertest.test: build/%.test: FORCE
 	@GOGC=400 $(GO) test -c -vet=off -o $@ ./test/$*
 
 E2E = env -C test/e2e ../../build/e2e.test -test.timeout 45m
@@ -392,6 +392,13 @@ sequences: $(if $(LATTICE),,build) build/sequences.test ## random sequences of d
 	@$(call apt,btrfs-progs restic git openssh-client nftables iproute2 procps)
 	@$(SEQUENCES) -test.run '^TestSequences$$' -minutes $(MINUTES) -lattice '$(abspath $(LATTICE))' -replay '$(REPLAY)' \
 	  $(addprefix -seed ,$(SEED)) $(addprefix -workers ,$(WORKERS)) $(addprefix -shrink ,$(SHRINK)) $(if $(TRACE),-trace)
+
+.PHONY: simulate
+simulate: build/clustertest.test ## random faults and orders in virtual time for MINUTES (default 10), from SEED on; the last line is JSON
+	@rm -f build/simulate.json
+	@env -C test/clustertest ../../$< -test.run '^TestSimulationWithNewSeeds$$' -simulate.minutes $(MINUTES) \
+	  $(addprefix -simulate.seed ,$(SEED)) -simulate.summary '$(CURDIR)/build/simulate.json'; \
+	  status=$$?; cat build/simulate.json; exit $$status
 
 FAULTS ?= 100
 

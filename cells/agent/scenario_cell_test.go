@@ -70,6 +70,7 @@ func newCell(t *testing.T, seed uint64) *cell {
 	dir := t.TempDir()
 	c := &cell{T: t, brain: &brain{desired: wire.CellDesiredState{StoreID: "store", Domain: "lattice.test"}}, leases: &leases{}}
 	c.host = c.newHost(seed)
+	c.host.Observe(c.observe)
 
 	directories, err := volumes.Open(filepath.Join(dir, "volumes"), filepath.Join(dir, "state"))
 	c.must(err)
@@ -106,7 +107,6 @@ func (c *cell) newHost(seed uint64) *fakehost.Host {
 			return machine.Dial(ctx, net.Dialer{}, network, addr)
 		},
 		FreePort: func() int { return 20000 + int(ports.Add(1)) },
-		Observe:  c.observe,
 	}
 	if seed > 0 {
 		cfg.Delay = fakehost.SeededDelays(seed)

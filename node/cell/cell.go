@@ -14,7 +14,6 @@ import (
 	"lattice/auth"
 	"lattice/cells"
 	"lattice/cells/agent"
-	"lattice/cells/agent/health"
 	"lattice/cells/exec"
 	"lattice/cells/grants"
 	"lattice/cells/layerpeer"
@@ -27,6 +26,7 @@ import (
 	"lattice/internal/atomicfile"
 	"lattice/internal/diskspace"
 	"lattice/internal/keyfile"
+	"lattice/internal/netstack"
 	"lattice/internal/sockets"
 	"lattice/logs/failures"
 	"lattice/node/config"
@@ -68,6 +68,7 @@ type Cell struct {
 	followResolvers func(context.Context) error     // the same
 	uptime          func() time.Duration            // the same
 	watchLogs       func() (logship.Watcher, error) // the same
+	dialProbe       netstack.DialFunc               // the same
 	startNote       string                          // for Ready.Note
 }
 
@@ -96,6 +97,7 @@ func (c *Cell) Open(ctx context.Context) error {
 	c.grants, c.sleeper, c.traffic = host.Grants, host.Sleeper, host.Traffic
 	c.appArmorProblem, c.followResolvers = host.AppArmorProblem, host.FollowResolvers
 	c.uptime, c.watchLogs = host.Uptime, host.WatchLogs
+	c.dialProbe = host.DialProbe
 	if c.volumes, err = volumes.Open(c.dir("volumes"), c.cfg.StateDir); err != nil {
 		return err
 	}
@@ -152,7 +154,7 @@ func (c *Cell) Connect(s *auth.Credentials, url string, members *cluster.Cluster
 		Brain: c.client, LogEvent: c.events.Event, LastLogSeq: c.lastLogSeq, HostStatus: c.hostStatus, HostResources: c.hostResources,
 		Images: c.runtime, ImageAge: c.cfg.ImageAge, Disk: c.disk, SetDraining: c.routes.SetDraining,
 		OnChange: c.routes.InstancesChanged.Notify, PrivateNetwork: c.routes.Network, Log: c.log.With("part", "agent"),
-		Dial:            c.cfg.Net.Dialer(health.ProbeDialer()),
+		Dial:            c.dialProbe,
 		DescribeVolumes: func(all []app.ReportedVolume) { c.copies.Describe(all) },
 	})
 	c.agent.HoldStopped(context.Background())

@@ -19,6 +19,7 @@ import (
 	"lattice/cells/netd/control"
 	"lattice/cells/network"
 	"lattice/internal/diskspace"
+	"lattice/internal/netstack"
 	"lattice/internal/sockets"
 	"lattice/node/config"
 	"lattice/node/routing/routesync"
@@ -37,6 +38,9 @@ type Host struct {
 	// Sleeper and Traffic let idle instances sleep. If they're nil, none does.
 	Sleeper cells.Sleeper
 	Traffic cells.Traffic
+
+	// DialProbe connects health checks to containers, in a way that Traffic ignores. It defaults to health.ProbeDialer.
+	DialProbe netstack.DialFunc
 
 	Grants *grants.Issuer // nil: directories of Compose projects are always copied
 

@@ -53,8 +53,17 @@ func (h *host) open(
 	h.Open(filepath.Join(cfg.DataDir, "cell", "logs"), registry)
 	opened := cell.Host{Runtime: h, Network: h, Netd: &netd{machine: h.machine}}
 	if h.machine.net.virtual {
+		opened.Sleeper = h
+		opened.Traffic = h
+		opened.DialProbe = h.DialProbe
 		opened.Uptime = func() time.Duration { return time.Since(h.machine.booted) }
 		opened.WatchLogs = newPollingWatcher
 	}
 	return opened, nil
 }
+
+// Processes returns the main processes of the containers that run on a cell's machine, oldest first.
+func (n *Node) Processes() []*Process { return n.host.Processes() }
+
+// Observe calls f for all that happens to the containers of a cell from now on, see fakehost.Host.Observe.
+func (n *Node) Observe(f func(fakehost.Event)) { n.host.Observe(f) }

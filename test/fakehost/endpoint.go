@@ -169,9 +169,16 @@ type conn struct {
 	clientClosed       bool
 }
 
+// clientOf returns where a connection comes from. Machines of tests have addresses in 127.0.0.0/8, which an agent would take
+// for the container itself, so they appear in 10.0.0.0/8.
 func clientOf(c net.Conn) netip.AddrPort {
 	client, _ := netip.ParseAddrPort(c.RemoteAddr().String()) // the pipe of a health check has no address
-	return client
+	if !client.Addr().Is4() || !client.Addr().IsLoopback() {
+		return client
+	}
+	ip := client.Addr().As4()
+	ip[0] = 10
+	return netip.AddrPortFrom(netip.AddrFrom4(ip), client.Port())
 }
 
 func (c *conn) Read(data []byte) (int, error) {

@@ -37,9 +37,6 @@ type Config struct {
 
 	// Delay returns how long an operation takes, see SeededDelays. If it is nil, operations take no time.
 	Delay func(Op) time.Duration
-
-	// Observe is told what happens to containers, in order. It must not block or call the host. It may be nil.
-	Observe func(Event)
 }
 
 // A Host is the container runtime and the network of a cell. Its containers outlive the cell's process.
@@ -58,6 +55,7 @@ type Host struct {
 	kept       map[string]files         // by Spec.Kept
 	endpoints  map[string]*endpoint     // by GUID
 	failures   map[Op][]error           // see FailNext
+	observer   func(Event)              // may be nil
 	gates      map[netip.Addr]time.Time // see SetGates
 	addresses  int                      // how many were handed out
 	subnet     netip.Prefix             // of the containers in the private network; zero: none yet

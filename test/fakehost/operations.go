@@ -91,9 +91,16 @@ func (h *Host) begin(ctx context.Context, op Op) error {
 	return planned[0]
 }
 
+// Observe calls f for each event from now on, in order. f must not block or call methods of the host or its processes.
+func (h *Host) Observe(f func(Event)) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.observer = f
+}
+
 // observe reports an event. The caller holds Host.mu.
 func (c *container) observe(op Op, detail string) {
-	if c.host.Observe != nil {
-		c.host.Observe(Event{Op: op, Process: c.main, Detail: detail})
+	if c.host.observer != nil {
+		c.host.observer(Event{Op: op, Process: c.main, Detail: detail})
 	}
 }
