@@ -49,7 +49,7 @@ var simulatedFaults = []step{
 	{"restart cell", func(s *simulation, on target) error { return s.restartNode(on.cell) }},
 	{"restart brain", func(s *simulation, _ target) error { return s.restartNode(s.Brain) }},
 	{"cut cell", func(s *simulation, on target) error { return s.harm(on.cell, on.cell.Disconnect, on.cell.Reconnect) }},
-	{"cut brain", func(s *simulation, _ target) error { return s.harm(s.Brain, s.Brain.Disconnect, s.Brain.Reconnect) }},
+	{"cut brain", (*simulation).cutBrain},
 	{"power off cell", func(s *simulation, on target) error { return s.harm(on.cell, on.cell.PowerOff, on.cell.Start) }},
 	{"power off brain", func(s *simulation, _ target) error { return s.harm(s.Brain, s.Brain.PowerOff, s.Brain.Start) }},
 	{"kill cell", (*simulation).killCell},
@@ -253,6 +253,17 @@ func (s *simulation) restartNode(n *clustertest.Node) error {
 	n.Stop()
 	n.Start()
 	return nil
+}
+
+// cutBrain cuts the brain off, which it can't tell from the death of all cells. See docs/limits.md.
+func (s *simulation) cutBrain(target) error {
+	cut := func() {
+		for _, n := range s.cells {
+			s.witness.excuse(n.Name, mayEnd)
+		}
+		s.Brain.Disconnect()
+	}
+	return s.harm(s.Brain, cut, s.Brain.Reconnect)
 }
 
 // killCell ends a cell's process, which can't tell anybody. Its containers run on.

@@ -131,6 +131,7 @@ func newSimulation(t *testing.T, seed uint64) *simulation {
 		Cluster: clustertest.New(t), t: t, random: rand.New(rand.NewPCG(seed, 0)), witness: newWitness(t),
 		taken: map[string]int{}, accepted: map[string]app.App{}, repairs: map[*clustertest.Node]func(){},
 	}
+	clustertest.HTTPClient(t).Timeout = 30 * time.Second // the router would wait much longer for a paused container
 	s.Program("hook", s.witness.hook)
 	s.Program("writer", s.witness.writer)
 	for _, id := range []string{"a", "b", "c"} {

@@ -119,7 +119,7 @@ func (w *witness) observe(cell string, e fakehost.Event) {
 		w.starts[p.App]++
 		w.containers[p.GUID] = &witnessed{Process: p, cell: cell}
 	}
-	if wrong := w.judge(w.containers[p.GUID], e.Op); wrong != "" {
+	if wrong := w.judge(w.containers[p.GUID], e); wrong != "" {
 		w.violation("%s %s", name, wrong)
 	}
 	if e.Op == fakehost.Exit {
@@ -128,11 +128,11 @@ func (w *witness) observe(cell string, e fakehost.Event) {
 }
 
 // judge returns why something must not happen to a container, or "". The caller holds w.mu.
-func (w *witness) judge(c *witnessed, op fakehost.Op) string {
-	excused := func(e excuses) bool { return (w.excuses[c.App]|w.excuses[c.cell]|w.excuses[c.GUID])&e != 0 }
-	hasHooks := c.Kept != ""
+func (w *witness) judge(c *witnessed, e fakehost.Event) string {
+	excused := func(by excuses) bool { return (w.excuses[c.App]|w.excuses[c.cell]|w.excuses[c.GUID])&by != 0 }
+	needsHook := c.Kept != "" && e.Detail != "SIGKILL"
 
-	switch {
+	switch op := e.Op; {
 	case op == fakehost.Start && strings.HasPrefix(c.App, taskPrefix) && w.starts[c.App] > 1:
 		return "is a task that has been started before"
 	case op == fakehost.Start && w.sharesItsVolume(c):
@@ -143,7 +143,7 @@ func (w *witness) judge(c *witnessed, op fakehost.Op) string {
 		return "is frozen although nothing holds it"
 	case op == fakehost.Resume && c.paused && !excused(mayThaw|mayEnd):
 		return "is thawed although a user has paused it"
-	case op == fakehost.Stop && hasHooks && !slices.Contains(c.hooks, "pre_stop"):
+	case op == fakehost.Stop && needsHook && !slices.Contains(c.hooks, "pre_stop"):
 		return "is stopped without its pre_stop hook"
 	}
 	return ""

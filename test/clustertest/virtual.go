@@ -65,7 +65,9 @@ func VirtualWithSeed(t *testing.T, seed uint64, test func(*testing.T)) {
 			}
 		}()
 
-		newWorld(t, memnet.New(seed, maxDelay)).virtual = true
+		w := newWorld(t, memnet.New(seed, maxDelay))
+		w.virtual = true
+		w.seed = seed
 		test(t)
 	})
 }

@@ -18,6 +18,7 @@ type world struct {
 	*memnet.Network
 	t       testing.TB
 	virtual bool
+	seed    uint64 // of the delays in virtual time
 	client  *http.Client
 	ports   atomic.Int32 // the number that Port has handed out in memory
 }
