@@ -160,6 +160,19 @@ func (c *volumeClaims) acquire(ctx context.Context, want claim, placement string
 	}
 }
 
+// keepOnly releases the claims of an instance that aren't among wanted. The instance must have no container.
+func (c *volumeClaims) keepOnly(placement string, wanted []claim) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+
+	isStale := func(held claim) bool { return !slices.ContainsFunc(wanted, held.isSame) }
+	if slices.ContainsFunc(c.held[placement], isStale) {
+		c.held[placement] = slices.DeleteFunc(c.held[placement], isStale)
+		c.released.Notify()
+		c.wake.Notify()
+	}
+}
+
 // release releases all claims of an instance.
 func (c *volumeClaims) release(placement string) {
 	c.endUse(placement)
@@ -197,6 +210,8 @@ func (in *instance) prepareVolumes(ctx context.Context) ([]cells.Mount, error) {
 	as := in.assignment()
 	volumes := as.App.MountedVolumes()
 	slices.SortFunc(volumes, func(a, b app.Volume) int { return strings.Compare(a.Path, b.Path) })
+
+	in.agent.volumeClaims.keepOnly(as.ID, claimsOf(as)) // a volume may have been replaced since the last container
 	for _, c := range claimsOf(as) {
 		err := in.agent.volumeClaims.acquire(ctx, c, as.ID, func() {
 			in.note("waiting for the previous instance to release "+c.data.String(), app.CauseVolume)
