@@ -137,6 +137,8 @@ func (s *simulation) checkInstance(a app.App, in app.Instance, p *clustertest.Pr
 		return fmt.Errorf("isn't ready: %s", in.Reason)
 	case a.Compose && !s.witness.hasRun(p.GUID, "post_start"):
 		return errors.New("runs without its post_start hook")
+	case a.Orders.Pause > 0: // the instance is newer than the pause, and a request may wait for an older instance
+		return nil
 	case a.SleepAfter > 0: // a request would keep it awake
 		return nil
 	}

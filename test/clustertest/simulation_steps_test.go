@@ -30,7 +30,7 @@ var simulatedOrders = []step{
 	{"scale", changeApp((*simulation).scale)},
 	{"sleep", changeApp((*simulation).changeSleep)},
 	{"start", orderApp(app.OrderStart)},
-	{"start", orderApp(app.OrderStart)}, // twice, so that apps run more often than not
+	{"start", (*simulation).startStopped},
 	{"stop", orderApp(app.OrderStop)},
 	{"restart", orderApp(app.OrderRestart)},
 	{"kill", orderApp(app.OrderKill)},
@@ -143,6 +143,16 @@ func orderApp(action app.OrderAction) func(*simulation, target) error {
 	})
 }
 
+// startStopped starts the first app that is stopped, so that apps run more often than not.
+func (s *simulation) startStopped(target) error {
+	for _, a := range s.workloads {
+		if s.accepted[a.Name].Stopped {
+			return orderApp(app.OrderStart)(s, target{app: a})
+		}
+	}
+	return errNotNow
+}
+
 // create creates the first app that was removed.
 func (s *simulation) create(target) error {
 	for _, a := range s.workloads {
@@ -178,7 +188,7 @@ func (s *simulation) request(on target) error {
 	if !exists || standingExcuses(a)&mayFail != 0 || !s.takesOrders() {
 		return errNotNow
 	}
-	s.background.Go(func() {
+	s.requests.Go(func() {
 		if status, body := s.Get(a.Name, "/sleep/1s"); status != http.StatusOK {
 			s.witness.failed(a.Name, fmt.Sprintf("a request got %d %s", status, body))
 		}
@@ -196,7 +206,7 @@ func (s *simulation) snapshot(target) error {
 		ids = append(ids, v.ID)
 		s.witness.excuse(v.App, mayFreeze)
 	}
-	s.background.Go(func() {
+	s.snapshots.Go(func() {
 		_, err := s.TakeSnapshots(s.t.Context(), ids...)
 		s.witness.logf("the snapshot has ended: %v", err)
 		if err != nil && !errors.Is(err, app.ErrConflict) {
@@ -211,7 +221,7 @@ func (s *simulation) runTask(target) error {
 		return errNotNow
 	}
 	name := fmt.Sprint(taskPrefix, s.taken["task"])
-	spec := app.Spec{Image: clustertest.Image, Command: []string{"sleep", pick(s, "0", "0.5", "5")}}
+	spec := app.Spec{Image: clustertest.Image, Command: []string{"sleep", pick(s, "0", "0.5", "5", "10")}}
 	_, err := s.CreateTask(s.t.Context(), app.Task{Name: name, App: app.App{Spec: spec}})
 	if err == nil {
 		s.tasks = append(s.tasks, name)
@@ -249,7 +259,7 @@ func (s *simulation) restartNode(n *clustertest.Node) error {
 	if s.repairs[n] != nil {
 		return errNotNow
 	}
-	s.excuseFault()
+	s.beforeFault(n)
 	n.Stop()
 	n.Start()
 	return nil
@@ -278,21 +288,22 @@ func (s *simulation) killCell(on target) error {
 
 // harm causes a fault that lasts until it is repaired. Only the containers on that machine may end because of it.
 func (s *simulation) harm(n *clustertest.Node, cause, repair func()) error {
-	if len(s.repairs) > len(s.cells) { // no other step is possible now
-		s.repair(func() bool { return true })
-	}
 	if s.repairs[n] != nil {
 		return errNotNow
 	}
-	s.excuseFault()
+	s.beforeFault(n)
 	s.witness.excuse(n.Name, mayEnd)
 	cause()
 	s.repairs[n] = repair
 	return nil
 }
 
-// excuseFault excuses what the fault of any machine can cause.
-func (s *simulation) excuseFault() {
+// beforeFault excuses what the fault of any machine can cause.
+func (s *simulation) beforeFault(n *clustertest.Node) {
+	if n == s.Brain { // a router that has to drop a request when it stops reports an error
+		s.requests.Wait()
+	}
+
 	s.witness.excuse(everything, mayFail)
 	if s.hasImages {
 		s.witness.excuse("store", mayFreeze) // the machine may be the one that renews its lease

@@ -10,6 +10,7 @@ import (
 	"os"
 	"runtime"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -111,14 +112,15 @@ func simulate(t *testing.T, seed uint64, total *summary) {
 // A simulation is one cluster under test. Only the test's goroutine changes it.
 type simulation struct {
 	*clustertest.Cluster
-	t          *testing.T
-	random     *rand.Rand
-	witness    *witness
-	cells      []*clustertest.Node
-	hasImages  bool // volumes have snapshots, copies and leases, which needs root and btrfs
-	workloads  []app.App
-	background sync.WaitGroup // requests and snapshots
-	taken      map[string]int // steps, by kind
+	t         *testing.T
+	random    *rand.Rand
+	witness   *witness
+	cells     []*clustertest.Node
+	hasImages bool // volumes have snapshots, copies and leases, which needs root and btrfs
+	workloads []app.App
+	snapshots sync.WaitGroup
+	requests  sync.WaitGroup
+	taken     map[string]int // steps, by kind
 
 	accepted map[string]app.App           // what the brain has last acknowledged; missing: the app is removed
 	repairs  map[*clustertest.Node]func() // for each machine that has a fault
@@ -175,20 +177,22 @@ func simulatedApps(hasImages bool) []app.App {
 	}
 }
 
-// round takes some steps, repairs everything, and checks the result. Some rounds have no faults, and most leave some apps
-// alone, because every step excuses something that would otherwise be a violation.
+// round takes some steps, repairs everything, and checks the result. A round has at most two kinds of faults, and leaves some
+// apps alone, because every step excuses something that would otherwise be a violation.
 func (s *simulation) round() {
 	steps := simulatedOrders
-	if s.random.IntN(3) > 0 {
-		steps = slices.Concat(simulatedOrders, simulatedFaults)
+	if s.random.IntN(4) > 0 {
+		faults := []step{pick(s, simulatedFaults...), pick(s, simulatedFaults...)}
+		steps = slices.Concat(simulatedOrders, faults, faults)
 	}
 	targets := []app.App{pick(s, s.workloads...), pick(s, s.workloads...), pick(s, s.workloads...)}
 
 	for left := stepsPerRound; left > 0 && !s.t.Failed(); {
 		next := pick(s, steps...)
-		on := target{app: pick(s, targets...), cell: pick(s, s.cells...)}
+		on := target{app: pick(s, targets...), cell: s.pickCell()}
 		err := next.take(s, on)
 		if errors.Is(err, errNotNow) {
+			s.repair(func() bool { return s.random.IntN(50) == 0 }) // without the brain, there may be nothing else to do
 			continue
 		}
 
@@ -206,15 +210,33 @@ func (s *simulation) round() {
 		must(0, s.Undrain(s.t.Context(), s.drained))(s.t)
 		s.drained = ""
 	}
-	s.background.Wait()
+	s.requests.Wait()
+	s.snapshots.Wait()
 	s.settle()
+}
+
+// pickCell prefers the cells where a fault has the most to break: cells with a task or with the volume that fails over.
+func (s *simulation) pickCell() *clustertest.Node {
+	among := slices.Clone(s.cells)
+	for _, n := range s.cells {
+		for _, p := range n.Processes() {
+			if p.App == "store" || strings.HasPrefix(p.App, taskPrefix) {
+				among = append(among, n, n, n)
+			}
+		}
+	}
+	return pick(s, among...)
 }
 
 // wait lets time pass: mostly so little that the next step meets the last one, and sometimes enough for a cell to count as
 // dead or an app to fall asleep.
 func (s *simulation) wait() {
 	longest := pick(s, 20*time.Millisecond, 300*time.Millisecond, 2*time.Second)
-	if s.random.IntN(10) == 0 {
+	oneIn := 15
+	if len(s.repairs) > 0 {
+		oneIn = 3
+	}
+	if s.random.IntN(oneIn) == 0 {
 		longest = 40 * time.Second
 	}
 	time.Sleep(time.Duration(s.random.Int64N(int64(longest))))
