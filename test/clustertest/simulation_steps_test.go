@@ -235,6 +235,11 @@ func (s *simulation) drain(on target) error {
 		return errNotNow
 	}
 	s.witness.excuse(on.cell.Name, mayEnd|mayFreeze)
+	if s.hasImages { // routers don't wait for a volume that is being moved, see docs/limits.md
+		s.witness.excuse("store", mayFail)
+		s.witness.excuse("db", mayFail)
+	}
+
 	err := s.Drain(s.t.Context(), on.cell.Name, 1)
 	if err == nil {
 		s.drained = on.cell.Name
